@@ -19,8 +19,7 @@ from lab.shippers.formats.text import TextFile, decode
 from lab.shippers.inputs.config import wrap_config
 from lab.shippers.inputs.draft import Draft
 from lab.shippers.inputs.globs import fixed_folder, is_within
-from lab.shippers.inputs.manifests import exists
-from lab.shippers.inputs.overlay import overlaid
+from lab.shippers.inputs.overlay import exists, overlaid
 
 
 def edit_config_files(

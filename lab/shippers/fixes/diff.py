@@ -13,7 +13,8 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import redact
 from lab.shippers.formats.text import TextFile, decode, section, strings
 from lab.shippers.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree, inline_credentials
-from lab.shippers.inputs.manifests import exists, objects_in
+from lab.shippers.inputs.manifests import objects_in
+from lab.shippers.inputs.overlay import exists
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,9 +29,9 @@ from lab.shippers.fixes.pod_ways import PodChange
 from lab.shippers.fixes.tree_search import as_texts, dotted, nodes
 from lab.shippers.fixes.trees import edit_tree, value_at
 from lab.shippers.fixes.wrappers import find_layers, wrapper_files
-from lab.shippers.inputs.chart import Release
 from lab.shippers.inputs.detect import is_plain_chart, read_input
 from lab.shippers.inputs.overlay import overlaid, real_path
+from lab.shippers.inputs.release import Release
 from lab.shippers.inputs.wrappers.renderer import FindProgram
 
 _Render = Callable[[Changes], ShipperConfig]

@@ -12,10 +12,10 @@ from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.layers import Layer
 from lab.shippers.fixes.trees import value_at
 from lab.shippers.formats.text import TextFile, decode, section, sections, strings, yaml_documents
-from lab.shippers.inputs.chart import Origin, Release, WrappedValues
 from lab.shippers.inputs.detect import chart_reference
-from lab.shippers.inputs.manifests import KUSTOMIZATION_NAMES, YAML_SUFFIXES, exists, kustomization_file, read_text_file, shown_path
-from lab.shippers.inputs.overlay import real_path
+from lab.shippers.inputs.manifests import KUSTOMIZATION_NAMES, YAML_SUFFIXES, kustomization_file, read_text_file, shown_path
+from lab.shippers.inputs.overlay import exists, real_path
+from lab.shippers.inputs.release import Origin, Release, WrappedValues
 from lab.shippers.inputs.wrappers.kustomization import refers_to
 
 _RELEASE_LISTS = {"helmfile": "releases", "kustomization": "helmCharts"}

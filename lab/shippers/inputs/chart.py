@@ -8,7 +8,7 @@ import re
 import tarfile
 import tempfile
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +19,9 @@ from lab.shippers.formats.text import TextFile, decode, section, strings, where,
 from lab.shippers.inputs import overlay
 from lab.shippers.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree
 from lab.shippers.inputs.draft import dns_label
-from lab.shippers.inputs.manifests import INPUT_BYTES_MAX, RENDER_TIMEOUT_S, exists, read_text_file, shown_path, without_pull_messages
+from lab.shippers.inputs.manifests import INPUT_BYTES_MAX, RENDER_TIMEOUT_S, read_text_file, shown_path, without_pull_messages
+from lab.shippers.inputs.overlay import exists
+from lab.shippers.inputs.release import Origin, Release, WrappedValues
 from lab.shippers.inputs.selection import SERVED_KINDS
 
 KUBERNETES_VERSION = "1.34.3"
@@ -31,70 +33,6 @@ _ADVICE_BY_ERROR = {
     "schema": "correct these values; the chart lists its own: helm show values {chart}",
 }
 _DOWNLOAD_ERROR = re.compile(r"chart repository|failed to (?:perform|fetch|download|do request)|not found in|dial tcp|Get \"|Error: repo ")
-
-
-@dataclass(slots=True, repr=False)
-class Release:
-    """Holds everything that Helm needs to render a chart.
-
-    Args:
-        label: its name in messages.
-        chart: a folder, an archive, REPO/NAME, a URL, or a name in `repository`.
-        name: the release's name.
-        namespace: the release's namespace.
-        repository: the URL of the chart's repository, unless `chart` locates it.
-        version: the chart's version, or a range of versions.
-        values: the values files; later ones win.
-        settings: single values, each as Helm's option and `KEY=VALUE`.
-        secrets: the values that came from Secrets.
-        advice: what to try if the chart cannot be downloaded.
-    """
-
-    label: str
-    chart: str
-    name: str
-    namespace: str = ""
-    repository: str = ""
-    version: str = ""
-    values: list[TextFile] = field(default_factory=list)
-    settings: list[tuple[str, str]] = field(default_factory=list)
-    secrets: set[str] = field(default_factory=set)
-    advice: str = ""
-
-    @property
-    def is_local(self) -> bool:
-        """Return whether the chart needs no download."""
-        return not self.repository and is_local(self.chart)
-
-    def set_repository(self, url: str, chart: str) -> None:
-        """Take the chart of this name from a chart repository or an OCI registry."""
-        self.chart, self.repository = (f"{url.rstrip('/')}/{chart}", "") if url.startswith("oci://") else (chart, url)
-
-    def set_text(self, key: str, text: str) -> None:
-        """Set a value to the content of a file."""
-        self.settings.append(("--set-file", f"{key}={text}"))
-
-
-@dataclass(frozen=True, slots=True)
-class Origin:
-    """Names the place of values in a wrapper.
-
-    Args:
-        kind: the kind of the object that holds them, or `helmfile` or `kustomization`.
-        name: the name of the object, or of the release in a helmfile or a kustomization.
-        path: leads from the object or the release to the values.
-    """
-
-    kind: str
-    name: str
-    path: tuple[str | int, ...]
-
-
-@dataclass(frozen=True, slots=True, repr=False)
-class WrappedValues(TextFile):
-    """Holds values that are a part of another file."""
-
-    origin: Origin
 
 
 class _InlineValues(WrappedValues):
@@ -109,11 +47,6 @@ class _InlineValues(WrappedValues):
 def inline_values(tree: dict[str, Any], label: str, origin: Origin) -> TextFile:
     """Return the values that are written in a wrapper as a values file."""
     return _InlineValues("", label, json.dumps(tree, ensure_ascii=False), origin)
-
-
-def is_local(chart: str) -> bool:
-    """Return whether a path is a chart's folder or archive."""
-    return exists(Path(chart, "Chart.yaml")) or (chart.lower().endswith((".tgz", ".tar.gz")) and exists(Path(chart)))
 
 
 def render(release: Release, helm: str) -> TextFile:

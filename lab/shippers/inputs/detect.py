@@ -11,13 +11,12 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.formats.table import FORMATS, formats_of_config
 from lab.shippers.formats.text import TextFile, section, yaml_tree
-from lab.shippers.inputs.chart import Release, chart_content, chart_name, is_local
+from lab.shippers.inputs.chart import chart_content, chart_name
 from lab.shippers.inputs.config import wrap_config
 from lab.shippers.inputs.draft import Draft
 from lab.shippers.inputs.manifests import (
     KUSTOMIZATION_NAMES,
     YAML_SUFFIXES,
-    exists,
     has_objects,
     kustomization_file,
     objects_in,
@@ -25,6 +24,8 @@ from lab.shippers.inputs.manifests import (
     read_text_file,
     shown_path,
 )
+from lab.shippers.inputs.overlay import exists
+from lab.shippers.inputs.release import Release, is_local
 from lab.shippers.inputs.wrappers.helmfile import HELMFILE_NAMES, is_helmfile, render_helmfile
 from lab.shippers.inputs.wrappers.kustomization import refers_to, render_kustomization
 from lab.shippers.inputs.wrappers.objects import unwrap, wrappers_in

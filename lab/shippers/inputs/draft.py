@@ -3,12 +3,9 @@
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from lab.shippers.deployment import InputKind, Object
-
-if TYPE_CHECKING:
-    from lab.shippers.inputs.chart import Release
+from lab.shippers.inputs.release import Release
 
 NAME_LENGTH_MAX = 40
 """Namespaces and label values have at most 63 characters, and the lab adds a prefix."""
@@ -47,7 +44,7 @@ class Draft:
     secrets: set[str] = field(default_factory=set)
     namespace: str = ""
     unknown_keys: Callable[[], list[str]] = list
-    release: "Release | None" = None
+    release: Release | None = None
 
     def find(self, kind: str, namespace: str, name: str) -> Object | None:
         """Return an object, or None."""

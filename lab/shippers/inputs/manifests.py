@@ -14,6 +14,7 @@ from lab.shippers.deployment import InputKind, Object
 from lab.shippers.formats.text import TextFile, decode, listed, section, yaml_documents
 from lab.shippers.inputs import overlay
 from lab.shippers.inputs.draft import Draft, dns_label, identity, title
+from lab.shippers.inputs.overlay import exists
 from lab.shippers.inputs.shapes import check_shape
 
 INPUT_BYTES_MAX = 8_000_000
@@ -59,14 +60,6 @@ def _text_file(raw: bytes, label: str, bytes_max: int) -> TextFile:
 def has_objects(file: TextFile) -> bool:
     """Return whether a file looks like manifests."""
     return bool(_OBJECT_START.search(file.text))
-
-
-def exists(path: Path) -> bool:
-    """Return whether a path exists. Text that cannot be a path does not."""
-    try:
-        return path.exists() or overlay.is_replaced(path)
-    except (OSError, ValueError):
-        return False
 
 
 def shown_path(path: Path) -> str:

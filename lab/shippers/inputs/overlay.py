@@ -61,3 +61,11 @@ def folder_for_program(folder: Path, copy: Path) -> Path:
 
     shutil.copytree(folder, copy, ignore=shutil.ignore_patterns(".git"), copy_function=copy_file, ignore_dangling_symlinks=True)
     return copy
+
+
+def exists(path: Path) -> bool:
+    """Return whether a path exists. Text that cannot be a path does not."""
+    try:
+        return path.exists() or is_replaced(path)
+    except (OSError, ValueError):
+        return False

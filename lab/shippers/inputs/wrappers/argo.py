@@ -10,8 +10,10 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import Object
 from lab.shippers.formats.text import TextFile, listed, section, sections
 from lab.shippers.inputs import chart as charts
-from lab.shippers.inputs.chart import Origin, Release, WrappedValues, inline_values
-from lab.shippers.inputs.manifests import YAML_SUFFIXES, exists, has_objects, kustomization_file, read_text_file, shown_path
+from lab.shippers.inputs.chart import inline_values
+from lab.shippers.inputs.manifests import YAML_SUFFIXES, has_objects, kustomization_file, read_text_file, shown_path
+from lab.shippers.inputs.overlay import exists
+from lab.shippers.inputs.release import Origin, Release, WrappedValues, is_local
 from lab.shippers.inputs.wrappers.fields import Fields, Metadata
 from lab.shippers.inputs.wrappers.kustomization import patched, render_kustomization
 from lab.shippers.inputs.wrappers.renderer import Candidate, Renderer
@@ -110,7 +112,7 @@ def render_application(item: Object, renderer: Renderer) -> list[TextFile]:
     with_chart = [
         index
         for index, (source, folder) in enumerate(zip(sources, folders, strict=True))
-        if source.names_chart or (charts.is_local(str(folder)) if folder else renderer.chart)
+        if source.names_chart or (is_local(str(folder)) if folder else renderer.chart)
     ]
     candidates = [Candidate(application.metadata.name, sources[index].chart or sources[index].path, index) for index in with_chart]
     tested = renderer.choose(candidates).content if len(candidates) > 1 else next(iter(with_chart), None)
@@ -135,7 +137,7 @@ def _release(application: _Application, source: _Source, folder: Path | None, re
         release.version = source.target_revision
     elif source.repo_url.startswith("oci://"):
         release.chart, release.version, folder = source.repo_url, source.target_revision, None
-    elif folder and charts.is_local(str(folder)):
+    elif folder and is_local(str(folder)):
         release.chart = str(folder)
     elif not renderer.chart:
         raise renderer.missing_chart(label, f"{_place(source)}, and this working copy has no chart there")

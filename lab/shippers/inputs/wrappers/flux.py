@@ -8,9 +8,10 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import Object
 from lab.shippers.formats.text import TextFile, decode, section, yaml_config
 from lab.shippers.inputs import chart as charts
-from lab.shippers.inputs.chart import Origin, Release, WrappedValues, inline_values
+from lab.shippers.inputs.chart import inline_values
 from lab.shippers.inputs.credentials import CREDENTIAL_NAME
 from lab.shippers.inputs.manifests import read_text_file, shown_path
+from lab.shippers.inputs.release import Origin, Release, WrappedValues, is_local
 from lab.shippers.inputs.wrappers.fields import Fields, Metadata
 from lab.shippers.inputs.wrappers.kustomization import patched
 from lab.shippers.inputs.wrappers.renderer import Candidate, Renderer
@@ -138,7 +139,7 @@ def _locate_chart(release: Release, written: _HelmRelease, renderer: Renderer) -
         raise renderer.missing_chart(release.label, "it names no chart that the lab can read; for a patch, give its kustomization")
     elif chart.source_ref.kind == "HelmRepository":
         release.set_repository(str(spec_of(chart.source_ref).get("url")), chart.chart)
-    elif (path := renderer.repository.find_path(chart.chart)) and charts.is_local(str(path)):
+    elif (path := renderer.repository.find_path(chart.chart)) and is_local(str(path)):
         release.chart, release.version = str(path), ""
     else:
         cause = f"it is at {chart.chart} in the {chart.source_ref.kind} {chart.source_ref.name}, and this working copy has no chart there"

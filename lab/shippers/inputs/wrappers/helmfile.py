@@ -12,8 +12,10 @@ from lab.adapters import shell
 from lab.core.errors import Refused
 from lab.shippers.formats.text import TextFile, section, yaml_documents
 from lab.shippers.inputs import chart as charts
-from lab.shippers.inputs.chart import Origin, Release, inline_values
-from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, exists, read_text_file, shown_path
+from lab.shippers.inputs.chart import inline_values
+from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, read_text_file, shown_path
+from lab.shippers.inputs.overlay import exists
+from lab.shippers.inputs.release import Origin, Release
 from lab.shippers.inputs.wrappers.fields import Fields
 from lab.shippers.inputs.wrappers.renderer import Candidate, Renderer
 

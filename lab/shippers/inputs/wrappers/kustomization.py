@@ -16,8 +16,10 @@ from lab.core.errors import Refused
 from lab.shippers.formats.text import TextFile, listed, section, sections, strings, yaml_documents
 from lab.shippers.inputs import chart as charts
 from lab.shippers.inputs import overlay
-from lab.shippers.inputs.chart import Origin, Release, inline_values
-from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, exists, kustomization_file, read_text_file, shown_path
+from lab.shippers.inputs.chart import inline_values
+from lab.shippers.inputs.manifests import RENDER_TIMEOUT_S, kustomization_file, read_text_file, shown_path
+from lab.shippers.inputs.overlay import exists
+from lab.shippers.inputs.release import Origin, Release, is_local
 from lab.shippers.inputs.wrappers.fields import Fields
 from lab.shippers.inputs.wrappers.renderer import GENERATED_NAME, Candidate, Renderer
 
@@ -147,7 +149,7 @@ def _release(file: Path, written: _Kustomization, entry: _HelmChart, renderer: R
     release = Release(label, "", name, entry.namespace or written.namespace or "default", advice=renderer.chart_advice)
     home = file.parent / written.helm_globals.chart_home
     local = home / (f"{entry.name}-{entry.version}" if entry.repo and entry.version else "") / entry.name
-    if charts.is_local(str(local)):
+    if is_local(str(local)):
         release.chart = str(local)
     elif entry.repo:
         release.set_repository(entry.repo, entry.name)

@@ -11,10 +11,10 @@ from lab.shippers.deployment import ShipperInput
 from lab.shippers.formats.table import FORMATS, format_named
 from lab.shippers.formats.text import TextFile
 from lab.shippers.inputs import chart as charts
-from lab.shippers.inputs.chart import Release
 from lab.shippers.inputs.draft import Draft, dns_label
 from lab.shippers.inputs.manifests import draft_of_files, shown_path
 from lab.shippers.inputs.programs import is_other_program, other_program_title
+from lab.shippers.inputs.release import Release, is_local
 from lab.shippers.inputs.wrappers.repository import Repository
 
 FindProgram = Callable[[], str | Path]
@@ -98,7 +98,7 @@ class Renderer:
     def with_chosen_chart(self, release: Release) -> Release:
         """Return the release with the chart and the version that the user has given in place of its own."""
         if self.chart:
-            release = replace(release, chart=self.chart, repository="", version="" if charts.is_local(self.chart) else release.version)
+            release = replace(release, chart=self.chart, repository="", version="" if is_local(self.chart) else release.version)
         return replace(release, version=self.source.version or release.version)
 
     def render_tested(self, release: Release) -> TextFile:

@@ -12,7 +12,8 @@ from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.shippers.deployment import Object
 from lab.shippers.formats.text import section
-from lab.shippers.inputs.manifests import YAML_SUFFIXES, exists, objects_in, read_text_file, shown_path
+from lab.shippers.inputs.manifests import YAML_SUFFIXES, objects_in, read_text_file, shown_path
+from lab.shippers.inputs.overlay import exists
 
 SEARCHED_FILES_MAX = 20_000
 """Reading this many small files takes a few seconds."""
