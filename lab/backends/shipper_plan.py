@@ -36,13 +36,17 @@ FLUSH_S_MAX = 1200.0
 
 @dataclass(frozen=True, slots=True)
 class PlannedTest:
-    """Holds the checked inputs of a shipper test. `advice` has the fixes of some deployments by their names."""
+    """Holds the checked inputs of a shipper test.
+
+    `advice` has the fixes of some deployments by their names. `command` is set if the test is a part of another command.
+    """
 
     request: ShipperRequest
     deployments: Sequence[Deployment]
     rounds: Sequence[Sequence[Scenario]]
     selection: ScenarioSelection
     advice: Mapping[str, PlannedAdvice | None] = field(default_factory=dict)
+    command: str = ""
 
     @property
     def accepted(self) -> list[str]:
@@ -88,7 +92,7 @@ class PlannedTest:
 
     def stored_plan(self) -> Plan:
         """Return the first event of the history, which has no secret."""
-        command = self.request.command()
+        command = self.command or self.request.command()
         for deployment in self.deployments:
             command = deployment.redact(command)
         placed = [(scenario, place) for place, scenarios in enumerate(self.rounds, 1) for scenario in scenarios]

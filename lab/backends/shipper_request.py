@@ -85,7 +85,7 @@ class ShipperRequest:
 
     def limits(self) -> CostLimits:
         """Return the limits on the cost."""
-        memory, disk = _parse_bytes("--max-memory", self.max_memory), _parse_bytes("--max-disk", self.max_disk)
+        memory, disk = parse_bytes("--max-memory", self.max_memory), parse_bytes("--max-disk", self.max_disk)
         return CostLimits(memory_bytes=memory, disk_bytes=disk, burst=self.max_burst)
 
     @classmethod
@@ -137,7 +137,8 @@ class ShipperRequest:
         return [*(flag for flag, is_set in flags.items() if is_set), *words]
 
 
-def _parse_bytes(option: str, size: str | int | None) -> int | None:
+def parse_bytes(option: str, size: str | int | None) -> int | None:
+    """Return the value of an option that is a size, as bytes or with a unit."""
     if size is None:
         return None
     match = _SIZE.fullmatch(str(size).strip())

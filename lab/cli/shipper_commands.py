@@ -8,6 +8,7 @@ from typing import Annotated
 import typer
 
 from lab.backends.shipper_request import ShipperRequest
+from lab.cli import shipper_fix_command
 from lab.cli import shipper_options as options
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
@@ -24,7 +25,7 @@ EXIT_CODES = (
 
 shipper_app = typer.Typer(
     no_args_is_help=True,
-    help="Find out when a log shipper loses lines.",
+    help="Find out when a log shipper loses lines, and fix it.",
     epilog=help_epilog("lab shipper test fluent-bit --quick", "lab shipper scenarios", exits=""),
 )
 LOADED_COMMANDS.add_typer(shipper_app, name="shipper")
@@ -41,7 +42,7 @@ register_subcommand = partial(register_command, group=shipper_app)
     "lab shipper test collector.yaml --accept short-lived-pods --out result",
     "lab shipper test filebeat filebeat-lossless --open",
     exits=EXIT_CODES,
-    see=("lab shipper scenarios", "lab report", "lab down"),
+    see=("lab shipper fix", "lab shipper scenarios", "lab report", "lab down"),
     name="test",
 )
 def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
@@ -104,6 +105,11 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     with serve_and_announce_live_page(console, open_page=open_page):
         _, exit_code = shipper_test.run(test, out, console, live_page=True)
     raise typer.Exit(exit_code)
+
+
+register_subcommand(*shipper_fix_command.EXAMPLES, exits=shipper_fix_command.EXIT_CODES, see=("lab shipper test",), name="fix")(
+    shipper_fix_command.fix_shipper
+)
 
 
 @register_subcommand(

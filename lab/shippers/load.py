@@ -54,7 +54,11 @@ def load_deployment(
     Raises:
         Refused: the input has a mistake, or needs something for which the lab has no stand-in. The message has no secret.
     """
-    draft = read_input(source, helm, kubectl)
+    return adapt_draft(read_input(source, helm, kubectl), source, writers=writers, kafka_only=kafka_only)
+
+
+def adapt_draft(draft: Draft, source: ShipperInput, *, writers: WriterPods = DEFAULT_WRITERS, kafka_only: bool = False) -> Deployment:
+    """Do the same as `load_deployment` for an input that has been read. This changes the draft."""
     draft.secrets |= secret_values(draft)
     try:
         return _adapt(draft, source, writers, kafka_only=kafka_only)

@@ -20,6 +20,7 @@ from lab.live.console import LabConsole
 from lab.live.monitor import monitor_run
 from lab.platform import overlays, reset
 from lab.runner.folder import choose_folder
+from lab.runner.run import RunOutcome
 from lab.runner.shipper_test import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
 from lab.runner.watchdog_client import Watchdog
 from lab.shippers.destinations.destination import Destination
@@ -84,6 +85,16 @@ def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: 
     Raises:
         LabError: the test was refused, aborted or not healed.
     """
+    outcome = execute(test, out, console, live_page=live_page)
+    if outcome.error is None:
+        return outcome.folder, finish_shipper_test(outcome.folder, console)
+    with contextlib.suppress(LabError):  # This must not hide the test's own error.
+        finish_shipper_test(outcome.folder, console)
+    raise outcome.error
+
+
+def execute(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False) -> RunOutcome:
+    """Start the lab if needed, and run the test. Its folder then has only the history."""
     clock = SystemClock()
     choose_folder(FOLDER_NAME, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
     local_lab.ensure_up_for_shippers(console, overlays.Overlay.from_experiment(_kafka_only()))
@@ -93,12 +104,7 @@ def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: 
         host = {"cores": engine["NCPU"], "memory_gib": round(engine["MemTotal"] / 2**30, 1), "machine": engine["Architecture"]}
         plan, search_s = test.stored_plan().model_copy(update={"host": host}), 60 * (test.request.explore_minutes or 0)
         request = ShipperTestRequest(plan, test.rounds, test.request.wait_s, out, search=test.search(), search_s=search_s)
-        outcome = execute_shipper_test(request, lab, console, Watchdog(WATCHDOG, clock))
-    if outcome.error is None:
-        return outcome.folder, finish_shipper_test(outcome.folder, console)
-    with contextlib.suppress(LabError):  # This must not hide the test's own error.
-        finish_shipper_test(outcome.folder, console)
-    raise outcome.error
+        return execute_shipper_test(request, lab, console, Watchdog(WATCHDOG, clock))
 
 
 def _kafka_only() -> Experiment:
