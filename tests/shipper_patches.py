@@ -7,7 +7,7 @@ from pathlib import Path
 from lab.adapters.kubeconfig import kubectl
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.fixes.config import read_config
-from lab.shippers.fixes.patch import make_patch
+from lab.shippers.fixes.patches.patch import make_patch
 from lab.shippers.inputs.detect import read_input
 from tests.shipper_inputs import HELM
 

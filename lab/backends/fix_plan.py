@@ -19,7 +19,7 @@ from lab.shippers.fixes.config import copy_draft, read_config
 from lab.shippers.fixes.copies import separate_copy
 from lab.shippers.fixes.edits import Fix, edits_of
 from lab.shippers.fixes.objects import apply_edits
-from lab.shippers.fixes.patch import Patch, make_patch
+from lab.shippers.fixes.patches.patch import Patch, make_patch
 from lab.shippers.fixes.rules.table import find_fixes
 from lab.shippers.inputs.detect import read_input
 from lab.shippers.inputs.draft import Draft

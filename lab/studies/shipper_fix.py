@@ -16,7 +16,7 @@ from lab.core.files import write_atomically
 from lab.live.console import LabConsole
 from lab.runner.folder import run_folder
 from lab.shippers.fixes.edits import Fix
-from lab.shippers.fixes.patch import Patch, write_patch
+from lab.shippers.fixes.patches.patch import Patch, write_patch
 from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult, TriedFix
 
 FOLDER_NAME = "shipper-fix"

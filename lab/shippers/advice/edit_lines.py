@@ -5,10 +5,10 @@ from functools import lru_cache
 from typing import Any
 
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.config_text import parse_config
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, Edit, KeyPath, SetSecurityContext
-from lab.shippers.fixes.trees import value_at
-from lab.shippers.fixes.yaml_text import parse_yaml
+from lab.shippers.fixes.text.trees import value_at
+from lab.shippers.fixes.text.yaml_text import parse_yaml
 
 _NAMED_BY_KEY = ("receivers", "processors", "exporters", "extensions", "connectors", "pipelines")
 """In these sections of the Collector's config, each key is the name of a component."""

@@ -10,7 +10,7 @@ from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, OUTAGES, UPDATES_IN_OUTAGE
 from lab.shippers.fixes.rules.settings import Setting, Syntax, new_reader
 from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage
-from lab.shippers.fixes.yaml_text import parse_yaml
+from lab.shippers.fixes.text.yaml_text import parse_yaml
 
 DATA_OPTIONS = ("--path.data", "-path.data")
 

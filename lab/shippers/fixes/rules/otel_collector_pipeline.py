@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.config_text import parse_config
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
 from lab.shippers.fixes.rules.settings import Setting, Syntax, new_reader
 from lab.shippers.formats.text import Text

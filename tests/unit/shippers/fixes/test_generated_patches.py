@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from lab.shippers.deployment import ShipperInput
-from lab.shippers.fixes.config_text import parse_config
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.edits import CHOICES, edits_of
 from lab.shippers.fixes.rules.table import find_fixes
 from lab.shippers.load import load_deployment

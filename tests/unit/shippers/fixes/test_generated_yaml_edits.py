@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 import yaml
 
-from lab.shippers.fixes.yaml_text import edit_yaml
+from lab.shippers.fixes.text.yaml_text import edit_yaml
 
 SCALARS = [None, True, 7, 0.5, "word", "two words", "on", "1G", "*", "${X}", "é: #", "{{ .X }}", "it's", "a\nb\n", "a\n\n  # b", " a\nb\n"]
 KEYS = ["a", "b", "c.d", "e/f", "on"]

@@ -8,7 +8,7 @@ import pytest
 from lab.core.errors import Refused
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.fixes.config import read_config
-from lab.shippers.fixes.config_text import parse_config
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, SetSecurityContext
 from lab.shippers.fixes.objects import apply_edits, config_place, pod_changes
 from lab.shippers.inputs.detect import read_input

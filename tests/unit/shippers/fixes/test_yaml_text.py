@@ -8,7 +8,7 @@ import yaml
 from ruamel.yaml import YAML
 
 from lab.core.errors import Refused
-from lab.shippers.fixes.yaml_text import edit_yaml, parse_yaml
+from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
 
 EDITS = {
     "scalar": ("a:   1  # why\nb: 2\n", "set", ("a",), 5, "a:   5  # why\nb: 2\n"),

@@ -3,8 +3,8 @@
 import re
 from typing import Any
 
-from lab.shippers.fixes.trees import changed_ranges
-from lab.shippers.fixes.yaml_nodes import (
+from lab.shippers.fixes.text.trees import changed_ranges
+from lab.shippers.fixes.text.yaml_nodes import (
     BLOCK_HEADER,
     Entry,
     Node,
@@ -16,7 +16,7 @@ from lab.shippers.fixes.yaml_nodes import (
     line_start,
     next_token,
 )
-from lab.shippers.fixes.yaml_style import Style, block_lines, chomping, final_breaks, fits_block, needs_indent_indicator
+from lab.shippers.fixes.text.yaml_style import Style, block_lines, chomping, final_breaks, fits_block, needs_indent_indicator
 
 _COMMENT = re.compile(r"[ \t]+#.*")
 _SPACES = re.compile(r"[ \t]*")

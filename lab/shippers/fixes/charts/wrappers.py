@@ -9,8 +9,8 @@ from lab.core import paths
 from lab.core.errors import Refused
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.fixes.edits import KeyPath
-from lab.shippers.fixes.layers import Layer
-from lab.shippers.fixes.trees import value_at
+from lab.shippers.fixes.charts.layers import Layer
+from lab.shippers.fixes.text.trees import value_at
 from lab.shippers.formats.text import TextFile, decode, section, sections, strings, yaml_documents
 from lab.shippers.inputs.detect import chart_reference
 from lab.shippers.inputs.manifests import KUSTOMIZATION_NAMES, YAML_SUFFIXES, kustomization_file, read_text_file, shown_path

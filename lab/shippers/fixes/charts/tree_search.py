@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from lab.shippers.fixes.edits import KeyPath
-from lab.shippers.fixes.trees import has_key, value_at
+from lab.shippers.fixes.text.trees import has_key, value_at
 
 
 def has_path(tree: Any, path: KeyPath) -> bool:

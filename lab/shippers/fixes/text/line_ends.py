@@ -1,6 +1,6 @@
 """Lets the editors work on Unix line ends, and gives the result the line ends and the byte order mark of the original."""
 
-from lab.shippers.fixes.trees import changed_ranges
+from lab.shippers.fixes.text.trees import changed_ranges
 
 _BOM = "\ufeff"
 

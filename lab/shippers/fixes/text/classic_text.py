@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.shippers.fixes.edits import KeyPath
-from lab.shippers.fixes.line_ends import like_original, to_unix
-from lab.shippers.fixes.trees import Action, cannot_change, changed_ranges, plain
+from lab.shippers.fixes.text.line_ends import like_original, to_unix
+from lab.shippers.fixes.text.trees import Action, cannot_change, changed_ranges, plain
 from lab.shippers.formats.text import listed
 
 _PIPELINE_KINDS = ("input", "filter", "output")

@@ -6,11 +6,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.shippers.fixes.edits import KeyPath
-from lab.shippers.fixes.layers import FileChange, ValueChange, Values, Way
-from lab.shippers.fixes.template_text import edit_object
-from lab.shippers.fixes.tree_search import dotted, nodes
-from lab.shippers.fixes.trees import Action, value_at
-from lab.shippers.fixes.yaml_text import edit_yaml
+from lab.shippers.fixes.charts.layers import FileChange, ValueChange, Values, Way
+from lab.shippers.fixes.charts.template_text import edit_object
+from lab.shippers.fixes.charts.tree_search import dotted, nodes
+from lab.shippers.fixes.text.trees import Action, value_at
+from lab.shippers.fixes.text.yaml_text import edit_yaml
 
 _NAMES = {
     "volumes": r".*volumes",

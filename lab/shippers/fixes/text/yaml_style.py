@@ -8,7 +8,7 @@ from typing import Any, Self
 
 import yaml
 
-from lab.shippers.fixes.yaml_nodes import Node, column
+from lab.shippers.fixes.text.yaml_nodes import Node, column
 
 _PLAIN = re.compile(r"(?:--)?[A-Za-z_/](?:[\w./@=+*-]|[: ](?=[\w/]))*(?<! )", re.ASCII)
 """Other texts get quotes, so that no version of YAML reads them as a number, a date or an alias."""

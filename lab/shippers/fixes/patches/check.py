@@ -8,7 +8,7 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.shippers.deployment import Object, ShipperInput, redact
 from lab.shippers.fixes.config import ShipperConfig, read_config
-from lab.shippers.fixes.config_text import parse_config
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.formats.text import section, sections
 from lab.shippers.inputs.credentials import secret_values
@@ -73,7 +73,7 @@ def _comparable(draft: Draft, config: ShipperConfig) -> dict[KeyPath, Object]:
 
 
 def _with_lower_case_keys(tree: dict[str, Any]) -> dict[str, Any]:
-    """Return a config of Fluent Bit with the settings of its inputs in one letter case, because it reads `DB` like `db`."""
+    """Return a config of Fluent Bit with the settings of its inputs in one letter case, which it ignores."""
     for plugin in sections(section(tree, "pipeline").get("inputs")):
         for key in [key for key in plugin if key.lower() not in plugin]:
             plugin[key.lower()] = plugin.pop(key)

@@ -15,8 +15,8 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import Object, ShipperInput
 from lab.shippers.fixes.changes import Changes, unused_path
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.secrets import has_secret, secrets_to_keep_out
-from lab.shippers.fixes.yaml_text import edit_yaml
+from lab.shippers.fixes.patches.secrets import has_secret, secrets_to_keep_out
+from lab.shippers.fixes.text.yaml_text import edit_yaml
 from lab.shippers.formats.text import strings
 from lab.shippers.inputs.draft import Draft, identity, pod_spec, text_field
 from lab.shippers.inputs.manifests import draft_of_files, with_encoded_values

@@ -1,0 +1,1 @@
+"""Finds the places in a chart's values, wrappers and templates that express an edit."""

@@ -1,0 +1,1 @@
+"""Parses and edits YAML and classic configs in place."""
