@@ -9,7 +9,7 @@ seed: 20190115
 
 # This is the control of cascade: the same platform and load, with what happens on any day.
 steady_s: 30
-outage_s: 270     # The faults are active in this phase. A pod takes about 40 s to start on a capped node.
+outage_s: 330     # The faults are active in this phase. A pod takes 40 to 80 s to start on a capped node.
 recovery_s: 45
 metastable_after_s: 45
 
@@ -32,11 +32,12 @@ shape:
 faults:
   - fault: rolling-update
     inject_at_s: 0
-    heal_at_s: 270
+    heal_at_s: 330
     pause_s: 2
+  # Kafka returns while the first new pod's containers are being created. A return while they start costs more: see docs/results.md.
   - fault: pause-broker
-    inject_at_s: 130
-    heal_at_s: 140
+    inject_at_s: 0
+    heal_at_s: 10
 
 expected:
   verdict: held
