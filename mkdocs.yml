@@ -80,6 +80,7 @@ nav:
       - reference/scenarios.md
       - reference/steps.md
       - reference/scorecard.md
+      - reference/shipper-fix.md
       - reference/measurements.md
       - reference/shipper-inputs.md
       - reference/shippers-in-experiments.md

@@ -7,10 +7,10 @@ import yaml
 
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.fixes.config import read_config
-from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.edits import CHOICES, edits_of
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.rules.table import find_fixes
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.inputs.detect import read_input
 from lab.shippers.inputs.draft import Draft
 from tests.shipper_inputs import load, manifests, write

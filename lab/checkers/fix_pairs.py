@@ -87,8 +87,8 @@ def judge_patch(patched: ShipperVerdict, original: ShipperVerdict) -> tuple[FixO
         return "no fix", f"The patched deployment is worse than the original in {', '.join(worse)}."
     if over := [new.name for new, old in zip(patched.cost, original.cost, strict=False) if new.outcome == "failed" != old.outcome]:
         return "no fix", f"The patched deployment exceeds the limit on {', '.join(over)}, and the original does not."
-    # Such a scenario may have become worse.
-    if unknown := [one.scenario for one in patched.scenarios if one.outcome == "unknown"]:
+    both = zip(patched.scenarios, original.scenarios, strict=True)
+    if unknown := [new.scenario for new, old in both if new.outcome == "unknown" and not (new.happened and _loses_more(old, new))]:
         return "unknown", f"The result is unknown in {', '.join(unknown)}; the report of the test says why."
     if patched.name == original.name:
         return "no fix", "None of the settings that the lab knows, and may use, has prevented a loss."
@@ -109,17 +109,22 @@ def _differing_in(fix: str, versions: Versions) -> Iterator[tuple[str, str]]:
 
 def _pairs(test: str, fix: Fix, with_it: ShipperVerdict, without: ShipperVerdict) -> Iterator[Pair]:
     for better, worse in zip(with_it.scenarios, without.scenarios, strict=True):
-        is_claimed = (worse.copy_of or worse.scenario) in fix.scenarios and worse.outcome == "failed"
+        is_claimed = (worse.copy_of or worse.scenario) in fix.scenarios
         if is_claimed and better.count and worse.count and better.happened and worse.happened and _loses_more(worse, better):
             missing = {"missing_with": better.count.missing, "missing_without": worse.count.missing}
-            yield Pair(scenario=worse.scenario, stuck_without=worse.count.stuck, test=test, **missing)
+            yield Pair(scenario=worse.scenario, stuck_without=worse.count.stuck, saturated=worse.outcome == "unknown", test=test, **missing)
 
 
 def _loses_more(one: ScenarioVerdict, other: ScenarioVerdict) -> bool:
-    """Return whether `one` is known to have lost more. An unknown count of `other` is an upper bound."""
-    if not one.is_loss or one.count is None or other.count is None:
+    """Return whether `one` is known to have lost more. An unknown count of `other` is an upper bound.
+
+    A machine without spare CPU makes a single result unknown. It slows both versions alike, so their counts can still be compared.
+    """
+    if one.count is None or other.count is None or not one.count.is_certain_loss:
+        return False
+    if not one.is_loss and not (one.count.lost and one.happened):
         return False
     if one.count.stuck and not other.count.stuck:
         return True
     lines = other.count.missing
-    return one.count.missing > (max(lines * LOSS_RATIO_MIN, lines + LOSS_LINES_MIN) if lines else 0)
+    return (one.count.missing if one.is_loss else one.count.lost) > (max(lines * LOSS_RATIO_MIN, lines + LOSS_LINES_MIN) if lines else 0)

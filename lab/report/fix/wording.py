@@ -142,4 +142,5 @@ def _describe_harm(fix: TriedFix) -> str:
 def _describe_pair(pair: Pair) -> str:
     stuck = ", where the shipper was stuck" if pair.stuck_without else ""
     counts = f"{pluralize(pair.missing_with, 'missing line')} with this fix, and {pair.missing_without:,} without it{stuck}"
-    return f"In {pair.scenario}{f' ({pair.test})' if pair.test else ''}, the lab counted {counts}."
+    busy = " Both ran on a machine that had no CPU to spare for a while." if pair.saturated else ""
+    return f"In {pair.scenario}{f' ({pair.test})' if pair.test else ''}, the lab counted {counts}.{busy}"

@@ -14,12 +14,16 @@ class _Stored(BaseModel):
 
 
 class Pair(_Stored):
-    """Holds the missing lines in one scenario of two deployments that ran side by side, and differ in one fix alone."""
+    """Holds the missing lines in one scenario of two deployments that ran side by side, and differ in one fix alone.
+
+    `saturated` says that the machine had no CPU to spare for a while, so that a faster one might have lost less.
+    """
 
     scenario: str
     missing_with: int
     missing_without: int
     stuck_without: bool = False
+    saturated: bool = False
     test: str = ""
 
 

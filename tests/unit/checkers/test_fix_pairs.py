@@ -15,13 +15,13 @@ A, B, C = (Fix(name, SCENARIOS, "A cause.") for name in "abc")
 def judge(tmp_path_factory):
     """Return a function that judges versions, whose outcomes a function gives for their fixes."""
 
-    def judge(versions, outcomes_of):
+    def judge(versions, outcomes_of, saturation=""):
         shippers = [FLUENT_BIT.model_copy(update={"name": name}) for name in versions]
         rows = zip(*(outcomes_of(fixes) for fixes in versions.values()), strict=True)
         outcomes = {
             name: [outcome(lost=one) if isinstance(one, int) else one for one in row] for name, row in zip(SCENARIOS, rows, strict=True)
         }
-        return judge_folder(store(tmp_path_factory.mktemp("test"), outcomes, shippers=shippers)).scorecard
+        return judge_folder(store(tmp_path_factory.mktemp("test"), outcomes, shippers=shippers, saturation=saturation)).scorecard
 
     return judge
 
@@ -54,6 +54,15 @@ def test_a_difference_within_the_scatter_proves_nothing(judge, with_it, without,
 @pytest.mark.parametrize("without", [outcome(never_arrived=300, still_arriving=True), outcome(lost=300, happened=False)])
 def test_a_doubtful_loss_proves_nothing(judge, without):
     assert not evidence_of(judge, [A], lambda fixes: (0 if fixes else without, 0))[0].proven()
+
+
+@pytest.mark.parametrize(("without", "is_proven"), [(outcome(lost=700), True), (outcome(never_arrived=700), False)])
+def test_on_a_saturated_machine_only_skipped_lines_prove_a_fix(judge, without, is_proven):
+    evidence, versions = Evidence(), first_versions([A])
+    card = judge(versions, lambda fixes: (0, 0 if fixes else without), "The machine had no CPU to spare.")
+    evidence.add("test-1", card, versions, [A])
+    assert card.shippers[0].scenarios[1].outcome == "unknown"
+    assert [pair.saturated for pair in evidence.pairs["a"]] == [True] * is_proven
 
 
 def test_a_loss_in_another_scenario_proves_nothing(judge):
@@ -89,6 +98,7 @@ def test_one_of_two_fixes_with_the_same_effect_is_proven_by_the_second_test(judg
         ((300, 0), (0, 1), "no fix"),
         ((300, 700), (0, outcome(never_arrived=700, stuck=True)), "no fix"),
         ((300, 0), (0, outcome(never_arrived=5, still_arriving=True)), "unknown"),
+        ((300, 700), (0, outcome(never_arrived=5, still_arriving=True)), "partly fixed"),
         ((0, 0), (0, 0), "no loss"),
     ],
 )

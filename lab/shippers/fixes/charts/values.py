@@ -19,16 +19,16 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import Object, ShipperInput
 from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact, render_with
 from lab.shippers.fixes.charts.chart_values import read_chart_values
-from lab.shippers.fixes.config import ShipperConfig, read_config
-from lab.shippers.fixes.text.config_text import edit_config, parse_config
 from lab.shippers.fixes.charts.config_ways import ConfigChange
-from lab.shippers.fixes.edits import AddVolume, ConfigEdit, Edit
 from lab.shippers.fixes.charts.layers import Layer, ValueChange, Values, Way
-from lab.shippers.fixes.objects import pod_changes
 from lab.shippers.fixes.charts.pod_ways import PodChange
 from lab.shippers.fixes.charts.tree_search import as_texts, dotted, nodes
-from lab.shippers.fixes.text.trees import edit_tree, value_at
 from lab.shippers.fixes.charts.wrappers import find_layers, wrapper_files
+from lab.shippers.fixes.config import ShipperConfig, read_config
+from lab.shippers.fixes.edits import AddVolume, ConfigEdit, Edit
+from lab.shippers.fixes.objects import pod_changes
+from lab.shippers.fixes.text.config_text import edit_config, parse_config
+from lab.shippers.fixes.text.trees import edit_tree, value_at
 from lab.shippers.inputs.detect import is_plain_chart, read_input
 from lab.shippers.inputs.overlay import overlaid, real_path
 from lab.shippers.inputs.release import Release

@@ -8,8 +8,8 @@ from typing import Any
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.shippers.deployment import ShipperInput
-from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.charts.layers import Layer
+from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.text.trees import value_at
 from lab.shippers.formats.text import TextFile, decode, section, sections, strings, yaml_documents
 from lab.shippers.inputs.detect import chart_reference

@@ -8,8 +8,8 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.shippers.deployment import Object, ShipperInput, redact
 from lab.shippers.fixes.config import ShipperConfig, read_config
-from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.edits import KeyPath
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.formats.text import section, sections
 from lab.shippers.inputs.credentials import secret_values
 from lab.shippers.inputs.draft import Draft, identity, text_field

@@ -11,10 +11,10 @@ from lab.core.errors import Refused
 from lab.shippers.deployment import Object
 from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.text.config_text import edit_config
 from lab.shippers.fixes.edits import ConfigEdit, Edit, KeyPath, PodEdit
-from lab.shippers.fixes.text.line_ends import to_unix
 from lab.shippers.fixes.objects import pod_changes
+from lab.shippers.fixes.text.config_text import edit_config
+from lab.shippers.fixes.text.line_ends import to_unix
 from lab.shippers.fixes.text.trees import value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
 from lab.shippers.formats.text import TextFile, listed, section, yaml_documents

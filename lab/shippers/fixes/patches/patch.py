@@ -11,17 +11,17 @@ from pathlib import Path
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.shippers.deployment import ShipperInput, redact
-from lab.shippers.fixes.patches import kustomize
 from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, new_values_files, read_exact, render_with
-from lab.shippers.fixes.patches.check import differences, generated_places
+from lab.shippers.fixes.charts.values import edit_chart
 from lab.shippers.fixes.config import ShipperConfig, read_config
+from lab.shippers.fixes.edits import ConfigEdit, Edit
+from lab.shippers.fixes.objects import apply_edits
+from lab.shippers.fixes.patches import kustomize
+from lab.shippers.fixes.patches.check import differences, generated_places
 from lab.shippers.fixes.patches.config_files import edit_config_files
 from lab.shippers.fixes.patches.diff import ChangedFile, apply_folder, git_diff, readable_diff
-from lab.shippers.fixes.edits import ConfigEdit, Edit
 from lab.shippers.fixes.patches.manifest_files import edit_manifests
-from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.secrets import config_credentials, has_secret, secrets_to_keep_out
-from lab.shippers.fixes.charts.values import edit_chart
 from lab.shippers.inputs.credentials import secret_values
 from lab.shippers.inputs.detect import read_input
 from lab.shippers.inputs.draft import Draft

@@ -4,8 +4,8 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
-from lab.shippers.fixes.text.classic_text import as_text, edit_classic, is_classic, parse_classic, says
 from lab.shippers.fixes.edits import ConfigEdit, KeyPath
+from lab.shippers.fixes.text.classic_text import as_text, edit_classic, is_classic, parse_classic, says
 from lab.shippers.fixes.text.line_ends import to_unix
 from lab.shippers.fixes.text.trees import has_key, plain, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml

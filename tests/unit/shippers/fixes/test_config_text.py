@@ -6,8 +6,8 @@ import numpy as np
 import pytest
 
 from lab.core.errors import Refused
-from lab.shippers.fixes.text.config_text import edit_config, parse_config
 from lab.shippers.fixes.edits import ConfigEdit
+from lab.shippers.fixes.text.config_text import edit_config, parse_config
 
 INPUTS = ("pipeline", "inputs")
 FIRST = (*INPUTS, 0)

@@ -8,9 +8,9 @@ import pytest
 from lab.core.errors import Refused
 from lab.shippers.deployment import ShipperInput
 from lab.shippers.fixes.config import read_config
-from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, SetSecurityContext
 from lab.shippers.fixes.objects import apply_edits, config_place, pod_changes
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.inputs.detect import read_input
 from lab.shippers.inputs.draft import pod_spec
 from tests.shipper_inputs import fluent_bit, kubernetes_object, manifests, write

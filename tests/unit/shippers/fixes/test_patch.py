@@ -20,10 +20,10 @@ import yaml
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.shippers.deployment import ShipperInput
-from lab.shippers.fixes.patches import patch as patches
 from lab.shippers.fixes.changes import render_with
-from lab.shippers.fixes.patches.check import differences
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, SetSecurityContext
+from lab.shippers.fixes.patches import patch as patches
+from lab.shippers.fixes.patches.check import differences
 from lab.shippers.fixes.patches.patch import write_patch
 from lab.shippers.inputs.detect import read_input
 from lab.shippers.inputs.draft import pod_spec
