@@ -21,7 +21,7 @@ class Evidence:
 
     Args:
         pairs: the scenarios that lost more without it.
-        harm: the scenarios that are worse than the original with it, and not without it.
+        harm: the scenarios that are worse than the original in every version with it, and not in one that lacks it alone.
     """
 
     pairs: dict[str, list[Pair]] = field(default_factory=dict)
@@ -30,14 +30,14 @@ class Evidence:
     def add(self, test: str, card: Scorecard, versions: Versions, fixes: Sequence[Fix]) -> None:
         """Compare all versions of a test that differ in one fix alone."""
         verdicts = {shipper.name: shipper for shipper in card.shippers}
+        worse = {name: worse_scenarios(verdict, verdicts[ORIGINAL]) for name, verdict in verdicts.items()}
         for fix in fixes:
+            pairs, harm = self.pairs.setdefault(fix.name, []), self.harm.setdefault(fix.name, [])
+            holders = [name for name in versions if fix.name in versions[name]]
             for larger, smaller in _differing_in(fix.name, versions):
-                with_it, without = verdicts[larger], verdicts[smaller]
-                pairs = self.pairs.setdefault(fix.name, [])
-                pairs += [new for new in _pairs(test, fix, with_it, without) if new.scenario not in {old.scenario for old in pairs}]
-                worse_anyway = worse_scenarios(without, verdicts[ORIGINAL])
-                harm = [name for name in worse_scenarios(with_it, verdicts[ORIGINAL]) if name not in worse_anyway]
-                self.harm.setdefault(fix.name, []).extend(harm)
+                known = {pair.scenario for pair in pairs}
+                pairs += [pair for pair in _pairs(test, fix, verdicts[larger], verdicts[smaller]) if pair.scenario not in known]
+                harm += [one for one in worse[larger] if one not in worse[smaller] and all(one in worse[name] for name in holders)]
 
     def proven(self) -> frozenset[str]:
         """Return the fixes that have prevented a loss, and have made nothing worse."""

@@ -13,6 +13,7 @@ from lab.checkers.fix_pairs import ORIGINAL, Evidence, Versions, best_version, f
 from lab.checkers.scorecard import Scorecard
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
+from lab.core.formatting import pluralize
 from lab.live.console import LabConsole
 from lab.runner.folder import run_folder
 from lab.shippers.fixes.edits import Fix
@@ -44,10 +45,13 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     evidence, test, versions = Evidence(), FIRST_TEST, first_versions(plan.candidates)
     card = _run_test(plan, versions, folder / test, console)
     evidence.add(test, card, versions, plan.candidates)
+    original, first = card.shippers[0], next(one for one in card.shippers if one.name == best_version(card, versions, evidence))
+    unexplained = worse_scenarios(first, original)
     # The patch must itself have run beside the original. A fix can also look needless because another one has the same effect.
-    has_loss = any(one.is_loss for one in card.shippers[0].scenarios)
-    if has_loss and len(plan.candidates) - len(evidence.proven()) > 1 and len(second := second_versions(plan.candidates, evidence)) > 1:
-        console.line("", "Several fixes have not proven useful, so a second test runs the patch without them.")
+    has_unproven = original.outcome in ("failed", "unknown") and len(plan.candidates) - len(evidence.proven()) > 1
+    if (unexplained or has_unproven) and len(second := second_versions(plan.candidates, evidence)) > 1:
+        reason = f"No single fix explains why {', '.join(unexplained)} got worse" if unexplained else "Several fixes are not proven"
+        console.line("", f"{reason}, so a second test runs the proven fixes.")
         test, versions = SECOND_TEST, second
         card = _run_test(plan, versions, folder / test, console)
         evidence.add(test, card, versions, plan.candidates)
@@ -59,6 +63,11 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     patch = plan.patch(fixes)
     write_atomically(folder / PATCH_FILE, patch.diff)
     notes = [*patch.notes, *_where_to_apply(patch)]
+    notes += [
+        f"In {FIRST_TEST}, {name} was worse with these fixes. That did not repeat, so it may be a matter of timing." for name in unexplained
+    ]
+    if card.untried:
+        notes.append(f"The patch is not tested in {pluralize(len(card.untried), 'scenario')} that `--thorough` also runs.")
     update = {
         "diff": patch.shown_diff(plan.original.secrets),
         "buffer_bytes": min((fix.buffer_bytes for fix in fixes if fix.buffer_bytes), default=0),

@@ -17,7 +17,7 @@ receivers:
 processors:
   # This step must stay.
   transform/mask:
-    log_statements: ['replace_pattern(log.body, "upstreams", "XXXXXXXXX")']
+    log_statements: ['replace_pattern(log.body, "upstreams", "xxxxxxxxx")']
 exporters:
   kafka/central:
     brokers: [kafka.example.com:9092]

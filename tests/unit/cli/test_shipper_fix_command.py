@@ -95,6 +95,18 @@ def test_no_patch_is_offered_or_written_if_a_scenario_gets_worse(lab, made_up):
     assert [(fix["state"], fix["worse"]) for fix in result()["fixes"]] == [("harmful", ["control"])]
 
 
+@pytest.mark.parametrize(("tests_with_the_loss", "code"), [(1, 0), (2, 6)])
+def test_a_new_loss_that_no_single_fix_explains_is_tested_again(lab, made_up, tests_with_the_loss, code):
+    def lost(scenario, config):
+        has_all = all(setting in config for setting in SETTINGS.values())
+        return int(has_all and len(made_up.tests) <= tests_with_the_loss) if scenario == "control" else needs_its_setting(scenario, config)
+
+    made_up.lost = lost
+    answer = lab("shipper", "fix", "team.conf", *BOTH, "--scenario", "control", "--out", "out")
+    assert (answer.code, len(made_up.tests), Path("out/fix.patch").exists()) == (code, 2, code == 0), answer.text
+    assert ("control was worse with these fixes" in " ".join(result()["notes"])) == (code == 0)
+
+
 def test_a_stored_test_gives_the_scenarios_and_narrows_the_fixes(lab, made_up):
     made_up.lost = lambda scenario, config: 0 if scenario == "outage" else needs_its_setting(scenario, config)
     assert lab("shipper", "test", "team.conf", *BOTH, "--out", "before").code == 1
