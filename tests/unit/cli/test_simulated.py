@@ -78,7 +78,7 @@ def test_repeats_have_a_seed_and_a_folder_each_and_one_summary(tmp_path: Path) -
 def test_a_cpu_limit_on_the_sidecars_is_the_one_component_that_is_simulated(cpu: str, cores: float | None, tmp_path: Path) -> None:
     remedy = Path("manifests/mitigations/sidecar-limit")
     (tmp_path / "kustomization.yml").write_text((remedy / "kustomization.yaml").read_text())
-    (tmp_path / "logger.yaml").write_text((remedy / "logger.yaml").read_text().replace("cpu: 10m", f"cpu: {cpu}"))
+    (tmp_path / "logger.yaml").write_text((remedy / "logger.yaml").read_text().replace("cpu: 15m", f"cpu: {cpu}"))
     assert sidecar_limit_cores(str(tmp_path)) == cores
     (tmp_path / "logger.yaml").write_text((tmp_path / "logger.yaml").read_text() + "  minReadySeconds: 3\n")
     assert sidecar_limit_cores(str(tmp_path)) is None

@@ -13,7 +13,7 @@ from lab.platform.overlays import Overlay
 pytestmark = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
 
 DIGEST = "mine:1@sha256:" + "a" * 64
-LIMIT = {"name": "logger", "resources": {"limits": {"cpu": "10m"}}}
+LIMIT = {"name": "logger", "resources": {"limits": {"cpu": "15m"}}}
 
 
 def patch(*containers, namespace="lab", **pod):
@@ -95,4 +95,4 @@ def test_the_simulator_finds_a_limit_in_a_json_patch(tmp_path):
 @pytest.mark.parametrize("has_kubectl", [True, False])
 def test_the_simulator_finds_a_plain_limit_with_and_without_kubectl(monkeypatch, has_kubectl):
     monkeypatch.setattr(components, "can_render", lambda: has_kubectl)
-    assert sidecar_limit_cores("manifests/mitigations/sidecar-limit") == 0.01
+    assert sidecar_limit_cores("manifests/mitigations/sidecar-limit") == 0.015
