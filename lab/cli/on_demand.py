@@ -16,7 +16,7 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, tuple[str, str]]] = {
         "doctor": ("cluster_commands", "Check this machine and show how to fix it."),
         "up": ("cluster_commands", "Start the lab: engine, images, cluster, platform."),
         "run": ("run_commands", "Run an experiment, judge it, and write its report."),
-        "shipper": ("shipper_commands", "Find out when a log shipper loses lines."),
+        "shipper": ("shipper_commands", "Find out when a log shipper loses lines, and fix it."),
         "down": ("cluster_commands", "Heal all faults, then remove the lab."),
     },
     "Runs": {

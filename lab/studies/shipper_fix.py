@@ -47,11 +47,12 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     evidence.add(test, card, versions, plan.candidates)
     original, first = card.shippers[0], next(one for one in card.shippers if one.name == best_version(card, versions, evidence))
     unexplained = worse_scenarios(first, original)
+    uncertain = [one.scenario for one in first.scenarios if one.outcome == "unknown"]
     # The patch must itself have run beside the original. A fix can also look needless because another one has the same effect.
     has_unproven = original.outcome in ("failed", "unknown") and len(plan.candidates) - len(evidence.proven()) > 1
-    if (unexplained or has_unproven) and len(second := second_versions(plan.candidates, evidence)) > 1:
-        reason = f"No single fix explains why {', '.join(unexplained)} got worse" if unexplained else "Several fixes are not proven"
-        console.line("", f"{reason}, so a second test runs the proven fixes.")
+    is_doubtful = bool(unexplained) or judge_patch(first, original)[0] == "unknown"
+    if (is_doubtful or has_unproven) and len(second := second_versions(plan.candidates, evidence)) > 1:
+        console.line("", "The first test has not proven a patch, so a second one runs the fixes that helped.")
         test, versions = SECOND_TEST, second
         card = _run_test(plan, versions, folder / test, console)
         evidence.add(test, card, versions, plan.candidates)
@@ -66,6 +67,7 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     notes += [
         f"In {FIRST_TEST}, {name} was worse with these fixes. That did not repeat, so it may be a matter of timing." for name in unexplained
     ]
+    notes += [f"In {FIRST_TEST}, the result of {name} was unknown with these fixes; its report says why." for name in uncertain]
     if card.untried:
         notes.append(f"The patch is not tested in {pluralize(len(card.untried), 'scenario')} that `--thorough` also runs.")
     update = {

@@ -40,7 +40,7 @@ def test_the_list_of_commands_says_the_first_sentence_of_each(name: str) -> None
 def test_every_command_lists_exit_codes_and_related_commands(path: str) -> None:
     codes = re.search(r"^Exit codes: (0 .*)\.$", ALL[path].epilog, re.MULTILINE)
     assert codes
-    assert all(re.fullmatch(r"([0-5]|70) \D+", each) for each in re.split(r", (?=\d)", codes[1]))
+    assert all(re.fullmatch(r"([0-6]|70) \D+", each) for each in re.split(r", (?=\d)", codes[1]))
     see = re.search(r"^See also: (.*)\.$", ALL[path].epilog, re.MULTILINE)
     assert path == "lab" or see
     assert see is None or set(see[1].split(", ")) <= set(ALL) - {path}

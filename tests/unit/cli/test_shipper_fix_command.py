@@ -41,11 +41,15 @@ class MadeUpLab:
     def __init__(self):
         self.lost, self.tests = needs_its_setting, []
 
+    def outcome(self, scenario, config):
+        lost = self.lost(scenario, config)
+        return outcome(never_arrived=5, still_arriving=True) if lost is None else outcome(lost=lost)
+
     def execute(self, test, out, *_, **__):
         self.tests.append(test)
         configs = [json.dumps([item for item in one.objects if item["kind"] == "ConfigMap"]).lower() for one in test.deployments]
         names = [one.name for scenarios in test.rounds for one in scenarios]
-        outcomes = {name: [outcome(lost=self.lost(name, config)) for config in configs] for name in names}
+        outcomes = {name: [self.outcome(name, config) for config in configs] for name in names}
         return RunOutcome(store(out, outcomes, shippers=test.stored_plan().shippers), "completed", "", None)
 
 
@@ -105,6 +109,16 @@ def test_a_new_loss_that_no_single_fix_explains_is_tested_again(lab, made_up, te
     answer = lab("shipper", "fix", "team.conf", *BOTH, "--scenario", "control", "--out", "out")
     assert (answer.code, len(made_up.tests), Path("out/fix.patch").exists()) == (code, 2, code == 0), answer.text
     assert ("control was worse with these fixes" in " ".join(result()["notes"])) == (code == 0)
+
+
+@pytest.mark.parametrize(("unknown_tests", "code"), [(1, 0), (2, 3)])
+def test_an_unknown_result_is_tested_again(lab, made_up, unknown_tests, code):
+    def lost(scenario, config):
+        return None if scenario == "control" and len(made_up.tests) <= unknown_tests else needs_its_setting(scenario, config)
+
+    made_up.lost = lost
+    answer = lab("shipper", "fix", "team.conf", "--scenario", "control,short-lived-pods", "--out", "out")
+    assert (answer.code, len(made_up.tests), Path("out/fix.patch").exists()) == (code, 2, code == 0), answer.text
 
 
 def test_a_stored_test_gives_the_scenarios_and_narrows_the_fixes(lab, made_up):

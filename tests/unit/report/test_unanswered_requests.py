@@ -49,7 +49,8 @@ def p99_of(numbers: list[float]) -> float:
 
 def test_the_tables_of_a_sweep(judged: dict[str, StoredRun]) -> None:
     runs = {(arm,): [run.verdict] for arm, run in judged.items()}
-    titles, _, *rows = [line.strip("| ").split(" | ") for line in container_runs_markdown(["arm"], runs).splitlines()[2:7]]
+    chain = container_runs_markdown(["arm"], runs).partition("**The chain**")[2]
+    titles, _, *rows = [line.strip("| ").split(" | ") for line in chain.splitlines()[2:7]]
     table = [dict(zip(titles, row, strict=True)) for row in rows]
     assert [row["users' requests after the steady phase: p99"] for row in table] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
     assert [row["users' requests after the steady phase: failed"] for row in table] == ["0\u00a0%", "0\u00a0%", "50\u00a0%"]
