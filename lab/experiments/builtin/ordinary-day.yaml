@@ -34,7 +34,7 @@ faults:
     inject_at_s: 0
     heal_at_s: 330
     pause_s: 2
-  # Kafka returns while the first new pod's containers are being created. A return while they start costs more: see docs/results.md.
+  # Kafka returns while the first new pod's containers are being created. docs/results.md has runs with a later outage.
   - fault: pause-broker
     inject_at_s: 0
     heal_at_s: 10
