@@ -14,7 +14,14 @@ AFTER_BASELINE = "test_vault_secrets"
 """This module inspects what baseline has left, so it runs on that cluster."""
 BEFORE_CASCADE = "test_guarded"
 """This module runs a baseline on two pods, like the killed runners before it."""
-ON_ANY_CLUSTER = ("test_agent", "test_actions", "test_shipper_chart", "test_shipper_fix", "test_shipper_opensearch", "test_shipper_scenarios")
+ON_ANY_CLUSTER = (
+    "test_agent",
+    "test_actions",
+    "test_shipper_chart",
+    "test_shipper_fix",
+    "test_shipper_opensearch",
+    "test_shipper_scenarios",
+)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
