@@ -114,7 +114,7 @@ def allow_connections(number: int) -> None:
 def main(number: str, server: str, workloads: str = "0") -> None:
     """Run until the parent is gone or a signal arrives. The services have the names of images/workload/registration.py."""
     allow_connections(int(number))
-    services = [f"workload-{workload}" for workload in range(int(workloads))] or ["app"]
+    services = [f"workload-{chr(ord('a') + place % 26)}{place // 26 or ''}" for place in range(int(workloads))] or ["app"]
     asyncio.run(keep_queries_open(int(number), server, services))
 
 

@@ -1,7 +1,8 @@
-"""Registers the pod in Consul as one of WORKLOADS services, which are named workload-0, workload-1 and so on.
+"""Registers the pod in Consul as one of WORKLOADS services, which are named workload-a, workload-b and so on.
 
 Each pod stands for one workload, but the pods of a Deployment have no identity of their own. So each name has a lock in Consul, and a pod
 registers the name whose lock it holds. Consul deletes the lock when the pod's agent leaves or fails, and the replacement takes it.
+The names differ in their first letter after the prefix, so that up to 26 of them share one branch of Consul's index (docs/chain.md).
 Source: Consul's documentation, "Sessions".
 """
 
@@ -44,7 +45,7 @@ class Registration:
     """
 
     def __init__(self, workloads: int, port: int) -> None:
-        self.names = [f"workload-{number}" for number in range(workloads)]
+        self.names = [f"workload-{chr(ord('a') + number % 26)}{number // 26 or ''}" for number in range(workloads)]
         self.port = port
         self.session = self.name = self.registered = ""
 

@@ -22,7 +22,10 @@ from lab.probes.vault import NO_CREDENTIALS_REASON
 
 STEPS = ("token", "register", "serve", "deregister", "revoke")
 """A deploy gets a Vault token, registers an instance in Consul, waits for its first response through the balancer, and undoes both."""
-CANARY_SERVICE = "canary"
+CANARY = "canary"
+CANARY_SERVICE = "workload-0-canary"
+"""A deploy changes a workload, so its service is on the workloads' branch of Consul's index (docs/chain.md). The balancer's template
+has the same name."""
 FAILURE_PREFIX = "failed at"
 """The reason of a failed deploy begins with this text, followed by the step."""
 POLL_S = 0.25
@@ -68,13 +71,13 @@ class DeployProbe:
         self._poller = Poller(4, self.interval_s * 0.8)
         # The time makes the name unique, also among earlier runs.
         started = self.clock.utc().strftime("%H%M%S%f")
-        self._names = (f"{CANARY_SERVICE}-{started}-{number}" for number in itertools.count(1))
+        self._names = (f"{CANARY}-{started}-{number}" for number in itertools.count(1))
 
     def sample(self) -> Sequence[Reading]:
         """Return `deploy_ms` up to the first response (missing if a step failed), and the total `deploys_failed` for each step."""
         deployer, instance = self.deployer, next(self._names)
         if deployer is None:
-            return [Reading("deploy_ms", CANARY_SERVICE, None, NO_CREDENTIALS_REASON)]
+            return [Reading("deploy_ms", CANARY, None, NO_CREDENTIALS_REASON)]
         return self._poller.poll(lambda: self._run_deploy(instance, deployer), self.name)
 
     def _run_deploy(self, instance: str, deployer: AppRoleCredentials) -> Sequence[Reading]:
@@ -95,8 +98,8 @@ class DeployProbe:
         except LabError as error:
             failed = self._count_failures(step)
             self._clean_up(step, instance, issued)
-            return [Reading("deploy_ms", CANARY_SERVICE, None, f"{FAILURE_PREFIX} {step}: {reason(error)}"), *failed]
-        return [Reading("deploy_ms", CANARY_SERVICE, took_ms), *self._count_failures(None)]
+            return [Reading("deploy_ms", CANARY, None, f"{FAILURE_PREFIX} {step}: {reason(error)}"), *failed]
+        return [Reading("deploy_ms", CANARY, took_ms), *self._count_failures(None)]
 
     def _count_failures(self, failed_step: str | None) -> list[Reading]:
         with self._lock:

@@ -109,8 +109,8 @@ data:
 
     # Each canary has its own path, so that an answer cannot come from a leftover of an earlier deploy.
     backend canaries
-        http-request return status 404 unless { path /canary/-{{ range service "canary" }} /canary/{{ .ID }}{{ end }} }
-    {{- range service "canary" }}
+        http-request return status 404 unless { path /canary/-{{ range service "workload-0-canary" }} /canary/{{ .ID }}{{ end }} }
+    {{- range service "workload-0-canary" }}
         use-server {{ .Node }}:{{ .ID }} if { path /canary/{{ .ID }} }
         server {{ .Node }}:{{ .ID }} {{ .Address }}:{{ .Port }}
     {{- end }}

@@ -12,6 +12,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from string import ascii_lowercase
 
 import psutil
 import pytest
@@ -121,7 +122,7 @@ def test_a_workload_keeps_its_service_when_its_pod_is_replaced(baseline: Watched
     cluster = open_main()
 
     def instances() -> list[set[str]]:
-        return [cluster.consul().healthy_instances(f"workload-{number}") for number in range(PODS)]
+        return [cluster.consul().healthy_instances(f"workload-{letter}") for letter in ascii_lowercase[:PODS]]
 
     wait_for(lambda: all(instances()), RECOVERED_WITHIN_S)
     (old,), *others = instances()

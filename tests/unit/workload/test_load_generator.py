@@ -139,7 +139,7 @@ def test_blocking_queries_resume_at_the_last_index_or_reset_to_zero(server, star
     assert "".join(server.queries).startswith(indices)
 
 
-@pytest.mark.parametrize(("workloads", "watched"), [(0, {"app": 6}), (3, {"workload-0": 2, "workload-1": 2, "workload-2": 2})])
+@pytest.mark.parametrize(("workloads", "watched"), [(0, {"app": 6}), (3, {"workload-a": 2, "workload-b": 2, "workload-c": 2})])
 def test_blocking_queries_are_spread_evenly_over_the_services(server, start, workloads, watched):
     server.later = {"0": "5"}
     start(watches=6, workloads=workloads)

@@ -70,7 +70,7 @@ def new_pod(monkeypatch, consul):
     return lambda: registration.Registration(3, 8080)
 
 
-NAMES = ["workload-0", "workload-1", "workload-2"]
+NAMES = ["workload-a", "workload-b", "workload-c"]
 
 
 def test_pods_that_start_together_get_different_names(consul, new_pod):
