@@ -44,7 +44,7 @@ nav:
       - first-steps.md
       - trouble.md
   - Log shippers:
-      - your-image.md
+      - shipper-tutorial.md
       - shippers.md
   - The cascade:
       - chain.md
