@@ -35,12 +35,12 @@ def test_a_service_without_instances_is_woken_when_another_workload_gains_or_los
     assert woken(services, 5, LEFT, LEFT, FAILED, SERVING) == {0, 1, services.name_of[3]}
 
 
-def test_a_canary_wakes_the_services_without_instances_once_no_workload_has_one() -> None:
+def test_a_deploy_wakes_only_the_services_without_instances() -> None:
     services = three_services()
-    for at_s, last, expected in ((1, SERVING, set()), (3, LEFT, {0, 1, 2})):
-        woken(services, at_s, LEFT, LEFT, last)
-        services.note_change_of_other_service()
-        assert woken(services, at_s + 1, LEFT, LEFT, last) == expected
+    for at_s, states, expected in ((1, (SERVING, SERVING, SERVING), set()), (3, (LEFT, LEFT, SERVING), {0, 1})):
+        woken(services, at_s, *states)
+        services.note_deploy()
+        assert woken(services, at_s + 1, *states) == expected
 
 
 def test_a_new_pod_waits_for_a_name_and_takes_that_of_the_pod_that_leaves() -> None:

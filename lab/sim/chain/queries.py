@@ -113,7 +113,7 @@ class WorkloadQueries(BlockingQueries):
 
     def note_deploy(self) -> None:
         """Pass the change on to the services."""
-        self.services.note_change_of_other_service()
+        self.services.note_deploy()
 
 
 def create_queries(experiment: Experiment, plan: Scenario, costs: Costs, rng: np.random.Generator) -> BlockingQueries:

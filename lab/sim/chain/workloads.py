@@ -5,7 +5,7 @@ agent's instance stays in the catalog as critical; that of an agent that left is
 
 A query waits for a change of its own service. If the service has no instance, Consul 1.2 waits on the nearest branch of its index of
 names, and answers with the index of the whole catalog. So such a query is answered whenever an instance of any workload is added or
-deleted. Other services, such as the canary, are on other branches, and only wake it once no workload has an instance.
+deleted. The canary of the deploys is on the same branch. All workloads are assumed to be too, which holds for up to 26 of them.
 
 Sources: consul agent/consul/state/catalog.go (CheckServiceNodes, maxIndexForService), issue 4810; go-immutable-radix SeekPrefixWatch.
 """
@@ -42,9 +42,9 @@ class WorkloadServices:
         self._branch_changed = False
         self._rng = rng
 
-    def note_change_of_other_service(self) -> None:
-        """Record that an instance of a service that is no workload was added."""
-        self._branch_changed |= not self.instances.any()
+    def note_deploy(self) -> None:
+        """Record that a deploy has added its canary to the workloads' branch."""
+        self._branch_changed = True
 
     def simulate_second(self, at_s: int, states: NDArray[np.int8]) -> NDArray[np.int64]:
         """Simulate one second with these (K,) states of the known pods, and return the services whose queries are woken."""
