@@ -7,6 +7,7 @@ As in real pods, writing a line is cheap and shipping it is expensive.
     GET /log?lines=N   logs N lines, at most LINES_MAX, for a synthetic log burst
     GET /count         {"pod": ..., "written": ...}
     GET /healthz       ok
+    GET /retire        hands the pod's own service to a waiting pod; status 503 until that one is registered
 """
 
 # pathlib costs as much to import as the rest of this program.
@@ -19,6 +20,10 @@ import sys
 import time
 
 import tally
+
+TYPE_CHECKING = False  # Importing typing for this name would slow down the start.
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 LINES_PER_REQUEST = int(os.environ.get("LINES_PER_REQUEST", "20"))
 """A service that calls a few others logs some tens of lines per page."""
@@ -85,11 +90,13 @@ class LogFile:
         self._count()
 
 
-def answer(log: LogFile, target: str) -> tuple[str, str]:
+def answer(log: LogFile, target: str, retire: "Callable[[], bool] | None" = None) -> tuple[str, str]:
     """Return the HTTP status and the body for a request target."""
     path, _, query = target.partition("?")
     if path == "/healthz":
         return "200 OK", "ok\n"
+    if path == "/retire":
+        return ("200 OK", "retired\n") if retire is None or retire() else ("503 Service Unavailable", "not replaced yet\n")
     if path == "/count":
         return "200 OK", f'{{"pod": "{tally.POD}", "written": {log.written}}}\n'
     if path == "/":
@@ -104,7 +111,7 @@ def answer(log: LogFile, target: str) -> tuple[str, str]:
     return "404 Not Found", "no such page\n"
 
 
-def serve(log: LogFile, connection: socket.socket) -> None:
+def serve(log: LogFile, connection: socket.socket, retire: "Callable[[], bool] | None" = None) -> None:
     """Answer one request."""
     connection.settimeout(CLIENT_TIMEOUT_S)
     head = b""
@@ -118,7 +125,7 @@ def serve(log: LogFile, connection: socket.socket) -> None:
         status, body = "405 Method Not Allowed", "only GET\n"
     else:
         try:
-            status, body = answer(log, parts[1].decode("latin-1"))
+            status, body = answer(log, parts[1].decode("latin-1"), retire)
         except OSError as error:
             status, body = "507 Insufficient Storage", f"{error.strerror}\n"
     text = f"HTTP/1.1 {status}\r\nContent-Length: {len(body)}\r\nConnection: close\r\n\r\n{body}"
@@ -130,16 +137,19 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     log = LogFile()
     listener = socket.create_server(("", PORT), backlog=512)
+    retire = None
     if WORKLOADS:
         import threading  # noqa: PLC0415  # Pods without a service of their own start faster without these imports.
 
         from registration import Registration  # noqa: PLC0415
 
-        threading.Thread(target=Registration(WORKLOADS, PORT).run, daemon=True).start()
+        registration = Registration(WORKLOADS, PORT)
+        threading.Thread(target=registration.run, daemon=True).start()
+        retire = registration.retire
     while True:
         connection, _ = listener.accept()
         try:
-            serve(log, connection)
+            serve(log, connection, retire)
         except OSError as error:
             print(f"a client disconnected: {error}", file=sys.stderr, flush=True)
         finally:

@@ -2,13 +2,16 @@
 
 Each pod stands for one workload, but the pods of a Deployment have no identity of their own. So each name has a lock in Consul, and a pod
 registers the name whose lock it holds. Consul deletes the lock when the pod's agent leaves or fails, and the replacement takes it.
+In a rolling update, the old pod frees the name before it ends, so that the service always has an instance.
 The names differ in their first letter after the prefix, so that up to 26 of them share one branch of Consul's index (docs/chain.md).
 Source: Consul's documentation, "Sessions".
 """
 
+import contextlib
 import json
 import os
 import socket
+import threading
 import time
 from typing import Any
 
@@ -48,10 +51,12 @@ class Registration:
         self.names = [f"workload-{chr(ord('a') + number % 26)}{number // 26 or ''}" for number in range(workloads)]
         self.port = port
         self.session = self.name = self.registered = ""
+        self.is_replaced = False
+        self._handover: threading.Thread | None = None
 
     def run(self) -> None:
-        """Run forever. Errors are expected while the agent starts, and while Consul is overloaded."""
-        while True:
+        """Run until the pod retires. Errors are expected while the agent starts, and while Consul is overloaded."""
+        while self._handover is None:
             try:
                 self.step()
             except (OSError, ValueError):
@@ -68,9 +73,26 @@ class Registration:
             self._register("")
             self.name = self._wait_for_free_name()
 
+    def retire(self) -> bool:
+        """Hand the name over in the background, again if that failed, and return whether it is done."""
+        if not self.is_replaced and not (self._handover and self._handover.is_alive()):
+            self._handover = threading.Thread(target=self.hand_over, daemon=True)
+            self._handover.start()
+        return self.is_replaced
+
+    def hand_over(self) -> None:
+        """Free the name, stay registered, and wait until the service has a second instance."""
+        with contextlib.suppress(OSError, ValueError):
+            if self.session:
+                request("PUT", f"/v1/session/destroy/{self.session}")
+            instances, index = [], 0
+            while self.registered and len(instances or ()) < 2:  # noqa: PLR2004
+                instances, index = request("GET", f"/v1/catalog/service/{self.registered}?index={index}&wait={WAIT_S}s")
+            self.is_replaced = True
+
     def _register(self, name: str) -> None:
         if name and name != self.registered:
-            check = {"HTTP": f"http://127.0.0.1:{self.port}/healthz", "Interval": "10s", "Timeout": "5s"}
+            check = {"HTTP": f"http://127.0.0.1:{self.port}/healthz", "Interval": "10s", "Timeout": "5s", "Status": "passing"}
             request("PUT", "/v1/agent/service/register", {"ID": SERVICE_ID, "Name": name, "Port": self.port, "Check": check})
         elif self.registered and not name:
             request("PUT", f"/v1/agent/service/deregister/{SERVICE_ID}")

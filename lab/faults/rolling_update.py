@@ -21,6 +21,11 @@ _OLDEST_POD_OF_FULLEST_NODE = (
     "END { print pod }'"
 )
 """A Deployment also ends an old pod of the fullest node first, which keeps the nodes equally full."""
+HANDOVER_TRIES = 15
+_HAND_OVER_SERVICE = (
+    f"for _ in $(seq {HANDOVER_TRIES}); do {KUBECTL} get --raw /api/v1/namespaces/lab/pods/$old:8080/proxy/retire && break; sleep 1; done"
+)
+"""The old pod's own service passes to the new pod (images/workload/registration.py). A pod that does not answer is ended anyway."""
 
 
 class RollingUpdate(Fault):
@@ -42,7 +47,9 @@ class RollingUpdate(Fault):
         steps = (
             f"{KUBECTL} scale deployment/app --replicas=$((pods + 1))",
             f"until {KUBECTL} rollout status deployment/app; do sleep 1; done",
-            f"{KUBECTL} annotate pod $({_OLDEST_POD_OF_FULLEST_NODE}) --overwrite controller.kubernetes.io/pod-deletion-cost=-1",
+            f"old=$({_OLDEST_POD_OF_FULLEST_NODE})",
+            f"{KUBECTL} annotate pod $old --overwrite controller.kubernetes.io/pod-deletion-cost=-1",
+            _HAND_OVER_SERVICE,
             f"{KUBECTL} scale deployment/app --replicas=$pods",
             f"sleep {self.pause_s:g}",
         )

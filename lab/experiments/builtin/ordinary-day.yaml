@@ -9,7 +9,7 @@ seed: 20190115
 
 # This is the control of cascade: the same platform and load, with what happens on any day.
 steady_s: 30
-outage_s: 330     # The faults are active in this phase. A pod takes 40 to 80 s to start on a capped node.
+outage_s: 350     # The faults are active in this phase. A pod takes 40 to 80 s to start on a capped node.
 recovery_s: 45
 metastable_after_s: 45
 
@@ -30,14 +30,14 @@ shape:
   node_grace_period_s: 20
 
 faults:
-  - fault: rolling-update
-    inject_at_s: 0
-    heal_at_s: 330
-    pause_s: 2
   # Kafka returns while the first new pod's containers are being created. docs/results.md has runs with a later outage.
   - fault: pause-broker
     inject_at_s: 0
     heal_at_s: 10
+  - fault: rolling-update
+    inject_at_s: 0
+    heal_at_s: 350
+    pause_s: 2
 
 expected:
   verdict: held

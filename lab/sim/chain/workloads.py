@@ -10,15 +10,11 @@ deleted. The canary of the deploys is on the same branch. All workloads are assu
 Sources: consul agent/consul/state/catalog.go (CheckServiceNodes, maxIndexForService), issue 4810; go-immutable-radix SeekPrefixWatch.
 """
 
-from collections import defaultdict
-
 import numpy as np
 from numpy.typing import NDArray
 
 NOT_SERVING, SERVING, FAILED, LEFT = range(4)
 """The catalog has a pod in one of these states. The last two are those of its agent."""
-HEALTH_CHECK_INTERVAL_S = 10.0
-"""The pods' own health checks run this often, and the first success makes a service pass (manifests/workload/app.yaml)."""
 
 
 class WorkloadServices:
@@ -36,7 +32,6 @@ class WorkloadServices:
         self._holders = dict(self.name_of)
         self._free: dict[int, None] = {}
         self._nameless: dict[int, None] = {}
-        self._first_checks: defaultdict[int, list[int]] = defaultdict(list)
         self._states = np.full(services, SERVING, np.int8)
         self._changed: list[int] = []
         self._branch_changed = False
@@ -53,7 +48,7 @@ class WorkloadServices:
         known = len(self._states)
         for pod in (*np.flatnonzero(states[:known] != self._states), *(known + np.flatnonzero(states[known:]))):
             self._apply_state(int(pod), int(states[pod]))
-        woken = np.array([*self._changed, *self._first_checks.pop(at_s, ())], np.int64)
+        woken = np.array(self._changed, np.int64)
         if self._branch_changed:
             woken = np.concatenate([woken, np.flatnonzero(self.instances == 0)])
         self._states, self._changed, self._branch_changed = states, [], False
@@ -81,4 +76,3 @@ class WorkloadServices:
         self.instances[name] += 1
         self._changed.append(name)
         self._branch_changed = True
-        self._first_checks[at_s + int(self._rng.uniform(0, HEALTH_CHECK_INTERVAL_S))].append(name)

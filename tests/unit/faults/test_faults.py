@@ -24,6 +24,7 @@ sleep() { echo "sleep $1" >> log; [ $(grep -c sleep log) -lt $SLEEPS ] || exit 0
 kubectl() {
   case "$5 $6" in
     "get pods") cat pods;;
+    "get --raw") echo "ask ${7#*/pods/}" >> log; [ ! -e old-pod-is-silent ];;
     scale*) echo ${7#--replicas=} > replicas; echo "scale $(cat replicas)" >> log;;
     get*) cat replicas;;
     rollout*) [ ! -e new-pod-is-pending ] || exit 0; echo "wait until ready" >> log;;
@@ -171,7 +172,16 @@ def test_a_rolling_update_starts_a_pod_before_it_ends_the_oldest_one_of_the_full
     (tmp_path / "new-pod-is-pending").unlink()
     (tmp_path / "pods").write_text("ending two 2019-01-15T00:00:00Z\noldest one <none>\nolder two <none>\nnew two <none>\n")
     fault("rolling-update", pause_s=7).inject(cluster)
-    assert agent.log == ["scale 36", "wait until ready", "end older first", "scale 35", "sleep 7"]
+    assert agent.log == ["scale 36", "wait until ready", "end older first", "ask older:8080/proxy/retire", "scale 35", "sleep 7"]
+
+
+def test_a_rolling_update_ends_a_pod_that_does_not_hand_over_its_service(cluster, agent, tmp_path):
+    (tmp_path / "new-pod-is-pending").unlink()
+    (tmp_path / "old-pod-is-silent").touch()
+    (tmp_path / "pods").write_text("old one <none>\n")
+    agent.sleeps = 16
+    fault("rolling-update", pause_s=7).inject(cluster)
+    assert agent.log[3:] == ["ask old:8080/proxy/retire", "sleep 1"] * 15 + ["scale 35", "sleep 7"]
 
 
 def test_healing_a_rolling_update_removes_the_extra_pod(cluster, agent):

@@ -59,6 +59,7 @@ def test_a_write_that_fails_leaves_no_line_behind(programs, monkeypatch):
         ("/log", "400", 0),
         ("/count", "200", 0),
         ("/healthz", "200", 0),
+        ("/retire", "200", 0),
         ("/else", "404", 0),
     ],
 )

@@ -29,6 +29,10 @@ class Consul:
             return {"ID": str(self.created)}, 0
         if "/session/info/" in path:
             return [{}] if last in self.sessions else [], 0
+        if "/session/destroy/" in path:
+            return self.fail(self.pod), 0
+        if "/catalog/service/" in path:
+            return [{}] * list(self.services.values()).count(last), 1
         if "acquire" in query:
             holder = self.locks.setdefault(last, query["acquire"][0])
             if self.unanswered == "acquire":
@@ -83,6 +87,18 @@ def test_a_replacement_waits_for_the_name_of_the_pod_that_ends(consul, new_pod):
     assert consul.settle(new) == [None]
     consul.fail(old)
     assert consul.settle(new, second, third) == names
+
+
+def test_a_pod_that_retires_stays_registered_until_its_replacement_is(consul, new_pod):
+    old, second, third, new = (new_pod() for _ in range(4))
+    name, *_ = consul.settle(old, second, third, new)
+    consul.pod = old
+    with pytest.raises(WouldBlock):
+        old.hand_over()
+    assert (old.is_replaced, consul.settle(new), consul.services[old]) == (False, [name], name)
+    consul.pod = old
+    old.hand_over()
+    assert old.retire()
 
 
 def test_a_pod_that_was_wrongly_marked_as_failed_keeps_its_name(consul, new_pod):
