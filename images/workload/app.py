@@ -93,10 +93,9 @@ class LogFile:
 def answer(log: LogFile, target: str, retire: "Callable[[], bool] | None" = None) -> tuple[str, str]:
     """Return the HTTP status and the body for a request target."""
     path, _, query = target.partition("?")
-    if path == "/healthz":
-        return "200 OK", "ok\n"
-    if path == "/retire":
-        return ("200 OK", "retired\n") if retire is None or retire() else ("503 Service Unavailable", "not replaced yet\n")
+    if path in ("/healthz", "/retire"):
+        waits = path == "/retire" and retire and not retire()
+        return ("503 Service Unavailable", "not replaced yet\n") if waits else ("200 OK", "ok\n")
     if path == "/count":
         return "200 OK", f'{{"pod": "{tally.POD}", "written": {log.written}}}\n'
     if path == "/":

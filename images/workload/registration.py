@@ -86,7 +86,7 @@ class Registration:
             if self.session:
                 request("PUT", f"/v1/session/destroy/{self.session}")
             instances, index = [], 0
-            while self.registered and len(instances or ()) < 2:  # noqa: PLR2004
+            while self.registered and len(instances or ()) < 2:
                 instances, index = request("GET", f"/v1/catalog/service/{self.registered}?index={index}&wait={WAIT_S}s")
             self.is_replaced = True
 

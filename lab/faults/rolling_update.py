@@ -22,9 +22,8 @@ _OLDEST_POD_OF_FULLEST_NODE = (
 )
 """A Deployment also ends an old pod of the fullest node first, which keeps the nodes equally full."""
 HANDOVER_TRIES = 15
-_HAND_OVER_SERVICE = (
-    f"for _ in $(seq {HANDOVER_TRIES}); do {KUBECTL} get --raw /api/v1/namespaces/lab/pods/$old:8080/proxy/retire && break; sleep 1; done"
-)
+_RETIRE_OLD_POD = f"{KUBECTL} get --raw /api/v1/namespaces/lab/pods/$old:8080/proxy/retire"
+_HAND_OVER_SERVICE = f"tries=0; while [ $((tries += 1)) -le {HANDOVER_TRIES} ] && ! {_RETIRE_OLD_POD}; do sleep 1; done"
 """The old pod's own service passes to the new pod (images/workload/registration.py). A pod that does not answer is ended anyway."""
 
 

@@ -11,61 +11,61 @@ from lab.sim.chain.workloads import FAILED, LEFT, NOT_SERVING, SERVING, Workload
 
 
 def three_services() -> WorkloadServices:
-    return WorkloadServices(3, np.random.default_rng(1))
+    return WorkloadServices(3)
 
 
-def woken(services: WorkloadServices, at_s: int, *states: int) -> set[int]:
-    return set(services.simulate_second(at_s, np.array(states, np.int8)).tolist())
+def woken(services: WorkloadServices, *states: int) -> set[int]:
+    return set(services.simulate_second(np.array(states, np.int8)).tolist())
 
 
 def test_a_change_wakes_only_its_own_service_while_all_others_have_an_instance() -> None:
     services = three_services()
-    assert woken(services, 1, SERVING, NOT_SERVING, SERVING) == set()
-    assert woken(services, 2, SERVING, FAILED, SERVING) == {1}
-    assert woken(services, 3, SERVING, FAILED, LEFT) == {2}
-    assert woken(services, 4, SERVING, FAILED, LEFT) == set()
+    assert woken(services, SERVING, NOT_SERVING, SERVING) == set()
+    assert woken(services, SERVING, FAILED, SERVING) == {1}
+    assert woken(services, SERVING, FAILED, LEFT) == {2}
+    assert woken(services, SERVING, FAILED, LEFT) == set()
 
 
 def test_a_service_without_instances_is_woken_when_another_workload_gains_or_loses_one() -> None:
     services = three_services()
-    assert woken(services, 1, LEFT, SERVING, SERVING) == {0}
-    assert woken(services, 2, LEFT, LEFT, SERVING) == {0, 1}
-    assert woken(services, 3, LEFT, LEFT, FAILED) == {2}
-    assert woken(services, 4, LEFT, LEFT, FAILED, SERVING) == set()
-    assert woken(services, 5, LEFT, LEFT, FAILED, SERVING) == {0, 1, services.name_of[3]}
+    assert woken(services, LEFT, SERVING, SERVING) == {0}
+    assert woken(services, LEFT, LEFT, SERVING) == {0, 1}
+    assert woken(services, LEFT, LEFT, FAILED) == {2}
+    assert woken(services, LEFT, LEFT, FAILED, SERVING) == {0, 1, services.name_of[3]}
 
 
 def test_a_deploy_wakes_only_the_services_without_instances() -> None:
     services = three_services()
-    for at_s, states, expected in ((1, (SERVING, SERVING, SERVING), set()), (3, (LEFT, LEFT, SERVING), {0, 1})):
-        woken(services, at_s, *states)
+    for states, expected in (((SERVING, SERVING, SERVING), set()), ((LEFT, LEFT, SERVING), {0, 1})):
+        woken(services, *states)
         services.note_deploy()
-        assert woken(services, at_s + 1, *states) == expected
+        assert woken(services, *states) == expected
 
 
 def test_a_new_pod_waits_for_a_name_and_takes_that_of_the_pod_that_leaves() -> None:
     services = three_services()
-    assert woken(services, 1, SERVING, SERVING, SERVING, SERVING) == woken(services, 2, SERVING, SERVING, SERVING, SERVING) == set()
-    seconds = [woken(services, at_s, SERVING, LEFT, SERVING, SERVING) for at_s in range(3, 30)]
-    assert [names for names in seconds if names] == [{1}] * 3  # The old pod leaves, the new one registers, and its check passes.
+    assert woken(services, SERVING, SERVING, SERVING, SERVING) == woken(services, SERVING, SERVING, SERVING, SERVING) == set()
+    assert woken(services, SERVING, LEFT, SERVING, SERVING) == {1}
+    services.note_deploy()
+    assert woken(services, SERVING, LEFT, SERVING, SERVING) == set()
     assert (services.name_of, services.instances.tolist()) == ({0: 0, 2: 2, 3: 1}, [1, 1, 1])
 
 
 @pytest.mark.parametrize(("other", "names"), [(NOT_SERVING, {0: 0, 1: 1, 2: 2}), (SERVING, {1: 1, 2: 2, 3: 0})])
 def test_a_pod_that_was_wrongly_marked_as_failed_keeps_its_name_unless_another_took_it(other: int, names: dict[int, int]) -> None:
     services = three_services()
-    for at_s, first in enumerate((FAILED, FAILED, SERVING, SERVING)):
-        woken(services, at_s, first, SERVING, SERVING, other)
+    for first in (FAILED, FAILED, SERVING, SERVING):
+        woken(services, first, SERVING, SERVING, other)
     assert (services.name_of, services.instances.tolist()) == (names, [1, 1, 1])
 
 
 def test_a_waiting_query_is_not_woken_twice_and_a_login_waits_less_if_the_queue_drains() -> None:
     queries = WorkloadQueries(200, three_services(), 50)
     for at_s in range(60):
-        queries.simulate_second(at_s, np.array([SERVING if at_s % 2 else FAILED, SERVING, SERVING], np.int8))
+        queries.simulate_second(np.array([SERVING if at_s % 2 else FAILED, SERVING, SERVING], np.int8))
     assert (queries.extra_latency_ms(), queries.drained_ms(10)) == (pytest.approx(3000), pytest.approx(0, abs=200))
     once = WorkloadQueries(200, three_services(), 100)
-    once.simulate_second(0, np.array([LEFT, SERVING, SERVING], np.int8))
+    once.simulate_second(np.array([LEFT, SERVING, SERVING], np.int8))
     assert 10 * once.extra_latency_ms() - once.drained_ms(10) == pytest.approx(1000 / (1 - 0.2), rel=0.01)
 
 
@@ -82,6 +82,6 @@ def test_the_servers_cap_limits_their_answers() -> None:
 
 def test_services_and_the_servers_cpu_grow_with_the_agents() -> None:
     experiments = (load_experiment("cascade", changes) for changes in ([], ["agents=150"]))
-    small, large = (create_queries(experiment, Scenario(experiment), Costs(), np.random.default_rng(1)) for experiment in experiments)
+    small, large = (create_queries(experiment, Scenario(experiment), Costs()) for experiment in experiments)
     assert (large.per_service, len(large.services.instances)) == (small.per_service, 150)
     assert large.answers_per_s == pytest.approx(10 * small.answers_per_s)

@@ -80,7 +80,7 @@ class ConsulServers:
             self.writes_per_s = 0.0
         else:
             self._commit_writes(at_s, other_writes)
-        self.watches.simulate_second(at_s, self._pod_states(at_s))
+        self.watches.simulate_second(self._pod_states(at_s))
 
     def is_leaderless(self, at_s: float) -> bool:
         """Return whether the servers have no leader."""

@@ -49,7 +49,7 @@ class BlockingQueries(ABC):
         self.answers_per_s, self.waiting, self.load = answers_per_s, 0.0, 1.0
 
     @abstractmethod
-    def simulate_second(self, at_s: int, states: NDArray[np.int8]) -> None:
+    def simulate_second(self, states: NDArray[np.int8]) -> None:
         """Simulate one second with these (K,) states of the known pods in the catalog."""
 
     @abstractmethod
@@ -81,7 +81,7 @@ class SharedQueries(BlockingQueries):
         self.per_service, self.total = per_service, round(times * per_service)
         self._passing: NDArray[np.bool_] | None = None
 
-    def simulate_second(self, at_s: int, states: NDArray[np.int8]) -> None:  # noqa: ARG002  # The other model needs the time.
+    def simulate_second(self, states: NDArray[np.int8]) -> None:
         """Wake the queries of one service for each instance that starts or stops passing."""
         if not self.per_service:
             return
@@ -102,9 +102,9 @@ class WorkloadQueries(BlockingQueries):
         self.per_service, self.services, self.load = per_service, services, 0.0
         self._waiting_by_service = np.zeros(len(services.instances))
 
-    def simulate_second(self, at_s: int, states: NDArray[np.int8]) -> None:
+    def simulate_second(self, states: NDArray[np.int8]) -> None:
         """Wake the queries of the services that have changed, and answer as many as the servers can."""
-        self._waiting_by_service[self.services.simulate_second(at_s, states)] = self.per_service
+        self._waiting_by_service[self.services.simulate_second(states)] = self.per_service
         asked = float(self._waiting_by_service.sum())
         self.load = min(1.0, self.load + ((asked - self.waiting) / self.answers_per_s - self.load) / LOAD_WINDOW_S)
         self.waiting = max(0.0, asked - self.answers_per_s)
@@ -116,11 +116,11 @@ class WorkloadQueries(BlockingQueries):
         self.services.note_deploy()
 
 
-def create_queries(experiment: Experiment, plan: Scenario, costs: Costs, rng: np.random.Generator) -> BlockingQueries:
+def create_queries(experiment: Experiment, plan: Scenario, costs: Costs) -> BlockingQueries:
     """Return the experiment's queries, none of them woken. The servers' CPU grows with the number of pods, like the number of app nodes."""
     workload, answers_per_s = experiment.workload, plan.times * answer_rate_per_s(experiment, costs)
     if workload.own_services and workload.watches:
-        return WorkloadQueries(workload.watches / workload.pods, WorkloadServices(plan.pods, rng), answers_per_s)
+        return WorkloadQueries(workload.watches / workload.pods, WorkloadServices(plan.pods), answers_per_s)
     return SharedQueries(workload.watches, plan.times, answers_per_s)
 
 

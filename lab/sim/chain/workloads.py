@@ -15,17 +15,19 @@ from numpy.typing import NDArray
 
 NOT_SERVING, SERVING, FAILED, LEFT = range(4)
 """The catalog has a pod in one of these states. The last two are those of its agent."""
+HEALTH_CHECK_INTERVAL_S = 10.0
+"""The pods' own health checks run this often, and the first success makes the service `app` pass (manifests/workload/app.yaml)."""
 
 
 class WorkloadServices:
-    """Holds S services, numbered from 0. It is assumed that a pod gets a free name within a second, however slow Consul is.
+    """Holds S services, numbered from 0. It is assumed that a pod gets a free name at once, however slow Consul is.
 
     Attributes:
         instances: (S,) instances of each service in the catalog, critical ones included.
         name_of: the service that each pod has registered.
     """
 
-    def __init__(self, services: int, rng: np.random.Generator) -> None:
+    def __init__(self, services: int) -> None:
         """Start with pod k as the only instance of service k."""
         self.instances = np.ones(services, np.int64)
         self.name_of = {pod: pod for pod in range(services)}
@@ -35,19 +37,18 @@ class WorkloadServices:
         self._states = np.full(services, SERVING, np.int8)
         self._changed: list[int] = []
         self._branch_changed = False
-        self._rng = rng
 
     def note_deploy(self) -> None:
         """Record that a deploy has added its canary to the workloads' branch."""
         self._branch_changed = True
 
-    def simulate_second(self, at_s: int, states: NDArray[np.int8]) -> NDArray[np.int64]:
+    def simulate_second(self, states: NDArray[np.int8]) -> NDArray[np.int64]:
         """Simulate one second with these (K,) states of the known pods, and return the services whose queries are woken."""
-        while self._free and self._nameless:
-            self._register(at_s, self._nameless.popitem()[0], self._free.popitem()[0])
         known = len(self._states)
         for pod in (*np.flatnonzero(states[:known] != self._states), *(known + np.flatnonzero(states[known:]))):
             self._apply_state(int(pod), int(states[pod]))
+        while self._free and self._nameless:
+            self._register(self._nameless.popitem()[0], self._free.popitem()[0])
         woken = np.array(self._changed, np.int64)
         if self._branch_changed:
             woken = np.concatenate([woken, np.flatnonzero(self.instances == 0)])
@@ -71,7 +72,7 @@ class WorkloadServices:
         if state == SERVING and pod not in self.name_of:
             self._nameless[pod] = None
 
-    def _register(self, at_s: int, pod: int, name: int) -> None:
+    def _register(self, pod: int, name: int) -> None:
         self.name_of[pod], self._holders[name] = name, pod
         self.instances[name] += 1
         self._changed.append(name)

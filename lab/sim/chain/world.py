@@ -79,7 +79,7 @@ class Simulation:
         self._updater = RollingUpdater(plan.pods)
         self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, rng)
         self._latencies = Latencies(costs, rng)
-        watches = create_queries(experiment, plan, costs, rng)
+        watches = create_queries(experiment, plan, costs)
         self._services = Services(ConsulServers(plan.pods, len(self.agents.status), costs, rng, watches))
         self._rng = rng
         self._record = EventCollector()

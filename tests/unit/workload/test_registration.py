@@ -29,10 +29,6 @@ class Consul:
             return {"ID": str(self.created)}, 0
         if "/session/info/" in path:
             return [{}] if last in self.sessions else [], 0
-        if "/session/destroy/" in path:
-            return self.fail(self.pod), 0
-        if "/catalog/service/" in path:
-            return [{}] * list(self.services.values()).count(last), 1
         if "acquire" in query:
             holder = self.locks.setdefault(last, query["acquire"][0])
             if self.unanswered == "acquire":
@@ -41,10 +37,17 @@ class Consul:
             return holder == query["acquire"][0], 0
         if "/agent/service/" in path:
             self.services[self.pod] = body and body["Name"]
-            return None, 0
+        elif "/session/destroy/" in path:
+            self.fail(self.pod)
+        return (self.read(path, query), 1) if method == "GET" else (None, 0)
+
+    def read(self, path, query):
+        last = path.rpartition("/")[2]
+        if "/catalog/service/" in path:
+            return [{}] * list(self.services.values()).count(last)
         if "keys" in query:
-            return [f"workloads/{name}" for name in self.locks] or None, 1
-        return [{"Session": self.locks[last]}] if last in self.locks else None, 1
+            return [f"workloads/{name}" for name in self.locks] or None
+        return [{"Session": self.locks[last]}] if last in self.locks else None
 
     def fail(self, pod):
         """Mark the pod's agent as failed, which ends its sessions and deletes their locks."""
