@@ -133,6 +133,24 @@ def test_a_workload_keeps_its_service_when_its_pod_is_replaced(baseline: Watched
     assert (new != old, later) == (True, others)
 
 
+def test_no_service_is_missing_during_a_rolling_update(baseline: WatchedRun) -> None:
+    cluster, update = open_main(), action_of("rolling-update", {"pause_s": 60})
+    consul, names = cluster.consul(), [f"workload-{letter}" for letter in ascii_lowercase[:PODS]]
+    _await_pods()
+    seen = [[consul.healthy_instances(name) for name in names]]
+
+    def has_replaced_a_pod() -> bool:
+        seen.append([consul.healthy_instances(name) for name in names])
+        return any(now and not now & before for now, before in zip(seen[-1], seen[0], strict=True))
+
+    update.inject(cluster)
+    try:
+        wait_for(has_replaced_a_pod, RECOVERED_WITHIN_S)
+    finally:
+        update.heal(cluster)
+    assert {len(instances) for services in seen for instances in services} == {1, 2}
+
+
 def test_app_nodes_get_one_core_and_all_of_them_back(up: Callable[[], None]) -> None:
     if not status()["clusters"]:
         up()
