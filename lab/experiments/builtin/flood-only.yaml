@@ -22,7 +22,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.5
+  cap_multiple: 1.6
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3

@@ -9,7 +9,7 @@ seed: 20190115
 
 # This is the control of cascade: the same platform and load, with what happens on any day.
 steady_s: 30
-outage_s: 350     # The faults are active in this phase. A pod takes 40 to 80 s to start on a capped node.
+outage_s: 330     # The faults are active in this phase. A pod takes 40 to 80 s to start on a capped node.
 recovery_s: 45
 metastable_after_s: 45
 
@@ -22,7 +22,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.5
+  cap_multiple: 1.6
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3
@@ -36,7 +36,7 @@ faults:
     heal_at_s: 10
   - fault: rolling-update
     inject_at_s: 0
-    heal_at_s: 350
+    heal_at_s: 330
     pause_s: 2
 
 expected:

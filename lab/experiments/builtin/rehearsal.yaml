@@ -24,7 +24,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.5         # The nodes are two thirds full.
+  cap_multiple: 1.6         # The nodes are about 60 % full.
   cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
