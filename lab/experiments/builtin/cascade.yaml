@@ -26,7 +26,7 @@ shape:
   cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
-  consul_cap_multiple: 2.5  # This is enough for one pod's change at a time.
+  consul_cap_multiple: 3.0  # This is enough for one pod's change at a time.
   node_grace_period_s: 20   # A pod's start delays its node's heartbeat by less than that.
 
 faults:

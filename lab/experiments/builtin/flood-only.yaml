@@ -26,7 +26,7 @@ shape:
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3
-  consul_cap_multiple: 2.5
+  consul_cap_multiple: 3.0
   node_grace_period_s: 20
 
 faults: []
