@@ -96,8 +96,8 @@ def test_a_waiting_query_is_not_woken_twice() -> None:
 def test_a_pool_of_many_services_wakes_the_watchers_of_those_that_change() -> None:
     ten = SharedQueries(700, 10, ANSWERS_PER_S)
     assert (ten.per_service, ten.total) == (700, 7000)
-    ten.simulate_second(1, np.full(350, SERVING, np.int8))
-    ten.simulate_second(2, np.where(np.arange(350) > 1, SERVING, NOT_SERVING).astype(np.int8))
+    ten.simulate_second(np.full(350, SERVING, np.int8))
+    ten.simulate_second(np.where(np.arange(350) > 1, SERVING, NOT_SERVING).astype(np.int8))
     assert ten.waiting == pytest.approx(1400 - ten.answers_per_s)
 
 

@@ -120,9 +120,9 @@ def test_a_steady_machine_is_not_corrected_and_gets_exact_caps_at_once(start):
     world = start(machine := Machine())
     assert (world.experiment, machine.lines, len(world.events)) == (load_experiment("cascade"), [], 1)
     check = world.settings["machine_check"]
-    assert check["nodes"][APP] == {"cap_cores": 0.18, "period_s": 0.5, "cpus": (0,)}
-    assert check["system_cpu_share"] == pytest.approx(0.16, abs=0.001)
-    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (1.5, 0.5)
+    assert check["nodes"][APP] == {"cap_cores": 0.192, "period_s": 0.5, "cpus": (0,)}
+    assert check["system_cpu_share"] == pytest.approx(0.167, abs=0.001)
+    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (1.6, 0.5)
     assert (machine.full, machine.elapsed_s) == (set(), 61)
 
 
@@ -132,7 +132,7 @@ def test_a_steady_machine_is_not_corrected_and_gets_exact_caps_at_once(start):
 def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, excess, decay_s, seed):
     noise = 1 + 0.05 * np.random.default_rng(seed).standard_normal(100)
     machine = Machine(load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)])
-    world = start(machine)
+    world = start(machine, "shape.cap_multiple=1.5")
     assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
     assert machine.elapsed_s - world.events[-1][0] >= 10, "the use was measured again under the final caps"
     first = max(place for place, (at_s, _) in enumerate(world.events) if at_s <= machine.elapsed_s - 30)
@@ -148,12 +148,12 @@ def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
     machine = Machine(load=lambda at_s: noise[int((at_s - 1) // 10)])
     world = start(machine)
     assert machine.elapsed_s - world.events[0][0] <= 60
-    assert machine.limits[APP][0] == pytest.approx(1.5 * 0.12, rel=0.1)
+    assert machine.limits[APP][0] == pytest.approx(1.6 * 0.12, rel=0.1)
 
 
 def test_a_large_adjustment_starts_the_steady_seconds_again(start):
     world = start(machine := Machine(load=lambda at_s: 1.4 if at_s >= 31 else 1))
-    assert [fields["app_cap_cores"] for _, fields in world.events] == pytest.approx([0.18, 0.23], abs=0.001)
+    assert [fields["app_cap_cores"] for _, fields in world.events] == pytest.approx([0.192, 0.246], abs=0.001)
     assert machine.elapsed_s - world.events[-1][0] == 30
 
 
@@ -184,8 +184,8 @@ def test_a_fast_machine_is_corrected_until_its_kubelets_starve(start):
     world = start(machine := Machine(speed=5))
     assert world.settings["corrections"] == {"shape.cap_period_s": 0.75, "shape.kubelet_housekeeping_s": 2}
     assert world.settings["machine_check"]["system_cpu_share"] <= 0.2
-    assert (machine.limits[APP], machine.limits[CORE]) == ((0.0432, 0.75), (0.1, 0.1)), "the engine rounds 0.0432 up to 0.05"
-    assert "kept 38% of their normal CPU; with shape.cap_period_s=0.75 and shape.kubelet_housekeeping_s=2" in machine.lines[0]
+    assert (machine.limits[APP], machine.limits[CORE]) == ((0.0461, 0.75), (0.1, 0.1)), "the engine rounds 0.0461 up to 0.05"
+    assert "kept 39% of their normal CPU; with shape.cap_period_s=0.75 and shape.kubelet_housekeeping_s=2" in machine.lines[0]
 
 
 @pytest.mark.parametrize(("first", "later"), [(1, 5), (5, 1)])
@@ -250,8 +250,8 @@ def test_a_machine_that_is_far_slower_than_expected_gets_fewer_pods_in_its_next_
 
 
 def test_pods_are_kept_on_a_machine_that_is_a_little_slower_than_expected(start):
-    world = start(Machine(speed=0.75))
-    assert (world.experiment.workload.pods, world.settings["sizing"]["achieved_multiple"]) == (15, 1.5)
+    world = start(Machine(speed=0.8))
+    assert (world.experiment.workload.pods, world.settings["sizing"]["achieved_multiple"]) == (15, 1.6)
 
 
 @pytest.mark.parametrize("setting", ["workload.pods=50", "shape.cap_multiple=3"])
@@ -278,8 +278,8 @@ def test_given_caps_stay_and_their_multiple_is_measured(start):
     ("change", "said"),
     [
         (lambda machine: machine.pinned.pop(APP), "is not pinned: it may use 2 cores"),
-        (lambda machine: machine.cap(APP, 0.181, 0.5), "a CPU cap of 0.190 cores instead of 0.18"),
-        (lambda machine: machine.cap(APP, 0.18, 0.1), "a cap period of 0.1 s instead of 0.5 s"),
+        (lambda machine: machine.cap(APP, 0.193, 0.5), "a CPU cap of 0.200 cores instead of 0.192"),
+        (lambda machine: machine.limits.update({APP: (0.192, 0.1)}), "a cap period of 0.1 s instead of 0.5 s"),
         (lambda machine: machine.cap(CORE, 0), "has no CPU cap"),
         (lambda machine: machine.limits.pop("pod1"), "consul-1 has no CPU cap"),
     ],
