@@ -94,7 +94,8 @@ def test_a_replacement_waits_for_the_name_of_the_pod_that_ends(consul, new_pod):
 
 def test_a_pod_that_retires_stays_registered_until_its_replacement_is(consul, new_pod):
     old, second, third, new = (new_pod() for _ in range(4))
-    name, *_ = consul.settle(old, second, third, new)
+    name, *_ = consul.settle(old, second, third)
+    assert consul.settle(new) == [None]
     consul.pod = old
     with pytest.raises(WouldBlock):
         old.hand_over()
