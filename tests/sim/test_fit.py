@@ -67,7 +67,7 @@ def test_the_fit_recovers_known_costs_and_omits_unobserved_ones(tmp_path: Path) 
 def test_a_rolling_update_shows_the_work_to_create_and_to_remove_a_pod(tmp_path: Path) -> None:
     """The pause is so long that a node does only one step at a time."""
     costs = Costs(create_s=1.5, remove_s=1.0, turn_ms=10.0)
-    run = read_observations(as_real(tmp_path, load_experiment("ordinary-day", ["faults.0.pause_s=30"]), costs))
+    run = read_observations(as_real(tmp_path, load_experiment("ordinary-day", ["faults.1.pause_s=30"]), costs))
     found = fit_costs([run])
     assert (found["create_s"].value, found["remove_s"].value) == pytest.approx((1.5, 1.0), rel=0.35)
     assert "system_share" not in found  # A starting pod is no backlog.
