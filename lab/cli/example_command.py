@@ -17,7 +17,7 @@ from lab.live.console import terminal
 from lab.runner.folder import choose_folder, make_folder
 
 RECORDED_RUN_FOLDER = Path(__file__).parents[1] / "example"
-"""This folder has the output of `lab run cascade`, without the files that are made from the history."""
+"""This folder has the output of `make cascade`, without the files that are made from the history."""
 RECORDED_SHIPPER_TEST_FOLDER = Path(__file__).parents[1] / "example-shippers"
 """This folder has the history of a shipper test, whose command is in docs/reference/measurements.md."""
 

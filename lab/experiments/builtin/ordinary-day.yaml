@@ -9,7 +9,7 @@ seed: 20190115
 
 # This is the control of cascade: the same platform and load, with what happens on any day.
 steady_s: 30
-outage_s: 330     # The faults are active in this phase. A pod takes 40 to 80 s to start on a capped node.
+outage_s: 330     # The faults are active in this phase. A pod takes 20 to 70 s to start on a capped node.
 recovery_s: 45
 metastable_after_s: 45
 

@@ -21,7 +21,7 @@ from tests.fake_engine import FakeAgent, FakeDocker, clusters
 from tests.fakes import FakeClock, FakeProgress
 
 APP, CORE = "cascade-lab-worker2", "cascade-lab-worker"
-RELEASED_RUN = Path(__file__).parents[3] / "lab" / "example"
+RELEASED_RUN = Path(__file__).parents[2] / "recorded" / "shared-service"
 
 
 class Machine(FakeDocker):
