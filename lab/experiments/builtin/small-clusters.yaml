@@ -11,8 +11,8 @@ seed: 20190115
 #   lab sweep small-clusters --repeat 3 --out clusters --vary clusters.split=false,true \
 #     --arm kafka --arm 'node: faults.0.fault=stress-node faults.0.freeze_kubelet=true'
 steady_s: 20
-outage_s: 75
-recovery_s: 90
+outage_s: 170
+recovery_s: 150
 metastable_after_s: 60
 
 clusters:
@@ -20,22 +20,23 @@ clusters:
   app_nodes: 6
   split: true
 
-# Each pod has the load of one in cascade.
+# Each node has the pods, the load and the headroom of one in cascade.
 workload:
-  pods: 30
-  requests_per_s: 12
+  pods: 18
+  requests_per_s: 7.2
   lines_per_request: 150
 
 shape:
-  cap_multiple: 1.25
+  cap_multiple: 1.6
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3
+  node_grace_period_s: 20
 
 faults:
   - fault: pause-broker
     inject_at_s: 0
-    heal_at_s: 75
+    heal_at_s: 170
 
 expected:
   verdict: deviated
