@@ -90,6 +90,12 @@ def _other_nodes_lost(verdict: Verdict) -> float | None:
     return len(evidence["nodes"]) if "injected_nodes" in evidence else None
 
 
+def _recovered_after_s(verdict: Verdict) -> float | None:
+    if verdict.recovery is None:
+        return None
+    return math.inf if verdict.recovery.after_s is None else verdict.recovery.after_s
+
+
 INCIDENT_FIGURES = (
     _claim_figure("nodes NotReady after the release", "nodes_not_ready_after_release"),
     _claim_figure("pods evicted", "pods_evicted_share", "share"),
@@ -111,6 +117,8 @@ OUTAGE_FIGURES = (
     Figure("Vault's outage", "vault_outage_s", "s", partial(_link_evidence, 7, "outage_s")),
 )
 """These figures say how much of the platform was down, and for how long."""
+RECOVERY_FIGURE = Figure("recovered after", "recovered_after_s", "s", _recovered_after_s)
+"""Only a run that has a runbook, was held or ended early has this figure."""
 BACKLOG_GROWTH_FIGURE = Figure(
     "growth of the backlog at the end", "backlog_growth_bytes_per_s", "B/s", partial(_link_evidence, 1, "backlog_growth_bytes_per_s")
 )
@@ -128,4 +136,4 @@ SYSTEM_CPU_FIGURE = Figure(
 """This figure is a ratio, so it can be compared between hosts."""
 OTHER_NODES_FIGURE = Figure("nodes lost besides the injected ones", "other_nodes_lost", "", _other_nodes_lost)
 """Only a run whose fault takes nodes down on purpose has this figure."""
-FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES, OTHER_NODES_FIGURE, *OUTAGE_FIGURES)
+FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES, OTHER_NODES_FIGURE, *OUTAGE_FIGURES, RECOVERY_FIGURE)

@@ -3,9 +3,8 @@
 import statistics
 from collections.abc import Sequence
 
-from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
-from lab.report.chain_figures import COST_FIGURES, OUTAGE_FIGURES, Figure, format_figure
+from lab.report.chain_figures import COST_FIGURES, OUTAGE_FIGURES, RECOVERY_FIGURE, format_figure
 from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, markdown_lines
 
 TITLE = "What was measured"
@@ -15,22 +14,22 @@ CAPTION = (
 )
 
 
-def format_median_and_range(figure: Figure, verdicts: Sequence[Verdict]) -> str:
-    """Format a figure over these runs, such as `40 s (12 s to 95 s)`, and say so if some of them do not have it."""
-    values = [value for verdict in verdicts if (value := figure.of(verdict)) is not None]
+def format_median_and_range(measured: Sequence[float | None], unit: str) -> str:
+    """Format the values of some runs, such as `40 s (12 s to 95 s)`, and say so if some runs have none."""
+    values = [value for value in measured if value is not None]
     if not values:
         return number(None)
-    low, middle, high = (format_figure(value, figure.unit) for value in (min(values), statistics.median(values), max(values)))
+    low, middle, high = (format_figure(value, unit) for value in (min(values), statistics.median(values), max(values)))
     text = middle if low == high else f"{middle} ({low} to {high})"
-    return text if len(values) == len(verdicts) else f"{text}, from {len(values)} of {len(verdicts)} runs"
+    return text if len(values) == len(measured) else f"{text}, from {len(values)} of {len(measured)} runs"
 
 
 def table_cells(runs: VerdictsByVariant) -> list[list[str]]:
     """Return the head and a row for each quantity, with a column for each variant. It is empty if no conclusive run has any quantity."""
     counted = {", ".join(values) or "all runs": conclusive_verdicts(arm) for values, arm in runs.items()}
     rows = [
-        [figure.title, *(format_median_and_range(figure, arm) for arm in counted.values())]
-        for figure in (*OUTAGE_FIGURES, *COST_FIGURES)
+        [figure.title, *(format_median_and_range([figure.of(verdict) for verdict in arm], figure.unit) for arm in counted.values())]
+        for figure in (*OUTAGE_FIGURES, RECOVERY_FIGURE, *COST_FIGURES)
         if any(figure.of(verdict) is not None for arm in counted.values() for verdict in arm)
     ]
     return [["quantity", *counted], *rows] if rows else []

@@ -1,9 +1,12 @@
 """Tests the verdict on the recovery, its report and the comparison of runbooks, on made-up histories."""
 
+import csv
+
 import pytest
 
 from lab.backends.judging import judge_and_report, summary_lines
 from lab.cli.runbook_commands import compare_runbooks
+from lab.core.formatting import NBSP
 from lab.experiments.runbook_files import load_runbook
 from lab.history.history import History
 from lab.report.run.page import render_report
@@ -132,4 +135,7 @@ def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued
         compare_runbooks(["shed-queries"], tmp_path)
     assert sorted(ran) == ["do-nothing", "shed-queries"]
     assert "| shed-queries | 54 s |" in (tmp_path / "recovery.md").read_text()
+    assert f"| recovered after | not seen | 54{NBSP}s |" in (tmp_path / "table.md").read_text()
+    with (tmp_path / "runs.csv").open() as rows:
+        assert [row["recovered_after_s"] for row in csv.DictReader(rows)] == ["inf", "54"]
     assert 'href="01-do-nothing/report.html"' in (tmp_path / "recovery.html").read_text()
