@@ -121,7 +121,7 @@ def test_simulator_and_existing_clusters_refuse_several_clusters():
 def test_the_dry_run_shows_the_layout_and_no_probe_of_the_balancer(monkeypatch):
     monkeypatch.setattr(dry_run, "_image_lines", lambda _: ())
     plan = "\n".join(dry_run.plan_lines(LARGE))
-    assert "cluster 1: 6 app nodes, 30 pods\n    cluster 2: only a control plane" in plan
+    assert "cluster 1: 6 app nodes, 18 pods\n    cluster 2: only a control plane" in plan
     assert "probe gossip:" in plan
     assert "probe lb" not in plan
 
