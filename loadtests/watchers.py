@@ -13,6 +13,7 @@ A line with a number on that pipe limits the open queries to this number, which 
 
 import asyncio
 import contextlib
+import itertools
 import os
 import resource
 import sys
@@ -59,16 +60,43 @@ async def send_blocking_query(connection: Connection, service: str, index: int) 
     return later if later >= index else 0
 
 
-async def watch(server: str, service: str, index: int, delay_s: float) -> None:
-    """Send queries on one connection forever. If it breaks, connect again and start from index 0."""
-    await asyncio.sleep(delay_s)
-    while True:
-        with contextlib.suppress(*QUERY_ERRORS):
-            async with connect(server) as connection:
-                while True:
-                    index = await send_blocking_query(connection, service, index)
-        index = 0
-        await asyncio.sleep(RETRY_DELAY_S)
+class Watcher:
+    """Sends the queries for one service, one after another, on one connection at a time."""
+
+    def __init__(self, server: str, service: str, index: int) -> None:
+        self._server, self._service, self._index = server, service, index
+        self._admitted, self._delay_s = asyncio.Event(), 0.0
+        self._writer: asyncio.StreamWriter | None = None
+
+    def admit(self, delay_s: float) -> None:
+        """Connect after this delay, once the server has ended the last connection."""
+        self._delay_s = delay_s
+        self._admitted.set()
+
+    def shed(self) -> None:
+        """Close this side of the connection.
+
+        Consul 1.2 holds the query until its service changes, and so Docker's proxy keeps its files. With a second connection beside
+        each such query, the proxy can run out of files and exit. The watcher therefore waits for the server's side to end too.
+        """
+        self._admitted.clear()
+        writer, self._writer = self._writer, None
+        if writer:
+            with contextlib.suppress(OSError):
+                writer.write_eof()
+
+    async def run(self) -> None:
+        """Send queries whenever the watcher is admitted. If the connection breaks, connect again and start from index 0."""
+        while True:
+            await self._admitted.wait()
+            await asyncio.sleep(self._delay_s)
+            try:
+                async with connect(self._server) as connection:
+                    self._writer = connection[1] if self._admitted.is_set() else None
+                    while self._writer:
+                        self._index = await send_blocking_query(connection, self._service, self._index)
+            except QUERY_ERRORS:
+                self._writer, self._index, self._delay_s = None, 0, RETRY_DELAY_S
 
 
 async def read_indices(server: str, services: Sequence[str]) -> dict[str, int]:
@@ -86,17 +114,20 @@ async def keep_queries_open(number: int, server: str, services: Sequence[str]) -
     limits = asyncio.StreamReader()
     pipe = os.fdopen(int(os.environ["LOAD_PARENT_FD"]), "rb")
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(limits), pipe)
-    watchers: list[asyncio.Task[None]] = []
-    indices, limit = await read_indices(server, services[:number]), number
+    indices = await read_indices(server, services[:number])
+    watchers = [Watcher(server, service, indices.get(service, 0)) for service in itertools.islice(itertools.cycle(services), number)]
+    tasks = [asyncio.create_task(watcher.run()) for watcher in watchers]
+    admitted, limit = 0, number
     while True:
-        while len(watchers) > limit:
-            watchers.pop().cancel()
-        for place, watcher in enumerate(range(len(watchers), limit)):
-            service = services[watcher % len(services)]
-            watchers.append(asyncio.create_task(watch(server, service, indices.get(service, 0), place * START_INTERVAL_S)))
+        for watcher in watchers[limit:admitted]:
+            watcher.shed()
+        for place, watcher in enumerate(watchers[admitted:limit]):
+            watcher.admit(place * START_INTERVAL_S)
         if not (line := await limits.readline()):
-            return
-        limit = min(number, int(line))
+            break
+        admitted, limit = limit, min(number, int(line))
+    for task in tasks:
+        task.cancel()
 
 
 def allow_connections(number: int) -> None:
