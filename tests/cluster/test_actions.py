@@ -49,11 +49,11 @@ def ask_machine(cluster):
     }
 
 
-def open_queries(runner):
+def open_queries(runner, states=(psutil.CONN_ESTABLISHED,)):
     for child in psutil.Process(runner.pid).children():
         with contextlib.suppress(psutil.Error):
             if any(word.endswith("watchers.py") for word in child.cmdline()):
-                return sum(connection.status == psutil.CONN_ESTABLISHED for connection in child.net_connections("tcp"))
+                return sum(connection.status in states for connection in child.net_connections("tcp"))
     return None
 
 
@@ -78,7 +78,9 @@ def test_triggered_actions_take_effect_and_are_undone_when_the_run_is_killed(up,
             wait_for(lambda: ask_machine(cluster) == acted, 60)
             wait_for(lambda: open_queries(runner) == QUERIES // 4, 30)
             assert lab("act", "shed-queries", "--release").code == 0
-            wait_for(lambda: open_queries(runner) == QUERIES, 60)
+            # A closed query whose service has not changed is still at Consul, and is opened again only when it ends there.
+            wait_for(lambda: open_queries(runner, (psutil.CONN_ESTABLISHED, psutil.CONN_FIN_WAIT2)) == QUERIES, 60)
+            wait_for(lambda: open_queries(runner) > QUERIES // 4, 60)
         finally:
             runner.kill()
 

@@ -14,6 +14,7 @@ import psutil
 import pytest
 
 from lab.adapters.child_process import ChildProcess
+from lab.adapters.clock import SystemClock
 from lab.core.errors import Unavailable
 from lab.workload import locust
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
@@ -44,6 +45,7 @@ class Handler(BaseHTTPRequestHandler):
             self.wfile.write(b"1\r\n[\r\n1\r\n]\r\n0\r\n\r\n" if is_chunked else b"[]")
         else:
             self.rfile.read()
+            self.server.may_close.wait(30)
 
     def log_message(self, *_): ...
 
@@ -52,7 +54,8 @@ class Handler(BaseHTTPRequestHandler):
 def server():
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         server.pages, server.queries, server.later = set(), [], {}
-        server.services, server.clients = Counter(), set()
+        server.services, server.clients, server.may_close = Counter(), set(), threading.Event()
+        server.may_close.set()
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         yield server
         server.shutdown()
@@ -217,3 +220,18 @@ def test_shed_queries_are_closed_and_return_when_the_limit_is_raised(server, sta
         load.limit_queries(limit)
         eventually(lambda: load.count_open_queries() == limit)  # noqa: B023  # It is called within this iteration.
     assert load.problem() is None
+
+
+def test_a_shed_query_that_the_server_still_holds_gets_no_second_connection(server, start):
+    server.later = {"0": "7"}
+    server.may_close.clear()
+    load = start(watches=4)
+    eventually(lambda: server.queries.count("7") == 4)
+    load.limit_queries(0)
+    eventually(lambda: load.count_open_queries() == 0)
+    load.limit_queries(4)
+    SystemClock().sleep(1)
+    assert server.queries.count("7") == 4
+    server.may_close.set()
+    eventually(lambda: server.queries.count("7") == 8)
+    assert load.count_open_queries() == 4
