@@ -50,6 +50,7 @@ nav:
       - chain.md
       - cluster.md
       - report.md
+      - lessons.md
       - fixes.md
       - recovery.md
       - your-platform.md
@@ -61,7 +62,6 @@ nav:
       - simulator.md
   - Background:
       - incident.md
-      - results.md
       - fidelity.md
       - code.md
   - Reference:
@@ -72,6 +72,7 @@ nav:
       - Longest outage: reference/edge.md
       - reference/verdict.md
       - reference/sizing.md
+      - reference/cascade-runs.md
       - reference/queries.md
       - reference/existing-cluster.md
       - reference/files.md

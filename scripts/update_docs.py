@@ -3,6 +3,7 @@
 Each part is stored between `<!-- lab:NAME -->` and `<!-- end -->`, so that code hosts show it too. A test fails if one is out of date.
 """
 
+import csv
 import re
 import shutil
 import subprocess
@@ -26,6 +27,9 @@ from lab.experiments.load import EXPERIMENTS
 from lab.faults.operator_action import TIMING_FIELDS
 from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
 from lab.platform import fidelity
+from lab.report.sweep import sizing_table
+from lab.report.sweep.page import all_figures
+from lab.report.sweep.range_table import format_median_and_range
 
 GENERATED_PART_PATTERN = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 HELP_COLUMNS = 80
@@ -111,6 +115,31 @@ def scorecard_excerpt(scenarios: str) -> str:
     return "\n".join(["```text", title, *(by_scenario[name] for name in scenarios.split()), "```"])
 
 
+def stored_sweep(name: str) -> dict[str, list[dict[str, str]]]:
+    """Return the conclusive runs of each variant in `docs/sweeps/NAME.csv`, which is the `runs.csv` of a sweep."""
+    variants: dict[str, list[dict[str, str]]] = {}
+    with (project() / "docs" / "sweeps" / f"{name}.csv").open(encoding="utf-8", newline="") as file:
+        for run in csv.DictReader(file):
+            if run["verdict"] != "unknown":
+                variants.setdefault(next(iter(run.values())), []).append(run)
+    return variants
+
+
+def sweep_table(argument: str) -> str:
+    """Return the median and the range of some quantities in a stored sweep. The argument is the sweep's name, followed by CSV columns."""
+    name, *columns = argument.split()
+    variants = stored_sweep(name)
+    titles_and_units = {figure.name: (figure.title, figure.unit) for figure in all_figures()}
+    titles_and_units |= {column: (title, unit) for title, column, unit in sizing_table.COLUMNS}
+    rows = []
+    for column in columns:
+        title, unit = titles_and_units[column]
+        measured = ([float(run[column]) if run[column] else None for run in runs] for runs in variants.values())
+        rows.append([title, *(format_median_and_range(values, unit) for values in measured)])
+    counts = [f"[runs](sweeps/{name}.csv)", *(str(len(runs)) for runs in variants.values())]
+    return _markdown_table(("", *variants), [*rows, counts]).replace(NBSP, " ")
+
+
 def _walk_commands(path: str, command: Any) -> Iterator[tuple[str, Any]]:
     yield path, command
     for name in command.list_commands(typer.Context(command)) if hasattr(command, "list_commands") else ():
@@ -150,6 +179,7 @@ GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
     "experiment": experiment_block,
     "output": command_output_block,
     "scorecard": scorecard_excerpt,
+    "sweep": sweep_table,
 }
 GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
     "commands": command_pages,

@@ -30,7 +30,7 @@ shape:
   node_grace_period_s: 20
 
 faults:
-  # Kafka returns while the first new pod's containers are being created. docs/results.md has runs with a later outage.
+  # Kafka returns while the first new pod's containers are being created. A later return can bring a node close to its grace period.
   - fault: pause-broker
     inject_at_s: 0
     heal_at_s: 10

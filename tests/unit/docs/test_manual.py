@@ -7,6 +7,7 @@ from pages import blocks, spans
 
 from lab.core.paths import project
 from lab.report.sweep.proportions import format_count
+from scripts.update_docs import manual_pages, stored_sweep
 
 MANUAL_BYTES_MAX = 64_000
 DOCS = project() / "docs"
@@ -18,7 +19,7 @@ def test_the_manual_without_the_reference_is_under_64_kb() -> None:
     assert sum(sizes.values()) < MANUAL_BYTES_MAX, sizes
 
 
-@pytest.mark.parametrize("page", [page for page in PAGES if page.name != "results.md"], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", [page for page in PAGES if page.name != "lessons.md"], ids=lambda page: page.name)
 def test_no_command_in_the_readme_or_a_tutorial_has_more_than_one_setting(page) -> None:
     commands = [*spans(page), *(command for block in blocks(page) for command in block.commands)]
     assert [command for command in commands if command.count("--set") > 1] == []
@@ -26,11 +27,18 @@ def test_no_command_in_the_readme_or_a_tutorial_has_more_than_one_setting(page) 
 
 def test_the_manual_gives_each_count_the_interval_that_a_sweep_prints() -> None:
     pattern = re.compile(r"(\d+) of (\d+) [a-z ]*\((?:95 % interval: )?([\d.]+ to [\d.]+ %)\)")
-    counts = [found.groups() for page in PAGES for found in pattern.finditer(page.read_text(encoding="utf-8"))]
+    counts = [found.groups() for page in manual_pages() for found in pattern.finditer(page.read_text(encoding="utf-8"))]
     assert counts
     assert [f"{count} of {total} ({interval})" for count, total, interval in counts] == [
         format_count(int(count), int(total)) for count, total, _ in counts
     ]
+
+
+@pytest.mark.parametrize("name", sorted(file.stem for file in (DOCS / "sweeps").glob("*.csv")))
+def test_the_variants_of_a_published_sweep_had_equal_caps_in_each_round(name) -> None:
+    first, *others = ([run["app_cap_cores"] for run in runs] for runs in stored_sweep(name).values())
+    assert all(first)
+    assert others == [first] * len(others) != []
 
 
 def test_the_readme_shows_both_jobs_before_its_first_section() -> None:
