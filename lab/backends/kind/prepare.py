@@ -65,7 +65,7 @@ def build_images(progress: Progress, cluster: KindCluster, experiment: Experimen
                 f"use the image {tag}", "the container engine does not have it", f"docker build --tag {tag} FOLDER, or docker pull {tag}"
             )
     parts = parts_on_request(progress, overlay.consul, overlay.vault, runtime_of(experiment))
-    if missing_parts(parts):
+    if missing_parts(parts) and cluster.exists():  # A study builds its images before it starts the cluster.
         with contextlib.closing(cluster.kube()) as kube:
             pause_unrecoverable(cluster, kube)
     build_missing(progress, parts)

@@ -11,11 +11,13 @@ from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.errors import Aborted, Refused, Unavailable
+from lab.experiments.load import load_experiment
+from lab.images import versions
 from lab.runner.lock import run_lock
 from lab.runner.run import RunOutcome
 from tests import histories
 from tests.fake_engine import FakeDocker, clusters
-from tests.fakes import FakeClock
+from tests.fakes import FakeClock, FakeProgress
 
 NEIGHBOUR = "cascade-lab-neighbour"
 
@@ -74,3 +76,15 @@ def test_a_cluster_that_lost_nodes_is_marked_for_recreation(engine, monkeypatch,
     paths.CLUSTER_STAMP.write_text("")
     api.run("cascade")
     assert (bring_up.why_unusable(clusters(engine)[0]) == "it lost nodes in the last run") == collapsed
+
+
+def test_a_study_builds_another_consul_before_there_is_a_cluster(monkeypatch, tmp_path):
+    built = []
+    monkeypatch.setattr(prepare, "open_all", lambda: clusters(FakeDocker()))
+    monkeypatch.setattr(paths, "LOCK", tmp_path / "run.lock")
+    monkeypatch.setattr(prepare, "missing_parts", list)
+    monkeypatch.setattr(prepare, "build_missing", lambda _, parts: built.extend(part.name for part in parts))
+    monkeypatch.setattr(prepare.shippers, "without_unavailable_shippers", lambda _, experiment: (experiment, []))
+    monkeypatch.setattr(prepare.shippers, "ensure_shipper_images", lambda *_: None)
+    prepare.prebuild_images(FakeProgress(), [load_experiment("cascade", ["consul.version=1.22.3"])])
+    assert versions.CONSUL_RECIPES["1.22.3"] in built
