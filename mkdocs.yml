@@ -72,6 +72,7 @@ nav:
       - Longest outage: reference/edge.md
       - reference/verdict.md
       - reference/sizing.md
+      - reference/timers.md
       - reference/cascade-runs.md
       - reference/queries.md
       - reference/existing-cluster.md
@@ -90,6 +91,7 @@ nav:
       - reference/gossip.md
       - Log burst: reference/log-burst.md
       - reference/extend.md
+      - reference/model.md
       - reference/large.md
       - reference/python.md
       - reference/pytest.md
