@@ -26,19 +26,23 @@ def known_use_ratios(machine: str, experiment: Experiment) -> tuple[float, float
     return None
 
 
-def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios: tuple[float, float]) -> Corrections:
+def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios: tuple[float, float], *, measured: bool) -> Corrections:
     """Return the change to fewer pods, with the same load on each, that makes the expected caps fit. It is empty if they fit already.
+
+    If the ratios were `measured` with this workload and the pods must stay, the caps get the same allowance as in a run. Otherwise an
+    experiment that ran once would be refused the next time.
 
     Raises:
         DoesNotFit: the experiment has to keep its pods, or even one pod on each node is too much.
     """
+    may_lower = corrections.may_lower_pods(experiment)
 
     def refusal(pods: int) -> DoesNotFit | None:
         use, shape = reference_use(pods, app_nodes), experiment.shape
         expected = CpuUse(use_ratios[0] * use.app_cores, core_cores=use_ratios[1] * use.core_cores)
         room_cores, core_cores_min = cores_for_caps(experiment, host_cores), corrections.core_cores_min(experiment)
         try:
-            plan_caps(expected, shape.cap_multiple, app_nodes, room_cores, core_cores_min)
+            plan_caps(expected, shape.cap_multiple, app_nodes, room_cores, core_cores_min, may_exceed=measured and not may_lower)
         except DoesNotFit as error:
             return error
         return None
@@ -46,7 +50,7 @@ def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios
     workload = experiment.workload
     if not (error := refusal(workload.pods)):
         return Corrections()
-    candidates = range((workload.pods - 1) // app_nodes * app_nodes, 0, -app_nodes) if corrections.may_lower_pods(experiment) else ()
+    candidates = range((workload.pods - 1) // app_nodes * app_nodes, 0, -app_nodes) if may_lower else ()
     pods = next((pods for pods in candidates if not refusal(pods)), None)
     if pods is None:
         raise DoesNotFit(error.tried, f"{error.cause}, by an estimate", f"{error.next_step}; to measure this machine again: lab calibrate")

@@ -90,7 +90,8 @@ class KindWorld:
         if self._requested.shape.capped:
             self._corrections = self._given.corrections if self._given else corrections.load_corrections(self._machine, self._requested)
             if not self._given and (ratios := fit.known_use_ratios(self._machine, self._requested)):
-                self._fewer_pods = fit.fit_pods(self._requested, len(self.cluster.app_nodes), self.cluster.cores, ratios)
+                app_nodes, measured = len(self.cluster.app_nodes), self._corrections.use_ratios is not None
+                self._fewer_pods = fit.fit_pods(self._requested, app_nodes, self.cluster.cores, ratios, measured=measured)
             self._experiment = self._corrections.apply(self._fewer_pods.apply(self._requested))
         if self._experiment != self._requested:
             reasons = (*self._fewer_pods.reasons, *self._corrections.reasons)

@@ -263,6 +263,20 @@ def test_what_the_user_asked_for_is_refused_before_the_pods_start_unless_the_mac
     assert start(machine, setting).settings["sizing"]
 
 
+def test_an_experiment_that_ran_with_caps_above_the_cores_for_them_runs_again(start):
+    first = start(machine := Machine(speed=0.8), "workload.pods=15").settings["sizing"]
+    assert 5 * first["app_cap_cores"] + first["core_cap_cores"] > 1.6
+    assert start(machine, "workload.pods=15").settings["sizing"]["app_cap_cores"] == first["app_cap_cores"]
+
+
+def test_an_experiment_that_was_too_large_is_refused_before_the_pods_start_the_next_time(start):
+    with pytest.raises(DoesNotFit):
+        start(Machine(speed=0.62), "workload.pods=15")
+    with pytest.raises(DoesNotFit, match="by an estimate"):
+        start(machine := Machine(speed=0.62), "workload.pods=15")
+    assert machine.elapsed_s == 0
+
+
 def test_given_caps_stay_and_their_multiple_is_measured(start):
     given = Sizing.of_run(RELEASED_RUN)
     sizing = start(Machine(speed=2), given=given).settings["sizing"]
