@@ -1,9 +1,13 @@
 """Declares commands, each with the epilog of its help: exit codes, examples and related commands."""
 
+import functools
+import inspect
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Annotated, Any
 
 import typer
+
+from lab.live.console import VERBOSE
 
 LOADED_COMMANDS = typer.Typer(rich_markup_mode=None)
 """A command is registered here when `lab.cli.on_demand` imports its module."""
@@ -13,6 +17,7 @@ ABORT_EXIT_CODES = f"{BASIC_EXIT_CODES}, 4 failed or interrupted"
 HEAL_EXIT_CODES = f"{ABORT_EXIT_CODES}, 5 not healed"
 """These texts describe the exit codes of `lab.core.errors`."""
 VERDICT_EXIT_CODES = "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown"
+VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="print all details, not only one screen")]
 
 
 def help_epilog(*commands: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = ()) -> str:
@@ -28,7 +33,38 @@ def help_epilog(*commands: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str
 
 
 def register_command(
-    *lines: str, exits: str = BASIC_EXIT_CODES, see: Sequence[str] = (), name: str | None = None, group: typer.Typer = LOADED_COMMANDS
+    *lines: str,
+    exits: str = BASIC_EXIT_CODES,
+    see: Sequence[str] = (),
+    name: str | None = None,
+    group: typer.Typer = LOADED_COMMANDS,
+    verbose: bool = False,
 ) -> Callable[[Any], Any]:
-    """Register a function as a command of `group`, by default under the function's name. The other arguments go to `help_epilog`."""
-    return group.command(name, epilog=help_epilog(*lines, exits=exits, see=see))
+    """Register a function as a command of `group`, by default under the function's name.
+
+    `verbose` adds the option `--verbose`, which the command reads as `console.verbose`. The other arguments go to `help_epilog`.
+    """
+
+    def register(function: Any) -> Any:
+        group.command(name, epilog=help_epilog(*lines, exits=exits, see=see))(_with_verbose_option(function) if verbose else function)
+        return function
+
+    return register
+
+
+def _with_verbose_option(function: Callable[..., None]) -> Callable[..., None]:
+    option = inspect.Parameter("verbose", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=VerboseOption)
+    parameters = [*inspect.signature(function).parameters.values(), option]
+
+    @functools.wraps(function)
+    def wrapper(*, verbose: bool = False, **arguments: Any) -> None:
+        token = VERBOSE.set(verbose)
+        try:
+            function(**arguments)
+        finally:
+            VERBOSE.reset(token)
+
+    # Typer reads a command's options from its signature and its annotations.
+    vars(wrapper)["__signature__"] = inspect.Signature(parameters)
+    wrapper.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
+    return wrapper

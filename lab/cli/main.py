@@ -21,7 +21,7 @@ INTERNAL_ERROR_EXIT_CODE = 70
 """A bug in the lab exits with this code, which is EX_SOFTWARE in sysexits.h."""
 EXIT_CODES_HELP = (
     "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown, 4 aborted or interrupted, 5 not healed, "
-    f"{INTERNAL_ERROR_EXIT_CODE} a bug in the lab"
+    f"6 no fix found, {INTERNAL_ERROR_EXIT_CODE} a bug in the lab"
 )
 FILES_AND_ENVIRONMENT_HELP = (
     (

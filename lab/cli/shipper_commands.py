@@ -44,6 +44,7 @@ register_subcommand = partial(register_command, group=shipper_app)
     exits=EXIT_CODES,
     see=("lab shipper fix", "lab shipper scenarios", "lab report", "lab down"),
     name="test",
+    verbose=True,
 )
 def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     inputs: options.Inputs,
@@ -107,9 +108,9 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     raise typer.Exit(exit_code)
 
 
-register_subcommand(*shipper_fix_command.EXAMPLES, exits=shipper_fix_command.EXIT_CODES, see=("lab shipper test",), name="fix")(
-    shipper_fix_command.fix_shipper
-)
+register_subcommand(
+    *shipper_fix_command.EXAMPLES, exits=shipper_fix_command.EXIT_CODES, see=("lab shipper test",), name="fix", verbose=True
+)(shipper_fix_command.fix_shipper)
 
 
 @register_subcommand(

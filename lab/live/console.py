@@ -7,6 +7,7 @@ import sys
 import threading
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 
 from rich.console import Console
@@ -15,6 +16,7 @@ from rich.progress import SpinnerColumn, TextColumn
 from rich.text import Text
 
 from lab.adapters.clock import SystemClock
+from lab.core import screen
 from lab.core.clock import Clock
 from lab.core.errors import LabError
 from lab.live.command_log import log
@@ -22,6 +24,8 @@ from lab.live.printable import escape_control_characters
 
 PLAIN_PROGRESS_INTERVAL_S = 30.0
 """Without a terminal, progress is printed at this interval, which keeps a CI log alive but short."""
+VERBOSE: ContextVar[bool] = ContextVar("verbose", default=False)
+"""This is true while a command runs with `--verbose`."""
 
 
 @dataclass
@@ -47,10 +51,17 @@ class LabConsole:
     """Implements `Progress` with Rich, and is thread-safe.
 
     Errors go to standard error and everything else to standard output. Both also go to the command's log.
+
+    Attributes:
+        verbose: the user wants all details, and not only one screen.
+        columns: the width at which text is wrapped.
     """
+
+    columns = screen.COLUMNS
 
     def __init__(self, clock: Clock, *, on_stderr: bool = False) -> None:
         self._clock = clock
+        self.verbose = VERBOSE.get()
         stream = sys.stderr if on_stderr else sys.stdout
         # FORCE_COLOR, common in CI, asks for colours and not for redrawn lines.
         self.rich = Console(stderr=on_stderr, highlight=False, soft_wrap=True, force_interactive=None if stream.isatty() else False)
@@ -79,6 +90,19 @@ class LabConsole:
         for shown in map(escape_control_characters, texts):
             log.info("%s", shown)
             self.rich.print(shown, markup=False)
+
+    def text(self, *texts: str, hang: int = 2) -> None:
+        """Print each text, wrapped to the width of one screen. Continuations are indented by `hang`."""
+        for text in map(escape_control_characters, texts):
+            self.line(*screen.wrap(text, hang, self.columns))
+
+    def details(self, *texts: str) -> None:
+        """Print each text like `text`, but only with `--verbose`. The command's log always gets it."""
+        if self.verbose:
+            self.text(*texts)
+            return
+        for text in map(escape_control_characters, texts):
+            log.info("%s", text)
 
     def styled_line(self, pieces: Sequence[tuple[str, str]]) -> None:
         """Print one line that consists of texts, each with a Rich style."""

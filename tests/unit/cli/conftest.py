@@ -6,12 +6,14 @@ from pathlib import Path
 import pytest
 
 from lab.cli.main import main
+from lab.live.console import LabConsole
 from tests.command_line import Answer, Lab
 
 
 @pytest.fixture
 def lab(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> Lab:
-    """Return a function that runs `lab` in an empty folder."""
+    """Return a function that runs `lab` in an empty folder. The console wraps no text, so that tests can look for whole sentences."""
+    monkeypatch.setattr(LabConsole, "columns", 10_000)
     monkeypatch.setenv("COLUMNS", "200")
     monkeypatch.chdir(tmp_path)
 

@@ -1,0 +1,92 @@
+"""Lays out text for one screen of a terminal. Each command ends with at most `LINES` lines of `COLUMNS` columns."""
+
+import re
+import textwrap
+from collections.abc import Sequence
+
+COLUMNS = 100
+LINES = 40
+"""These sizes are chosen so that a result fits into a laptop's terminal without scrolling."""
+
+_TRAILING_COMMAND = re.compile(r"(?:^|(?<=[:;,] ))(?:lab|make|git|helm|kubectl|docker|sudo|cp|rm|pip|uv|export|systemctl) (?!.*[;,.] ).*$")
+_QUOTED_OR_PLAIN_WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\S)+""")
+
+
+def wrap(text: str, hang: int = 2, columns: int = COLUMNS) -> list[str]:
+    """Break each line of `text` at spaces. A continuation is indented by `hang` more than its line.
+
+    Words are never broken, and a command at the end of a line can still be pasted.
+    """
+    return [part for line in text.split("\n") for part in _wrap_line(line, hang, columns)]
+
+
+def wrap_command(command: str, indent: str = "", columns: int = COLUMNS) -> list[str]:
+    """Break a shell command with backslashes, so that it can be pasted. An option stays on the line of its value."""
+    groups: list[str] = []
+    for word in _QUOTED_OR_PLAIN_WORD.findall(command):
+        if groups and groups[-1].startswith("-") and " " not in groups[-1] and not word.startswith("-"):
+            groups[-1] += f" {word}"
+        else:
+            groups.append(word)
+    if len(indent + command) <= columns or not groups:
+        return [indent + command]
+    lines = [indent + groups[0]]
+    for group in groups[1:]:
+        if len(f"{lines[-1]} {group} \\") <= columns:
+            lines[-1] += f" {group}"
+        else:
+            lines[-1] += " \\"
+            lines.append(f"{indent}  {group}")
+    return lines
+
+
+def shorten(text: str, columns: int = COLUMNS) -> str:
+    """Cut a text to one line, at a space if there is one near the end, and mark the cut with an ellipsis."""
+    text = text.replace("\n", " ")
+    if len(text) <= columns:
+        return text
+    cut = text[: max(columns - 1, 0)]
+    at_space = text[:columns].rpartition(" ")[0].rstrip(" ,;:")
+    return (at_space if len(at_space) > columns * 2 // 3 else cut) + "…"
+
+
+def table(rows: Sequence[Sequence[str]], indent: str = "", columns: int = COLUMNS) -> list[str]:
+    """Align the cells in columns. If the table is too wide, the widest columns get narrower and their cells wrap."""
+    if not rows:
+        return []
+    count = max(map(len, rows))
+    cells = [[*row, *[""] * (count - len(row))] for row in rows]
+    widths = [max(len(row[column]) for row in cells) or 1 for column in range(count)]
+    while sum(widths) > max(columns - len(indent) - 2 * (count - 1), count):
+        widths[widths.index(max(widths))] -= 1
+    lines = []
+    for row in cells:
+        parts = [textwrap.wrap(cell, width, break_on_hyphens=False) or [""] for cell, width in zip(row, widths, strict=True)]
+        for place in range(max(map(len, parts))):
+            padded = ((part[place] if place < len(part) else "").ljust(width) for part, width in zip(parts, widths, strict=True))
+            lines.append((indent + "  ".join(padded)).rstrip())
+    return lines
+
+
+def first_lines(lines: Sequence[str], count: int, indent: str = "  ") -> list[str]:
+    """Return at most `count` lines. If there are more, the last one says how many are left out."""
+    if len(lines) <= count:
+        return list(lines)
+    kept = max(count - 1, 0)
+    return [*lines[:kept], f"{indent}… {len(lines) - kept} more lines; --verbose prints them"]
+
+
+def _wrap_line(line: str, hang: int, columns: int) -> list[str]:
+    if len(line) <= columns:
+        return [line]
+    text = line.lstrip(" ")
+    indent = line[: len(line) - len(text)]
+    hanging = indent + " " * hang
+    command = _TRAILING_COMMAND.search(text)
+    prose = text[: command.start()].rstrip() if command else text
+    lines = textwrap.wrap(prose, columns, initial_indent=indent, subsequent_indent=hanging, break_long_words=False, break_on_hyphens=False)
+    if not command:
+        return lines
+    if lines and len(f"{lines[-1]} {command[0]}") <= columns:
+        return [*lines[:-1], f"{lines[-1]} {command[0]}"]
+    return [*lines, *wrap_command(command[0], (hanging if hang else f"{indent}  ") if lines else indent, columns)]
