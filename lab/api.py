@@ -15,22 +15,22 @@ import numpy as np
 from numpy.typing import NDArray
 
 from lab.backends import judging
-from lab.backends.scorecard import JudgedShipperTest, judge_folder, write_files
-from lab.backends.shipper_request import ShipperRequest
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
 from lab.core.paths import expand_user, package_install_command
 from lab.history.history import History
-from lab.history.shipper_test import is_shipper_test
 from lab.live.console import terminal
-from lab.shippers.deployment import ShipperInput
-from lab.shippers.writer_pods import DEFAULT_WRITERS, WriterPods
+from lab.logs.deployment import ShipperInput
+from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
+from lab.shippers.planning.request import ShipperRequest
+from lab.shippers.scorecard.history import is_shipper_test
+from lab.shippers.scorecard.stored import JudgedShipperTest, judge_folder, write_files
 from lab.studies.single_run import RunRequest
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
-    from lab.backends.shipper_plan import PlannedTest
+    from lab.shippers.planning.plan import PlannedTest
 
 __all__ = [
     "JudgedShipperTest",
@@ -234,14 +234,14 @@ def plan_shipper_request(request: ShipperRequest) -> "PlannedTest":
     Raises:
         Refused: an option or an input has a mistake.
     """
-    from lab.backends.shipper_plan import plan_shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
+    from lab.shippers.planning.plan import plan_shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
 
     return plan_shipper_test(request, terminal(on_stderr=True))
 
 
 def execute_shipper_plan(test: "PlannedTest", out: str | Path | None = None) -> JudgedShipperTest:
     """Run and judge what `plan_shipper_request` has accepted. The errors are those of `run_shipper_test`."""
-    from lab.backends.kind import shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
+    from lab.shippers.run import on_kind as shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
 
     try:
         folder, _ = shipper_test.run(test, None if out is None else expand_user(out), terminal(on_stderr=True))

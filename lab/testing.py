@@ -12,9 +12,9 @@ import pytest
 from lab import api
 from lab.adapters.child_process import ChildProcess
 from lab.backends import judging
-from lab.backends.shipper_request import ShipperRequest
 from lab.checkers.links.table import LINKS
 from lab.core.errors import LabError, Refused
+from lab.shippers.planning.request import ShipperRequest
 from lab.studies.single_run import RunRequest
 
 

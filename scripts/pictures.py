@@ -16,8 +16,8 @@ from playwright.sync_api import Browser, Page, Route, sync_playwright
 
 from lab.adapters.clock import SystemClock
 from lab.core.paths import project
-from lab.report.serve.routes import ReportSite
-from lab.report.serve.run_index import ListedRun, RunIndex
+from lab.results.routes import ReportSite
+from lab.results.run_index import ListedRun, RunIndex
 
 PAGE_WIDTH_PX = 1040
 TOP_MARGIN_PX = 12

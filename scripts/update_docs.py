@@ -15,7 +15,6 @@ from typing import Any
 
 import typer
 
-from lab.backends.scorecard import judge_folder
 from lab.cli.example_command import RECORDED_RUN_FOLDER, RECORDED_SHIPPER_TEST_FOLDER
 from lab.cli.main import app
 from lab.core.formatting import NBSP
@@ -30,6 +29,7 @@ from lab.platform import fidelity
 from lab.report.sweep import sizing_table
 from lab.report.sweep.page import all_figures
 from lab.report.sweep.range_table import format_median_and_range
+from lab.shippers.scorecard.stored import judge_folder
 
 GENERATED_PART_PATTERN = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 HELP_COLUMNS = 80

@@ -11,16 +11,16 @@ from lab.core import paths
 from lab.core.series import SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
+from lab.logs.accounting import account_for_lines
+from lab.logs.arrivals import LineArrivals, TopicFollower
+from lab.logs.counter import count_acknowledged, count_arrived
+from lab.logs.deployment import Deployment
+from lab.logs.no_lines import FIRST_LINE_TIMEOUT_S, nothing_delivered_error, nothing_shipped_error
+from lab.logs.table import DEFAULT_SHIPPER, DEPLOYED_SHIPPER, OWN_SHIPPER
+from lab.logs.tally import parse_tallies
 from lab.platform.cluster import PlatformCluster
 from lab.probes.neighbour import split_agents_by_pool
 from lab.probes.table import ProbeContext
-from lab.shippers.accounting import account_for_lines
-from lab.shippers.arrivals import LineArrivals, TopicFollower
-from lab.shippers.counter import count_acknowledged, count_arrived
-from lab.shippers.deployment import Deployment
-from lab.shippers.no_lines import FIRST_LINE_TIMEOUT_S, nothing_delivered_error, nothing_shipped_error
-from lab.shippers.table import DEFAULT_SHIPPER, DEPLOYED_SHIPPER, OWN_SHIPPER
-from lab.shippers.tally import parse_tallies
 
 
 def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube, deployment: Deployment | None = None) -> ProbeContext:

@@ -11,14 +11,14 @@ from lab.experiments.experiment import Experiment
 from lab.images.deployment_images import ImageChecker
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import terminal
-from lab.shippers.config_check import check_config
-from lab.shippers.deployment import Deployment
-from lab.shippers.install import require_compatible
-from lab.shippers.load import load_deployment
-from lab.shippers.objects import SHIPPER_NAME_VARIABLE
-from lab.shippers.plan import plan_lines
-from lab.shippers.pod_specs import pod_specs
-from lab.shippers.table import OWN_SHIPPER, STOCK_SHIPPERS
+from lab.logs.config_check import check_config
+from lab.logs.deployment import Deployment
+from lab.logs.install import require_compatible
+from lab.logs.load import load_deployment
+from lab.logs.objects import SHIPPER_NAME_VARIABLE
+from lab.logs.plan import plan_lines
+from lab.logs.pod_specs import pod_specs
+from lab.logs.table import OWN_SHIPPER, STOCK_SHIPPERS
 
 
 def deployment_of(experiment: Experiment, progress: Progress | None = None) -> Deployment | None:

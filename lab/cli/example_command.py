@@ -8,13 +8,13 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.backends.judging import judge_and_report, print_summary
-from lab.backends.scorecard import finish_shipper_test
 from lab.cli.help import register_command
 from lab.cli.output import path_option
 from lab.cli.reading_commands import serve
 from lab.cli.run_commands import OpenBrowserOption
 from lab.live.console import terminal
 from lab.runner.folder import choose_folder, make_folder
+from lab.shippers.scorecard.stored import finish_shipper_test
 
 RECORDED_RUN_FOLDER = Path(__file__).parents[1] / "example"
 """This folder has the output of `make cascade`, without the files that are made from the history."""

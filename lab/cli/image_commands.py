@@ -16,7 +16,7 @@ from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.images import auto, build, shippers, state, versions
 from lab.images.auto import REGISTRY_VARIABLE
 from lab.live.console import terminal
-from lab.shippers.table import SHIPPERS
+from lab.logs.table import SHIPPERS
 
 RegistryOption = Annotated[
     str,

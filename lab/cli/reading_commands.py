@@ -9,7 +9,6 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite, host_name, listen
-from lab.backends.scorecard import judge_folder
 from lab.cli.completion import DEFAULT_RUNS_FOLDER
 from lab.cli.help import register_command
 from lab.cli.output import path_option, write_output
@@ -18,19 +17,20 @@ from lab.cli.watch_command import active_run_folders
 from lab.core.errors import Refused
 from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE
-from lab.history.shipper_test import is_shipper_test
 from lab.live.console import terminal
 from lab.report.diff import page as comparison
-from lab.report.diff import scorecards
 from lab.report.diff.sides import align_run
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT, ExportFormat
 from lab.report.folder import read_and_judge
 from lab.report.run import why as causes
 from lab.report.run.sentence import is_simulated
-from lab.report.scorecard import exports as scorecard_exports
-from lab.report.serve.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
-from lab.report.serve.run_index import ListedRun, RunIndex, display_name, read_header
+from lab.results.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
+from lab.results.run_index import ListedRun, RunIndex, display_name, read_header
+from lab.shippers.scorecard import diff as scorecards
+from lab.shippers.scorecard import exports as scorecard_exports
+from lab.shippers.scorecard.history import is_shipper_test
+from lab.shippers.scorecard.stored import judge_folder
 
 DEFAULT_SERVE_PORT = 8321
 """This port is unassigned, and the lab's cluster does not use it."""

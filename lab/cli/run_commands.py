@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from lab.backends import fix_report, judging, scorecard
+from lab.backends import judging
 from lab.checkers.verdict import Verdict
 from lab.cli import completion
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
@@ -21,10 +21,12 @@ from lab.cli.output import path_option
 from lab.core.errors import Refused
 from lab.experiments.fixes import FIXES
 from lab.experiments.runbook_files import RUNBOOKS, load_runbook, runbook_names, runbook_override
-from lab.history.shipper_test import is_shipper_test
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import serve_live_page
-from lab.report.fix.comparison import is_shipper_fix, read_comparison
+from lab.shippers.proof import stored as fix_report
+from lab.shippers.proof.comparison import is_shipper_fix, read_comparison
+from lab.shippers.scorecard import stored as scorecard
+from lab.shippers.scorecard.history import is_shipper_test
 from lab.sim import COMPILE_TIME_TEXT
 from lab.studies.single_run import RunRequest
 

@@ -7,16 +7,16 @@ from typing import Annotated
 
 import typer
 
-from lab.backends.shipper_request import ShipperRequest
 from lab.cli import shipper_fix_command
 from lab.cli import shipper_options as options
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
 from lab.live.console import terminal
-from lab.shippers.deployment import ShipperInput
+from lab.logs.deployment import ShipperInput
+from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
+from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.scenarios.steps.table import STEPS
 from lab.shippers.scenarios.table import SCENARIOS, find_scenarios
-from lab.shippers.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
 
 EXIT_CODES = (
     "0 no line is lost, 1 lines are lost, the shipper is stuck or a limit is exceeded, 2 usage or refused, 3 verdict unknown, "
@@ -88,8 +88,8 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
 
     Several inputs run side by side if those that write to Kafka have different topics. The options apply to each of them.
     """
-    from lab.backends.kind import shipper_test  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
-    from lab.backends.shipper_plan import plan_shipper_test  # noqa: PLC0415
+    from lab.shippers.planning.plan import plan_shipper_test  # noqa: PLC0415
+    from lab.shippers.run import on_kind as shipper_test  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
 
     console = terminal()
     shared = {"values": values or [], "set_values": set_values or [], "version": version, "namespace": namespace}

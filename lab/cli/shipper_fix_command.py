@@ -6,15 +6,15 @@ from typing import Annotated
 
 import typer
 
-from lab.backends.fix_request import DEFAULT_RATE, FixRequest
-from lab.backends.shipper_request import ShipperRequest
 from lab.cli import shipper_options as options
 from lab.cli.output import path_option
 from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
 from lab.live.console import terminal
-from lab.shippers.deployment import ShipperInput
+from lab.logs.deployment import ShipperInput
+from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
 from lab.shippers.fixes.edits import CHOICES
-from lab.shippers.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
+from lab.shippers.planning.request import ShipperRequest
+from lab.shippers.proof.request import DEFAULT_RATE, FixRequest
 
 EXIT_CODES = "0 fixed or nothing to fix, 1 partly fixed, 2 usage or refused, 3 unknown, 4 aborted or interrupted, 5 not healed, 6 no fix"
 EXAMPLES = (
@@ -74,9 +74,9 @@ def fix_shipper(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per opti
 
     The result's folder has fix.patch for `git apply`, report.html and summary.md. Your files change only with `--write`.
     """
-    from lab.backends.fix_plan import plan_fix  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
-    from lab.backends.fix_report import finish_fix  # noqa: PLC0415
-    from lab.studies.shipper_fix import run_fix  # noqa: PLC0415
+    from lab.shippers.proof.plan import plan_fix  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
+    from lab.shippers.proof.run import run_fix  # noqa: PLC0415
+    from lab.shippers.proof.stored import finish_fix  # noqa: PLC0415
 
     console = terminal()
     fields = {"path": path, "values": values or [], "set_values": set_values or [], "version": version, "namespace": namespace}

@@ -16,7 +16,7 @@ from lab.history.history import HISTORY_FILE
 from lab.live import watch as watching
 from lab.live.console import terminal
 from lab.report.folder import refuse_shipper_test
-from lab.report.serve.run_index import read_header
+from lab.results.run_index import read_header
 from lab.runner.lock import active_run_folder
 
 NICENESS = 10

@@ -23,8 +23,8 @@ from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits, iter_settin
 from lab.experiments.vault import Vault
 from lab.faults.fault import Action, Fault
 from lab.faults.table import AnyFault, AnyRemedy
-from lab.shippers import table as shipper_table
-from lab.shippers.objects import read_shipper_config
+from lab.logs import table as shipper_table
+from lab.logs.objects import read_shipper_config
 
 LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""

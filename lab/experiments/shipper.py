@@ -1,4 +1,4 @@
-"""Selects the log shippers of a workload from `lab.shippers.table`."""
+"""Selects the log shippers of a workload from `lab.logs.table`."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -9,9 +9,9 @@ from pydantic import ConfigDict, Field, model_validator
 
 from lab.core import paths
 from lab.core.image_names import with_default_tag
-from lab.shippers import table
-from lab.shippers.deployment import ShipperInput
-from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
+from lab.logs import table
+from lab.logs.deployment import ShipperInput
+from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 
 __all__ = ["DEFAULT_SHIPPER", "ComparedShipper", "Shipper", "ShipperDeployment", "changed_shipper", "with_compared"]
 

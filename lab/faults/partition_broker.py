@@ -11,7 +11,7 @@ IPTABLES_CHAIN = "LAB-CUT"
 """This iptables chain in the core node drops packets to the broker."""
 BROKER_PORTS = ("9092", "19092", "9100:9199")
 """The broker listens on these ports for the loggers, for the host (manifests/core/kafka-config.yaml) and for deployed shippers
-(`lab.shippers.destinations.kafka.listeners`). All are cut, so that the lab's probe sees what the loggers see."""
+(`lab.logs.destinations.kafka.listeners`). All are cut, so that the lab's probe sees what the loggers see."""
 HEAL_SCRIPT = f"""
 iptables -w -S {IPTABLES_CHAIN} >/dev/null 2>&1 || exit 0
 while iptables -w -D FORWARD -j {IPTABLES_CHAIN} 2>/dev/null; do :; done

@@ -9,7 +9,7 @@ from lab.experiments.experiment import Experiment
 from lab.images import build, containers, golang, pull
 from lab.images.parts import last_build_result
 from lab.images.table import ON_REQUEST_IMAGES, Image
-from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS, STOCK_SHIPPERS, Shipper
+from lab.logs.table import DEFAULT_SHIPPER, SHIPPERS, STOCK_SHIPPERS, Shipper
 
 
 def buildable_images(shippers: Iterable[Shipper]) -> list[Image]:

@@ -12,12 +12,12 @@ from lab.adapters.kube import NAMESPACE, NAMESPACES
 from lab.adapters.kube_objects import KubeObjects, ObjectName
 from lab.core.files import write_atomically
 from lab.core.progress import Progress
+from lab.logs.containers import SHIPPER_POD_SELECTOR
+from lab.logs.objects import COLLECTOR_NAME, CONFIG_MAP_NAME
 from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.platform.wait import wait_until
-from lab.shippers.containers import SHIPPER_POD_SELECTOR
-from lab.shippers.objects import COLLECTOR_NAME, CONFIG_MAP_NAME
 
 RECORD_FILE = "overlay-objects.json"
 REMOVAL_TIMEOUT_S = 120.0

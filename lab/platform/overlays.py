@@ -17,9 +17,9 @@ from lab.core import paths
 from lab.experiments.consul import CONNECTION_LIMIT_VERSIONS, DEFAULT_VERSION, Encryption
 from lab.experiments.experiment import LINES_PER_REQUEST, Experiment, Workload
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
+from lab.logs import objects as shipper_objects
+from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS, Shipper
 from lab.platform.gossip_key import gossip_file, gossip_key
-from lab.shippers import objects as shipper_objects
-from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS, Shipper
 
 OVERLAY_ANNOTATION = "cascade-lab/arm"
 FINGERPRINT_ANNOTATION = "cascade-lab/manifests"

@@ -16,13 +16,13 @@ from lab.core.agents import parse_member_name, pod_of_member
 from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
 from lab.core.progress import Progress
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
+from lab.logs.containers import refuse_crashing_shipper
+from lab.logs.objects import COLLECTOR_NAME
 from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.platform.redeploy import restore_deployment
 from lab.platform.wait import wait_until
-from lab.shippers.containers import refuse_crashing_shipper
-from lab.shippers.objects import COLLECTOR_NAME
 
 SETTLE_TIMEOUT_S = 480.0
 """Starting 50 pods on new nodes takes up to 160 s on 2 cores."""

@@ -10,11 +10,11 @@ from collections.abc import Sequence
 
 from lab.core.nodes import Nodes
 from lab.core.protocols import Emit, Probe, Watch
+from lab.logs.tally import parse_tallies
 from lab.probes.kube_events import EventWatch
 from lab.probes.nodes import NodeWatch
 from lab.probes.pods import Pod, PodWatch
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
-from lab.shippers.tally import parse_tallies
 
 ANSWERS_INTERVAL_S = 1.0
 """This resolution is enough for gaps of 30 s, and reading the tallies costs 2 ms of CPU."""

@@ -7,8 +7,8 @@ from lab.adapters.kafka import Broker
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Reading
+from lab.logs.table import TOPIC
 from lab.probes.polling import Poller, Rate, reason, timed
-from lab.shippers.table import TOPIC
 
 
 @dataclass(slots=True)

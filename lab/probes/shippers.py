@@ -10,13 +10,13 @@ from lab.core.clock import Clock
 from lab.core.errors import LabError, Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Emit, Reading
+from lab.logs.arrivals import TopicFollower
+from lab.logs.containers import ShipperContainer, shipper_containers
+from lab.logs.table import Shipper
+from lab.logs.tally import parse_tallies
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING, Poller, missing, reason
 from lab.probes.reflector import Reflector
-from lab.shippers.arrivals import TopicFollower
-from lab.shippers.containers import ShipperContainer, shipper_containers
-from lab.shippers.table import Shipper
-from lab.shippers.tally import parse_tallies
 
 USAGE_SERIES = ("shipper_cpu_cores", "shipper_memory_bytes", "shipper_disk_bytes", "shipper_restarts_total", "shipper_oom_kills_total")
 TOPIC_POLL_TIMEOUT_S = 10.0

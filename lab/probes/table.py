@@ -18,6 +18,8 @@ from lab.core.nodes import Nodes
 from lab.core.protocols import Probe, Watch
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS, Storage
+from lab.logs.arrivals import TopicFollower
+from lab.logs.containers import SHIPPER_POD_SELECTOR
 from lab.probes import consul, runtime
 from lab.probes.deploys import DeployProbe
 from lab.probes.gossip import MemberWatch, health_scores, member_counts
@@ -33,8 +35,6 @@ from lab.probes.shippers import BacklogProbe, ShipperUsageProbe, ShipperWatch
 from lab.probes.stolen import StealTimeProbe
 from lab.probes.tallies import TalliesProbe
 from lab.probes.vault import vault_health, vault_logins
-from lab.shippers.arrivals import TopicFollower
-from lab.shippers.containers import SHIPPER_POD_SELECTOR
 
 
 @dataclass

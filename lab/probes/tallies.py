@@ -7,9 +7,9 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Reading
+from lab.logs.tally import Tally, parse_tallies
 from lab.probes.pods import Pod, PodWatch
 from lab.probes.polling import FIRST_READING, reason
-from lab.shippers.tally import Tally, parse_tallies
 
 MEAN_WINDOW_S = 10.0
 """A logger counts its CPU time after each batch of lines, which takes seconds on a starved node. With a mean over this time, the

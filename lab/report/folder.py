@@ -11,8 +11,8 @@ from lab.core.formatting import pluralize
 from lab.core.requests import LoadRequest, find_requests, read_requests
 from lab.core.stored import find_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
-from lab.history.shipper_test import is_shipper_test
-from lab.report.fix.comparison import is_shipper_fix
+from lab.shippers.proof.comparison import is_shipper_fix
+from lab.shippers.scorecard.history import is_shipper_test
 
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
 

@@ -1,1 +1,1 @@
-"""Describes the programs that can ship the pods' logs to Kafka, and builds their Kubernetes objects."""
+"""Implements `lab shipper`, which tests whether a log shipper loses lines, and finds and proves a patch for it."""

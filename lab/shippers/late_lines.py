@@ -3,7 +3,7 @@
 import math
 from dataclasses import dataclass
 
-from lab.shippers.deployment import Deployment
+from lab.logs.deployment import Deployment
 from lab.shippers.scenarios.scenario import Scenario
 
 USUAL_WAIT_S, TOPIC_WAIT_S, OUTAGE_WAIT_S = 30.0, 60.0, 100.0

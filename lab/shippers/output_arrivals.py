@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.shippers.arrivals import LineArrivals
-from lab.shippers.deployment import EVERY_LINE, Output
-from lab.shippers.destinations.destination import Destination
+from lab.logs.arrivals import LineArrivals
+from lab.logs.deployment import EVERY_LINE, Output
+from lab.logs.destinations.destination import Destination
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Defines what a shipper test stores in its history. `lab.history.shipper_test` reads it back.
+"""Defines what a shipper test stores in its history. `lab.shippers.scorecard.history` reads it back.
 
 Times are seconds on the run clock. The history begins with a `shipper_test` event (`Plan`) and ends with an `end` event. Between them
 are events of the kinds `lines` (`LinesSample`), `mark` (`Mark`), `scrape` (`Scrape`), `scenario` (`ScenarioResult`), `stage` and `fault`.

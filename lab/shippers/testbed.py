@@ -14,15 +14,15 @@ from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, Unavailable
 from lab.core.polling import poll
 from lab.faults.line_writers import ORDERS_FOLDER, WRITER_NAME
-from lab.shippers import containers, host_paths
-from lab.shippers.deployment import OWNER_LABEL, Deployment
-from lab.shippers.destinations.destination import Destination
+from lab.logs import containers, host_paths
+from lab.logs.deployment import OWNER_LABEL, Deployment
+from lab.logs.destinations.destination import Destination
+from lab.logs.no_lines import nothing_delivered_error
+from lab.logs.table import DEFAULT_SHIPPER, SHIPPERS
+from lab.logs.tally import parse_tallies
+from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods
 from lab.shippers.metrics import metrics_path, parse_metrics
-from lab.shippers.no_lines import nothing_delivered_error
 from lab.shippers.output_arrivals import arrivals_by_shipper
-from lab.shippers.table import DEFAULT_SHIPPER, SHIPPERS
-from lab.shippers.tally import parse_tallies
-from lab.shippers.writer_pods import LAB_NAMESPACE, WriterPods
 
 PODS_CACHE_S = 1.0
 """Scenarios ask for the shippers' pods twice a second, and each list costs the API server CPU."""

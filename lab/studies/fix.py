@@ -21,7 +21,7 @@ from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
 from lab.report.fix_effect import cost_lines, describe_effect, growing_backlog_lines
-from lab.report.serve.run_index import read_header
+from lab.results.run_index import read_header
 from lab.runner.folder import INPUTS_FILE, choose_folder
 from lab.studies.study import completed_verdict
 

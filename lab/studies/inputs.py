@@ -31,7 +31,7 @@ def deployment_digests(experiments: Iterable[Experiment], progress: Progress) ->
     if not sources:
         return {}
     from lab.images.tools import ensure_helm, ensure_kubectl  # noqa: PLC0415  # A simulated study needs neither.
-    from lab.shippers.load import load_deployment  # noqa: PLC0415
+    from lab.logs.load import load_deployment  # noqa: PLC0415
 
     found: dict[str, list[bytes]] = {}
     for source in sources.values():

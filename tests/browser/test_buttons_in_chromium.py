@@ -3,7 +3,7 @@
 from playwright.sync_api import expect
 
 from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page
-from tests.held_run import held_run
+from tests.support.held_run import held_run
 
 pytestmark = NEEDS_CHROMIUM
 TIMEOUT_MS = 30_000

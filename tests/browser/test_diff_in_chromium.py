@@ -8,8 +8,8 @@ import pytest
 from lab.checkers.judge import judge
 from lab.report.diff.page import render_diff_page
 from lab.report.diff.sides import align_run
-from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
+from tests.support import histories
 
 pytestmark = NEEDS_CHROMIUM
 

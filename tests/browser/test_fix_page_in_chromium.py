@@ -2,10 +2,10 @@
 
 import pytest
 
-from lab.backends.fix_report import write_fix_files
-from lab.report.fix.comparison import read_comparison
+from lab.shippers.proof.comparison import read_comparison
+from lab.shippers.proof.stored import write_fix_files
 from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page
-from tests.shipper_fixes import DIFF, store_fix
+from tests.support.shipper_fixes import DIFF, store_fix
 
 pytestmark = NEEDS_CHROMIUM
 BACKGROUND = "line => getComputedStyle(line).backgroundColor"

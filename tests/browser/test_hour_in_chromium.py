@@ -4,8 +4,8 @@ import time
 from pathlib import Path
 
 from lab.report.run.page import render_report
-from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, open_page, write_file
+from tests.support import histories
 
 RENDERED_S_MAX = 5.0
 BYTES_MAX = 2_000_000

@@ -8,11 +8,11 @@ import pytest
 
 from lab.adapters.site import LocalSite, listen
 from lab.backends.judging import judge_and_report
-from lab.report.serve.routes import ReportSite
-from lab.report.serve.run_index import RunIndex
-from tests import histories
+from lab.results.routes import ReportSite
+from lab.results.run_index import RunIndex
 from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page
-from tests.fakes import FakeClock
+from tests.support import histories
+from tests.support.fakes import FakeClock
 
 pytestmark = NEEDS_CHROMIUM
 LAST_POINT = "Math.max(...lab.charts.find(({panel}) => panel.id === 'backlog').panel.lines[0].x)"

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from lab.report.run.page import render_report
-from tests import histories
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
+from tests.support import histories
 
 pytestmark = NEEDS_CHROMIUM
 

@@ -6,13 +6,13 @@ from contextlib import closing, contextmanager
 import pytest
 
 from lab.adapters.site import LocalSite, listen
-from lab.backends.scorecard import judge_folder, write_files
-from lab.report.serve.routes import ReportSite
-from lab.report.serve.run_index import RunIndex
-from tests import histories
+from lab.results.routes import ReportSite
+from lab.results.run_index import RunIndex
+from lab.shippers.scorecard.stored import judge_folder, write_files
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page
 from tests.browser.test_live_page_in_chromium import MAIN_TEXT, SteppedClock
-from tests.shipper_tests import FLUENT_BIT, outcome, store
+from tests.support import histories
+from tests.support.shipper_tests import FLUENT_BIT, outcome, store
 
 pytestmark = NEEDS_CHROMIUM
 SHIPPERS = (FLUENT_BIT, FLUENT_BIT.model_copy(update={"name": "<img src=x onerror=alert(1)>", "program": "otel-collector"}))

@@ -6,10 +6,10 @@ import pytest
 
 from lab.adapters.clock import SystemClock
 from lab.checkers.judge import judge
-from lab.report.serve.routes import ReportSite
-from lab.report.serve.run_index import RunIndex
-from tests import histories
+from lab.results.routes import ReportSite
+from lab.results.run_index import RunIndex
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
+from tests.support import histories
 
 pytestmark = NEEDS_CHROMIUM
 ADDRESSES = {"list": "/", "nothing": "/runs/none/report.html"}

@@ -16,7 +16,7 @@ from lab.history.history import HISTORY_FILE, History, HistoryWriter
 from lab.history.recorder import Recorder
 from lab.runner.actions import ActionRunner
 from tests.cluster.command import LAB, SMALL, docker, lab, verdict, wait_for
-from tests.fakes import FakeWatchdog
+from tests.support.fakes import FakeWatchdog
 
 pytestmark = pytest.mark.cluster
 

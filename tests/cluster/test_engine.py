@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from lab.adapters import packages, shell
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 pytestmark = pytest.mark.cluster
 
@@ -20,7 +20,7 @@ engine_address.SOCKET = place / "engine.sock"
 engine_address.DEFAULT_HOST = f"unix://{engine_address.SOCKET}"
 
 from lab.clusters.kind import engine, firewall, obstacles
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 engine.ENGINE_RUN_FOLDER, obstacles.DOCKERD_PID_FILE = place / "run", place / "docker.pid"
 

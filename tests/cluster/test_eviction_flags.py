@@ -10,7 +10,7 @@ from lab.experiments.kubernetes import Kubernetes
 from lab.platform import evictions
 from lab.platform.redeploy import APP_PATH
 from tests.cluster.command import wait_for
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 

@@ -8,7 +8,7 @@ import pytest
 from lab.adapters.docker import AGENT_CONTAINER, AGENT_VOLUME, NETWORK
 from lab.clusters.kind import engine
 from tests.cluster.command import docker, lab
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 

@@ -17,12 +17,12 @@ from lab.adapters.kubeconfig import kubectl as kubectl_path
 from lab.clusters.kind.config import main_config
 from lab.clusters.kind.network import GATEWAY
 from lab.core import paths
-from lab.history.shipper_test import read_shipper_test
 from lab.images.shippers import ensure_shipper_images
 from lab.live.command_log import log_folder
-from lab.shippers.table import SHIPPERS
+from lab.logs.table import SHIPPERS
+from lab.shippers.scorecard.history import read_shipper_test
 from tests.cluster.command import LAB, docker, lab, wait_for
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 pytestmark = pytest.mark.cluster
 

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from lab.history.shipper_test import read_shipper_test
 from lab.images.shippers import ensure_shipper_images
-from lab.shippers.destinations.http_servers.plan import POD_NAME, Layout
-from lab.shippers.table import SHIPPERS
+from lab.logs.destinations.http_servers.plan import POD_NAME, Layout
+from lab.logs.table import SHIPPERS
+from lab.shippers.scorecard.history import read_shipper_test
 from tests.cluster.command import LAB, docker, wait_for
 from tests.cluster.test_shipper_chart import kubectl
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 pytestmark = pytest.mark.cluster
 

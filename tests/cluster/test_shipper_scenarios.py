@@ -7,7 +7,7 @@ import pytest
 from lab.clusters.kind.cluster import open_all
 from lab.faults.cut_off_node import CHAIN
 from lab.faults.line_writers import ORDERS_FOLDER, WRITER_NAME
-from lab.history.shipper_test import read_shipper_test
+from lab.shippers.scorecard.history import read_shipper_test
 from tests.cluster.command import LAB, docker, lab, wait_for
 
 pytestmark = pytest.mark.cluster

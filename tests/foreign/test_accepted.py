@@ -14,7 +14,7 @@ from lab.core.paths import cache
 from lab.experiments.load import load_experiment
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
-from tests import histories
+from tests.support import histories
 
 HERE = Path(__file__).parent
 PROMTOOL = shutil.which("promtool", path=f"{os.environ.get('PATH', '')}:{cache() / 'tools' / 'bin'}")

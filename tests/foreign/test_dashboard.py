@@ -9,8 +9,8 @@ import pytest
 from lab.report.exports.openmetrics import prometheus_text
 from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
 from lab.report.template import TEMPLATE_FOLDER
-from tests import histories
 from tests.foreign.test_accepted import NEEDS_PROMTOOL, PROMTOOL, ran
+from tests.support import histories
 
 
 def lost(given: Any, kept: Any, place: str = "") -> list[str]:

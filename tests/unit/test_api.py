@@ -13,7 +13,7 @@ import pytest
 from lab import api
 from lab.adapters.kubeconfig import Context
 from lab.backends.judging import judge
-from tests import histories
+from tests.support import histories
 
 pytest_plugins = "pytester"
 SHORT = {"steady_s": 12, "outage_s": 12, "faults.0.heal_at_s": 12, "flood_s": 10, "recovery_s": 60}

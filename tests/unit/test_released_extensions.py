@@ -9,7 +9,7 @@ from lab.core.nodes import Loop
 from lab.core.paths import project
 from lab.faults.pause_broker import PauseBroker
 from lab.runner.injector import undo_commands
-from tests.fakes import FakeClock, FakeCluster, eventually
+from tests.support.fakes import FakeClock, FakeCluster, eventually
 
 
 def example(title, folder):

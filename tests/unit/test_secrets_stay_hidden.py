@@ -18,8 +18,8 @@ from lab.probes.deploys import DeployProbe, IssuedToken
 from lab.probes.vault import vault_health, vault_logins
 from lab.report.run.page import render_report
 from lab.runner.sampling import ProbeSampler
-from tests import histories
-from tests.fakes import FakeClock
+from tests.support import histories
+from tests.support.fakes import FakeClock
 
 MARK = "s3cr3t"
 DEPLOYER = AppRoleCredentials(role_id=SecretStr(f"{MARK}-role"), secret_id=SecretStr(f"{MARK}-secret"))

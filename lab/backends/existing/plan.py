@@ -18,12 +18,12 @@ from lab.core.image_names import parse_registry
 from lab.experiments.experiment import Experiment
 from lab.images import push, target
 from lab.live.console import LabConsole
+from lab.logs.table import OWN_SHIPPER
 from lab.platform import components
 from lab.platform.overlays import Overlay
 from lab.runner.injector import WATCHDOG_GRACE_S
 from lab.runner.steady import SETTLE_TIMEOUT_S
 from lab.runner.timeline import timeline_end_s
-from lab.shippers.table import OWN_SHIPPER
 from lab.workload.in_pods import workers_for
 
 

@@ -10,11 +10,11 @@ from lab.images.containers import image_id
 from lab.images.deployment_images import ensure_deployment_images
 from lab.images.shippers import ensure_image
 from lab.images.table import image_of_part
+from lab.logs import install as installation
+from lab.logs.deployment import Deployment
+from lab.logs.destinations.http_servers.plan import plan_servers
 from lab.platform import overlay_objects
 from lab.platform.recreate import why_unrecoverable
-from lab.shippers import install as installation
-from lab.shippers.deployment import Deployment
-from lab.shippers.destinations.http_servers.plan import plan_servers
 
 
 def install(

@@ -24,13 +24,13 @@ from lab.images.build import build_missing, parts_on_request
 from lab.images.containers import image_id
 from lab.images.schedule import missing_parts
 from lab.images.table import image_of_part
+from lab.logs.deployment import Deployment
+from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 from lab.platform import components, evictions, overlay_objects, reset
 from lab.platform import neighbour as neighbour_platform
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from lab.runner.lock import run_lock
-from lab.shippers.deployment import Deployment
-from lab.shippers.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 
 
 def runtime_of(experiment: Experiment) -> NodeRuntime:

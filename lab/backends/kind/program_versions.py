@@ -9,7 +9,7 @@ from lab.experiments.vault import DEFAULT_STORAGE
 from lab.images import versions
 from lab.images.linked import linked_modules_of_image
 from lab.images.table import image_of_part
-from lab.shippers.table import OWN_SHIPPER
+from lab.logs.table import OWN_SHIPPER
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
 

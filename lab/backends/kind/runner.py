@@ -17,13 +17,13 @@ from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.live.view import live_view
+from lab.logs.deployment import Deployment
+from lab.logs.plan import plan_lines
+from lab.logs.table import OWN_SHIPPER
 from lab.runner.folder import choose_folder
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
-from lab.shippers.deployment import Deployment
-from lab.shippers.plan import plan_lines
-from lab.shippers.table import OWN_SHIPPER
 from lab.sizing.record import Sizing
 
 WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE)

@@ -21,6 +21,7 @@ from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.images import shippers
 from lab.live.console import LabConsole
+from lab.logs.deployment import Deployment
 from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import group_probes, group_watches
@@ -28,7 +29,6 @@ from lab.probes.consul_cpu import consul_cpu_probe
 from lab.probes.idle_cpu import idle_cpu_probe
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
-from lab.shippers.deployment import Deployment
 from lab.sizing import check, corrections, fit
 from lab.sizing.caps import CpuCaps, DoesNotFit
 from lab.sizing.corrections import Corrections

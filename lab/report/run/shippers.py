@@ -6,9 +6,9 @@ from typing import Any
 from lab.checkers.shippers import ShipperResult
 from lab.core.formatting import NBSP, number, pluralize
 from lab.history.history import History
+from lab.logs.table import OWN_SHIPPER, SHIPPERS
 from lab.report.run.chain import TimeAxis
 from lab.report.run.state import RunState
-from lab.shippers.table import OWN_SHIPPER, SHIPPERS
 
 COLUMNS = ("Lost", "Duplicated", "Never arrived", "Peak memory", "Peak disk", "CPU per line", "CPU burst", "Time to catch up", "Restarts")
 DEPLOYMENT_NOTE_HEADINGS = {

@@ -11,12 +11,12 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
 from lab.history.history import History
-from lab.history.shipper_test import shipper_test_of
 from lab.report.panels import points_to_append
 from lab.report.run import page
-from lab.report.scorecard.page import render_live_scorecard
 from lab.report.serve.growing_run import GrowingRun
 from lab.shippers.results import PLAN_EVENT
+from lab.shippers.scorecard.history import shipper_test_of
+from lab.shippers.scorecard.page import render_live_scorecard
 
 RENDERING_CPU_SHARE = 0.003
 """Full renderings may use this share of one core. Between them the charts grow by appended samples, which costs much less."""

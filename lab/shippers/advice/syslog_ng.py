@@ -6,7 +6,7 @@ from pathlib import Path
 
 from ruamel.yaml import YAML
 
-from lab.shippers.deployment import Deployment
+from lab.logs.deployment import Deployment
 from lab.shippers.results import PlannedFix
 
 PROGRAM = "syslog-ng"

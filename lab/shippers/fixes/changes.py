@@ -8,11 +8,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Self
 
-from lab.shippers.deployment import ShipperInput
-from lab.shippers.inputs.detect import is_plain_chart, read_input
-from lab.shippers.inputs.draft import Draft
-from lab.shippers.inputs.overlay import overlaid
-from lab.shippers.inputs.wrappers.renderer import FindProgram
+from lab.logs.deployment import ShipperInput
+from lab.logs.inputs.detect import is_plain_chart, read_input
+from lab.logs.inputs.draft import Draft
+from lab.logs.inputs.overlay import overlaid
+from lab.logs.inputs.wrappers.renderer import FindProgram
 
 Changes = dict[Path, str]
 """This has the new text of each changed or new file, with its byte order mark and its line ends."""

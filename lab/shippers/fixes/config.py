@@ -3,16 +3,16 @@
 import copy
 from dataclasses import dataclass, field, replace
 
-from lab.shippers.deployment import Object, ShipperInput
-from lab.shippers.formats.settings import Settings
-from lab.shippers.formats.text import TextFile
-from lab.shippers.inputs import selection
-from lab.shippers.inputs.container import Container
-from lab.shippers.inputs.draft import Draft, identity, pod_spec
-from lab.shippers.inputs.pod import set_variables
-from lab.shippers.inputs.shapes import WORKLOAD_KINDS
-from lab.shippers.inputs.shipper import find_shipper
-from lab.shippers.inputs.variables import ContainerVariables
+from lab.logs.deployment import Object, ShipperInput
+from lab.logs.formats.settings import Settings
+from lab.logs.formats.text import TextFile
+from lab.logs.inputs import selection
+from lab.logs.inputs.container import Container
+from lab.logs.inputs.draft import Draft, identity, pod_spec
+from lab.logs.inputs.pod import set_variables
+from lab.logs.inputs.shapes import WORKLOAD_KINDS
+from lab.logs.inputs.shipper import find_shipper
+from lab.logs.inputs.variables import ContainerVariables
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,7 +20,7 @@ class ShipperConfig:
     """Holds what a fix looks at.
 
     Args:
-        program: a key of `lab.shippers.formats.table.FORMATS`, or `OTHER_PROGRAM`.
+        program: a key of `lab.logs.formats.table.FORMATS`, or `OTHER_PROGRAM`.
         container: the shipper's container, in a copy of the draft whose objects all have a namespace.
         files: the config files that the program reads, with the main file first.
         settings: what they say, with the lab's values for variables that are not set.

@@ -2,14 +2,14 @@
 
 from dataclasses import replace
 
-from lab.shippers.deployment import Object, ShipperInput
+from lab.logs.deployment import Object, ShipperInput
+from lab.logs.inputs.draft import Draft, containers
+from lab.logs.inputs.globs import is_within
+from lab.logs.inputs.pod import state_on_node
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.rules.state import separate_state
 from lab.shippers.fixes.rules.topics import prefix_topics
-from lab.shippers.inputs.draft import Draft, containers
-from lab.shippers.inputs.globs import is_within
-from lab.shippers.inputs.pod import state_on_node
 
 _RENAMED_KINDS = ("ClusterRole", "ClusterRoleBinding", "PriorityClass")
 _FOLDERS_OF_THE_NODE = ("/var/log/pods", "/var/lib/kubelet")

@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.shippers.deployment import Object, ShipperInput
+from lab.logs.deployment import Object, ShipperInput
+from lab.logs.inputs import selection
+from lab.logs.inputs.container import Container
+from lab.logs.inputs.draft import Draft, identity, pod_spec, text_field, title
 from lab.shippers.fixes.config import ShipperConfig, copy_draft, read_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, Edit, KeyPath, PodEdit
 from lab.shippers.fixes.text.config_text import edit_config
 from lab.shippers.fixes.text.trees import Action, edit_tree, plain, same, value_at
-from lab.shippers.inputs import selection
-from lab.shippers.inputs.container import Container
-from lab.shippers.inputs.draft import Draft, identity, pod_spec, text_field, title
 
 Change = tuple[Action, KeyPath, Any]
 _POD: KeyPath = ("spec", "template", "spec")

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
-from lab.shippers.deployment import Deployment
-from lab.shippers.destinations.servers import servers_of
+from lab.logs.deployment import Deployment
+from lab.logs.destinations.servers import servers_of
 from lab.shippers.results import PlannedScenario
 from lab.shippers.scenarios.context import ScenarioContext, Waiting
 from lab.shippers.scenarios.steps.outages import Reconnect

@@ -1,7 +1,7 @@
 """Writes numbered log lines to stdout, in a pod of a shipper test. It runs on the workload's image and needs only the standard library.
 
 The lab controls it through a JSON file on the node (`lab.shippers.testbed.Order`). Besides the counted lines it writes heartbeats, which
-have their own numbers and show whether the shipper still sends. Each of the two has a tally (`lab.shippers.tally`).
+have their own numbers and show whether the shipper still sends. Each of the two has a tally (`lab.logs.tally`).
 """
 
 # pathlib costs as much to import as the rest of this program, and the pod has no Clock.

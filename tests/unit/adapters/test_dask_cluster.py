@@ -15,7 +15,7 @@ import pytest
 from lab.adapters import dask_cluster
 from lab.adapters.dask_cluster import run_jobs_on_dask
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
-from tests.dask_local import local_cluster
+from tests.support.dask_local import local_cluster
 
 
 @pytest.fixture(scope="module")

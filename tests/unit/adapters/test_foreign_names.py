@@ -4,7 +4,7 @@ import pytest
 
 from lab.adapters.docker import AGENT_CONTAINER, AGENT_VOLUME, NETWORK, Docker
 from lab.core.errors import Refused
-from tests.mock_engine import OURS, MockEngine, served
+from tests.support.mock_engine import OURS, MockEngine, served
 
 KIND = {"io.x-k8s.kind.cluster": "cascade-lab"}
 

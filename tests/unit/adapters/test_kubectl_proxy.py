@@ -20,7 +20,7 @@ from lab.adapters import kubeconfig
 from lab.adapters.kube import NODES
 from lab.adapters.scoped_kube import ScopedKube
 from lab.core.errors import Refused, Unavailable
-from tests.fakes import eventually, has_ended
+from tests.support.fakes import eventually, has_ended
 
 API_VERSION = "client.authentication.k8s.io/v1"
 PRINT_TOKEN = f"""printf '{{"kind": "ExecCredential", "apiVersion": "{API_VERSION}", "status": {{"token": "%s"}}}}' """

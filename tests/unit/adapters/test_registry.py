@@ -3,7 +3,7 @@
 import pytest
 
 from lab.adapters import engine_address, registry
-from tests.mock_engine import MockEngine, served
+from tests.support.mock_engine import MockEngine, served
 
 
 @pytest.mark.parametrize(

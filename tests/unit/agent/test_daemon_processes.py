@@ -17,7 +17,7 @@ from lab.clusters.existing.agents import Agents
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.core.paths import project
-from tests.fakes import eventually
+from tests.support.fakes import eventually
 
 NODES = ("core", "one")
 

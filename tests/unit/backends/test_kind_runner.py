@@ -15,9 +15,9 @@ from lab.experiments.load import load_experiment
 from lab.images import versions
 from lab.runner.lock import run_lock
 from lab.runner.run import RunOutcome
-from tests import histories
-from tests.fake_engine import FakeDocker, clusters
-from tests.fakes import FakeClock, FakeProgress
+from tests.support import histories
+from tests.support.fake_engine import FakeDocker, clusters
+from tests.support.fakes import FakeClock, FakeProgress
 
 NEIGHBOUR = "cascade-lab-neighbour"
 

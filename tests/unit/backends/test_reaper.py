@@ -11,7 +11,7 @@ import pytest
 
 from lab.backends.kind import reaper
 from lab.testing import CascadeLabFixture
-from tests.fakes import FakeClock
+from tests.support.fakes import FakeClock
 
 
 @pytest.mark.parametrize("heals", [True, False])

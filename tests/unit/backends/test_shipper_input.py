@@ -5,9 +5,9 @@ import pytest
 from lab.backends import shipper_input
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
-from lab.shippers.containers import shipper_containers
-from lab.shippers.pod_specs import pod_specs
-from tests.shipper_inputs import fluent_bit, manifests, write
+from lab.logs.containers import shipper_containers
+from lab.logs.pod_specs import pod_specs
+from tests.support.shipper_inputs import fluent_bit, manifests, write
 
 CONFIG = """pipeline:
   inputs:

@@ -7,8 +7,8 @@ from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
-from tests import histories
-from tests.histories import APP_NODES, END, OUTAGE
+from tests.support import histories
+from tests.support.histories import APP_NODES, END, OUTAGE
 
 LAYOUT = [list(APP_NODES[:2]), list(APP_NODES[2:4]), []]
 PODS = {"a": (1, APP_NODES[0]), "b": (1, APP_NODES[1]), "c": (2, APP_NODES[2]), "d": (2, APP_NODES[3])}

@@ -13,7 +13,7 @@ from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict, schema_text
 from lab.core.nodes import KUBELET, PODS
-from tests.histories import (
+from tests.support.histories import (
     APP_NODES,
     END,
     FLOOD,

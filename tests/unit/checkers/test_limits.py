@@ -15,7 +15,7 @@ from lab.report.exports.stored import StoredRun
 from lab.report.run.page import render_report
 from lab.report.sweep.repeats import summarize_repeats
 from lab.report.sweep.tables import container_runs_csv
-from tests.histories import FLOOD, RECOVERY, Story, baseline, between, constant
+from tests.support.histories import FLOOD, RECOVERY, Story, baseline, between, constant
 
 P95 = {"name": "users' p95", "series": "request_latency_ms_p95", "max": 8.0, "during": "recovery"}
 

@@ -8,8 +8,21 @@ from lab.checkers.result import SteadyRange
 from lab.core.formatting import NBSP
 from lab.experiments.links import LINK_MODULES
 from lab.report.run.sentence import extra_sentences
-from tests import histories
-from tests.histories import APP_NODES, END, FLOOD, OUTAGE, RECOVERY, Shape, baseline, between, cascade, constant, contained, platform
+from tests.support import histories
+from tests.support.histories import (
+    APP_NODES,
+    END,
+    FLOOD,
+    OUTAGE,
+    RECOVERY,
+    Shape,
+    baseline,
+    between,
+    cascade,
+    constant,
+    contained,
+    platform,
+)
 
 NODE = APP_NODES[0]
 EVICTING = {"node": NODE, "change": "evicting", "reason": "DeletionByTaintManager"}

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests import histories
-from tests.histories import baseline, between, constant
-from tests.neighbours import NODES, churned, story
+from tests.support import histories
+from tests.support.histories import baseline, between, constant
+from tests.support.neighbours import NODES, churned, story
 
 
 def test_a_run_without_a_neighbour_has_no_verdict_on_one() -> None:

@@ -6,7 +6,7 @@ from lab.checkers.onset import episode_onset_s, turned_bad_at_s
 from lab.core import paths
 from lab.history.history import Sample
 from lab.report.folder import read_and_judge
-from tests.histories import platform
+from tests.support.histories import platform
 
 
 @pytest.mark.parametrize(

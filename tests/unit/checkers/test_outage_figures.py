@@ -10,8 +10,8 @@ from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP
 from lab.report.sweep.page import PlottedRun, render_page
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
-from tests import histories
-from tests.histories import APP_NODES, END, OUTAGE, RECOVERY
+from tests.support import histories
+from tests.support.histories import APP_NODES, END, OUTAGE, RECOVERY
 
 MUST_NOT_GROW = {"verdict": "held", "links": [], "backlog_may_grow": False}
 

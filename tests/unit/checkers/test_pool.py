@@ -4,7 +4,7 @@ import pytest
 
 from lab.checkers.pool import Latency, MemberTime, Pool
 from lab.report.run.sentence import describe_pool
-from tests.histories import END, OUTAGE, Story, cascade, constant, killed
+from tests.support.histories import END, OUTAGE, Story, cascade, constant, killed
 
 
 def measured(story: Story) -> Pool:

@@ -12,8 +12,8 @@ from lab.history.history import History
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.runner.link_judge import judge_so_far
-from tests import histories
-from tests.histories import END
+from tests.support import histories
+from tests.support.histories import END
 
 BACK_S = 184.0
 """In `contained`, the last terminating pod is gone at this time, which is after every link has recovered."""

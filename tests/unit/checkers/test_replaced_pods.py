@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.histories import APP_NODES, END, PODS, between, constant, platform
+from tests.support.histories import APP_NODES, END, PODS, between, constant, platform
 
 NODE = APP_NODES[0]
 RESET = "ConnectionResetError: [Errno 104] Connection reset by peer"

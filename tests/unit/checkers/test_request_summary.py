@@ -5,7 +5,7 @@ import pytest
 from lab.checkers.requests import requests_as_samples, summarize_requests
 from lab.checkers.run_times import RunTimes
 from lab.core.requests import LoadRequest
-from tests.histories import FLOOD, OUTAGE, RECOVERY, baseline
+from tests.support.histories import FLOOD, OUTAGE, RECOVERY, baseline
 
 HISTORY = baseline().history()
 WATCH = RunTimes.from_history(HISTORY)

@@ -13,7 +13,7 @@ from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.report.run.shippers import COLUMNS, shipper_cells
-from tests.histories import END, FLOOD, OUTAGE, cascade, constant
+from tests.support.histories import END, FLOOD, OUTAGE, cascade, constant
 
 
 def row(name, dropped=0, backlog=0, **more):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.histories import APP_NODES, baseline, constant
+from tests.support.histories import APP_NODES, baseline, constant
 
 NODE = APP_NODES[0]
 

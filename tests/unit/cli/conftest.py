@@ -7,7 +7,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.live.console import LabConsole
-from tests.command_line import Answer, Lab
+from tests.support.command_line import Answer, Lab
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from lab.core.errors import Aborted, LabError
 from lab.experiments.experiment import Experiment
 from lab.report.sweep.tables import SimulatedRun
 from lab.sizing.loop import SizingMissed
-from tests import histories
+from tests.support import histories
 
 LOST = histories.cascade().verdict()
 HELD = histories.baseline().verdict()

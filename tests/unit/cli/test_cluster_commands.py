@@ -9,7 +9,7 @@ import pytest
 from lab.backends.kind import local_lab
 from lab.core import paths
 from lab.experiments.load import load_experiment
-from tests.command_line import Lab
+from tests.support.command_line import Lab
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import pytest
 from lab.core.paths import project
 from lab.experiments.load import EXPERIMENTS
 from lab.report.sweep.tables import SimulatedRun
-from tests.command_line import Lab
+from tests.support.command_line import Lab
 from tests.unit.cli.fake_backends import HELD, LOST, FakeBackends
 
 SWEEP = ("sweep", "cascade", "--out", "here")

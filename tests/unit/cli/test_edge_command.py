@@ -12,7 +12,7 @@ from lab.core.errors import Aborted
 from lab.core.paths import project
 from lab.experiments.experiment import Experiment
 from lab.report.sweep.tables import SimulatedRun
-from tests.command_line import Lab
+from tests.support.command_line import Lab
 from tests.unit.cli.fake_backends import HELD, LOST, FakeBackends, unknown
 
 pytestmark = pytest.mark.slow

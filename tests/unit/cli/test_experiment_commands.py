@@ -7,7 +7,7 @@ from pathlib import Path
 from lab.core.paths import project
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, load_experiment
-from tests.command_line import Lab
+from tests.support.command_line import Lab
 
 
 def test_the_list_names_each_experiment_what_it_must_show_and_how_long_it_takes(lab: Lab) -> None:

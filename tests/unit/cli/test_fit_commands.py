@@ -8,8 +8,8 @@ import pytest
 from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.experiments.load import load_experiment
 from lab.sim.fit import store
-from tests.command_line import Lab
 from tests.sim.test_fit import as_real
+from tests.support.command_line import Lab
 
 pytestmark = pytest.mark.slow
 

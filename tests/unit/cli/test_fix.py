@@ -18,8 +18,8 @@ from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment
 from lab.sizing.corrections import Corrections
 from lab.studies.fix import FixTest
-from tests import histories
-from tests.command_line import SET_SHORT
+from tests.support import histories
+from tests.support.command_line import SET_SHORT
 from tests.unit.cli.fake_backends import HELD, LOST, unknown
 
 

@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 
 from lab.core.errors import Refused
-from tests.command_line import Lab
+from tests.support.command_line import Lab
 
 ADDRESS = "http://127.0.0.1:8320/"
 

@@ -9,7 +9,7 @@ import pytest
 
 from lab.cli import main, run_commands
 from lab.live import command_log
-from tests import histories
+from tests.support import histories
 
 LAB = [sys.executable, "-c", "from lab.cli.main import main; main()"]
 

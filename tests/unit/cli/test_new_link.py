@@ -19,9 +19,9 @@ from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.folder import read_and_judge as read_run
 from lab.report.run.page import render_report
 from lab.report.sweep.link_table import markdown_table
-from tests import histories
-from tests.command_line import Lab
-from tests.histories import END, between, constant
+from tests.support import histories
+from tests.support.command_line import Lab
+from tests.support.histories import END, between, constant
 
 
 def check(history: History, times: RunTimes) -> LinkResult:

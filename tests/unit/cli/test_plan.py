@@ -9,7 +9,7 @@ from lab.backends.kind import dry_run
 from lab.experiments.load import load_experiment
 from lab.faults.table import FAULTS
 from lab.platform import gossip_key
-from tests.command_line import Lab
+from tests.support.command_line import Lab
 
 
 def planned(name: str, *changes: str) -> list[str]:

@@ -9,7 +9,7 @@ from lab.sim import study, validate
 from lab.sim.chain.parameters import Costs
 from lab.sim.gossip import script
 from lab.sim.validate import Comparison
-from tests.command_line import Lab
+from tests.support.command_line import Lab
 
 pytestmark = pytest.mark.slow
 

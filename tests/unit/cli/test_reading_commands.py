@@ -11,9 +11,9 @@ from lab.backends.judging import judge_and_report
 from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.core.errors import Refused
 from lab.report.folder import read_and_judge
-from tests import histories
-from tests.command_line import Lab
-from tests.fakes import largest_file
+from tests.support import histories
+from tests.support.command_line import Lab
+from tests.support.fakes import largest_file
 
 FORMAT_1 = Path(__file__).parents[2] / "recorded" / "format-1"
 

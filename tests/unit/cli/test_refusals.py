@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.cli.example_command import RECORDED_RUN_FOLDER
-from tests.command_line import Lab
+from tests.support.command_line import Lab
 
 REFUSED = {
     "experiments new 'my file.txt'": "lab experiments new 'my file.txt.yaml'",

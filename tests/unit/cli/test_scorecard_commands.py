@@ -14,14 +14,14 @@ from rich.console import Console
 from typer.testing import CliRunner
 
 from lab import api
-from lab.backends.scorecard import finish_shipper_test
 from lab.cli.main import app
 from lab.core.errors import Refused
 from lab.live.console import LabConsole
-from lab.report.serve.routes import ReportSite
-from lab.report.serve.run_index import RunIndex
-from tests.fakes import FakeClock
-from tests.shipper_tests import FLUENT_BIT, outcome, store
+from lab.results.routes import ReportSite
+from lab.results.run_index import RunIndex
+from lab.shippers.scorecard.stored import finish_shipper_test
+from tests.support.fakes import FakeClock
+from tests.support.shipper_tests import FLUENT_BIT, outcome, store
 
 MIXED = {
     "control": [outcome()],

@@ -6,14 +6,15 @@ import pytest
 
 from lab import api
 from lab.adapters import registry
-from lab.backends import shipper_plan
-from lab.backends.kind import local_lab, shipper_test
+from lab.backends.kind import local_lab
 from lab.images import deployment_images
 from lab.live import command_log
+from lab.shippers.planning import plan as shipper_plan
+from lab.shippers.run import on_kind as shipper_test
 from lab.shippers.scenarios.table import SCENARIOS
 from lab.testing import CascadeLabFixture
-from tests.shipper_inputs import HELM, fluent_bit, manifests, needs_helm, write
-from tests.shipper_tests import outcome, store
+from tests.support.shipper_inputs import HELM, fluent_bit, manifests, needs_helm, write
+from tests.support.shipper_tests import outcome, store
 
 CONFIG = """
 [INPUT]

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from lab.adapters import registry
-from lab.backends.kind import shipper_test
 from lab.images import deployment_images
 from lab.runner.run import RunOutcome
-from tests.shipper_tests import outcome, store
+from lab.shippers.run import on_kind as shipper_test
+from tests.support.shipper_tests import outcome, store
 
 CONFIG = """\
 # The team's own comment.

@@ -18,7 +18,7 @@ from lab.backends.simulator import create_jobs, execute_job, history_sha256
 from lab.core.series import NOT_SIMULATED, SERIES_HELP
 from lab.experiments.load import load_experiment
 from lab.history.history import History
-from tests.command_line import SET_SHORT, SHORT
+from tests.support.command_line import SET_SHORT, SHORT
 
 pytestmark = pytest.mark.slow
 

@@ -18,8 +18,8 @@ from lab.core.errors import Aborted, LabError, Refused
 from lab.experiments.load import load_experiment
 from lab.report.sweep.tables import SimulatedRun
 from lab.studies.sweep import in_simulator
-from tests.command_line import SET_SHORT, SHORT, Lab
-from tests.dask_local import local_cluster
+from tests.support.command_line import SET_SHORT, SHORT, Lab
+from tests.support.dask_local import local_cluster
 from tests.unit.cli.fake_backends import HELD, LOST, unknown
 
 pytestmark = pytest.mark.slow

@@ -12,9 +12,9 @@ from lab.core.errors import Aborted, NotHealed
 from lab.core.paths import project
 from lab.experiments.load import EXPERIMENTS
 from lab.runner.interrupts import Interrupted
-from tests.command_line import Lab
-from tests.histories import with_link
-from tests.pools import pool
+from tests.support.command_line import Lab
+from tests.support.histories import with_link
+from tests.support.pools import pool
 from tests.unit.cli.fake_backends import HELD, LOST, STAGING, FakeBackends, unknown
 
 VERSIONS = ("sweep", "gossip-poison", "--vary", "consul.version=1.2.2,1.2.3", "--repeat", "2", "--out", "here")

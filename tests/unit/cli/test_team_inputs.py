@@ -6,7 +6,7 @@ import pytest
 
 from lab.adapters import registry
 from lab.images import deployment_images, tools
-from tests.shipper_inputs import HELM, needs_helm, needs_kubectl
+from tests.support.shipper_inputs import HELM, needs_helm, needs_kubectl
 
 INPUTS = Path(__file__).with_name("team_inputs")
 

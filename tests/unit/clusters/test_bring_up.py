@@ -8,8 +8,8 @@ from lab.clusters.kind import bring_up
 from lab.core import paths
 from lab.experiments.runtime import CONTAINERD, DOCKERD
 from lab.platform import overlays
-from tests.fake_engine import FakeDocker, clusters
-from tests.fakes import FakeProgress
+from tests.support.fake_engine import FakeDocker, clusters
+from tests.support.fakes import FakeProgress
 
 NODES = ["cascade-lab-control-plane", "cascade-lab-worker", *(f"cascade-lab-worker{number}" for number in range(2, 7))]
 

@@ -13,8 +13,8 @@ from lab.clusters.kind import bring_up, host, leftovers
 from lab.clusters.kind import cluster as kind
 from lab.core import paths
 from lab.core.errors import Aborted, Unavailable
-from tests.fake_engine import FakeAgent, FakeDocker, clusters
-from tests.fakes import FakeProgress
+from tests.support.fake_engine import FakeAgent, FakeDocker, clusters
+from tests.support.fakes import FakeProgress
 
 MAIN, SMALL, SECOND = "cascade-lab", "cascade-lab-neighbour", "cascade-lab-neighbour-2"
 SMALL_NODES = [f"container {SMALL}-control-plane", f"container {SMALL}-worker"]

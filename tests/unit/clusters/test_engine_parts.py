@@ -11,7 +11,7 @@ import pytest
 from lab.adapters import packages, shell
 from lab.clusters.kind import engine, firewall, host
 from lab.core.errors import Refused
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 RULES = """\
 -P FORWARD DROP

@@ -18,8 +18,8 @@ from lab.experiments.traits import calibration_key, iter_settings
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import AnswerWatch
 from lab.workload.locust import LoadSettings
-from tests.fake_engine import FakeDocker, clusters
-from tests.fakes import FakeProgress
+from tests.support.fake_engine import FakeDocker, clusters
+from tests.support.fakes import FakeProgress
 
 SPLIT, LARGE = load_experiment("small-clusters"), load_experiment("small-clusters", ["clusters.split=false"])
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.backends.kind import local_lab, prepare, shipper_test
+from lab.backends.kind import local_lab, prepare
 from lab.clusters.kind import bring_up, doctor
 from lab.clusters.kind import cluster as kind
 from lab.core import paths
@@ -16,8 +16,9 @@ from lab.experiments.load import load_experiment
 from lab.images.table import image_of_part
 from lab.platform import components, overlays
 from lab.runner.lock import run_lock
-from tests.fake_engine import FakeDocker, clusters
-from tests.fakes import FakeClock, FakeProgress
+from lab.shippers.run import on_kind as shipper_test
+from tests.support.fake_engine import FakeDocker, clusters
+from tests.support.fakes import FakeClock, FakeProgress
 from tests.unit.clusters.test_doctor import HEALTHY
 
 EXPERIMENT = shipper_test._kafka_only()

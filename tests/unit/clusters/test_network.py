@@ -4,7 +4,7 @@ import pytest
 
 from lab.clusters.kind import network
 from lab.core.nodes import Nodes
-from tests.fake_engine import FakeAgent
+from tests.support.fake_engine import FakeAgent
 
 
 def test_each_node_has_its_own_range():

@@ -12,7 +12,7 @@ from lab.clusters.kind.node_images import EngineImage, load_into_nodes
 from lab.core.errors import LabError
 from lab.core.nodes import Nodes
 from lab.experiments.runtime import CONTAINERD
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 CONSUL = EngineImage("cascade-lab/consul:1.2.3", "sha256:new")
 COLLECTOR = EngineImage("cascade-lab/otel-collector:1", "sha256:one")

@@ -10,8 +10,8 @@ from lab.adapters.engine_address import Address, address
 from lab.clusters.kind import engine, obstacles
 from lab.clusters.kind.obstacles import find_engine_obstacle, why_engine_unsupported
 from lab.core.errors import Refused
-from tests.fakes import FakeProgress
-from tests.mock_engine import DOCKER, INFO, PODMAN, MockEngine, served
+from tests.support.fakes import FakeProgress
+from tests.support.mock_engine import DOCKER, INFO, PODMAN, MockEngine, served
 
 
 @pytest.fixture(autouse=True)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.core.files import write_atomically
-from tests.fakes import largest_file
+from tests.support.fakes import largest_file
 
 
 def test_a_disk_that_is_full_leaves_the_old_file_and_no_temporary_file(tmp_path: Path) -> None:

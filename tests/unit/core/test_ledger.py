@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.core.ledger import Entry, Ledger
-from tests.fakes import largest_file
+from tests.support.fakes import largest_file
 
 ENTRY = Entry("run/0", "pause-broker", {"target": "broker"}, 123.0)
 OTHER = Entry("run/1", "pause-broker", {}, 5.0)

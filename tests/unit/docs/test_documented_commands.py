@@ -22,7 +22,7 @@ from lab.cli.main import main
 from lab.core.paths import project
 from lab.experiments.load import EXPERIMENTS
 from scripts.update_docs import all_commands, manual_pages
-from tests import histories
+from tests.support import histories
 
 FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "export"}
 """These commands only write files below the current folder."""

@@ -18,7 +18,7 @@ from lab.core.errors import Refused, TimedOut, Unavailable
 from lab.experiments.load import load_experiment
 from lab.images import push
 from lab.platform import components
-from tests.fakes import FakeClock, FakeProgress
+from tests.support.fakes import FakeClock, FakeProgress
 from tests.unit.existing.fake_api import NAMESPACE, PODS, FakeApi
 
 pytestmark = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")

@@ -12,7 +12,7 @@ from lab.clusters.existing.pull_secret import read_pull_secret
 from lab.core.errors import Refused
 from lab.core.image_names import name_in_registry, parse_registry
 from lab.images import push
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 PASSWORD = {"auth": base64.b64encode(b"user:password").decode()}
 ECR = "111122223333.dkr.ecr.eu-west-1.amazonaws.com"

@@ -2,8 +2,8 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
+from lab.logs.objects import component_files
 from lab.platform.overlays import Overlay
-from lab.shippers.objects import component_files
 
 EXPERIMENT = "name: mine\ntitle: Mine\nhypothesis: It holds.\nexpected: {verdict: held}\nworkload:\n"
 

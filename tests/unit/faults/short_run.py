@@ -12,7 +12,7 @@ from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.report.folder import read_and_judge
 from lab.runner.run import Request, RunContext, run_experiment
-from tests.fakes import FakeProgress, FakeWatchdog, FakeWorld
+from tests.support.fakes import FakeProgress, FakeWatchdog, FakeWorld
 
 COMMANDS = (
     "judge RUN",

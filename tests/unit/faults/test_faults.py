@@ -14,7 +14,7 @@ from lab.faults.fault import Fault
 from lab.faults.table import FAULTS
 from lab.runner.heal import heal_open_faults
 from lab.runner.injector import undo_commands
-from tests.fakes import FakeAgent, FakeClock, FakeCluster
+from tests.support.fakes import FakeAgent, FakeClock, FakeCluster
 
 PROGRAMS = """
 pkill() { echo "${1#-} $3" >> log; }

@@ -8,7 +8,7 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.history.history import HISTORY_BYTES_MAX, Event, History, HistoryWriter
-from tests.fakes import FakeClock, largest_file
+from tests.support.fakes import FakeClock, largest_file
 
 
 @pytest.fixture

@@ -13,8 +13,8 @@ from lab.core.errors import LabError, Refused, Unavailable
 from lab.images import auto, build, containers, golang, nodes, parts, pull, shippers, state
 from lab.images.parts import Part
 from lab.images.table import image_of_part
-from tests.fakes import FakeProgress, FakeStep
-from tests.mock_engine import MockEngine, served
+from tests.support.fakes import FakeProgress, FakeStep
+from tests.support.mock_engine import MockEngine, served
 
 
 class FakeImages:

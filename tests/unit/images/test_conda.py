@@ -9,7 +9,7 @@ from lab.adapters import shell
 from lab.core.errors import LabError, Unavailable
 from lab.images import conda, golang, lockfile, programs, target, tools, wheel
 from lab.images.parts import BuildContext
-from tests.fakes import FakeProgress, FakeStep
+from tests.support.fakes import FakeProgress, FakeStep
 
 PROGRAMS = {"kubernetes": programs.KUBERNETES_PROGRAMS, "kind": ("kind",), "coredns": ("coredns",)}
 PACKAGED = {**PROGRAMS, "helm": ("helm",)}

@@ -17,8 +17,8 @@ from lab.core.paths import cache, project
 from lab.images import auto, containers, deployment_images, pull, shippers, target
 from lab.images.components import missing_components
 from lab.images.deployment_images import ImageChecker
-from lab.shippers.deployment import Deployment, ShipperWorkload
-from tests.fakes import FakeProgress
+from lab.logs.deployment import Deployment, ShipperWorkload
+from tests.support.fakes import FakeProgress
 
 ARCHITECTURES = {"team/shipper/manifests/1": ["amd64", "arm64"], "balabit/syslog-ng/manifests/3": ["amd64"]}
 

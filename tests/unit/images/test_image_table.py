@@ -9,7 +9,7 @@ from lab.experiments.runtime import DOCKERD, DOCKERD_FLUENTD
 from lab.images import build, containers, docker_node, lockfile, nodes, schedule, versions
 from lab.images.pull import PULLABLE_PARTS
 from lab.images.table import IMAGES, ON_REQUEST_IMAGES, start_images
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 LISTING = """\
 REF                                       TYPE      DIGEST      SIZE    PLATFORMS   LABELS

@@ -5,7 +5,7 @@ import pytest
 from lab.core.errors import LabError, Refused
 from lab.images import build, schedule
 from lab.images.parts import Part, build_record_path, cached_result
-from tests.fakes import FakeClock, FakeProgress
+from tests.support.fakes import FakeClock, FakeProgress
 
 
 class PartFactory:

@@ -6,7 +6,7 @@ from lab.core.errors import Refused
 from lab.images import golang, target
 from lab.images.parts import BuildContext, Part
 from lab.images.schedule import build_parts
-from tests.fakes import FakeClock, FakeProgress
+from tests.support.fakes import FakeClock, FakeProgress
 
 
 @pytest.fixture(autouse=True)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests import histories
+from tests.support import histories
 
 
 @pytest.fixture(scope="module")

@@ -13,8 +13,8 @@ from lab.cli.act_command import act
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.runner.control import CONTROL_FOLDER_NAME, PAGE_ADDRESS_FILE, Command, send_command
-from tests.fakes import eventually
-from tests.held_run import held_run
+from tests.support.fakes import eventually
+from tests.support.held_run import held_run
 
 START = json.dumps({"verb": "start", "action": "add-app-cpu"})
 

@@ -14,7 +14,7 @@ from terminal import Terminal, terminal
 from lab.checkers.links.table import LINKS
 from lab.core.paths import project
 from lab.history.history import History
-from tests import histories
+from tests.support import histories
 
 pytestmark = pytest.mark.slow
 

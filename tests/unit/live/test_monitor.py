@@ -14,7 +14,7 @@ from lab.core.errors import Refused
 from lab.history.history import Event
 from lab.live.link_status import judge_links
 from lab.live.monitor import monitor_run, serve_live_page
-from tests import histories
+from tests.support import histories
 
 CASCADE = histories.cascade().history()
 

@@ -10,7 +10,7 @@ from lab.faults.pause_broker import PauseBroker
 from lab.live.console import LabConsole
 from lab.live.view import live_view
 from lab.runner.run import Request, RunContext, run_experiment
-from tests.fakes import FakeWatchdog, FakeWorld
+from tests.support.fakes import FakeWatchdog, FakeWorld
 
 LONG_S = 3000.0
 

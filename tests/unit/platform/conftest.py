@@ -13,7 +13,7 @@ from lab.core.nodes import Nodes
 from lab.platform import gossip_key, overlays
 from lab.platform.cluster import ManagedCluster
 from lab.platform.redeploy import APP_PATH
-from tests.fakes import FakeAgent, FakeClock
+from tests.support.fakes import FakeAgent, FakeClock
 
 NAMESPACE = "/api/v1/namespaces/lab"
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}

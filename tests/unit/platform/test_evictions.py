@@ -14,8 +14,8 @@ from lab.experiments.load import load_experiment
 from lab.experiments.traits import calibration_key
 from lab.platform import components, evictions, fidelity
 from lab.platform.overlays import Overlay
-from tests.fake_engine import FakeAgent, FakeDocker, clusters
-from tests.fakes import FakeClock, FakeProgress, eventually
+from tests.support.fake_engine import FakeAgent, FakeDocker, clusters
+from tests.support.fakes import FakeClock, FakeProgress, eventually
 
 BRAKES = Kubernetes(node_eviction_rate=0.1, unhealthy_zone_threshold=0.55, large_cluster_size_threshold=50)
 HONEST, NO_EVICTION = "kubernetes.cpu_requests=honest", "kubernetes.evict_pods=false"

@@ -7,7 +7,7 @@ from lab.core import paths
 from lab.core.errors import Aborted
 from lab.experiments.neighbour import Neighbour
 from lab.platform import neighbour
-from tests.fakes import FakeClock, FakeProgress
+from tests.support.fakes import FakeClock, FakeProgress
 
 
 class Pool:

@@ -4,7 +4,7 @@ from lab.adapters.kube import NotFound
 from lab.experiments.load import load_experiment
 from lab.platform import components, overlay_objects, overlays
 from lab.platform.overlays import Overlay
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 COMPONENT = "apiVersion: kustomize.config.k8s.io/v1alpha1\nkind: Component\nresources: [objects.yaml]\n"
 OBJECTS = "---\n".join(f"{{apiVersion: v1, kind: LimitRange, metadata: {{name: {name}, namespace: lab}}}}\n" for name in ("new", "old"))

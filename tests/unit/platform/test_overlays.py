@@ -9,10 +9,10 @@ from lab.core import paths
 from lab.experiments.experiment import Workload
 from lab.experiments.load import load_experiment
 from lab.images import versions
+from lab.logs.table import SHIPPERS
 from lab.platform import overlays
 from lab.platform.fidelity import notes_for_kind
 from lab.platform.overlays import Overlay
-from lab.shippers.table import SHIPPERS
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
-from tests.fakes import FakeProgress, silent
+from tests.support.fakes import FakeProgress, silent
 
 
 @pytest.mark.parametrize(("age_s", "keep", "why"), [(10, True, None), (100, True, "1 of 8 pods not ready"), (100, False, None)])

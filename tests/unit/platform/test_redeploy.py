@@ -13,7 +13,7 @@ from lab.platform import overlays
 from lab.platform.gossip_key import gossip_key
 from lab.platform.redeploy import APP_PATH, REDEPLOYED_ANNOTATION
 from lab.platform.reset import reset_platform
-from tests.fakes import FakeProgress, silent
+from tests.support.fakes import FakeProgress, silent
 
 REDEPLOY = RedeployAgents(remedy="redeploy-agents")
 

@@ -4,11 +4,11 @@ import pytest
 
 from lab.adapters import shell
 from lab.core.errors import Aborted, Unavailable
+from lab.logs.table import SHIPPERS
 from lab.platform import overlays, reset
 from lab.platform.gossip_key import gossip_key
 from lab.platform.overlays import Overlay
-from lab.shippers.table import SHIPPERS
-from tests.fakes import FakeProgress, silent
+from tests.support.fakes import FakeProgress, silent
 
 
 def fresh(cluster, pods=2, **arm):

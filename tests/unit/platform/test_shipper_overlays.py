@@ -8,11 +8,11 @@ from lab.core import paths
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.images import containers, pull, shippers
+from lab.logs.objects import read_shipper_config
+from lab.logs.table import SHIPPERS
 from lab.platform import components, overlays
 from lab.platform.overlays import Overlay
-from lab.shippers.objects import read_shipper_config
-from lab.shippers.table import SHIPPERS
-from tests.fakes import FakeProgress
+from tests.support.fakes import FakeProgress
 
 needs_kubectl = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
 

@@ -10,7 +10,7 @@ from lab.adapters.secrets import AppRoleCredentials, VaultKeys
 from lab.adapters.vault import Health
 from lab.core.errors import Aborted, Refused, Unavailable
 from lab.platform import vault as operator
-from tests.fakes import FakeClock, FakeProgress
+from tests.support.fakes import FakeClock, FakeProgress
 
 
 @dataclass

@@ -1,7 +1,7 @@
 import pytest
 
 from lab.probes.polling import Poller
-from tests.fakes import FakeClock
+from tests.support.fakes import FakeClock
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import pytest
 
 from lab.core.protocols import Reading
 from lab.probes.polling import Poller, Rate
-from tests.fakes import eventually
+from tests.support.fakes import eventually
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ from probe_fakes import over_time, sampled
 
 from lab.probes.deploys import STEPS, DeployProbe
 from lab.probes.vault import NO_CREDENTIALS_REASON
-from tests.fakes import silent
+from tests.support.fakes import silent
 
 
 class Platform:

@@ -10,7 +10,7 @@ from lab.probes.gossip import MemberWatch, health_scores, member_counts
 from lab.probes.gossip_views import agent_views
 from lab.probes.handoff import dropped_messages
 from lab.probes.polling import FIRST_READING
-from tests.fakes import silent
+from tests.support.fakes import silent
 
 
 def test_changes_are_recorded_with_whether_the_process_runs_and_joins_are_counted(clock):

@@ -8,7 +8,7 @@ from probe_fakes import answers, sampled
 from lab.agent import machine
 from lab.probes.idle_cpu import idle_cpu_probe
 from lab.probes.polling import FIRST_READING
-from tests.fakes import silent
+from tests.support.fakes import silent
 
 
 def test_the_idle_share_is_measured_for_the_machine_and_the_pinned_cores_only():

@@ -9,7 +9,7 @@ from lab.adapters.vault import Health
 from lab.probes import consul, lb
 from lab.probes.kafka import KafkaProbe
 from lab.probes.vault import NO_CREDENTIALS_REASON, vault_health, vault_logins
-from tests.fakes import silent
+from tests.support.fakes import silent
 
 
 def test_only_an_answer_of_the_broker_counts_and_the_rate_is_the_mean_over_a_freeze(clock):

@@ -9,12 +9,12 @@ from lab.backends import observation
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Workload
 from lab.experiments.load import load_experiment
+from lab.logs.arrivals import TopicFollower
+from lab.logs.containers import refuse_crashing_shipper
 from lab.probes.pods import PodWatch
 from lab.probes.shippers import BacklogProbe, ShipperUsageProbe, ShipperWatch
-from lab.shippers.arrivals import TopicFollower
-from lab.shippers.containers import refuse_crashing_shipper
-from tests.fakes import FakeCluster, silent
-from tests.topics import FakeTopics, line, tally_file
+from tests.support.fakes import FakeCluster, silent
+from tests.support.topics import FakeTopics, line, tally_file
 
 SHIPPERS = Workload(shipper="syslog-ng", compared_shippers=["fluent-bit"]).shippers
 

@@ -7,12 +7,12 @@ import pytest
 from probe_fakes import Events, ignore, over_time, pod, sampled
 
 from lab.experiments.load import load_experiment
+from lab.logs.arrivals import TopicFollower
+from lab.logs.table import SHIPPERS
 from lab.probes.neighbour import NeighbourContext, NeighbourWatch, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.polling import FIRST_READING
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
-from lab.shippers.arrivals import TopicFollower
-from lab.shippers.table import SHIPPERS
-from tests.fakes import FakeClock, FakeCluster, silent
+from tests.support.fakes import FakeClock, FakeCluster, silent
 
 KUBE = SimpleNamespace(pods_collection=ignore, nodes_collection=ignore, lease_collections=lambda: [None], events_collection=ignore)
 

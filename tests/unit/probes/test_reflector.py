@@ -9,7 +9,7 @@ from probe_fakes import Events, answers, ignore, pod
 from lab.core.errors import Unavailable
 from lab.probes.gossip import MemberWatch
 from lab.probes.pods import PodWatch
-from tests.fakes import silent
+from tests.support.fakes import silent
 
 
 class FakeStream(threading.Event):

@@ -20,7 +20,7 @@ from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.folder import read_and_judge
 from lab.report.run import page, why
 from lab.report.serve.live_metrics import LiveMetrics
-from tests.histories import cascade
+from tests.support.histories import cascade
 
 EVERY_S = 15
 """Samples so far apart make a history that is judged in milliseconds."""

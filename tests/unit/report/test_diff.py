@@ -12,8 +12,8 @@ from lab.core.errors import Refused
 from lab.history.history import Sample
 from lab.report.diff import page as diff
 from lab.report.diff.sides import AlignedRun, align_run, bucket_maxima, common_axis, overlay_charts
-from tests import histories
-from tests.histories import FLOOD, Story, cascade, with_link
+from tests.support import histories
+from tests.support.histories import FLOOD, Story, cascade, with_link
 
 
 @cache

@@ -12,8 +12,8 @@ from lab.report.run.sentence import summarize_run
 from lab.studies.edge.answer import describe_result
 from lab.studies.edge.estimate import SearchAxis
 from lab.studies.edge.result import SearchResult, Trial
-from tests import histories
-from tests.histories import APP_NODES, OUTAGE, STEADY
+from tests.support import histories
+from tests.support.histories import APP_NODES, OUTAGE, STEADY
 
 FIRST, SECOND, THIRD = APP_NODES[:3]
 SECOND_LOST_S = STEADY + 100

@@ -19,8 +19,8 @@ from lab.report.exports.metrics import metric_for_series
 from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
-from tests import histories
-from tests.histories import baseline, cascade, unknown
+from tests.support import histories
+from tests.support.histories import baseline, cascade, unknown
 
 
 def stored(name: str) -> StoredRun:

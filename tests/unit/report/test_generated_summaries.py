@@ -8,7 +8,7 @@ import pytest
 
 from lab.core.formatting import NBSP
 from lab.report.run.sentence import summarize_run
-from tests.histories import APP_NODES, END, PODS, between, constant, platform
+from tests.support.histories import APP_NODES, END, PODS, between, constant, platform
 
 STABLE_S = 30
 NEVER = (1e9, 1e9)

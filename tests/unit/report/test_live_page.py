@@ -12,10 +12,10 @@ from lab.history.history import HISTORY_FILE
 from lab.report.run import page
 from lab.report.serve.growing_run import JUDGING_CPU_SHARE, GrowingRun, Replay
 from lab.report.serve.live_page import VIEWER_TIMEOUT_S, LivePage
-from lab.report.serve.routes import ReportSite
-from lab.report.serve.run_index import ACTIVE_HISTORY_AGE_S_MAX, RunIndex
-from tests import histories
-from tests.fakes import FakeClock
+from lab.results.routes import ReportSite
+from lab.results.run_index import ACTIVE_HISTORY_AGE_S_MAX, RunIndex
+from tests.support import histories
+from tests.support.fakes import FakeClock
 
 CASCADE = histories.cascade().history()
 

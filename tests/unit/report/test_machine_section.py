@@ -2,7 +2,7 @@
 
 from lab.checkers.judge import judge
 from lab.report.run.page import render_report
-from tests.histories import baseline
+from tests.support.histories import baseline
 
 
 def test_the_report_shows_the_kernel_the_real_limits_the_share_and_the_corrections():

@@ -21,8 +21,8 @@ from lab.report.run import chain, kube_log
 from lab.report.run.page import render_report, settings_by_group
 from lab.report.run.sentence import summarize_run
 from lab.report.thin import round_for_chart
-from tests import histories, neighbours
-from tests.histories import APP_NODES, NODES, baseline, cascade, constant, contained, killed, platform, unknown
+from tests.support import histories, neighbours
+from tests.support.histories import APP_NODES, NODES, baseline, cascade, constant, contained, killed, platform, unknown
 
 PAGE_BYTES_MAX = 2_000_000
 

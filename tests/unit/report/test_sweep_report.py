@@ -15,8 +15,8 @@ from lab.core.formatting import NBSP
 from lab.report.sweep.page import PlottedRun, all_figures, lay_out_plot, render_page
 from lab.report.sweep.repeats import summarize_repeats
 from lab.report.sweep.tables import SimulatedRun, container_runs_csv, container_runs_markdown, simulated_runs_csv, simulated_runs_markdown
-from tests.histories import baseline, cascade, with_link
-from tests.pools import pool
+from tests.support.histories import baseline, cascade, with_link
+from tests.support.pools import pool
 
 BASELINE = baseline().verdict()
 CALM = next(figure for figure in all_figures() if figure.name == "calm_after_s")

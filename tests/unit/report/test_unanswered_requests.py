@@ -18,8 +18,8 @@ from lab.report.folder import read_and_judge
 from lab.report.run.page import render_report
 from lab.report.sweep.page import PlottedRun, lay_out_plot, render_page
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
-from tests import histories
-from tests.histories import END, OUTAGE, baseline
+from tests.support import histories
+from tests.support.histories import END, OUTAGE, baseline
 
 LIMIT = {"name": "users wait", "series": "request_latency_ms_p90", "max": 900.0}
 P99 = next(figure for figure in FIGURES if figure.name == "requests_ms_p99")

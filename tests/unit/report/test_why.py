@@ -14,8 +14,8 @@ from lab.report.events import describe_event
 from lab.report.folder import read_and_judge
 from lab.report.run import chain
 from lab.report.run.why import answer_question, cause_chain, explain_link, explanation_lines
-from tests import histories
-from tests.histories import END, FLOOD, OUTAGE, PODS, Shape, between, cascade, constant
+from tests.support import histories
+from tests.support.histories import END, FLOOD, OUTAGE, PODS, Shape, between, cascade, constant
 
 
 @cache

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 import psutil
 
-from tests.fakes import FakeAgent, FakeCluster, silent
+from tests.support.fakes import FakeAgent, FakeCluster, silent
 
 
 class ProcessAgent(FakeAgent):

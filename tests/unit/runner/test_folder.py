@@ -8,7 +8,7 @@ import pytest
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.runner.folder import EXPERIMENT_FILE, run_folder, write_experiment
-from tests.fakes import FakeClock
+from tests.support.fakes import FakeClock
 
 
 def test_runs_that_start_in_the_same_second_get_a_folder_each(tmp_path: Path) -> None:

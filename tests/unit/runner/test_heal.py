@@ -8,7 +8,7 @@ import pytest
 from lab.core.errors import NotHealed
 from lab.core.ledger import Entry, Ledger
 from lab.runner.heal import heal_open_faults
-from tests.fakes import FakeClock, FakeCluster, silent
+from tests.support.fakes import FakeClock, FakeCluster, silent
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from lab.history.history import History, HistoryWriter
 from lab.history.recorder import Recorder
 from lab.runner.injector import WATCHDOG_GRACE_S, FaultInjector
 from lab.runner.interrupts import Interrupts
-from tests.fakes import FakeClock, FakeCluster, FakeWatchdog, silent
+from tests.support.fakes import FakeClock, FakeCluster, FakeWatchdog, silent
 
 FAULT = PauseBroker(fault="pause-broker")
 

@@ -10,7 +10,7 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.runner.lock import active_run_folder, is_held, run_lock
-from tests.fakes import FakeClock
+from tests.support.fakes import FakeClock
 
 HOLDER = """
 import sys

@@ -7,8 +7,8 @@ from lab.core.errors import Aborted, Refused
 from lab.experiments.load import load_experiment
 from lab.faults.table import OPERATOR_ACTIONS
 from lab.runner.heal import heal_open_faults
-from tests.acting import QUERIES, ActingRun
-from tests.fakes import silent
+from tests.support.acting import QUERIES, ActingRun
+from tests.support.fakes import silent
 
 ON_THE_CLUSTER = sorted(OPERATOR_ACTIONS.keys() - {"do-nothing", "shed-queries"})
 

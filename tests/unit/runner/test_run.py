@@ -20,7 +20,7 @@ from lab.history.history import History
 from lab.report.folder import read_and_judge
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
-from tests.fakes import FakeProgress, FakeWatchdog, FakeWorld, largest_file, silent
+from tests.support.fakes import FakeProgress, FakeWatchdog, FakeWorld, largest_file, silent
 
 
 class Harness:

@@ -11,7 +11,7 @@ from lab.history.history import HistoryWriter
 from lab.history.recorder import Recorder
 from lab.probes.polling import SimpleProbe
 from lab.runner.sampling import Sampling
-from tests.fakes import FakeClock, eventually
+from tests.support.fakes import FakeClock, eventually
 
 
 @pytest.fixture

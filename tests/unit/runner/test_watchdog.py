@@ -16,7 +16,7 @@ from lab.core.errors import Aborted
 from lab.core.ledger import Entry, Ledger
 from lab.history.history import History
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
-from tests.fakes import eventually, has_ended
+from tests.support.fakes import eventually, has_ended
 
 HERE = Path(__file__).parent
 

@@ -10,7 +10,7 @@ from lab.adapters.clock import SystemClock
 from lab.history.history import Event
 from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
-from tests.fakes import FakeProgress, FakeWorld
+from tests.support.fakes import FakeProgress, FakeWorld
 
 LONG_S = 120.0
 

@@ -7,13 +7,13 @@ import zlib
 from dataclasses import asdict
 
 from lab.adapters.kafka_topic import Batch
-from lab.shippers.arrivals import LineArrivals
+from lab.logs.arrivals import LineArrivals
+from lab.logs.tally import parse
 from lab.shippers.scenarios import writer
 from lab.shippers.scenarios.steps.long_lines import OVERSIZED_BYTES
 from lab.shippers.scenarios.steps.writing import BACKLOG_ORDER
-from lab.shippers.tally import parse
 from lab.shippers.testbed import Order
-from tests.fakes import eventually
+from tests.support.fakes import eventually
 
 
 def test_writer_follows_its_order_and_its_tallies_equal_its_whole_lines(tmp_path):

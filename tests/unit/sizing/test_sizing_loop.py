@@ -17,8 +17,8 @@ from lab.sizing import corrections, measure
 from lab.sizing.caps import DoesNotFit
 from lab.sizing.loop import SIZING_S_MAX, SizingMissed
 from lab.sizing.record import Sizing
-from tests.fake_engine import FakeAgent, FakeDocker, clusters
-from tests.fakes import FakeClock, FakeProgress
+from tests.support.fake_engine import FakeAgent, FakeDocker, clusters
+from tests.support.fakes import FakeClock, FakeProgress
 
 APP, CORE = "cascade-lab-worker2", "cascade-lab-worker"
 RELEASED_RUN = Path(__file__).parents[2] / "recorded" / "shared-service"

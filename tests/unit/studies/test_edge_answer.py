@@ -8,7 +8,7 @@ from lab.core.formatting import NBSP
 from lab.studies.edge.answer import as_json, check_result, describe_result
 from lab.studies.edge.estimate import SearchAxis
 from lab.studies.edge.result import SearchResult, Trial
-from tests import histories
+from tests.support import histories
 
 DOWN = histories.cascade().verdict()
 VERDICTS = {

@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.shippers.arrivals import LINE_ID_PATTERN, LINE_START_PATTERN
-from lab.shippers.tally import parse
+from lab.logs.arrivals import LINE_ID_PATTERN, LINE_START_PATTERN
+from lab.logs.tally import parse
 
 
 def lines(programs: SimpleNamespace) -> list[dict[str, object]]:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from ruamel.yaml import YAML
 
-from tests.fakes import eventually
+from tests.support.fakes import eventually
 
 CONFIG = Path(__file__).parents[3] / "manifests" / "core" / "balancer-config.yaml"
 MASTER = """

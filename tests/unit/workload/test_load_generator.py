@@ -18,7 +18,7 @@ from lab.adapters.clock import SystemClock
 from lab.core.errors import Unavailable
 from lab.workload import locust
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
-from tests.fakes import assert_even, eventually, has_ended
+from tests.support.fakes import assert_even, eventually, has_ended
 
 pytestmark = pytest.mark.slow
 

@@ -14,7 +14,7 @@ from lab.adapters.child_process import ChildProcess
 from lab.core.paths import project
 from lab.workload.in_pods import LoadInPods
 from lab.workload.locust import LoadSettings
-from tests.fakes import assert_even
+from tests.support.fakes import assert_even
 
 pytestmark = pytest.mark.slow
 

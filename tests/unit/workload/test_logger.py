@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.shippers.tally import parse
+from lab.logs.tally import parse
 
 PROGRAMS = Path(__file__).parents[3] / "images" / "workload"
 

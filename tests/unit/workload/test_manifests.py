@@ -6,8 +6,8 @@ from ruamel.yaml import YAML
 from lab.adapters.kube import NAME_LABEL
 from lab.clusters.kind.config import main_config
 from lab.experiments.experiment import Workload
+from lab.logs.objects import COLLECTOR_NAME
 from lab.platform import overlays
-from lab.shippers.objects import COLLECTOR_NAME
 from lab.workload.locust import LoadSettings
 
 MANIFESTS = Path(__file__).parents[3] / "manifests"

@@ -11,7 +11,7 @@ import pytest
 
 from lab.core.agents import GossipMember, parse_member_name
 from lab.core.paths import project
-from tests.fakes import eventually
+from tests.support.fakes import eventually
 
 SCRIPT = project() / "manifests" / "factors" / "many-agents" / "agents.sh"
 WITHIN_S = 30.0

@@ -10,8 +10,8 @@ import urllib.request
 import pytest
 
 from lab.core.paths import project
-from lab.shippers.arrivals import LINE_ID_PATTERN
-from lab.shippers.tally import parse
+from lab.logs.arrivals import LINE_ID_PATTERN
+from lab.logs.tally import parse
 
 PROGRAM = project() / "manifests" / "factors" / "stdout" / "to_stdout.py"
 

@@ -10,11 +10,11 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.errors import Refused
+from lab.logs.formats.text import section, yaml_documents
+from lab.logs.inputs.chart import local_chart, render
+from lab.logs.inputs.manifests import objects_in, read_text_file
+from lab.logs.inputs.release import Release
 from lab.shippers.fixes.edits import KeyPath
-from lab.shippers.formats.text import section, yaml_documents
-from lab.shippers.inputs.chart import local_chart, render
-from lab.shippers.inputs.manifests import objects_in, read_text_file
-from lab.shippers.inputs.release import Release
 
 _KIND = "CascadeLabValues"
 _TEMPLATE = f"apiVersion: v1\nkind: {_KIND}\nvalues: {{{{ toJson .Values | toJson }}}}\n"

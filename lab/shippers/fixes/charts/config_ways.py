@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from lab.logs.formats.text import section
 from lab.shippers.fixes.changes import NotExpressible
 from lab.shippers.fixes.charts.layers import FileChange, ValueChange, Values, Way
 from lab.shippers.fixes.charts.template_text import Source, Transfer, transfer
@@ -13,7 +14,6 @@ from lab.shippers.fixes.charts.tree_search import as_texts, existing_part, has_p
 from lab.shippers.fixes.edits import ConfigEdit, KeyPath
 from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.text.trees import value_at
-from lab.shippers.formats.text import section
 
 _SCALARS_MIN = 2
 """One equal setting does not show that a part of the values is a part of the config."""

@@ -16,7 +16,11 @@ from typing import Any
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.shippers.deployment import Object, ShipperInput
+from lab.logs.deployment import Object, ShipperInput
+from lab.logs.inputs.detect import is_plain_chart, read_input
+from lab.logs.inputs.overlay import overlaid, real_path
+from lab.logs.inputs.release import Release
+from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact, render_with
 from lab.shippers.fixes.charts.chart_values import read_chart_values
 from lab.shippers.fixes.charts.config_ways import ConfigChange
@@ -29,10 +33,6 @@ from lab.shippers.fixes.edits import AddVolume, ConfigEdit, Edit
 from lab.shippers.fixes.objects import pod_changes
 from lab.shippers.fixes.text.config_text import edit_config, parse_config
 from lab.shippers.fixes.text.trees import edit_tree, value_at
-from lab.shippers.inputs.detect import is_plain_chart, read_input
-from lab.shippers.inputs.overlay import overlaid, real_path
-from lab.shippers.inputs.release import Release
-from lab.shippers.inputs.wrappers.renderer import FindProgram
 
 _Render = Callable[[Changes], ShipperConfig]
 _STATE_SWITCH = re.compile(r"(?i)storage|checkpoint|persist")

@@ -7,16 +7,16 @@ from typing import Any
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.shippers.deployment import ShipperInput
+from lab.logs.deployment import ShipperInput
+from lab.logs.formats.text import TextFile, decode, section, sections, strings, yaml_documents
+from lab.logs.inputs.detect import chart_reference
+from lab.logs.inputs.manifests import KUSTOMIZATION_NAMES, YAML_SUFFIXES, kustomization_file, read_text_file, shown_path
+from lab.logs.inputs.overlay import exists, real_path
+from lab.logs.inputs.release import Origin, Release, WrappedValues
+from lab.logs.inputs.wrappers.kustomization import refers_to
 from lab.shippers.fixes.charts.layers import Layer
 from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.text.trees import value_at
-from lab.shippers.formats.text import TextFile, decode, section, sections, strings, yaml_documents
-from lab.shippers.inputs.detect import chart_reference
-from lab.shippers.inputs.manifests import KUSTOMIZATION_NAMES, YAML_SUFFIXES, kustomization_file, read_text_file, shown_path
-from lab.shippers.inputs.overlay import exists, real_path
-from lab.shippers.inputs.release import Origin, Release, WrappedValues
-from lab.shippers.inputs.wrappers.kustomization import refers_to
 
 _RELEASE_LISTS = {"helmfile": "releases", "kustomization": "helmCharts"}
 _KUSTOMIZATION_FIELDS = ("resources", "bases", "configMapGenerator", "components", "patchesStrategicMerge", "patches")

@@ -6,13 +6,13 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.shippers.deployment import Object, ShipperInput, redact
+from lab.logs.deployment import Object, ShipperInput, redact
+from lab.logs.formats.text import section, sections
+from lab.logs.inputs.credentials import secret_values
+from lab.logs.inputs.draft import Draft, identity, text_field
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.text.config_text import parse_config
-from lab.shippers.formats.text import section, sections
-from lab.shippers.inputs.credentials import secret_values
-from lab.shippers.inputs.draft import Draft, identity, text_field
 
 _HASHED_NAME = re.compile(r"(.+)-(?:[24-9bcdfghkmt]{10}|[0-9a-f]{8,64})")
 """Kustomize ends a generated name with ten of these characters, and charts use the start of a hexadecimal digest."""

@@ -7,7 +7,12 @@ from dataclasses import replace
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.shippers.deployment import ShipperInput
+from lab.logs.deployment import ShipperInput
+from lab.logs.formats.text import TextFile, decode
+from lab.logs.inputs.config import wrap_config
+from lab.logs.inputs.draft import Draft
+from lab.logs.inputs.globs import fixed_folder, is_within
+from lab.logs.inputs.overlay import exists, overlaid
 from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, read_exact, unused_path
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, Edit, PodEdit
@@ -15,11 +20,6 @@ from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.check import differences
 from lab.shippers.fixes.patches.secrets import config_credentials, has_secret
 from lab.shippers.fixes.text.config_text import edit_config
-from lab.shippers.formats.text import TextFile, decode
-from lab.shippers.inputs.config import wrap_config
-from lab.shippers.inputs.draft import Draft
-from lab.shippers.inputs.globs import fixed_folder, is_within
-from lab.shippers.inputs.overlay import exists, overlaid
 
 
 def edit_config_files(

@@ -10,11 +10,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.errors import Refused
-from lab.shippers.deployment import redact
-from lab.shippers.formats.text import TextFile, decode, section, strings
-from lab.shippers.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree, inline_credentials
-from lab.shippers.inputs.manifests import objects_in
-from lab.shippers.inputs.overlay import exists
+from lab.logs.deployment import redact
+from lab.logs.formats.text import TextFile, decode, section, strings
+from lab.logs.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree, inline_credentials
+from lab.logs.inputs.manifests import objects_in
+from lab.logs.inputs.overlay import exists
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,17 +12,17 @@ from typing import Any
 import yaml
 
 from lab.core.errors import Refused
-from lab.shippers.deployment import Object, ShipperInput
+from lab.logs.deployment import Object, ShipperInput
+from lab.logs.formats.text import strings
+from lab.logs.inputs.draft import Draft, identity, pod_spec, text_field
+from lab.logs.inputs.manifests import draft_of_files, with_encoded_values
+from lab.logs.inputs.wrappers.kustomization import render_kustomization
+from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer
+from lab.logs.inputs.wrappers.repository import Repository
 from lab.shippers.fixes.changes import Changes, unused_path
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.patches.secrets import has_secret, secrets_to_keep_out
 from lab.shippers.fixes.text.yaml_text import edit_yaml
-from lab.shippers.formats.text import strings
-from lab.shippers.inputs.draft import Draft, identity, pod_spec, text_field
-from lab.shippers.inputs.manifests import draft_of_files, with_encoded_values
-from lab.shippers.inputs.wrappers.kustomization import render_kustomization
-from lab.shippers.inputs.wrappers.renderer import FindProgram, Renderer
-from lab.shippers.inputs.wrappers.repository import Repository
 
 RENDERED_FILE = "rendered.yaml"
 

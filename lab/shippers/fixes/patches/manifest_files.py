@@ -8,7 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.shippers.deployment import Object
+from lab.logs.deployment import Object
+from lab.logs.formats.text import TextFile, listed, section, yaml_documents
+from lab.logs.inputs.draft import text_field, title
 from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import ConfigEdit, Edit, KeyPath, PodEdit
@@ -17,8 +19,6 @@ from lab.shippers.fixes.text.config_text import edit_config
 from lab.shippers.fixes.text.line_ends import to_unix
 from lab.shippers.fixes.text.trees import value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
-from lab.shippers.formats.text import TextFile, listed, section, yaml_documents
-from lab.shippers.inputs.draft import text_field, title
 
 ATTEMPTS_MAX = 8
 """Chosen: a base and a few overlays may each have a copy of an object, and each attempt renders the input."""

@@ -10,7 +10,13 @@ from pathlib import Path
 
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
-from lab.shippers.deployment import ShipperInput, redact
+from lab.logs.deployment import ShipperInput, redact
+from lab.logs.inputs.credentials import secret_values
+from lab.logs.inputs.detect import read_input
+from lab.logs.inputs.draft import Draft
+from lab.logs.inputs.manifests import shown_path
+from lab.logs.inputs.overlay import overlaid, real_path
+from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, new_values_files, read_exact, render_with
 from lab.shippers.fixes.charts.values import edit_chart
 from lab.shippers.fixes.config import ShipperConfig, read_config
@@ -22,12 +28,6 @@ from lab.shippers.fixes.patches.config_files import edit_config_files
 from lab.shippers.fixes.patches.diff import ChangedFile, apply_folder, git_diff, readable_diff
 from lab.shippers.fixes.patches.manifest_files import edit_manifests
 from lab.shippers.fixes.patches.secrets import config_credentials, has_secret, secrets_to_keep_out
-from lab.shippers.inputs.credentials import secret_values
-from lab.shippers.inputs.detect import read_input
-from lab.shippers.inputs.draft import Draft
-from lab.shippers.inputs.manifests import shown_path
-from lab.shippers.inputs.overlay import overlaid, real_path
-from lab.shippers.inputs.wrappers.renderer import FindProgram
 
 
 @dataclass(frozen=True, slots=True)

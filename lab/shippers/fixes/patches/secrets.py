@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterable
 
-from lab.shippers.deployment import ShipperInput
+from lab.logs.deployment import ShipperInput
+from lab.logs.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
+from lab.logs.inputs.draft import Draft
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
-from lab.shippers.inputs.draft import Draft
 
 
 def config_credentials(config: ShipperConfig) -> set[str]:

@@ -4,11 +4,11 @@ import re
 from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 
+from lab.logs.formats.text import section
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
 from lab.shippers.fixes.rules.settings import Setting, Syntax, new_reader
 from lab.shippers.fixes.text.config_text import parse_config
-from lab.shippers.formats.text import section
 
 
 @dataclass(frozen=True, slots=True, repr=False)

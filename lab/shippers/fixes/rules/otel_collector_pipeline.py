@@ -3,11 +3,11 @@
 import re
 from dataclasses import dataclass
 
+from lab.logs.formats.text import Text
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
 from lab.shippers.fixes.rules.settings import Setting, Syntax, new_reader
 from lab.shippers.fixes.text.config_text import parse_config
-from lab.shippers.formats.text import Text
 
 _WHOLE_FILE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")
 

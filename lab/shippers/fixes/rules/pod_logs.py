@@ -4,9 +4,9 @@ import posixpath
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
-from lab.shippers.inputs.container import Container
-from lab.shippers.inputs.globs import fixed_folder, is_within, matches
-from lab.shippers.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS, PODS_FOLDER
+from lab.logs.inputs.container import Container
+from lab.logs.inputs.globs import fixed_folder, is_within, matches
+from lab.logs.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS, PODS_FOLDER
 
 _Input = TypeVar("_Input")
 _EXAMPLES = (f"{PODS_FOLDER}/default_app_1/app/0.log", f"{LINKS_FOLDER}/app_default_app-1.log")

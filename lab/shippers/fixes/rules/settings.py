@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from lab.logs.formats.reader import Reader, Role
+from lab.logs.formats.table import FORMATS
+from lab.logs.formats.text import Text
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import ConfigEdit, KeyPath
-from lab.shippers.formats.reader import Reader, Role
-from lab.shippers.formats.table import FORMATS
-from lab.shippers.formats.text import Text
 
 _SIZE = re.compile(r"(?i)([0-9]{1,15}(?:\.[0-9]+)?) ?(?:([kmgt])(i?))?b?")
 

@@ -4,6 +4,8 @@ import posixpath
 from collections.abc import Iterator
 
 from lab.core.errors import Refused
+from lab.logs.inputs.globs import is_within
+from lab.logs.inputs.pod import state_on_node
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import ConfigEdit
 from lab.shippers.fixes.rules.filebeat import DATA_OPTIONS, read_files
@@ -11,8 +13,6 @@ from lab.shippers.fixes.rules.fluent_bit_pipeline import read_pipeline
 from lab.shippers.fixes.rules.otel_collector import storage_folder
 from lab.shippers.fixes.rules.otel_collector_pipeline import kind, read_root
 from lab.shippers.fixes.rules.settings import Setting
-from lab.shippers.inputs.globs import is_within
-from lab.shippers.inputs.pod import state_on_node
 
 
 def separate_state(config: ShipperConfig, suffix: str) -> list[ConfigEdit]:

@@ -4,12 +4,12 @@ import itertools
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field, replace
 
+from lab.logs.formats.settings import Settings
+from lab.logs.inputs.container import Container
+from lab.logs.inputs.globs import is_within
+from lab.logs.inputs.pod import state_on_node
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddVolume, Choice, Fix, PodEdit, SetSecurityContext
-from lab.shippers.formats.settings import Settings
-from lab.shippers.inputs.container import Container
-from lab.shippers.inputs.globs import is_within
-from lab.shippers.inputs.pod import state_on_node
 
 DISK_BUFFER_BYTES = 1_000_000_000
 """This was chosen because it lasts 2.5 hours at 100 KB a second, and is a small part of a node's disk."""

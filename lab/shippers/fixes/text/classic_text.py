@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from lab.logs.formats.text import listed
 from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.text.line_ends import like_original, to_unix
 from lab.shippers.fixes.text.trees import Action, cannot_change, changed_ranges, plain
-from lab.shippers.formats.text import listed
 
 _PIPELINE_KINDS = ("input", "filter", "output")
 _HEADER = re.compile(r"(\s*)\[(\w+)\]\s*(?:#.*)?")

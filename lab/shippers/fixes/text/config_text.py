@@ -4,13 +4,13 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
+from lab.logs.formats.fluent_bit import FLUENT_BIT
+from lab.logs.formats.text import TextFile, listed, yaml_tree
 from lab.shippers.fixes.edits import ConfigEdit, KeyPath
 from lab.shippers.fixes.text.classic_text import as_text, edit_classic, is_classic, parse_classic, says
 from lab.shippers.fixes.text.line_ends import to_unix
 from lab.shippers.fixes.text.trees import has_key, plain, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
-from lab.shippers.formats.fluent_bit import FLUENT_BIT
-from lab.shippers.formats.text import TextFile, listed, yaml_tree
 
 
 def parse_config(program: str, text: str) -> dict[str, Any]:

@@ -5,7 +5,7 @@ from typing import ClassVar
 from pydantic import Field
 
 from lab.faults.cut_off_node import CutOffNode
-from lab.shippers.destinations.servers import PORTS
+from lab.logs.destinations.servers import PORTS
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import Proofs, ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step

@@ -4,8 +4,8 @@ from collections.abc import Callable, Mapping
 from typing import Literal
 
 from lab.faults.freeze_node_shippers import FreezeNodeShippers
-from lab.shippers.destinations.destination import Rejecting, Rejection
-from lab.shippers.destinations.servers import Feature
+from lab.logs.destinations.destination import Rejecting, Rejection
+from lab.logs.destinations.servers import Feature
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import LINES_PER_S, Proofs, ScenarioContext
 from lab.shippers.scenarios.steps.outages import OutageStep

@@ -7,7 +7,7 @@ from typing import Annotated, ClassVar
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
 
 from lab.core.durations import parse_duration_s
-from lab.shippers.destinations.servers import Feature
+from lab.logs.destinations.servers import Feature
 from lab.shippers.scenarios.context import Proofs, ScenarioContext
 
 Running = Generator[None, None, Proofs | None]

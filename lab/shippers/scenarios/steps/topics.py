@@ -1,7 +1,7 @@
 """Has the step that deletes the shippers' topics. It affects all nodes, and earlier lines go with the topic."""
 
-from lab.shippers.destinations.destination import Recreatable
-from lab.shippers.destinations.servers import Feature
+from lab.logs.destinations.destination import Recreatable
+from lab.logs.destinations.servers import Feature
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step

@@ -8,8 +8,8 @@ import yaml
 
 from lab.shippers.fixes.changes import NotExpressible
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, SetSecurityContext
-from tests.fix_charts import FRAGMENTS, KAFKA_FRAGMENT, PRESETS, STATE, TREE, chart, patched, setting
-from tests.shipper_inputs import needs_helm, write
+from tests.support.fix_charts import FRAGMENTS, KAFKA_FRAGMENT, PRESETS, STATE, TREE, chart, patched, setting
+from tests.support.shipper_inputs import needs_helm, write
 
 pytestmark = needs_helm
 

@@ -1,7 +1,7 @@
 """Tests which fixes the Collector's configs get, and what they change."""
 
 from lab.shippers.fixes.edits import ConfigEdit, edits_of
-from tests.fix_rule_inputs import ALL, POD_LOGS, STATE, collector, deploy
+from tests.support.fix_rule_inputs import ALL, POD_LOGS, STATE, collector, deploy
 
 OTLP = {"endpoint": "otlp.example:4317"}
 ON_NODE = {"extensions": {"file_storage/own": {"directory": "/data"}}, "service": {"extensions": ["file_storage/own"]}}

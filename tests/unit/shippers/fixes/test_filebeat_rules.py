@@ -3,7 +3,7 @@
 import pytest
 
 from lab.shippers.fixes.text.yaml_text import parse_yaml
-from tests.fix_rule_inputs import ALL, POD_LOGS, STATE, deploy, filebeat
+from tests.support.fix_rule_inputs import ALL, POD_LOGS, STATE, deploy, filebeat
 
 TEMPLATE = {"type": "filestream", "id": "${data.kubernetes.container.id}", "paths": ["/var/log/pods/*_${data.kubernetes.pod.uid}/*/*.log"]}
 

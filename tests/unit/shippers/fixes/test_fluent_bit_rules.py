@@ -3,7 +3,7 @@
 import pytest
 
 from lab.shippers.fixes.edits import AddVolume, ConfigEdit, edits_of
-from tests.fix_rule_inputs import ALL, STATE, deploy, fluent_bit
+from tests.support.fix_rule_inputs import ALL, STATE, deploy, fluent_bit
 
 LOKI = {"name": "loki", "host": "loki.example"}
 CLASSIC = {

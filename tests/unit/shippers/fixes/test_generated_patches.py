@@ -8,13 +8,13 @@ import numpy as np
 import pytest
 import yaml
 
-from lab.shippers.deployment import ShipperInput
+from lab.logs.deployment import ShipperInput
+from lab.logs.load import load_deployment
 from lab.shippers.fixes.edits import CHOICES, edits_of
 from lab.shippers.fixes.rules.table import find_fixes
 from lab.shippers.fixes.text.config_text import parse_config
-from lab.shippers.load import load_deployment
-from tests.shipper_inputs import manifests, write
-from tests.shipper_patches import changed_names, config_of, git_apply, patch_of
+from tests.support.shipper_inputs import manifests, write
+from tests.support.shipper_patches import changed_names, config_of, git_apply, patch_of
 
 IMAGES = {
     "fluent-bit": "fluent/fluent-bit:5.1.1",

@@ -5,7 +5,7 @@ import pytest
 
 from lab.shippers.fixes.edits import ConfigEdit, edits_of
 from lab.shippers.scenarios.table import SCENARIOS
-from tests.fix_rule_inputs import ALL, STATE, collector, deploy, filebeat, fluent_bit, read
+from tests.support.fix_rule_inputs import ALL, STATE, collector, deploy, filebeat, fluent_bit, read
 
 BROKERS = "b.example:9092"
 

@@ -8,7 +8,7 @@ import json
 import pytest
 
 from lab.shippers.fixes.rules.filebeat import read_files
-from tests.fix_rule_inputs import ALL, read
+from tests.support.fix_rule_inputs import ALL, read
 
 
 def with_state_folder(shipper):

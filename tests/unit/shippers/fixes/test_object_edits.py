@@ -6,14 +6,14 @@ import copy
 import pytest
 
 from lab.core.errors import Refused
-from lab.shippers.deployment import ShipperInput
+from lab.logs.deployment import ShipperInput
+from lab.logs.inputs.detect import read_input
+from lab.logs.inputs.draft import pod_spec
 from lab.shippers.fixes.config import read_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, SetSecurityContext
 from lab.shippers.fixes.objects import apply_edits, config_place, pod_changes
 from lab.shippers.fixes.text.config_text import parse_config
-from lab.shippers.inputs.detect import read_input
-from lab.shippers.inputs.draft import pod_spec
-from tests.shipper_inputs import fluent_bit, kubernetes_object, manifests, write
+from tests.support.shipper_inputs import fluent_bit, kubernetes_object, manifests, write
 
 FLUSH = ConfigEdit("/config/main.yaml", "set", ("service", "flush"), 2)
 STATE = AddVolume("state", "/state", {"hostPath": {"path": "/var/lib/agent"}})

@@ -19,17 +19,17 @@ import yaml
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.shippers.deployment import ShipperInput
+from lab.logs.deployment import ShipperInput
+from lab.logs.inputs.detect import read_input
+from lab.logs.inputs.draft import pod_spec
+from lab.logs.inputs.manifests import read_standard_input
 from lab.shippers.fixes.changes import render_with
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, SetSecurityContext
 from lab.shippers.fixes.patches import patch as patches
 from lab.shippers.fixes.patches.check import differences
 from lab.shippers.fixes.patches.patch import write_patch
-from lab.shippers.inputs.detect import read_input
-from lab.shippers.inputs.draft import pod_spec
-from lab.shippers.inputs.manifests import read_standard_input
-from tests.shipper_inputs import PASSWORD, fluent_bit, kubernetes_object, manifests, needs_helm, needs_kubectl, sasl, write
-from tests.shipper_patches import PROGRAMS, changed_names, config_of, git, git_apply, lines_of, patch_of, snapshot
+from tests.support.shipper_inputs import PASSWORD, fluent_bit, kubernetes_object, manifests, needs_helm, needs_kubectl, sasl, write
+from tests.support.shipper_patches import PROGRAMS, changed_names, config_of, git, git_apply, lines_of, patch_of, snapshot
 
 CONFIG = """\
 # Ask the platform team before changing this.

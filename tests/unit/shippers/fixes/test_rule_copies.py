@@ -5,7 +5,7 @@ import pytest
 from lab.core.errors import Refused
 from lab.shippers.fixes.rules.state import separate_state
 from lab.shippers.fixes.rules.topics import prefix_topics
-from tests.fix_rule_inputs import STATE, collector, deploy, filebeat, fluent_bit
+from tests.support.fix_rule_inputs import STATE, collector, deploy, filebeat, fluent_bit
 
 KAFKA = {"name": "kafka", "brokers": "b.example:9092"}
 BROKERS = {"brokers": ["b.example:9092"]}

@@ -6,8 +6,8 @@ import pytest
 import yaml
 
 from lab.shippers.fixes.changes import NotExpressible
-from tests.fix_charts import FRAGMENTS, KAFKA_FRAGMENT, STATE, TREE, patched, setting
-from tests.shipper_inputs import needs_helm, needs_kubectl, write
+from tests.support.fix_charts import FRAGMENTS, KAFKA_FRAGMENT, STATE, TREE, patched, setting
+from tests.support.shipper_inputs import needs_helm, needs_kubectl, write
 
 pytestmark = needs_helm
 

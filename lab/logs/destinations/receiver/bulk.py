@@ -1,0 +1,80 @@
+"""Serves an Elasticsearch or OpenSearch output. Documents go to the real OpenSearch, and setup requests get mock answers."""
+
+import itertools
+import json
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from typing import Any
+from urllib.parse import unquote
+
+from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
+from lab.logs.destinations.receiver.opensearch import Item, OpenSearch
+
+_VERSION = {"number": "9.5.0", "distribution": "opensearch", "build_flavor": "default"}
+_SETUP_ANSWERS: dict[str, Any] = {
+    # Elastic's clients check the number and the tagline, and OpenSearch's clients check the distribution.
+    "": {"name": "lab", "cluster_name": "lab", "cluster_uuid": "lab", "version": _VERSION, "tagline": "You Know, for Search"},
+    "_cluster": {"cluster_name": "lab", "status": "green"},
+    "_license": {"license": {"uid": "lab", "type": "basic", "status": "active"}},
+    "_xpack": {"features": {"ilm": {"available": True, "enabled": True}}},
+}
+_WITHHELD = {"status": 429, "error": {"type": "es_rejected_execution_exception", "reason": "rejected execution: the write queue is full"}}
+_ACTIONS = ("index", "create", "update", "delete")
+_KEPT_PARAMETERS = ("_index", "_id")
+"""The others name things that only the team's server has, such as a pipeline, or that only some versions take, such as a mapping type."""
+
+
+class BulkApi:
+    """Serves the output with this number."""
+
+    def __init__(self, opensearch: OpenSearch, output: int) -> None:
+        self._opensearch = opensearch
+        self._output = output
+        self._turns: defaultdict[str, Iterator[bool]] = defaultdict(lambda: itertools.cycle((True, False)))
+
+    def take(self, request: Request, *, withhold: bool = False) -> Answer:
+        """Answer a request. With `withhold`, every second item from the node fails with 429 and is not stored."""
+        parts = [unquote(part) for part in request.path.split("/") if part]
+        if request.method in ("POST", "PUT") and parts[-1:] == ["_bulk"]:
+            results, rejected = self._write(list(_parse_bulk(request.body, parts[0] if parts[1:] else "")), request.node, withhold=withhold)
+            errors = any("error" in result for item in results for result in item.values())
+            return Answer(200, to_json({"took": 1, "errors": errors, "items": results}), rejected=rejected)
+        if request.method in ("POST", "PUT") and _is_document_path(parts):
+            parameters = dict(zip(_KEPT_PARAMETERS, parts[::2], strict=False))
+            item = Item("create" if parts[1] == "_create" else "index", parameters, request.body.replace(b"\n", b" "))
+            results, rejected = self._write([item], request.node, withhold=withhold)
+            return Answer(results[0][item.action]["status"], to_json(results[0][item.action]), rejected=rejected)
+        return Answer(200, to_json(_SETUP_ANSWERS.get("".join(parts[:1]), {"acknowledged": True})))
+
+    def _write(self, items: list[Item], node: str, *, withhold: bool) -> tuple[list[dict[str, Any]], Counter[str]]:
+        """Return the result of each item, and the number of rejected items by reason."""
+        if not items:
+            raise BadRequest("the request has no items")
+        withheld = [withhold and next(self._turns[node]) for _ in items]
+        stored = self._opensearch.write(self._output, [item for item, skip in zip(items, withheld, strict=True) if not skip])
+        errors = (str(result["error"]) for item in stored for result in item.values() if "error" in result)
+        rejected = Counter({"bulk-items": sum(withheld), "field-type": sum("mapper" in error for error in errors)})
+        rest = iter(stored)
+        pairs = zip(items, withheld, strict=True)
+        return [{item.action: item.parameters | _WITHHELD} if skip else next(rest) for item, skip in pairs], rejected
+
+
+def _is_document_path(parts: list[str]) -> bool:
+    """Return whether a path is INDEX/TYPE or INDEX/TYPE/ID."""
+    return len(parts) in (2, 3) and not parts[0].startswith("_") and (parts[1] in ("_doc", "_create") or not parts[1].startswith("_"))
+
+
+def _parse_bulk(body: bytes, default_index: str) -> Iterator[Item]:
+    if not body.endswith(b"\n"):
+        raise BadRequest("The bulk request must be terminated by a newline [\\n]")
+    lines = iter(body[:-1].split(b"\n"))
+    for line in filter(bytes.strip, lines):
+        try:
+            ((action, given),) = json.loads(line).items()
+            parameters = {"_index": default_index} | {name: str(given[name]) for name in _KEPT_PARAMETERS if given.get(name) is not None}
+        except (ValueError, AttributeError, RecursionError) as error:
+            raise BadRequest(f"Malformed action/metadata line: {error}") from error
+        source = b"" if action == "delete" else next(lines, None)
+        if action not in _ACTIONS or source is None or not parameters["_index"]:
+            raise BadRequest("Malformed action/metadata line: it needs a known action, an index and a document")
+        yield Item(action, parameters, source)

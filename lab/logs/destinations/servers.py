@@ -1,0 +1,64 @@
+"""Describes the server that the lab runs for each kind of output. Plans need this before there is a cluster."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Literal
+
+from lab.logs.deployment import Deployment, OutputKind
+from lab.logs.destinations.receiver import loki
+
+Feature = Literal["topics", "HTTP statuses", "bulk requests", "typed fields", "a limit on batches"]
+"""A step that needs one of these applies only to the servers that have it."""
+PORTS = ("9092", "9100:9299")
+"""The pods of all servers listen on these ports, which are written as iptables takes them."""
+LINE_BYTES_MAX = 2**20
+"""This is Kafka's limit. No shipper is expected to deliver a longer line, whatever its server takes."""
+OPENSEARCH_VERSION, COLLECTOR_VERSION = "2.19.6", "0.165.0"
+"""`lab.images.table` has images of these versions."""
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """Describes a server.
+
+    Args:
+        title: its name in sentences.
+        description: says what runs, and whether that is a stand-in.
+        features: what it has beyond taking lines.
+        line_bytes_max: the longest line that a shipper must deliver to it.
+    """
+
+    title: str
+    description: str
+    features: frozenset[Feature] = frozenset()
+    line_bytes_max: int = LINE_BYTES_MAX
+
+
+_COLLECTOR = f"the OpenTelemetry Collector {COLLECTOR_VERSION}"
+SERVERS: Mapping[OutputKind, Server] = {
+    "kafka": Server("Kafka", "Apache Kafka with one broker", frozenset({"topics"})),
+    "opensearch": Server(
+        "OpenSearch",
+        f"OpenSearch {OPENSEARCH_VERSION} with one node, which is a stand-in if you run Elasticsearch",
+        frozenset({"HTTP statuses", "bulk requests", "typed fields"}),
+    ),
+    "otlp-grpc": Server("the Collector", f"{_COLLECTOR}, for OTLP over gRPC", frozenset({"HTTP statuses", "a limit on batches"})),
+    "otlp-http": Server("the Collector", f"{_COLLECTOR}, for OTLP over HTTP", frozenset({"HTTP statuses"})),
+    "loki": Server(
+        "the Loki stand-in",
+        "the lab's own receiver, a stand-in for Loki with its documented default limits",
+        frozenset({"HTTP statuses", "a limit on batches"}),
+        loki.LINE_BYTES_MAX,
+    ),
+    "splunk": Server(
+        "the Splunk stand-in", "the lab's own receiver, a stand-in for Splunk's HTTP Event Collector", frozenset({"HTTP statuses"})
+    ),
+    "json": Server(
+        "the HTTP stand-in", "the lab's own receiver, a stand-in for a server that takes JSON over HTTP", frozenset({"HTTP statuses"})
+    ),
+}
+
+
+def servers_of(deployment: Deployment) -> list[Server]:
+    """Return the servers to which a shipper writes in the lab."""
+    return list(dict.fromkeys(SERVERS[output.kind] for output in deployment.outputs))

@@ -1,0 +1,200 @@
+"""Reads the configs of Fluent Bit, in the classic format and in YAML."""
+
+import math
+import posixpath
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from lab.logs.deployment import OutputKind
+from lab.logs.formats.format import Format
+from lab.logs.formats.http import HttpOutput, add_http_output, header_lines, refuse_logins, refuse_proxy
+from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in
+from lab.logs.formats.reader import Reader
+from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, where, yaml_config
+from lab.logs.formats.tls import tls_settings
+
+Section = tuple[str, dict[str, Any]]
+"""This is a section's kind, such as `input`, and its settings by lower-case key. A repeated key has a list."""
+_LOCAL_OUTPUTS = ("stdout", "null", "file", "counter", "flowcounter", "prometheus_exporter")
+_HTTP_OUTPUTS: dict[str, tuple[OutputKind, int]] = {
+    "es": ("opensearch", 9200),
+    "opensearch": ("opensearch", 9200),
+    "loki": ("loki", 3100),
+    "splunk": ("splunk", 8088),
+    "http": ("json", 80),
+    "opentelemetry": ("otlp-http", 80),
+}
+"""This has the protocol and the default port of each output."""
+_TOKEN_SCHEMES = {"bearer_token": "Bearer", "splunk_token": "Splunk", "http_api_key": "ApiKey"}
+_DROPPING_FILTERS = ("grep", "throttle", "throttle_size", "sampling")
+_FILE_KEYS = ("parsers_file", "plugins_file", "streams_file", "upstream")
+_LUA_DROP = re.compile(r"return\s+-1\b")
+
+
+def _read(reader: Reader, paths: Sequence[str]) -> None:
+    folder = posixpath.dirname(paths[-1])
+    found = list(_include(reader, paths[-1], folder))
+    service = {key: value for kind, settings in found if kind == "service" for key, value in settings.items()}
+    for kind, settings in found:
+        name = reader.value(settings.get("name"))
+        if kind in ("input", "filter", "output") and not name:
+            raise mistake(settings, f"this {kind} has no name", "add the plugin's name, such as `name tail`")
+        if kind == "input":
+            _input(reader, Text(name.lower(), name.where), settings)
+        elif kind == "output":
+            _output(reader, Text(name.lower(), name.where), settings, service)
+    for kind, settings in found:
+        if kind == "filter":
+            _filter(reader, settings, folder)
+        for name in (name for key in _FILE_KEYS for name in listed(settings.get(key))):
+            reader.open(name, folder, parsed=False)
+    for parsers in reader.options("-R", "--parser"):
+        reader.open(parsers, parsed=False)
+    reader.holds_lines(reader.seconds(service.get("flush"), 1.0))
+    reader.keeps_state(folder=service.get("storage.path"))
+    if reader.flag(service.get("http_server")):
+        reader.settings.metrics_port = reader.port(service.get("http_port"), 2020)
+
+
+def _retry_pause_s(reader: Reader, service: dict[str, Any], output: dict[str, Any]) -> float:
+    """Return the longest pause before an output's last retry. It doubles with each retry, up to a cap (src/flb_scheduler.c)."""
+    base_s, cap_s = reader.seconds(service.get("scheduler.base"), 5.0), reader.seconds(service.get("scheduler.cap"), 2000.0)
+    if reader.value(output.get("retry_limit"), "tuning").lower() in ("no_limits", "false", "off"):
+        return cap_s
+    return min(cap_s, base_s * math.pow(2, min(reader.number(output.get("retry_limit"), 1.0), 32)))
+
+
+def _include(reader: Reader, name: Any, folder: str) -> Iterator[Section]:
+    for file in reader.open(name, folder):
+        yield from _yaml_sections(reader, file) if file.path.endswith((".yaml", ".yml")) else _classic_sections(reader, file, folder)
+
+
+def _classic_sections(reader: Reader, file: TextFile, folder: str) -> list[Section]:
+    found: list[Section] = []
+    for line in file.lines():
+        key, value = [*line.split(None, 1), ""][:2]
+        if key.upper() == "@INCLUDE":
+            found += _include(reader, Text(value, line.where), folder)
+        elif key.upper() == "@SET":
+            name, _, content = value.partition("=")
+            reader.defined[name.strip()] = Text(content.strip(), line.where)
+        elif header := re.fullmatch(r"\s*\[(\w+)\](\s*#.*)?", line):
+            found.append((header[1].lower(), {}))
+        elif not found or not line[0].isspace():
+            raise mistake(line, "this line is neither a [SECTION] nor a setting that is indented below one", "indent it, or correct it")
+        elif not value:
+            raise mistake(line, "this setting has no value", "write the key and the value on one line, with a space between them")
+        else:
+            settings, text = found[-1][1], Text(value, line.where)
+            name = Text(key.lower(), line.where)
+            settings[name] = [*listed(settings.get(name)), text] if name in (*_FILE_KEYS, "header") else text
+    return found
+
+
+def _yaml_sections(reader: Reader, file: TextFile) -> Iterator[Section]:
+    tree = _with_plain_keys(yaml_config(file))
+    reader.defined.update(section(tree, "env"))
+    for name in listed(tree.get("includes")):
+        yield from _include(reader, name, posixpath.dirname(file.path))
+    yield "service", _with_plain_keys(section(tree, "service"))
+    pipeline = _with_plain_keys(section(tree, "pipeline"))
+    for kind in ("input", "filter", "output"):
+        for settings in map(_with_plain_keys, sections(pipeline.get(f"{kind}s"))):
+            yield kind, settings
+            yield from (("filter", _with_plain_keys(step)) for step in sections(section(settings, "processors").get("logs")))
+
+
+def _with_plain_keys(settings: dict[str, Any]) -> dict[str, Any]:
+    """Write the keys as in the classic format. YAML configs may also use camel case."""
+    return {Text(re.sub(r"(?<=[a-z])(?=[A-Z])", "_", key).lower(), where(key)): value for key, value in settings.items()}
+
+
+def _input(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
+    if database := reader.value(settings.get("db"), "state"):
+        for suffix in ("", "-wal", "-shm"):  # SQLite keeps the latest offsets in these files.
+            reader.keeps_state(file=database + suffix)
+    if name != "tail":
+        reader.settings.other_inputs.append(name)
+        return
+    if "path" not in settings:
+        raise mistake(name, "the input tail has no path", "add one, such as /var/log/containers/*.log")
+    patterns, excluded = reader.values(settings["path"], "logs"), reader.values(settings.get("exclude_path"))
+    reader.reads_files(patterns, excluded, reader.seconds(settings.get("refresh_interval"), 60.0))
+
+
+def _filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
+    name = reader.value(settings.get("name"))
+    scripts = [file.text for file in reader.open(settings["script"], folder, parsed=False)] if "script" in settings else []
+    code = "\n".join([*scripts, str(settings.get("code", ""))])
+    for variable in re.findall(r"os\.getenv\(\s*[\"'](\w+)[\"']\s*\)(?!\s*or\b)", code):
+        reader.variables.get(Text(variable, name.where), "", None)
+    if name.lower() in _DROPPING_FILTERS or _LUA_DROP.search(code):
+        reader.drops_lines(f"filter {name}", name, [settings, code], samples=name.lower() not in ("grep", "throttle", "throttle_size"))
+    if name.lower() == "throttle":
+        intervals = reader.number(settings.get("window"), 5.0)
+        reader.limits_rate(reader.number(settings.get("rate"), 1.0) * intervals, reader.seconds(settings.get("interval"), 1.0) * intervals)
+
+
+def _output(reader: Reader, name: Text, settings: dict[str, Any], service: dict[str, Any]) -> None:
+    if name == "kafka":
+        _kafka(reader, name, settings)
+        reader.pauses_between_retries(_retry_pause_s(reader, service, settings))
+    elif name not in _LOCAL_OUTPUTS:
+        add_http_output(reader, name, settings, lambda: _http(reader, name, settings, service))
+
+
+def _route(reader: Reader, settings: dict[str, Any]) -> str:
+    """Return an output's route. It is unknown if the output has processors, which may drop lines that other outputs get."""
+    return "" if "processors" in settings else str(reader.value(settings.get("match")))
+
+
+def _http(reader: Reader, name: Text, settings: dict[str, Any], service: dict[str, Any]) -> HttpOutput | None:
+    if name not in _HTTP_OUTPUTS:
+        return None
+    logins = {"AWS SigV4": reader.flag(settings.get("aws_auth")), "OAuth": reader.flag(settings.get("oauth2.enable"))}
+    refuse_logins(name, logins | {"an Elastic Cloud ID": "cloud_id" in settings or "cloud_auth" in settings})
+    refuse_proxy(reader, settings.get("proxy"))
+    if "upstream" in settings:
+        raise mistake(name, "its servers are in an upstream file, which the lab does not read", "for the test, set `host` and `port`")
+    kind, port = _HTTP_OUTPUTS[name]
+    host = reader.value(settings.get("host"), "host", "127.0.0.1")
+    address = Text(f"{host}:{reader.value(settings.get('port'), 'port') or port}", host.where or name.where)
+    output = HttpOutput("otlp-grpc" if reader.flag(settings.get("grpc")) else kind, address, tls=reader.flag(settings.get("tls")))
+    output.tls_files, output.server_name = tls_settings(settings, "tls.ca_file", "tls.crt_file", "tls.key_file"), settings.get("tls.vhost")
+    if output.tls and "tls.ca_path" in settings and "tls.ca_file" not in settings and reader.flag(settings.get("tls.verify"), default=True):
+        raise mistake(name, "the lab cannot add its CA to the folder in tls.ca_path", "for the test, add tls.ca_file with any path")
+    output.user, output.password, output.headers = (
+        settings.get("http_user"),
+        settings.get("http_passwd"),
+        header_lines(settings.get("header")),
+    )
+    output.token = next(((scheme, settings[key]) for key, scheme in _TOKEN_SCHEMES.items() if key in settings), output.token)
+    output.route, output.retry_pause_s = _route(reader, settings), _retry_pause_s(reader, service, settings)
+    return output
+
+
+def _kafka(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
+    if reader.flag(settings.get("aws_msk_iam")) or "aws_msk_iam_cluster_arn" in settings:
+        raise no_stand_in(name, "MSK IAM")
+    topics = reader.values(settings.get("topics"), "topic") or [Text("fluent-bit")]
+    if "topic_key" in settings and reader.flag(settings.get("dynamic_topic")):
+        topics.append(Text("*"))
+    output = KafkaOutput(name, settings.get("brokers"), topics, route=_route(reader, settings))
+    options = {key.removeprefix("rdkafka."): value for key, value in settings.items() if key.startswith("rdkafka.")}
+    apply_librdkafka_options(reader, output, {"security.protocol": "PLAINTEXT", **options})
+    add_output(reader, output)
+
+
+FLUENT_BIT = Format(
+    name="fluent-bit",
+    title="Fluent Bit",
+    program_pattern=re.compile(r"fluent-?bit|td-agent-bit"),
+    config_pattern=re.compile(r"(?m)^\s*\[(?i:SERVICE|INPUT|OUTPUT|FILTER)\]|^@(?:INCLUDE|SET) |^(?:pipeline|includes):"),
+    variable_pattern=re.compile(r"\$\{(?P<name>[\w.-]+)(?::-(?P<default>[^}]*))?\}"),
+    config_options=("-c", "--config"),
+    default_config="/fluent-bit/etc/fluent-bit.conf",
+    read=_read,
+    output_example="an output with `name kafka`, `es`, `loki` or `http`",
+    image_files=("/fluent-bit/etc/parsers*.conf", "/fluent-bit/etc/plugins.conf"),
+)

@@ -1,0 +1,109 @@
+"""Defines what the lab learns from a shipper's config."""
+
+from dataclasses import dataclass, field
+from typing import Literal
+
+from lab.logs.deployment import BrokerAddress, Output, RateLimit
+from lab.logs.formats.text import Text
+
+TlsRole = Literal["ca", "certificate", "key"]
+
+
+@dataclass(frozen=True, slots=True)
+class TlsFile:
+    """Holds the absolute path of a file that an output needs for TLS, or its PEM text if the config has it inline."""
+
+    role: TlsRole
+    value: str = field(repr=False)
+
+    @property
+    def inline(self) -> bool:
+        """Return whether the value is PEM text."""
+        return "-----BEGIN" in self.value
+
+
+@dataclass(frozen=True, slots=True)
+class LogPath:
+    """Holds a glob pattern of files that an input reads, and the patterns that the same input skips."""
+
+    pattern: Text
+    excluded: tuple[Text, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class OtherOutput:
+    """Holds the type and host of an output that the lab cannot serve, the reason as a clause, and what to try."""
+
+    title: Text
+    reason: str
+    advice: str
+
+
+@dataclass(slots=True)
+class Settings:
+    """Collects what a config says. Paths are absolute paths in the container.
+
+    Args:
+        brokers: the addresses of all Kafka outputs.
+        topics: the topics for log lines; `*` stands for a part that is computed at run time.
+        tls_files: the certificates and keys of the outputs that the lab serves.
+        other_tls_paths: the paths of certificates and keys anywhere in the config.
+        public_ca: whether an output checks its server against the image's trust store.
+        server_names: further names that the servers' certificate must have.
+        outputs: the Kafka outputs for log lines.
+        http_outputs: the HTTP and gRPC outputs for log lines that the lab serves.
+        secrets: the passwords, tokens and headers with which these log in.
+        outputs_share_lines: whether it gives each line to only one of several outputs, in turn or after a failure.
+        log_paths: the files that it reads.
+        needed_annotation: the annotation that a pod must have set to true for its log to be read.
+        follows_links: whether it reads files that are symbolic links.
+        other_inputs: the kinds of its inputs that read no files.
+        other_outputs: the outputs for log lines that the lab cannot serve.
+        state_folders: the folders for offsets and buffers.
+        state_files: the single files for offsets.
+        flush_s: the longest time for which it holds a line back.
+        discovery_s: the longest time until it notices a new file.
+        filters: a sentence for each setting that drops lines on purpose.
+        pod_selectors: those of these settings that look at a pod's namespace, labels or annotations.
+        samples: whether one of them may drop lines by chance or by a count.
+        rate_limits: the limits of those that drop the lines above a rate.
+        untested: a sentence for each risk in the config that no scenario can show.
+        retry_pause_s: the longest pause between its retries.
+        metrics_port: the port of its own metrics.
+        components: the plugins that it needs, as SECTION.TYPE, for the programs of which the lab has a smaller build.
+        warnings: a sentence for each thing that may not work in the lab.
+    """
+
+    brokers: list[BrokerAddress] = field(default_factory=list)
+    topics: list[str] = field(default_factory=list)
+    tls_files: list[TlsFile] = field(default_factory=list)
+    other_tls_paths: list[str] = field(default_factory=list)
+    public_ca: bool = False
+    server_names: list[str] = field(default_factory=list)
+    outputs: list[Output] = field(default_factory=list)
+    http_outputs: list[Output] = field(default_factory=list)
+    secrets: set[str] = field(default_factory=set, repr=False)
+    outputs_share_lines: bool = False
+    log_paths: list[LogPath] = field(default_factory=list)
+    needed_annotation: Text | None = None
+    follows_links: bool = True
+    other_inputs: list[Text] = field(default_factory=list)
+    other_outputs: list[OtherOutput] = field(default_factory=list)
+    state_folders: list[str] = field(default_factory=list)
+    state_files: list[str] = field(default_factory=list)
+    flush_s: float = 0.0
+    discovery_s: float = 0.0
+    filters: list[str] = field(default_factory=list)
+    pod_selectors: list[Text] = field(default_factory=list)
+    samples: bool = False
+    rate_limits: list[RateLimit] = field(default_factory=list)
+    untested: list[str] = field(default_factory=list)
+    retry_pause_s: float = 0.0
+    metrics_port: int | None = None
+    components: set[str] = field(default_factory=set)
+    warnings: list[str] = field(default_factory=list)
+
+    @property
+    def log_patterns(self) -> list[Text]:
+        """Return the glob patterns of the files that it reads."""
+        return [path.pattern for path in self.log_paths]

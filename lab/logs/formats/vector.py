@@ -1,0 +1,166 @@
+"""Reads the configs of Vector, in TOML, YAML and JSON."""
+
+import re
+import tomllib
+from collections.abc import Sequence
+from functools import reduce
+from typing import Any
+
+from lab.core.errors import Refused
+from lab.logs.deployment import OutputKind
+from lab.logs.formats.format import Format
+from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
+from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
+from lab.logs.formats.reader import Reader
+from lab.logs.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
+from lab.logs.formats.tls import tls_settings
+
+_LOCAL_SINKS = ("console", "blackhole", "file", "prometheus_exporter")
+_HTTP_SINKS: dict[str, OutputKind | None] = {
+    "loki": "loki",
+    "elasticsearch": "opensearch",
+    "splunk_hec_logs": "splunk",
+    "opentelemetry": "otlp-http",
+    "http": None,
+}
+_DROPPING_TRANSFORMS = ("filter", "sample", "throttle", "dedupe")
+_UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
+"""Vector expands variables before it parses a file, so a TOML value may be a variable without quotes."""
+
+
+def _read(reader: Reader, paths: Sequence[str]) -> None:
+    files = [file for path in paths for file in reader.open(path) if file.path.endswith((".toml", ".yaml", ".yml", ".json"))]
+    tree: dict[str, Any] = reduce(merge, (_toml(file) if file.path.endswith(".toml") else yaml_config(file) for file in files), {})
+    for group, step in (("sinks", _sink), ("sources", _source), ("transforms", _transform)):
+        for name, settings in section(tree, group).items():
+            kind = reader.value(section(settings).get("type"))
+            if not kind:
+                raise mistake(name, f"the component {name} has no type", "add its `type`")
+            step(reader, Text(kind, where(name)), settings)
+    reader.keeps_state(folder=tree.get("data_dir") or "/var/lib/vector")
+
+
+def _toml(file: TextFile) -> dict[str, Any]:
+    try:
+        tree = tomllib.loads(_UNQUOTED_VARIABLE.sub(r'= "\1"', file.text))
+    except (tomllib.TOMLDecodeError, RecursionError) as error:
+        position = re.search(r"at line (\d+)", str(error))
+        number = int(position[1]) if position else file.text.count("\n") + 1
+        raise pasting_mistake(file, number) or Refused(f"read {file.at(number)}", "it is not valid TOML", "correct this line") from None
+    headers = {match[1]: line.where for line in reversed([*file.lines()]) if (match := re.match(r"\s*\[\w+\.\"?([\w-]+)", line))}
+
+    def located(value: Any, place: str, depth: int) -> Any:
+        """Convert the values to text. The TOML parser keeps no positions, so each value gets the line of its component."""
+        if isinstance(value, dict):
+            places = {key: headers.get(key, place) if depth == 1 else place for key in value}
+            return {Text(key, places[key]): located(item, places[key], depth + 1) for key, item in value.items()}
+        return [located(item, place, depth + 1) for item in value] if isinstance(value, list) else Text(str(value), place)
+
+    return dict(located(tree, file.label, 0))
+
+
+def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    reader.keeps_state(folder=settings.get("data_dir"))
+    cooldown = settings.get("glob_minimum_cooldown_ms")
+    if kind == "file":
+        reader.reads_files(listed(settings.get("include")), listed(settings.get("exclude")), reader.seconds(cooldown, 1.0, 0.001))
+    elif kind == "kubernetes_logs":
+        included = [_below_pods_folder(pattern) for pattern in listed(settings.get("include_paths_glob_patterns"))]
+        excluded = listed(settings.get("exclude_paths_glob_patterns"))
+        reader.reads_files(included or [Text("/var/log/pods/*/*/*.log", kind.where)], excluded, reader.seconds(cooldown, 60.0, 0.001))
+        if "self_node_name" not in settings:
+            reader.variables.get(Text("VECTOR_SELF_NODE_NAME", kind.where), "", None)
+        for key in (key for key in settings if key.endswith("_selector")):
+            reader.drops_lines(f"setting {key}", key)
+    else:
+        reader.settings.other_inputs.append(kind)
+
+
+def _below_pods_folder(pattern: Any) -> Any:
+    """Make a pattern that starts with `**` absolute. Vector applies it only to the files below the pods' folder."""
+    if not isinstance(pattern, str) or not pattern.startswith("**"):
+        return pattern
+    return Text(re.sub(r"^\*\*(?:(?:(?:/var)?/log)?/pods(?=/)|(?=/))", "/var/log/pods/**", pattern), where(pattern))
+
+
+def _transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    names = [*listed(settings.get("file")), *listed(settings.get("files"))] if kind == "remap" else []
+    code = [str(settings.get("source", "")), *(file.text for name in names for file in reader.open(name, parsed=False))]
+    aborts = kind == "remap" and (re.search(r"\babort\b", "\n".join(code)) or reader.flag(settings.get("drop_on_error")))
+    if kind in _DROPPING_TRANSFORMS or aborts:
+        rule = [*code, settings.get("condition")]
+        reader.drops_lines(f"transform {kind}", kind, rule, samples=kind in ("sample", "remap") or "random_" in str(rule))
+    if kind == "throttle":
+        reader.limits_rate(reader.number(settings.get("threshold"), 0.0), reader.seconds(settings.get("window_secs"), 0.0))
+
+
+def _sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    if kind == "prometheus_exporter":
+        reader.settings.metrics_port = reader.port(settings.get("address"), 9598)
+    if kind == "kafka":
+        _kafka(reader, kind, settings)
+    elif kind not in _LOCAL_SINKS:
+        client = settings | section(settings, "protocol")  # The sink for OTLP has its client's settings there.
+        add_http_output(reader, kind, client, lambda: _http(reader, kind, client))
+
+
+def _refuse_secret_backends(settings: dict[str, Any]) -> None:
+    for text in (text for text in strings(settings) if "SECRET[" in text):
+        raise mistake(text, "the lab has no stand-in for Vector's secret backends", "for the test, use a variable such as ${PASSWORD}")
+
+
+def _http(reader: Reader, kind: Text, settings: dict[str, Any]) -> HttpOutput | None:
+    if kind not in _HTTP_SINKS:
+        return None
+    auth, tls, request = section(settings, "auth"), section(settings, "tls"), section(settings, "request")
+    _refuse_secret_backends(settings)
+    refuse_logins(kind, {"AWS SigV4": reader.value(auth.get("strategy")) == "aws"})
+    if reader.flag(section(settings, "proxy").get("enabled"), default=True):
+        refuse_proxy(reader, section(settings, "proxy").get("https") or section(settings, "proxy").get("http"))
+    output = HttpOutput(_HTTP_SINKS[kind], settings.get("endpoints") or settings.get("endpoint") or settings.get("uri"))
+    if kind == "opentelemetry":
+        output.kind, output.url_role = (
+            ("otlp-grpc", "url") if "grpc" in (settings.get("protocol"), settings["type"]) else ("otlp-http", "otlp_url")
+        )
+    output.tls_files, output.server_name = tls_settings(tls, "ca_file", "crt_file", "key_file"), tls.get("server_name")
+    output.user, output.password = auth.get("user"), auth.get("password")
+    output.headers = [*header_pairs(request.get("headers") or settings.get("headers")), ("Authorization", auth.get("value"))]
+    output.token = (
+        ("Splunk", settings.get("default_token") or settings.get("token")) if output.kind == "splunk" else ("Bearer", auth.get("token"))
+    )
+    output.route = ",".join(sorted(reader.values(settings.get("inputs"))))
+    output.flush_s = reader.seconds(section(settings, "batch").get("timeout_secs"), 1.0)
+    output.retry_pause_s = reader.seconds(request.get("retry_max_duration_secs"), 30.0)
+    return output
+
+
+def _kafka(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    _refuse_secret_backends(settings)
+    output = KafkaOutput(kind, settings.get("bootstrap_servers"), [topic_with_wildcards(reader, settings.get("topic"), r"\{\{.*?\}\}|%\w")])
+    output.route = ",".join(sorted(reader.values(settings.get("inputs"))))
+    sasl, tls = section(settings, "sasl"), section(settings, "tls")
+    output.user, output.password = sasl.get("username"), sasl.get("password")
+    if reader.flag(sasl.get("enabled")):
+        output.mechanism = sasl.get("mechanism") or "GSSAPI"
+    output.tls = reader.flag(tls.get("enabled"))
+    output.tls_files = tls_settings(tls, "ca_file", "crt_file", "key_file")
+    apply_librdkafka_options(reader, output, section(settings, "librdkafka_options"))
+    add_output(reader, output)
+    reader.holds_lines(reader.seconds(section(settings, "batch").get("timeout_secs"), 0.0))
+
+
+VECTOR = Format(
+    name="vector",
+    title="Vector",
+    program_pattern=re.compile(r"\bvector\b"),
+    config_pattern=re.compile(r"(?m)^\s*\[(?:sources|sinks)[.\]]|^(?:sources|sinks):|^\s*\"(?:sources|sinks)\":"),
+    variable_pattern=re.compile(r"\$\$|\$(?P<name>[A-Za-z_]\w*)|\$\{(?P<name2>[A-Za-z_]\w*)(?::?\?[^}]*|:?-(?P<default>[^}]*))?\}"),
+    config_options=("-c", "--config", "--config-toml", "--config-yaml", "--config-json"),
+    default_config="/etc/vector/vector.yaml",
+    read=_read,
+    output_example="a sink with `type: kafka`, `loki`, `elasticsearch` or `http`",
+    image="timberio/vector:0.56.0-distroless-libc",
+    arguments=("--config", "$(CONFIG_FILE)"),
+    folder_options=("-C", "--config-dir"),
+    config_variable="VECTOR_CONFIG",
+)

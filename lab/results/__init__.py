@@ -1,0 +1,1 @@
+"""Opens the folder of any stored result, and provides the site of `lab serve`."""

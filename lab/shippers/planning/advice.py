@@ -1,0 +1,41 @@
+"""Finds the fixes that a shipper test stores in its plan, for the scorecard's advice."""
+
+from dataclasses import replace
+
+from lab.live.command_log import log
+from lab.logs.deployment import Deployment, ShipperInput
+from lab.logs.inputs.detect import read_input
+from lab.logs.inputs.wrappers.renderer import FindProgram
+from lab.shippers.advice import PATCHED_PROGRAMS
+from lab.shippers.advice.edit_lines import edit_lines
+from lab.shippers.fixes.config import read_config
+from lab.shippers.fixes.rules.table import find_fixes
+from lab.shippers.planning.request import ShipperRequest
+from lab.shippers.results import PlannedAdvice, PlannedFix
+
+
+def plan_advice(
+    request: ShipperRequest, source: ShipperInput, deployment: Deployment, helm: FindProgram, kubectl: FindProgram
+) -> PlannedAdvice | None:
+    """Return the fixes of one input without secrets, or None for a program that `lab shipper fix` does not cover."""
+    if deployment.program not in PATCHED_PROGRAMS:
+        return None
+    alone = replace(request, inputs=[source], variants=(), all_nodes=False, explore_minutes=None)
+    command = deployment.redact(alone.command().replace("lab shipper test", "lab shipper fix", 1))
+    try:
+        config = read_config(read_input(source, helm, kubectl), source)
+        fixes = tuple(
+            PlannedFix(
+                name=fix.name,
+                scenarios=fix.scenarios,
+                cause=deployment.redact(fix.cause),
+                note=deployment.redact(fix.note),
+                choices=fix.choices,
+                lines=deployment.redact("".join(f"{line}\n" for edit in fix.edits for line in edit_lines(config, edit))),
+            )
+            for fix in find_fixes(config, allowed=())
+        )
+    except Exception as error:  # noqa: BLE001  # The counts do not depend on the advice, so the test goes on.
+        log.warning("no fixes found for %s: %s: %s", deployment.name, type(error).__name__, deployment.redact(str(error)))
+        return PlannedAdvice(command=command)
+    return PlannedAdvice(command=command, fixes=fixes)

@@ -1,0 +1,84 @@
+"""Reads the folder of `lab shipper fix`, and puts the original deployment beside the patched one."""
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+
+from pydantic import ValidationError
+
+from lab.core.errors import Refused
+from lab.core.stored import open_stored
+from lab.shippers.fixes.results import RESULT_FILE, FixResult
+from lab.shippers.results import ShipperTest
+from lab.shippers.scorecard.history import read_shipper_test
+from lab.shippers.scorecard.judge import ShipperVerdict, judge_shipper_test
+
+_NEXT_STEP = "restore the file, or run lab shipper fix again"
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """Holds the result of a fix with the verdicts of its deciding test.
+
+    Args:
+        folder: has fix.json.
+        result: the content of that file.
+        test: the deciding test, or None if the result names none.
+        sides: the verdict on the original deployment and, if it ran, on the patched one. They are named `original` and `patched`.
+    """
+
+    folder: Path
+    result: FixResult
+    test: ShipperTest | None = None
+    sides: tuple[ShipperVerdict, ...] = ()
+
+    @property
+    def has_patch(self) -> bool:
+        """Return whether a patch is offered."""
+        return bool(self.result.diff) and self.result.outcome in ("fixed", "partly fixed") and not self.result.worse
+
+    @property
+    def kept(self) -> ShipperVerdict | None:
+        """Return the verdict on the deployment that the user is left with."""
+        return self.sides[-1 if self.has_patch else 0] if self.sides else None
+
+
+def is_shipper_fix(folder: Path) -> bool:
+    """Return whether `lab shipper fix` has stored its result in the folder."""
+    return os.path.isfile(folder / RESULT_FILE)  # noqa: PTH113  # Path.is_file raises for a folder that cannot be read.
+
+
+def read_result(folder: Path) -> FixResult:
+    """Return the content of fix.json.
+
+    Raises:
+        Refused: the file is missing or damaged, or is from a newer version of the lab.
+    """
+    path = folder / RESULT_FILE
+    try:
+        with open_stored(path) as file:
+            return FixResult.model_validate_json(file.read())
+    except ValidationError as error:
+        first = error.errors()[0]
+        if first["loc"] == ("schema_version",):
+            raise Refused(f"read {path}", "this lab does not know its format", "install a newer lab") from error
+        raise Refused(f"read {path}", f"{'.'.join(map(str, first['loc'])) or 'its text'}: {first['msg']}", _NEXT_STEP) from error
+    except (OSError, ValueError) as error:
+        raise Refused(f"read {path}", getattr(error, "strerror", None) or str(error), _NEXT_STEP) from error
+
+
+def read_comparison(folder: Path) -> Comparison:
+    """Read fix.json, and judge the deciding test.
+
+    Raises:
+        Refused: one of them is missing or damaged, or they do not belong together.
+    """
+    result = read_result(folder)
+    if not result.test:
+        return Comparison(folder, result)
+    test = read_shipper_test(folder / result.test)
+    verdicts = {shipper.name: shipper for shipper in judge_shipper_test(test).shippers}
+    names = {"original": result.original, **({"patched": result.patched} if result.patched else {})}
+    if missing := [name for name in names.values() if name not in verdicts]:
+        raise Refused(f"read {folder / RESULT_FILE}", f"its test {result.test} has no shipper {missing[0]}", _NEXT_STEP)
+    return Comparison(folder, result, test, tuple(verdicts[name].model_copy(update={"name": side}) for side, name in names.items()))

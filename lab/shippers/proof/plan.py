@@ -1,0 +1,145 @@
+"""Finds the fixes that `lab shipper fix` will try, and checks that they can be written. This needs no cluster."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+
+from lab.backends import shipper_input
+from lab.core.errors import Refused
+from lab.images.tools import ensure_helm, ensure_kubectl
+from lab.live.console import LabConsole
+from lab.logs.deployment import Deployment
+from lab.logs.inputs.detect import read_input
+from lab.logs.inputs.draft import Draft
+from lab.logs.inputs.wrappers.renderer import FindProgram
+from lab.logs.load import adapt_draft
+from lab.shippers.advice import PATCHED_PROGRAMS
+from lab.shippers.fixes.config import copy_draft, read_config
+from lab.shippers.fixes.copies import separate_copy
+from lab.shippers.fixes.edits import Fix, edits_of
+from lab.shippers.fixes.objects import apply_edits
+from lab.shippers.fixes.patches.patch import Patch, make_patch
+from lab.shippers.fixes.rules.table import find_fixes
+from lab.shippers.planning.plan import PlannedTest, plan_deployments
+from lab.shippers.planning.scenario_selection import select_scenarios
+from lab.shippers.proof.pairs import Versions, first_versions
+from lab.shippers.proof.request import FixRequest
+from lab.shippers.scenarios.table import SCENARIOS
+from lab.shippers.scorecard.stored import judge_folder
+
+
+@dataclass(frozen=True, slots=True)
+class FixPlan:
+    """Holds the checked input of a fix.
+
+    Args:
+        request: the arguments. If they name no scenarios, they have those of the stored test.
+        draft: the input as the user wrote it.
+        original: the input as `lab shipper test` would install it.
+        fixes: the fixes against losses in the chosen scenarios, or in those that the stored test has failed.
+        stored_name: the deployment's name in the stored test.
+        helm: returns the path of helm.
+        kubectl: returns the path of kubectl.
+    """
+
+    request: FixRequest
+    draft: Draft
+    original: Deployment
+    fixes: Sequence[Fix]
+    stored_name: str
+    helm: FindProgram
+    kubectl: FindProgram
+
+    @property
+    def candidates(self) -> list[Fix]:
+        """Return the fixes that the tests try."""
+        return [fix for fix in self.fixes if fix.edits and self.request.allows(fix)]
+
+    @property
+    def command(self) -> str:
+        """Return the command that repeats the fix, without secrets."""
+        return self.original.redact(self.request.command())
+
+    def patch(self, fixes: Sequence[Fix]) -> Patch:
+        """Return the patch with these fixes.
+
+        Raises:
+            Refused: the files cannot express it, or have changed since the plan was made.
+        """
+        source = self.request.source
+        if self._adapt(read_input(source, self.helm, self.kubectl)).digest != self.original.digest:
+            raise Refused(f"patch {self.draft.label}", "it has changed since the tests began", "run the command again")
+        return make_patch(source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl)
+
+    def test_of(self, versions: Versions) -> PlannedTest:
+        """Return the test that runs these versions side by side."""
+        source, stand_ins, deployments = self.request.source, self.original.stand_in_images, []
+        notes = [text for text in self.original.substitutions if any(image in text for image in stand_ins)]
+        for name, fixes in versions.items():
+            edited = apply_edits(self.draft, source, edits_of(fix for fix in self.candidates if fix.name in fixes))
+            copy = self._adapt(separate_copy(edited, source, name))
+            deployments.append(replace(copy, substitutions=tuple(dict.fromkeys([*copy.substitutions, *notes])), stand_in_images=stand_ins))
+        request = replace(self.request.test, inputs=[source] * len(versions))
+        return replace(plan_deployments(request, deployments, select_scenarios(request)), command=self.command)
+
+    def _adapt(self, draft: Draft) -> Deployment:
+        return adapt_draft(copy_draft(draft), self.request.source, writers=self.request.test.writers)
+
+
+def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False) -> FixPlan:
+    """Read the input, find its fixes, and print the plan.
+
+    Raises:
+        Refused: the lab cannot test or patch this input, or the stored test is of another one.
+    """
+    source, helm, kubectl = request.source, partial(ensure_helm, console), partial(ensure_kubectl, console)
+    draft = read_input(source, helm, kubectl)
+    original = adapt_draft(copy_draft(draft), source, writers=request.test.writers)
+    if original.program not in PATCHED_PROGRAMS:
+        cause = f"the lab edits only the configs of {', '.join(PATCHED_PROGRAMS)}"
+        raise Refused(f"fix {draft.label}", cause, "lab shipper test shows its losses, and prints advice for syslog-ng")
+    stored_name, failed = "", None
+    if request.stored:
+        request, stored_name, failed = _reuse(request, original)
+    test = plan_deployments(request.test, [original], select_scenarios(request.test))
+    wanted = {one.copy_of or one.name for scenarios in test.rounds for one in scenarios} - set(test.accepted)
+    wanted = wanted if failed is None else wanted & failed
+    fixes = [fix for fix in find_fixes(read_config(draft, source), request.choices()) if wanted & set(fix.scenarios)]
+    console.line(*test.lines(), *(original.redact(_describe(fix, request)) for fix in fixes))
+    (original,), lines = shipper_input.with_checked_images([original], dry_run=dry_run)
+    plan = FixPlan(request, draft, original, fixes, stored_name, helm, kubectl)
+    if plan.candidates:
+        lines += [f"{'Patch':<13}{original.redact(note)}" for note in plan.patch(plan.candidates).notes]
+    plan.test_of(first_versions(plan.candidates))
+    for line in lines:
+        console.line(line)
+    return plan
+
+
+def _describe(fix: Fix, request: FixRequest) -> str:
+    if not fix.edits:
+        return f"{'No setting':<13}{fix.name}: {fix.cause}"
+    if not request.allows(fix):
+        return f"{'Not allowed':<13}{fix.name}, which needs --allow {','.join(fix.choices)}"
+    return f"{'To try':<13}{fix.name}: {fix.cause}"
+
+
+def _reuse(request: FixRequest, original: Deployment) -> tuple[FixRequest, str, set[str]]:
+    """Return the request with the stored test's scenarios, the deployment's name there, and the scenarios that it has not passed."""
+    assert request.stored is not None
+    _, test, card = judge_folder(request.stored)
+    name = next((shipper.name for shipper in test.plan.shippers if shipper.digest == original.digest), None)
+    if name is None or card.reasons:
+        cause = "that test is incomplete" if name else "that test had other files or options"
+        raise Refused(f"reuse {request.stored}", cause, "give the same input as then, or leave --from out")
+    own = request.test
+    if not (own.scenarios or own.quick or own.thorough):
+        built_in = {scenario.name for scenario in SCENARIOS}
+        names = list(dict.fromkeys(one.original for one in test.plan.scenarios if one.round and one.original in built_in))
+        accept = own.accept or [one for one in test.plan.accepted if one in built_in]
+        request = replace(request, test=replace(own, scenarios=names, accept=accept))
+    verdicts = next(shipper.scenarios for shipper in card.shippers if shipper.name == name)
+    passed = {one.copy_of or one.scenario for one in verdicts} - {
+        one.copy_of or one.scenario for one in verdicts if one.outcome in ("failed", "unknown")
+    }
+    return request, name, {scenario.name for scenario in SCENARIOS} - passed

@@ -1,0 +1,66 @@
+"""Defines what `lab shipper fix` asks for."""
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from lab.core.errors import Refused
+from lab.logs.deployment import ShipperInput
+from lab.shippers.fixes.edits import CHOICES, Choice, Fix
+from lab.shippers.planning.request import ShipperRequest, parse_bytes
+
+DEFAULT_RATE = "100KB"
+
+
+@dataclass(frozen=True, slots=True)
+class FixRequest:
+    """Holds the arguments of a fix.
+
+    Args:
+        test: the one input, and the scenarios and limits of its tests.
+        allow: the names of the choices that the user accepts, each one or several with commas, or `all`.
+        stored: the folder of an earlier test of the same input, which says what has to be fixed.
+        write: whether the user's files are changed.
+        rate: the bytes that one node logs in a second.
+
+    Raises:
+        Refused: a choice is unknown, or the rate is no size.
+    """
+
+    test: ShipperRequest
+    allow: Sequence[str] = ()
+    stored: Path | None = None
+    write: bool = False
+    rate: str = DEFAULT_RATE
+
+    def __post_init__(self) -> None:
+        self.choices()
+        self.rate_bytes_per_s()
+
+    @property
+    def source(self) -> ShipperInput:
+        """Return the input."""
+        return self.test.inputs[0]
+
+    def choices(self) -> list[Choice]:
+        """Return the choices that the user accepts."""
+        names = [name.strip().lower() for text in self.allow for name in text.split(",")]
+        if unknown := [name for name in names if name not in (*CHOICES, "all")]:
+            raise Refused(f"allow {unknown[0]!r}", f"the choices are {', '.join(CHOICES)} and all", "lab shipper fix --help")
+        return [choice for choice in CHOICES if choice in names or "all" in names]
+
+    def allows(self, fix: Fix) -> bool:
+        """Return whether the user accepts all costs of a fix."""
+        return set(fix.choices) <= set(self.choices())
+
+    def rate_bytes_per_s(self) -> int:
+        """Return the rate as a number."""
+        return parse_bytes("--rate", self.rate.strip().removesuffix("/s")) or 1
+
+    def command(self) -> str:
+        """Return the command that repeats the fix, without the values of `--set`."""
+        words = [word for choice in self.choices() for word in ("--allow", choice)]
+        words += [] if self.rate == DEFAULT_RATE else ["--rate", self.rate]
+        words += ["--from", str(self.stored)] if self.stored else []
+        return f"{self.test.command().replace('lab shipper test', 'lab shipper fix', 1)} {shlex.join(words)}".rstrip()

@@ -1,0 +1,142 @@
+"""Runs `lab shipper fix`: it tests versions of a deployment with and without each fix, and stores the patch that they prove."""
+
+import shlex
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.adapters.clock import SystemClock
+from lab.core.errors import Refused
+from lab.core.files import write_atomically
+from lab.core.formatting import pluralize
+from lab.live.console import LabConsole
+from lab.runner.folder import run_folder
+from lab.shippers.fixes.edits import Fix
+from lab.shippers.fixes.patches.patch import Patch, write_patch
+from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult, TriedFix
+from lab.shippers.proof.pairs import (
+    ORIGINAL,
+    Evidence,
+    Versions,
+    best_version,
+    first_versions,
+    judge_patch,
+    second_versions,
+    worse_scenarios,
+)
+from lab.shippers.proof.plan import FixPlan
+from lab.shippers.run import on_kind as shipper_test
+from lab.shippers.scorecard.judge import Scorecard
+from lab.shippers.scorecard.stored import judge_folder, write_files
+
+FOLDER_NAME = "shipper-fix"
+FIRST_TEST, SECOND_TEST = "test-1", "test-2"
+
+
+def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
+    """Run the tests, store fix.json and the patch, and return their folder.
+
+    Raises:
+        LabError: a test was refused, aborted or not healed.
+    """
+    with run_folder(FOLDER_NAME, out, Path("runs"), SystemClock()) as folder:
+        if plan.request.stored and not plan.candidates:
+            shutil.copytree(plan.request.stored, folder / FIRST_TEST)
+            card = judge_folder(folder / FIRST_TEST).scorecard
+            result = _result(plan, FIRST_TEST, card, (plan.stored_name, plan.stored_name), _tried(plan, frozenset(), Evidence()))
+        else:
+            result = _prove(plan, folder, console)
+        write_atomically(folder / RESULT_FILE, result.model_dump_json(indent=2) + "\n")
+    return folder
+
+
+def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
+    evidence, test, versions = Evidence(), FIRST_TEST, first_versions(plan.candidates)
+    card = _run_test(plan, versions, folder / test, console)
+    evidence.add(test, card, versions, plan.candidates)
+    original, first = card.shippers[0], next(one for one in card.shippers if one.name == best_version(card, versions, evidence))
+    unexplained = worse_scenarios(first, original)
+    uncertain = [one.scenario for one in first.scenarios if one.outcome == "unknown"]
+    # The patch must itself have run beside the original. A fix can also look needless because another one has the same effect.
+    has_unproven = original.outcome in ("failed", "unknown") and len(plan.candidates) - len(evidence.proven()) > 1
+    is_doubtful = bool(unexplained) or judge_patch(first, original)[0] == "unknown"
+    if (is_doubtful or has_unproven) and len(second := second_versions(plan.candidates, evidence)) > 1:
+        console.line("", "The first test has not proven a patch, so a second one runs the fixes that helped.")
+        test, versions = SECOND_TEST, second
+        card = _run_test(plan, versions, folder / test, console)
+        evidence.add(test, card, versions, plan.candidates)
+    best = best_version(card, versions, evidence)
+    result = _result(plan, test, card, (ORIGINAL, best), _tried(plan, versions[best], evidence))
+    if result.outcome not in ("fixed", "partly fixed"):
+        return result
+    fixes = [fix for fix in plan.candidates if fix.name in versions[best]]
+    patch = plan.patch(fixes)
+    write_atomically(folder / PATCH_FILE, patch.diff)
+    notes = [*patch.notes, *_where_to_apply(patch)]
+    notes += [
+        f"In {FIRST_TEST}, {name} was worse with these fixes. That did not repeat, so it may be a matter of timing." for name in unexplained
+    ]
+    notes += [f"In {FIRST_TEST}, the result of {name} was unknown with these fixes; its report says why." for name in uncertain]
+    if card.untried:
+        notes.append(f"The patch is not tested in {pluralize(len(card.untried), 'scenario')} that `--thorough` also runs.")
+    update = {
+        "diff": patch.shown_diff(plan.original.secrets),
+        "buffer_bytes": min((fix.buffer_bytes for fix in fixes if fix.buffer_bytes), default=0),
+        "written": plan.request.write and _write(patch, console),
+        "notes": tuple(map(plan.original.redact, notes)),
+    }
+    return result.model_copy(update=update)
+
+
+def _run_test(plan: FixPlan, versions: Versions, folder: Path, console: LabConsole) -> Scorecard:
+    console.line(f"{'Versions':<13}{', '.join(versions)}")
+    outcome = shipper_test.execute(plan.test_of(versions), folder, console, live_page=True)
+    if outcome.error:
+        raise outcome.error
+    write_files(judged := judge_folder(folder))
+    return judged.scorecard
+
+
+def _result(plan: FixPlan, test: str, card: Scorecard, names: tuple[str, str], tried: Sequence[TriedFix]) -> FixResult:
+    original, patched = (next(shipper for shipper in card.shippers if shipper.name == name) for name in names)
+    outcome, reason = judge_patch(patched, original)
+    return FixResult(
+        outcome=outcome,
+        reason=reason,
+        name=plan.original.name,
+        command=plan.command,
+        test=test,
+        original=original.name,
+        patched="" if patched is original else patched.name,
+        fixes=tuple(tried),
+        worse=tuple(worse_scenarios(patched, original)),
+        rate_bytes_per_s=plan.request.rate_bytes_per_s(),
+    )
+
+
+def _tried(plan: FixPlan, offered: frozenset[str], evidence: Evidence) -> list[TriedFix]:
+    def describe(fix: Fix) -> TriedFix:
+        harm = tuple(dict.fromkeys(evidence.harm.get(fix.name, ())))
+        states = {"no setting": not fix.edits, "not allowed": not plan.request.allows(fix), "offered": fix.name in offered, "harmful": harm}
+        texts = {"name": fix.name, "cause": plan.original.redact(fix.cause), "note": plan.original.redact(fix.note)}
+        state = next((state for state, applies in states.items() if applies), "not needed")
+        pairs = evidence.pairs.get(fix.name, ()) if fix.name in offered else ()
+        return TriedFix.model_validate(
+            texts | {"state": state, "choices": fix.choices, "scenarios": fix.scenarios, "pairs": pairs, "worse": harm}
+        )
+
+    return [describe(fix) for fix in plan.fixes]
+
+
+def _where_to_apply(patch: Patch) -> list[str]:
+    return [] if patch.folder == Path.cwd() else [f"The paths in the patch start in {shlex.quote(str(patch.folder))}."]
+
+
+def _write(patch: Patch, console: LabConsole) -> bool:
+    """Change the user's files. If one was edited during the tests, the proven patch is still stored."""
+    try:
+        write_patch(patch)
+    except Refused as error:
+        console.error(error)
+        return False
+    return True

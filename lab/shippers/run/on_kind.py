@@ -1,0 +1,122 @@
+"""Runs a shipper test on the lab's kind cluster."""
+
+import contextlib
+from collections.abc import Callable
+from pathlib import Path
+
+from lab.adapters.clock import SystemClock
+from lab.adapters.kafka_topic import TopicReader
+from lab.adapters.kube import Kube, label_selector
+from lab.adapters.niceness import at_niceness
+from lab.backends.kind import deployments, local_lab, prepare
+from lab.backends.kind.runner import NICENESS, WATCHDOG
+from lab.clusters.kind.cluster import open_all
+from lab.core.errors import LabError
+from lab.experiments.experiment import Experiment
+from lab.experiments.load import load_experiment
+from lab.live.console import LabConsole
+from lab.live.monitor import monitor_run
+from lab.logs.destinations.destination import Destination
+from lab.logs.destinations.http_servers.destination import HttpDestination
+from lab.logs.destinations.kafka.destination import KafkaDestination
+from lab.logs.destinations.kafka.installer import uses_kafka
+from lab.platform import overlays, reset
+from lab.runner.folder import choose_folder
+from lab.runner.run import RunOutcome
+from lab.runner.watchdog_client import Watchdog
+from lab.shippers.planning.plan import PlannedTest
+from lab.shippers.run.execute import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
+from lab.shippers.scorecard.stored import finish_shipper_test
+from lab.shippers.testbed import Testbed
+
+
+class _KindLab:
+    """Implements `lab.shippers.run.execute.ShipperLab`. `resources` closes what it opens."""
+
+    def __init__(self, console: LabConsole, test: PlannedTest, resources: contextlib.ExitStack, *, live_page: bool) -> None:
+        self.cluster = open_all()[0]
+        self._console = console
+        self._shippers, self._writers = test.deployments, test.request.writers
+        self._resources = resources
+        self._live_page = live_page
+
+    def prepare(self) -> Testbed:
+        cluster, experiment = self.cluster, _kafka_only()
+        overlay = overlays.Overlay.from_experiment(experiment)
+        deployments.uninstall(self._console, cluster)
+        with contextlib.closing(cluster.kube()) as kube:
+            is_prepared = _is_prepared(kube, overlay)
+        if not is_prepared:
+            prepare.remove_temporary_clusters(self._console)
+            prepare.reset_cluster(self._console, cluster, experiment, overlay)
+        cluster.mark_dirty()
+        kube = self._resources.enter_context(contextlib.closing(cluster.kube()))
+        destinations: list[Destination] = []
+        if uses_kafka(self._shippers):
+            reader = self._resources.enter_context(contextlib.closing(TopicReader(cluster.clock, port=cluster.endpoints.kafka)))
+            destinations.append(KafkaDestination(cluster, reader, self._shippers))
+        if (http := HttpDestination(kube, cluster.clock, self._shippers)).arrivals:
+            destinations.append(http)
+        return Testbed(cluster, kube, destinations, self._shippers, self._writers)
+
+    def opened(self, folder: Path) -> None:
+        if self._live_page:
+            with contextlib.suppress(LabError):  # The test goes on without its live page.
+                self._resources.enter_context(monitor_run(folder, lambda _: None))
+
+    def install(self, meanwhile: Callable[[], None]) -> None:
+        deployments.install(self._console, self.cluster, self._shippers, meanwhile)
+        # The scenarios' steps must be on time on a busy machine. The installation may compile an image, so it has the normal priority.
+        self._resources.enter_context(at_niceness(NICENESS, self.cluster.nodes.transport))
+
+    def uninstall(self) -> None:
+        deployments.uninstall(self._console, self.cluster)
+
+
+def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False) -> tuple[Path, int]:
+    """Start the lab if needed, run the test, write its files and print its scorecard. Return its folder and its exit code.
+
+    Args:
+        test: the checked inputs.
+        out: the folder of the run, or None for `runs/UTC-shipper-test`.
+        console: shows the test.
+        live_page: whether the caller is inside `serve_live_page`.
+
+    Raises:
+        LabError: the test was refused, aborted or not healed.
+    """
+    outcome = execute(test, out, console, live_page=live_page)
+    if outcome.error is None:
+        return outcome.folder, finish_shipper_test(outcome.folder, console)
+    with contextlib.suppress(LabError):  # This must not hide the test's own error.
+        finish_shipper_test(outcome.folder, console)
+    raise outcome.error
+
+
+def execute(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False) -> RunOutcome:
+    """Start the lab if needed, and run the test. Its folder then has only the history."""
+    clock = SystemClock()
+    choose_folder(FOLDER_NAME, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
+    local_lab.ensure_up_for_shippers(console, overlays.Overlay.from_experiment(_kafka_only()))
+    with contextlib.ExitStack() as resources:
+        lab = _KindLab(console, test, resources, live_page=live_page)
+        engine = lab.cluster.docker.info()
+        host = {"cores": engine["NCPU"], "memory_gib": round(engine["MemTotal"] / 2**30, 1), "machine": engine["Architecture"]}
+        plan, search_s = test.stored_plan().model_copy(update={"host": host}), 60 * (test.request.explore_minutes or 0)
+        request = ShipperTestRequest(plan, test.rounds, test.request.wait_s, out, search=test.search(), search_s=search_s)
+        return execute_shipper_test(request, lab, console, Watchdog(WATCHDOG, clock))
+
+
+def _kafka_only() -> Experiment:
+    """Return an experiment whose cluster runs Kafka and nothing else. It is only used to start and to reset the lab."""
+    experiment = load_experiment("baseline")
+    workload = experiment.workload.model_copy(update={"pods": 0, "consul_and_vault": False})
+    return experiment.model_copy(update={"workload": workload, "shape": experiment.shape.model_copy(update={"capped": False})})
+
+
+def _is_prepared(kube: Kube, overlay: overlays.Overlay) -> bool:
+    """Return whether the cluster is as a shipper test leaves it. An experiment leaves its pods, so it is always followed by a reset."""
+    try:
+        return overlays.is_applied(kube, overlay) and not kube.pods(label_selector("app")) and not reset.unready_nodes(kube)
+    except LabError:
+        return False

@@ -1,0 +1,1 @@
+"""Judges a stored shipper test, and presents it: in the terminal, as Markdown, JUnit and CSV, and as a page."""

@@ -1,0 +1,138 @@
+"""Tests what the terminal, the summary and the page say about a shipper fix, and the commands that read its folder."""
+
+import html
+import re
+
+import numpy as np
+import pytest
+from markdown_it import MarkdownIt
+from typer.testing import CliRunner
+
+from lab.cli.main import app
+from lab.core.errors import Refused
+from lab.results.routes import ReportSite
+from lab.results.run_index import RunIndex
+from lab.shippers.fixes.edits import CHOICES
+from lab.shippers.proof.diff import diff_lines
+from lab.shippers.scorecard.markdown import with_code
+from tests.support.fakes import FakeClock
+from tests.support.shipper_fixes import DIFF, FIXES, OUTCOMES, store_fix
+from tests.support.shipper_tests import outcome
+
+MARKDOWN = MarkdownIt("commonmark").enable("table")
+
+
+def lab(*arguments):
+    return CliRunner().invoke(app, list(map(str, arguments)))
+
+
+def judge(folder):
+    """Return the exit code, and the visible text of the terminal, the summary and the page."""
+    answer = lab("judge", folder)
+    pages = [MARKDOWN.render((folder / "summary.md").read_text()), (folder / "report.html").read_text().partition("<body>")[2]]
+    texts = [answer.output, *(html.unescape(re.sub("<[^>]*>", " ", re.sub("</?code>", "", page))) for page in pages)]
+    return answer.exit_code, [" ".join(text.replace("`", "").split()) for text in texts]
+
+
+def test_partial_fix_shows_the_same_facts_everywhere(tmp_path):
+    code, texts = judge(store_fix(tmp_path / "my fix", notes=("It is a kustomize patch.",)))
+    expected = [
+        "With the patch, agent failed to deliver 42 lines in 3 of 4 scenarios; without it, it failed to deliver 252 lines in 4 of 4",
+        "+ Retry_Limit no_limits",
+        f"git apply '{tmp_path}/my fix/fix.patch'",
+        "It is a kustomize patch.",
+        "20 MB in outage",
+        "35 MB in outage",
+        "rolling-update: 30 lost",
+        f"The fix keep-offsets needs --allow root. {CHOICES['root']}",
+        "No setting that the lab can change prevents this. librdkafka discards its queue.",
+        "The lab knows no setting that prevents this loss.",
+        "librdkafka drops a line after message.timeout.ms. Waiting lines stay in memory.",
+        "0 missing lines with this fix, and 190 without it",
+        "Fixes that were not needed frequent-scan",
+        "does not offer small-queue, because it made outage worse",
+        "A buffer of 1 GB holds an outage of about 2.8 hours, at 100 kB of records a second",
+    ]
+    assert code == 1
+    for text in texts:
+        assert [part for part in expected if part not in text] == []
+        assert re.search(r"original patched outage .*200 lost .*no loss rolling-update .*40 lost .*30 lost", text)
+        assert ("outage: 200" in text, "190 lost" in text) == (False, False)
+
+
+def test_patch_that_made_a_scenario_worse_is_not_shown(tmp_path):
+    outcomes = OUTCOMES | {"backlog": [outcome(), outcome(), outcome(lost=9)]}
+    code, texts = judge(store_fix(tmp_path, outcomes, outcome="no fix", worse=("backlog",)))
+    assert code == 6
+    for text in texts:
+        assert re.search(r"Scenarios that got worse backlog:? Original: no loss\. Patched: 9 lost", text)
+        assert ("because it made backlog worse" in text, "outage: 200 lost" in text) == (True, True)
+        assert [part for part in ("Retry_Limit", "git apply", "A buffer", "Fixes in the patch", "backlog: 9") if part in text] == []
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected_code", "expected"),
+    [
+        ({"outcome": "fixed", "written": True}, 0, "has written the patch to your files"),
+        ({"outcome": "no loss", "patched": "", "diff": "", "fixes": ()}, 0, "agent lost no line in 1 scenario, so it needs no patch"),
+        ({"outcome": "unknown", "test": "", "diff": "", "reason": "The test was aborted."}, 3, "for agent. The test was aborted."),
+    ],
+)
+def test_other_outcomes_have_nothing_to_apply(tmp_path, changes, expected_code, expected):
+    code, texts = judge(store_fix(tmp_path, {"outage": [outcome()] * 3}, **changes))
+    assert code == expected_code
+    assert [(expected in text, "git apply" in text, "Losses that remain" in text) for text in texts] == [(True, False, False)] * 3
+
+
+def test_users_text_stays_text_in_a_fix(tmp_path):
+    odd = "a|b *c* <img src=x> [e](f) `<img>` ` @team\n# h \x1b[2J"
+    fixes = [fix.model_copy(update={"name": odd, "cause": odd, "note": odd}) for fix in FIXES]
+    _, (shown, *_) = judge(store_fix(tmp_path, name=odd, notes=(odd,), reason=odd, command=f"```\n{odd}", fixes=fixes))
+    summary = (tmp_path / "summary.md").read_text()
+    assert not {"img", "a", "em", "h1"} & set(re.findall(r"<(\w+)", MARKDOWN.render(summary)))
+    assert [token.content for token in MARKDOWN.parse(summary) if token.info == "diff"] == [DIFF.replace("\r", "")]
+    assert ("\x1b[2J" in shown, "<img" in (tmp_path / "report.html").read_text()) == (False, False)
+
+
+def test_generated_sentence_has_no_markup_but_code():
+    chance, pieces = np.random.default_rng(88), ["`", "`", "``", "\\", "<i>", "*a*", "[a](b)", "\n", " "]
+    for text in ("".join(chance.choice(pieces, 8)) for _ in range(500)):
+        assert set(re.findall(r"<(\w+)", MARKDOWN.render(f"x {with_code(text)}"))) <= {"p", "code"}, text
+
+
+def test_removed_line_is_not_taken_for_a_header():
+    assert [kind for kind, _ in diff_lines(DIFF)] == [*["file"] * 3, "hunk", *["context"] * 2, *["removed"] * 2, *["added"] * 3]
+
+
+def test_report_writes_the_files_again_and_other_commands_name_the_folder_as_a_fix(tmp_path):
+    assert lab("report", store_fix(tmp_path)).exit_code == 0
+    assert [(tmp_path / name).is_file() for name in ("report.html", "summary.md")] == [True, True]
+    for command in (("why",), ("export", "--format", "csv"), ("serve", "--replay")):
+        error = lab(*command, tmp_path).exception
+        assert (type(error), "shipper fix" in error.cause) == (Refused, True)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "cause"),
+    [
+        ("{", "", "Invalid JSON"),
+        ('"partly fixed"', '"good"', "outcome"),
+        ('"schema_version":1', '"schema_version":2', "format"),
+        ("agent-b", "other", "no shipper other"),
+    ],
+)
+def test_damaged_result_is_refused_and_does_not_stop_the_site(tmp_path, old, new, cause):
+    file = store_fix(tmp_path / "fix") / "fix.json"
+    file.write_text(file.read_text().replace(old, new))
+    assert cause in lab("judge", file.parent).exception.cause
+    assert ReportSite(RunIndex(tmp_path, FakeClock())).answer("/").status == 200
+
+
+def test_site_shows_a_fix_and_its_tests_but_not_the_patch_file(tmp_path):
+    store_fix(tmp_path / "fix")
+    site = ReportSite(RunIndex(tmp_path, FakeClock()))
+    assert b">partly fixed</b>" in site.answer("/").body
+    assert b"A patch for agent" in site.answer("/runs/fix/report.html").body
+    assert b"Do these 3 shippers" in site.answer("/runs/fix/test-1/report.html").body
+    paths = ("/metrics", "/runs/fix/fix.patch", "/runs/fix/test-9/report.html", "/runs/fix/replay")
+    assert [site.answer(path).status for path in paths] == [200, 404, 404, 404]
