@@ -158,6 +158,9 @@ def _http(reader: Reader, name: Text, settings: dict[str, Any], service: dict[st
     if "upstream" in settings:
         raise mistake(name, "its servers are in an upstream file, which the lab does not read", "for the test, set `host` and `port`")
     kind, port = _HTTP_OUTPUTS[name]
+    for key in ("Suppress_Type_Name", "Replace_Dots") if kind == "opensearch" else ():
+        if not reader.flag(settings.get(key.lower())):
+            reader.settings.bulk_settings_off.append(Text(key, name.where))
     host = reader.value(settings.get("host"), "host", "127.0.0.1")
     address = Text(f"{host}:{reader.value(settings.get('port'), 'port') or port}", host.where or name.where)
     output = HttpOutput("otlp-grpc" if reader.flag(settings.get("grpc")) else kind, address, tls=reader.flag(settings.get("tls")))
@@ -197,4 +200,5 @@ FLUENT_BIT = Format(
     read=_read,
     output_example="an output with `name kafka`, `es`, `loki` or `http`",
     image_files=("/fluent-bit/etc/parsers*.conf", "/fluent-bit/etc/plugins.conf"),
+    working_folder_options=("-w", "--workdir"),
 )

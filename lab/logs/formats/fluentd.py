@@ -259,6 +259,6 @@ FLUENTD = Format(
     read=_read,
     output_example="a <match> with `@type kafka2`, `elasticsearch` or `http`",
     image="fluent/fluentd-kubernetes-daemonset:v1.19.3-debian-kafka2-1.1",
-    config_variable="FLUENTD_CONF",
+    config_variables=("FLUENTD_CONF", "FLUENT_CONF"),
     image_files=tuple(f"/fluentd/etc/{name}.conf" for name in ("kubernetes", "systemd", "prometheus", "disable", "tail_container_parse")),
 )

@@ -25,7 +25,10 @@ class Format:
         arguments: the arguments for that image.
         image_files: the files that its official image brings along.
         folder_options: the options that name a folder of config files.
-        config_variable: the variable that names a config file.
+        config_variables: the variables that name config files.
+        folder_variable: the variable that names folders of config files.
+        base_options: the options that name the folder in which a relative config path starts; the first that is given counts.
+        working_folder_options: the options that change its working folder, in which it looks first for each file that a config names.
     """
 
     name: str
@@ -41,7 +44,10 @@ class Format:
     arguments: tuple[str, ...] = ()
     image_files: tuple[str, ...] = ()
     folder_options: tuple[str, ...] = ()
-    config_variable: str = ""
+    config_variables: tuple[str, ...] = ()
+    folder_variable: str = ""
+    base_options: tuple[str, ...] = ()
+    working_folder_options: tuple[str, ...] = ()
 
     def read_config(self, paths: Sequence[str], reader: Reader) -> None:
         """Read a config as the reader's container would. The reader then has the results."""

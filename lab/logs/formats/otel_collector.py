@@ -204,4 +204,5 @@ OTEL_COLLECTOR = Format(
     default_config="/etc/otelcol-contrib/config.yaml",
     read=_read,
     output_example="the exporter `kafka` or `otlp`, also in service.pipelines.logs.exporters",
+    config_variables=("SPLUNK_CONFIG",),
 )

@@ -9,7 +9,7 @@ from typing import Any, Literal, Protocol, get_args
 
 from lab.core.durations import parse_duration_s
 from lab.logs.deployment import RateLimit
-from lab.logs.formats.settings import LogPath, Settings
+from lab.logs.formats.settings import LabelSelectors, LogPath, Settings
 from lab.logs.formats.text import Text, TextFile, listed, mistake, where
 
 AddressRole = Literal["url", "loki_url", "otlp_url", "host"]
@@ -62,7 +62,10 @@ class Surroundings:
 
 @dataclass(slots=True)
 class Reader:
-    """Holds the state of reading one config. `defined` has the variables that the config sets itself."""
+    """Holds the state of reading one config. `defined` has the variables that the config sets itself.
+
+    With `prefers_working_folder`, a file is looked for in the working folder first, and then in the folder that `open` is given.
+    """
 
     variable_pattern: re.Pattern[str]
     image_files: Sequence[str]
@@ -75,6 +78,7 @@ class Reader:
     settings: Settings = field(default_factory=Settings)
     defined: dict[str, Any] = field(default_factory=dict, repr=False)
     opened: list[TextFile] = field(default_factory=list)
+    prefers_working_folder: bool = False
 
     def look_up_other_variables(self) -> None:
         """Look up every variable in the opened files, so that the missing ones get values, and note the paths of certificates."""
@@ -90,6 +94,8 @@ class Reader:
             parsed: whether the program expands variables in the file.
         """
         path = self.path(name, folder)
+        if self.prefers_working_folder and "*" not in path and self._is_in_working_folder(name, path):
+            path = self.path(name)
         found = self.files.find(path)
         if not found and not any(sign in path for sign in "*?") and not any(fnmatchcase(path, own) for own in self.image_files):
             if not self.files.may_be_in_image(path):
@@ -100,6 +106,12 @@ class Reader:
         if len(self.opened) > FILES_MAX:
             raise mistake(name, f"the config includes itself, or more than {FILES_MAX} files", "remove the include that is repeated")
         return found
+
+    def _is_in_working_folder(self, name: Any, other: str) -> bool:
+        """Return whether a file is mounted in the working folder, or is a part of the image there and not mounted at the other path."""
+        path = self.path(name)
+        is_in_image = any(fnmatchcase(path, own) for own in self.image_files) and self.files.may_be_in_image(path)
+        return bool(self.files.find(path)) or (is_in_image and not self.files.find(other))
 
     def value(self, raw: Any, role: Role = "", default: str = "") -> Text:
         """Return a setting with its variables expanded, or the default if the setting is missing."""
@@ -141,11 +153,13 @@ class Reader:
         path = posixpath.normpath(posixpath.join(folder or self.working_folder, self.value(raw, role)))
         return Text("/" + path.lstrip("/"), where(raw))
 
-    def reads_files(self, patterns: Iterable[Any], excluded: Iterable[Any] = (), discovery_s: float = 0.0) -> None:
+    def reads_files(
+        self, patterns: Iterable[Any], excluded: Iterable[Any] = (), discovery_s: float = 0.0, selectors: LabelSelectors | None = None
+    ) -> None:
         """Record a file input."""
         paths = [self.path(pattern, role="logs") for pattern in patterns]
         skipped = tuple(self.value(pattern) for pattern in excluded)
-        self.settings.log_paths += [LogPath(path, skipped) for path in paths]
+        self.settings.log_paths += [LogPath(path, skipped, selectors) for path in paths]
         self.settings.discovery_s = max(self.settings.discovery_s, discovery_s)
 
     def keeps_state(self, *, folder: Any = None, file: Any = None) -> None:

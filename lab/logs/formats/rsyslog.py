@@ -82,5 +82,5 @@ RSYSLOG = Format(
     default_config="/etc/rsyslog.conf",
     read=_read,
     output_example='an action with type="omkafka" or "omelasticsearch"',
-    config_variable="CONFIG_FILE",
+    config_variables=("CONFIG_FILE",),
 )

@@ -23,11 +23,20 @@ class TlsFile:
 
 
 @dataclass(frozen=True, slots=True)
+class LabelSelectors:
+    """Holds the Kubernetes label selectors that a pod and its namespace must match. An empty one matches all."""
+
+    pod: Text
+    namespace: Text
+
+
+@dataclass(frozen=True, slots=True)
 class LogPath:
-    """Holds a glob pattern of files that an input reads, and the patterns that the same input skips."""
+    """Holds a glob pattern of files that an input reads, the patterns that the same input skips, and its selectors."""
 
     pattern: Text
     excluded: tuple[Text, ...] = ()
+    selectors: LabelSelectors | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +81,7 @@ class Settings:
         metrics_port: the port of its own metrics.
         components: the plugins that it needs, as SECTION.TYPE, for the programs of which the lab has a smaller build.
         warnings: a sentence for each thing that may not work in the lab.
+        bulk_settings_off: the settings of Fluent Bit's outputs to the bulk API that are off, with the outputs' places.
     """
 
     brokers: list[BrokerAddress] = field(default_factory=list)
@@ -102,6 +112,7 @@ class Settings:
     metrics_port: int | None = None
     components: set[str] = field(default_factory=set)
     warnings: list[str] = field(default_factory=list)
+    bulk_settings_off: list[Text] = field(default_factory=list)
 
     @property
     def log_patterns(self) -> list[Text]:

@@ -2,8 +2,9 @@
 
 import re
 import tomllib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import reduce
+from pathlib import PurePosixPath
 from typing import Any
 
 from lab.core.errors import Refused
@@ -12,9 +13,11 @@ from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
 from lab.logs.formats.reader import Reader
+from lab.logs.formats.settings import LabelSelectors
 from lab.logs.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
 from lab.logs.formats.tls import tls_settings
 
+_SUFFIXES = (".toml", ".yaml", ".yml", ".json")
 _LOCAL_SINKS = ("console", "blackhole", "file", "prometheus_exporter")
 _HTTP_SINKS: dict[str, OutputKind | None] = {
     "loki": "loki",
@@ -29,8 +32,7 @@ _UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
-    files = [file for path in paths for file in reader.open(path) if file.path.endswith((".toml", ".yaml", ".yml", ".json"))]
-    tree: dict[str, Any] = reduce(merge, (_toml(file) if file.path.endswith(".toml") else yaml_config(file) for file in files), {})
+    tree: dict[str, Any] = reduce(merge, (tree for path in paths for tree in _trees(reader, path)), {})
     for group, step in (("sinks", _sink), ("sources", _source), ("transforms", _transform)):
         for name, settings in section(tree, group).items():
             kind = reader.value(section(settings).get("type"))
@@ -38,6 +40,22 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
                 raise mistake(name, f"the component {name} has no type", "add its `type`")
             step(reader, Text(kind, where(name)), settings)
     reader.keeps_state(folder=tree.get("data_dir") or "/var/lib/vector")
+
+
+def _trees(reader: Reader, path: str) -> Iterator[dict[str, Any]]:
+    """Yield the configs at a path. A folder may also have one component in each file, as in `sinks/NAME.yaml`."""
+    is_folder = path.endswith("/*")
+    for file in reader.open(path):
+        if not is_folder or file.path.endswith(_SUFFIXES):
+            yield _tree(file)
+    for group in ("sources", "transforms", "sinks") if is_folder else ():
+        for file in (file for file in reader.open(f"{path[:-1]}{group}/*") if file.path.endswith(_SUFFIXES)):
+            yield {group: {Text(PurePosixPath(file.path).stem, file.label): _tree(file)}}
+
+
+def _tree(file: TextFile) -> dict[str, Any]:
+    is_toml = file.path.endswith(".toml") if file.path.endswith(_SUFFIXES) else re.search(r"(?m)^\s*\[(?:sources|sinks)", file.text)
+    return _toml(file) if is_toml else yaml_config(file)
 
 
 def _toml(file: TextFile) -> dict[str, Any]:
@@ -67,7 +85,9 @@ def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     elif kind == "kubernetes_logs":
         included = [_below_pods_folder(pattern) for pattern in listed(settings.get("include_paths_glob_patterns"))]
         excluded = listed(settings.get("exclude_paths_glob_patterns"))
-        reader.reads_files(included or [Text("/var/log/pods/*/*/*.log", kind.where)], excluded, reader.seconds(cooldown, 60.0, 0.001))
+        selectors = LabelSelectors(*(reader.value(settings.get(f"extra_{part}label_selector")) for part in ("", "namespace_")))
+        patterns = included or [Text("/var/log/pods/*/*/*.log", kind.where)]
+        reader.reads_files(patterns, excluded, reader.seconds(cooldown, 60.0, 0.001), selectors)
         if "self_node_name" not in settings:
             reader.variables.get(Text("VECTOR_SELF_NODE_NAME", kind.where), "", None)
         for key in (key for key in settings if key.endswith("_selector")):
@@ -162,5 +182,6 @@ VECTOR = Format(
     image="timberio/vector:0.56.0-distroless-libc",
     arguments=("--config", "$(CONFIG_FILE)"),
     folder_options=("-C", "--config-dir"),
-    config_variable="VECTOR_CONFIG",
+    config_variables=("VECTOR_CONFIG", "VECTOR_CONFIG_YAML", "VECTOR_CONFIG_TOML", "VECTOR_CONFIG_JSON"),
+    folder_variable="VECTOR_CONFIG_DIR",
 )

@@ -147,7 +147,7 @@ def _read_config(container: Container, config_format: Format, image: str, *, kaf
     folder = container.spec.get("workingDir") or posixpath.dirname(config_format.default_config)
     names = [name.removeprefix("file:") for name in option_values(arguments, config_format.config_options)]
     names += [f"{name}/*" for name in option_values(arguments, config_format.folder_options)]
-    names = names or list(filter(None, [variables.get(Text(config_format.config_variable), "", "")]))
+    names = names or list(filter(None, (variables.get(Text(name), "", "") for name in config_format.config_variables)))
     assumed = None if names else _mounted_main_config(container, config_format)
     names = names or [assumed or config_format.default_config]
     paths = [posixpath.normpath(posixpath.join(folder, name)) for name in names]
