@@ -41,58 +41,44 @@ validation:
 nav:
   - Start:
       - Overview: index.md
-      - first-steps.md
-      - trouble.md
-  - Log shippers:
-      - shipper-tutorial.md
-      - shippers.md
+      - start/install.md
+      - start/concepts.md
+      - start/troubleshooting.md
+      - start/known-issues.md
   - The cascade:
-      - chain.md
-      - cluster.md
-      - report.md
-      - lessons.md
-      - fixes.md
-      - recovery.md
-      - your-platform.md
-  - More ways to run:
-      - experiments.md
-      - compare.md
-      - Your own cluster: your-cluster.md
-      - ci.md
-      - simulator.md
-  - Background:
-      - incident.md
-      - fidelity.md
-      - code.md
+      - The incident: cascade/incident.md
+      - cascade/chain.md
+      - cascade/report.md
+      - cascade/fixes.md
+      - cascade/recovery.md
+      - cascade/lessons.md
+      - Measurements: cascade/measurements.md
+      - Your platform: cascade/your-platform.md
+  - Log shippers:
+      - Tutorial: shippers/tutorial.md
+      - shippers/inputs.md
+      - shippers/destinations.md
+      - shippers/scorecard.md
+      - shippers/patches.md
+      - CI and pytest: shippers/ci.md
+      - Results: shippers/results.md
+  - Experiments:
+      - experiments/writing.md
+      - experiments/sweeps.md
+      - experiments/shippers.md
+      - experiments/gossip.md
+      - experiments/your-cluster.md
+      - experiments/simulator.md
   - Reference:
       - reference/commands.md
       - reference/fields.md
-      - reference/live.md
-      - Which Docker: reference/engines.md
-      - Longest outage: reference/edge.md
-      - reference/verdict.md
-      - reference/sizing.md
-      - reference/timers.md
-      - reference/cascade-runs.md
-      - reference/queries.md
-      - reference/existing-cluster.md
-      - reference/files.md
-      - reference/exports.md
-      - reference/cascade-in-ci.md
       - reference/scenarios.md
-      - reference/steps.md
-      - reference/scorecard.md
-      - reference/shipper-fix.md
-      - reference/measurements.md
-      - reference/shipper-inputs.md
-      - reference/shippers-in-experiments.md
-      - reference/destinations.md
-      - reference/parts.md
-      - reference/gossip.md
-      - Log burst: reference/log-burst.md
-      - reference/extend.md
-      - reference/model.md
-      - reference/large.md
+      - reference/counting.md
+      - reference/verdict.md
+      - reference/files.md
       - reference/python.md
-      - reference/pytest.md
       - reference/glossary.md
+  - Developing:
+      - code.md
+      - developing/extending.md
+      - developing/sizing.md

@@ -130,16 +130,16 @@ def screenshot_charts(page: Page, report: str, folder: Path, pictures: Mapping[s
 
 def screenshot_folder(page: Page, folder: Path) -> None:
     """Take the pictures of what is in this folder."""
-    docs = project() / "docs"
+    pictures = project() / "docs" / "pictures"
     for marker, (name, picture, down_to) in PAGE_TOP_PICTURES.items():
         if (folder / marker).exists():
-            screenshot_page_top(page, (folder / name).as_uri(), docs / f"{picture}.png", down_to)
+            screenshot_page_top(page, (folder / name).as_uri(), pictures / f"{picture}.png", down_to)
             return
     experiment = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))["experiment"]
     report = (folder / "report.html").as_uri()
     if experiment == "cascade" and page.context.browser:
-        record_replay_gif(page.context.browser, folder, docs / "cascade.gif")
-    screenshot_charts(page, report, docs, CHARTS_BY_PICTURE[experiment])
+        record_replay_gif(page.context.browser, folder, pictures / "cascade.gif")
+    screenshot_charts(page, report, pictures, CHARTS_BY_PICTURE[experiment])
 
 
 def _element_top_px(page: Page, place: str) -> float:

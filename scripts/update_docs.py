@@ -136,7 +136,7 @@ def sweep_table(argument: str) -> str:
         title, unit = titles_and_units[column]
         measured = ([float(run[column]) if run[column] else None for run in runs] for runs in variants.values())
         rows.append([title, *(format_median_and_range(values, unit) for values in measured)])
-    counts = [f"[runs](sweeps/{name}.csv)", *(str(len(runs)) for runs in variants.values())]
+    counts = [f"[runs](../sweeps/{name}.csv)", *(str(len(runs)) for runs in variants.values())]
     first_run = next(iter(variants.values()))[0]
     return _markdown_table((f"`{next(iter(first_run))}`", *variants), [*rows, counts]).replace(NBSP, " ")
 

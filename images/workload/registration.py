@@ -3,7 +3,8 @@
 Each pod stands for one workload, but the pods of a Deployment have no identity of their own. So each name has a lock in Consul, and a pod
 registers the name whose lock it holds. Consul deletes the lock when the pod's agent leaves or fails, and the replacement takes it.
 In a rolling update, the old pod frees the name before it ends, so that the service always has an instance.
-The names differ in their first letter after the prefix, so that up to 26 of them share one branch of Consul's index (docs/chain.md).
+The names differ in their first letter after the prefix, so that up to 26 of them share one branch of Consul's index
+(docs/cascade/chain.md).
 Source: Consul's documentation, "Sessions".
 """
 

@@ -19,7 +19,7 @@ from lab.shippers.scorecard.stored import finish_shipper_test
 RECORDED_RUN_FOLDER = Path(__file__).parents[1] / "example"
 """This folder has the output of `make cascade`, without the files that are made from the history."""
 RECORDED_SHIPPER_TEST_FOLDER = Path(__file__).parents[1] / "example-shippers"
-"""This folder has the history of a shipper test, whose command is in docs/reference/measurements.md."""
+"""This folder has the history of a shipper test, whose command is in docs/shippers/results.md."""
 
 
 @register_command("lab example", "lab example --open", "lab example --shippers", see=("lab why", "lab watch", "lab diff", "lab serve"))

@@ -24,8 +24,8 @@ STEPS = ("token", "register", "serve", "deregister", "revoke")
 """A deploy gets a Vault token, registers an instance in Consul, waits for its first response through the balancer, and undoes both."""
 CANARY = "canary"
 CANARY_SERVICE = "workload-0-canary"
-"""A deploy changes a workload, so its service is on the workloads' branch of Consul's index (docs/chain.md). The balancer's template
-has the same name."""
+"""A deploy changes a workload, so its service is on the workloads' branch of Consul's index (docs/cascade/chain.md). The balancer's
+template has the same name."""
 FAILURE_PREFIX = "failed at"
 """The reason of a failed deploy begins with this text, followed by the step."""
 POLL_S = 0.25

@@ -168,7 +168,7 @@ def caveats_for(agents: int) -> tuple[str, ...]:
     """Return `CAVEATS`, with one more caveat if the largest pool was not simulated member by member."""
     members = SERVER_COUNT + agents
     factor = thinning_factor(members)
-    thinned = f"In the pool of {members:,} members one in {factor} is simulated, and represents the others (docs/reference/large.md)."
+    thinned = f"In the pool of {members:,} members one in {factor} is simulated, and represents the others (docs/experiments/simulator.md)."
     return CAVEATS if is_exact(members) else (*CAVEATS, thinned)
 
 

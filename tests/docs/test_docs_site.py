@@ -26,7 +26,15 @@ def browser() -> Iterator:
 
 
 @pytest.mark.parametrize(
-    "name", ["index.html", "chain.html", "report.html", "lessons.html", "your-platform.html", "reference/commands.html"]
+    "name",
+    [
+        "index.html",
+        "cascade/chain.html",
+        "cascade/lessons.html",
+        "cascade/your-platform.html",
+        "shippers/tutorial.html",
+        "reference/commands.html",
+    ],
 )
 @pytest.mark.parametrize("width", [1280, 390])
 def test_a_page_works_offline_fits_the_window_and_is_accessible(browser, name: str, width: int) -> None:

@@ -173,7 +173,7 @@ class PodAgents:
         if self.extrapolation is not None:
             yield (
                 f"Gossip is approximated: one member in {self.extrapolation.scale} is simulated, and represents the others"
-                " (for the error see docs/reference/large.md). Which of them are marked wrongly is random."
+                " (for the error see docs/experiments/simulator.md). Which of them are marked wrongly is random."
             )
         if self.not_simulated:
             yield f"The simulated pool was full: {self.not_simulated:,} agents of replaced pods are missing in it."

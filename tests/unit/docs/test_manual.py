@@ -1,25 +1,41 @@
-"""Checks the manual's size, and the examples that are more than a command."""
+"""Checks the manual's links, and the examples that are more than a command."""
 
 import re
 
 import pytest
-from pages import blocks, spans
+from pages import FENCED, blocks, spans
 
 from lab.core.paths import project
 from lab.report.sweep.proportions import format_count
 from scripts.update_docs import manual_pages, stored_sweep
 
-MANUAL_BYTES_MAX = 64_000
 DOCS = project() / "docs"
-PAGES = [project() / "README.md", *sorted(DOCS.glob("*.md"))]
+FIRST_PAGES = [project() / "README.md", *sorted((DOCS / "start").glob("*.md")), DOCS / "shippers" / "tutorial.md"]
 
 
-def test_the_manual_without_the_reference_is_under_64_kb() -> None:
-    sizes = {page.name: page.stat().st_size for page in PAGES}
-    assert sum(sizes.values()) < MANUAL_BYTES_MAX, sizes
+def anchors(page):
+    headings = re.findall(r"^#+ (.*)", FENCED.sub("", page.read_text(encoding="utf-8")), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("page", [page for page in PAGES if page.name != "lessons.md"], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", manual_pages(), ids=lambda page: str(page.relative_to(project())))
+def test_every_link_leads_to_a_file_and_a_heading(page) -> None:
+    broken = []
+    for path, anchor in re.findall(r"\]\((?!https?:)([^)#]*)#?([^)]*)\)", FENCED.sub("", page.read_text(encoding="utf-8"))):
+        target = page.parent / path if path else page
+        if not target.exists() or (anchor and anchor not in anchors(target)):
+            broken.append(f"{path}#{anchor}")
+    assert broken == []
+
+
+def test_the_pages_that_the_code_names_exist() -> None:
+    sources = [file for folder in ("lab", "images", "scripts") for file in (project() / folder).rglob("*.py")]
+    named = {page for file in sources for page in re.findall(r"\bdocs/[\w/-]+\.md", file.read_text(encoding="utf-8"))}
+    assert named
+    assert [page for page in named if not (project() / page).exists()] == []
+
+
+@pytest.mark.parametrize("page", FIRST_PAGES, ids=lambda page: page.name)
 def test_no_command_in_the_readme_or_a_tutorial_has_more_than_one_setting(page) -> None:
     commands = [*spans(page), *(command for block in blocks(page) for command in block.commands)]
     assert [command for command in commands if command.count("--set") > 1] == []

@@ -13,7 +13,8 @@ from lab.core.paths import cache
 from scripts.update_docs import manual_pages
 
 PROMTOOL = shutil.which("promtool", path=f"{os.environ.get('PATH', '')}:{cache() / 'tools' / 'bin'}")
-QUERIES = [block for page in manual_pages() for block in blocks(page) if block.language == "promql"]
+QUERIES = {block.lines[0].removeprefix("# "): block for page in manual_pages() for block in blocks(page) if block.language == "promql"}
+"""Each query begins with a comment, which is its title."""
 
 
 class Cases(NamedTuple):
@@ -113,20 +114,20 @@ CASES_BY_TITLE = {
 
 
 def test_every_query_has_series_that_match_and_series_that_do_not():
-    assert sorted(block.title for block in QUERIES) == sorted(CASES_BY_TITLE)
+    assert sorted(QUERIES) == sorted(CASES_BY_TITLE)
     assert all(cases.matching and cases.other for cases in CASES_BY_TITLE.values())
 
 
 @pytest.mark.skipif(PROMTOOL is None, reason="no promtool: scripts/readers")
 def test_each_query_returns_what_the_manual_says(tmp_path):
     tests = []
-    for block in QUERIES:
-        matching, other = CASES_BY_TITLE[block.title]
+    for title, block in QUERIES.items():
+        matching, other = CASES_BY_TITLE[title]
         for series, result in [*matching, ({}, {})]:
             samples = [{"labels": labels, "value": value} for labels, value in result.items()]
-            query = {"expr": f"round({' '.join(block.lines)}, 0.01)", "eval_time": "20m", "exp_samples": samples}
+            query = {"expr": f"round({' '.join(block.lines[1:])}, 0.01)", "eval_time": "20m", "exp_samples": samples}
             inputs = [{"series": name, "values": values} for name, values in (series | other).items()]
-            tests.append({"name": block.title, "interval": "1m", "input_series": inputs, "promql_expr_test": [query]})
+            tests.append({"name": title, "interval": "1m", "input_series": inputs, "promql_expr_test": [query]})
     file = tmp_path / "queries.json"
     file.write_text(json.dumps({"tests": tests}), encoding="utf-8")
     result = subprocess.run([PROMTOOL, "test", "rules", file], capture_output=True, text=True, check=False)
