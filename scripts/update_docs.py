@@ -4,6 +4,7 @@ Each part is stored between `<!-- lab:NAME -->` and `<!-- end -->`, so that code
 """
 
 import csv
+import math
 import re
 import shutil
 import subprocess
@@ -26,14 +27,32 @@ from lab.experiments.load import EXPERIMENTS
 from lab.faults.operator_action import TIMING_FIELDS
 from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
 from lab.platform import fidelity
+from lab.report import recovery_count
+from lab.report.chain_figures import format_figure
 from lab.report.sweep import sizing_table
 from lab.report.sweep.page import all_figures
-from lab.report.sweep.range_table import format_median_and_range
 from lab.shippers.scorecard.stored import judge_folder
 
 GENERATED_PART_PATTERN = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 HELP_COLUMNS = 80
 """Help texts of this width fit into a page without scrolling."""
+SWEEP_COLUMNS = (
+    "nodes_not_ready_after_release",
+    "not_ready_node_s",
+    "vault_outage_s",
+    "requests_failed_share",
+    "requests_ms_p99",
+    "lines_undelivered_share",
+    "achieved_multiple",
+)
+"""Every table of a lesson has these columns of `runs.csv`, whether or not they support its answer."""
+SHORT_TITLES = {
+    "nodes_not_ready_after_release": ("nodes lost", ""),
+    "requests_failed_share": ("failed requests", "share"),
+    "requests_ms_p99": ("p99 of requests", "answer ms"),
+}
+
+StoredRun = dict[str, str]
 
 
 def regenerate_parts(text: str) -> str:
@@ -115,30 +134,70 @@ def scorecard_excerpt(scenarios: str) -> str:
     return "\n".join(["```text", title, *(by_scenario[name] for name in scenarios.split()), "```"])
 
 
-def stored_sweep(name: str) -> dict[str, list[dict[str, str]]]:
+def stored_sweep(name: str) -> dict[str, list[StoredRun]]:
     """Return the conclusive runs of each variant in `docs/sweeps/NAME.csv`, which is the `runs.csv` of a sweep."""
-    variants: dict[str, list[dict[str, str]]] = {}
-    with (project() / "docs" / "sweeps" / f"{name}.csv").open(encoding="utf-8", newline="") as file:
-        for run in csv.DictReader(file):
-            if run["verdict"] != "unknown":
-                variants.setdefault(next(iter(run.values())), []).append(run)
+    variants: dict[str, list[StoredRun]] = {}
+    for run in _sweep_rows(name):
+        if run["verdict"] != "unknown":
+            variants.setdefault(next(iter(run.values())), []).append(run)
     return variants
 
 
 def sweep_table(argument: str) -> str:
-    """Return the median and the range of some quantities in a stored sweep. The argument is the sweep's name, followed by CSV columns."""
-    name, *columns = argument.split()
+    """Return every run's value of the `SWEEP_COLUMNS` in a stored sweep. The argument is the sweep's name, and any further CSV columns.
+
+    A page can add rows, but cannot leave one out. Runs whose verdict is unknown are only counted.
+    """
+    name, *added = argument.split()
     variants = stored_sweep(name)
     titles_and_units = {figure.name: (figure.title, figure.unit) for figure in all_figures()}
-    titles_and_units |= {column: (title, unit) for title, column, unit in sizing_table.COLUMNS}
-    rows = []
-    for column in columns:
+    titles_and_units |= {column: (title, unit) for title, column, unit in sizing_table.COLUMNS} | SHORT_TITLES
+
+    def row(title: str, cell: Callable[[StoredRun], str]) -> list[str]:
+        return [title, *(", ".join(map(cell, runs)) for runs in variants.values())]
+
+    def quantity(column: str) -> list[str]:
         title, unit = titles_and_units[column]
-        measured = ([float(run[column]) if run[column] else None for run in runs] for runs in variants.values())
-        rows.append([title, *(format_median_and_range(values, unit) for values in measured)])
-    counts = [f"[runs](../sweeps/{name}.csv)", *(str(len(runs)) for runs in variants.values())]
-    first_run = next(iter(variants.values()))[0]
-    return _markdown_table((f"`{next(iter(first_run))}`", *variants), [*rows, counts]).replace(NBSP, " ")
+        return row(title, lambda run: format_figure(float(run[column]) if run[column] else None, unit))
+
+    def count(title: str, applies: Callable[[StoredRun], bool]) -> list[str]:
+        return [title, *(f"{sum(map(applies, runs))} of {len(runs)}" for runs in variants.values())]
+
+    every = [run for runs in variants.values() for run in runs]
+    rows = [count("held", lambda run: run["verdict"] == "held"), count("collapsed", _has_collapsed)]
+    times_s = {variant: [_recovered_after_s(run) for run in runs] for variant, runs in variants.items()}
+    has_recoveries = any(run["recovered_after_s"] for run in every)
+    if has_recoveries:
+        rows.append(["recovered", *map(recovery_count.format_recoveries, times_s.values())])
+        rows.append(row("recovered after", _format_recovery))
+    rows += [quantity(column) for column in dict.fromkeys([*SWEEP_COLUMNS, *added]) if any(run[column] for run in every)]
+    left_out = len(_sweep_rows(name)) - len(every)
+    notes = [
+        recovery_count.undecided_sentence(times_s) if has_recoveries else None,
+        f"Runs with an unknown verdict, which are left out: {left_out}." if left_out else None,
+        f"[{name}.csv](../sweeps/{name}.csv) has all columns.",
+    ]
+    table = _markdown_table((f"`{next(iter(every[0]))}`", *variants), rows)
+    return f"{table}\n\n{' '.join(filter(None, notes))}".replace(NBSP, " ")
+
+
+def _sweep_rows(name: str) -> list[StoredRun]:
+    with (project() / "docs" / "sweeps" / f"{name}.csv").open(encoding="utf-8", newline="") as file:
+        return list(csv.DictReader(file))
+
+
+def _has_collapsed(run: StoredRun) -> bool:
+    return recovery_count.is_collapse(float(run["pods_evicted_share"] or 0), was_vault_down=run["link_7"] == "fired")
+
+
+def _recovered_after_s(run: StoredRun) -> float | None:
+    """Return the time to recover. Older files also have one for runs that did not collapse."""
+    return float(run["recovered_after_s"]) if run["recovered_after_s"] and _has_collapsed(run) else None
+
+
+def _format_recovery(run: StoredRun) -> str:
+    time_s = _recovered_after_s(run)
+    return recovery_count.NO_COLLAPSE if time_s is None else "no recovery" if math.isinf(time_s) else format_figure(time_s, "s")
 
 
 def _walk_commands(path: str, command: Any) -> Iterator[tuple[str, Any]]:

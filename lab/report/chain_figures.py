@@ -8,6 +8,7 @@ from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
+from lab.report.recovery_count import recovered_after_s
 from lab.report.run.shippers import is_users_shipper
 from lab.report.sweep.order_statistics import MedianWithInterval
 
@@ -90,12 +91,6 @@ def _other_nodes_lost(verdict: Verdict) -> float | None:
     return len(evidence["nodes"]) if "injected_nodes" in evidence else None
 
 
-def _recovered_after_s(verdict: Verdict) -> float | None:
-    if verdict.recovery is None:
-        return None
-    return math.inf if verdict.recovery.after_s is None else verdict.recovery.after_s
-
-
 INCIDENT_FIGURES = (
     _claim_figure("nodes NotReady after the release", "nodes_not_ready_after_release"),
     _claim_figure("pods evicted", "pods_evicted_share", "share"),
@@ -117,8 +112,8 @@ OUTAGE_FIGURES = (
     Figure("Vault's outage", "vault_outage_s", "s", partial(_link_evidence, 7, "outage_s")),
 )
 """These figures say how much of the platform was down, and for how long."""
-RECOVERY_FIGURE = Figure("recovered after", "recovered_after_s", "s", _recovered_after_s)
-"""Only a run that has a runbook, was held or ended early has this figure."""
+RECOVERY_FIGURE = Figure("recovered after", "recovered_after_s", "s", recovered_after_s)
+"""Only a run that collapsed has this figure, and only if it has a runbook, was held or ended early."""
 BACKLOG_GROWTH_FIGURE = Figure(
     "growth of the backlog at the end", "backlog_growth_bytes_per_s", "B/s", partial(_link_evidence, 1, "backlog_growth_bytes_per_s")
 )

@@ -9,8 +9,10 @@ from typing import Any
 
 from lab.checkers.recovery import Recovery
 from lab.checkers.series import latencies_ms, timed_values
+from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.history.history import History, Sample
+from lab.report import recovery_count
 from lab.report.template import render_template
 
 BEFORE_S = 60.0
@@ -48,6 +50,7 @@ class ComparedRun:
         href: the address of its report.
         recovery: from its verdict.
         counts: is false if its verdict is unknown.
+        recovered_after_s: is infinite without a recovery, and None without a collapse.
         curves: the points of each chart by title, with times from the first action.
     """
 
@@ -55,6 +58,7 @@ class ComparedRun:
     href: str
     recovery: Recovery
     counts: bool
+    recovered_after_s: float | None
     curves: Mapping[str, Curve]
 
     @property
@@ -63,7 +67,7 @@ class ComparedRun:
         return self.counts and {(action.action, action.step is None) for action in self.recovery.actions} == {("do-nothing", False)}
 
 
-def summarize_for_comparison(runbook: str, href: str, history: History, recovery: Recovery, *, counts: bool) -> ComparedRun:
+def summarize_for_comparison(runbook: str, href: str, history: History, verdict: Verdict, recovery: Recovery) -> ComparedRun:
     """Reduce a run to what the comparison shows."""
     curves = {}
     for chart in _CHARTS:
@@ -72,14 +76,21 @@ def summarize_for_comparison(runbook: str, href: str, history: History, recovery
             if -BEFORE_S <= (since_s := at_s - recovery.counted_from_s) < recovery.watched_s:
                 buckets[math.floor(since_s / BUCKET_S)].append(value)
         curves[chart.title] = [((place + 0.5) * BUCKET_S, chart.summarize(values)) for place, values in sorted(buckets.items())]
-    return ComparedRun(runbook, href, recovery, counts, curves)
+    return ComparedRun(runbook, href, recovery, verdict.verdict != "unknown", recovery_count.recovered_after_s(verdict), curves)
+
+
+def conclusion(runs: Sequence[ComparedRun]) -> list[str]:
+    """Say how often each runbook ended a collapse, and whether the runs are too few to compare the runbooks."""
+    times_s = {run.runbook: [other.recovered_after_s for other in runs if other.counts and other.runbook == run.runbook] for run in runs}
+    counts = "; ".join(f"{runbook}: {recovery_count.format_recoveries(times)}" for runbook, times in times_s.items())
+    return [f"Recovered with {counts}.", *filter(None, [recovery_count.undecided_sentence(times_s)])]
 
 
 def markdown_table(runs: Sequence[ComparedRun]) -> str:
-    """Return a table with one row for each run, followed by its notes."""
+    """Return a table with one row for each run, followed by the conclusion and the notes."""
     rows = [COLUMNS, ["---"] * len(COLUMNS), *(cells for _, cells in _table_rows(runs))]
     lines = ["| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in rows]
-    return "\n".join([*lines, "", " ".join(_notes(runs))]) + "\n"
+    return "\n".join([*lines, "", *conclusion(runs), "", " ".join(_notes(runs))]) + "\n"
 
 
 def render_comparison(runs: Sequence[ComparedRun], changes: Sequence[str]) -> str:
@@ -96,6 +107,7 @@ def render_comparison(runs: Sequence[ComparedRun], changes: Sequence[str]) -> st
         "runbooks.html.j2",
         None,
         changes=" ".join(changes),
+        conclusion=conclusion(runs),
         columns=COLUMNS,
         rows=_table_rows(runs),
         notes=_notes(runs),
@@ -114,7 +126,7 @@ def _table_rows(runs: Sequence[ComparedRun]) -> list[tuple[str, list[str]]]:
         lost = recovery.lost_lines
         cells = [
             run.runbook,
-            _describe_time(recovery),
+            _describe_time(run),
             ", ".join(str(link.link) for link in recovery.links if link.after_s is None) or "none",
             "-" if recovery.requests is None else f"{recovery.requests_failed:,} of {recovery.requests:,}",
             "-" if lost is None else f"{lost:,}",
@@ -124,7 +136,10 @@ def _table_rows(runs: Sequence[ComparedRun]) -> list[tuple[str, list[str]]]:
     return rows
 
 
-def _describe_time(recovery: Recovery) -> str:
+def _describe_time(run: ComparedRun) -> str:
+    recovery = run.recovery
+    if run.recovered_after_s is None:
+        return recovery_count.NO_COLLAPSE
     if recovery.after_s is not None:
         return f"{recovery.after_s:.0f} s"
     return f"{'not within' if recovery.status == 'not recovered' else 'too soon to tell after'} {recovery.watched_s:.0f} s"
@@ -134,6 +149,7 @@ def _notes(runs: Sequence[ComparedRun]) -> list[str]:
     stable = " or ".join(f"{stable_s:g}" for stable_s in sorted({run.recovery.stable_s for run in runs}))
     notes = [
         f"Each row is one run, and times count from its first action. Recovered means steady for {stable} s at full load.",
+        recovery_count.RULE,
         "Requests are counted until the recovery or the end of the run, and lost lines over the whole run, however long it was.",
     ]
     if unknown := [run.runbook for run in runs if not run.counts]:
@@ -155,7 +171,7 @@ def _lane(run: ComparedRun, x: Callable[[float], float]) -> dict[str, Any]:
             end_s = recovery.watched_s if action.ended_at_s is None else action.ended_at_s - recovery.counted_from_s
             actions.append((action.action, x(action.started_at_s - recovery.counted_from_s), x(end_s)))
     spans = {"down": (x(0), x(back_s)), "steady": (x(back_s), x(recovery.watched_s))}
-    return {"runbook": run.runbook, "href": run.href, "label": _describe_time(recovery), "actions": actions, **spans}
+    return {"runbook": run.runbook, "href": run.href, "label": _describe_time(run), "actions": actions, **spans}
 
 
 def _chart_context(chart: _Chart, runs: Sequence[ComparedRun], x: Callable[[float], float]) -> dict[str, Any]:

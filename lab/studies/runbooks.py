@@ -129,4 +129,4 @@ def _read_run(folder: Path, runbook: str | None, href: str) -> ComparedRun:
     if verdict.recovery is None:
         raise Refused(f"compare the run {folder}", "it has no runbook and was not held", "lab run rehearsal --runbook NAME")
     name = runbook or f"{folder.resolve().name} (stored)"
-    return summarize_for_comparison(name, href, history, verdict.recovery, counts=verdict.verdict != "unknown")
+    return summarize_for_comparison(name, href, history, verdict, verdict.recovery)

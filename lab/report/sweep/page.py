@@ -71,7 +71,7 @@ def render_page(
         conclusion=Conclusion.from_runs(by_variant).describe(),
         ranges=range_table.table_cells(by_variant),
         ranges_title=range_table.TITLE,
-        ranges_caption=range_table.CAPTION,
+        ranges_caption=range_table.caption(by_variant),
         sizing=sizing_table.table_cells(fields, {values: [run.sizing for run in arm_runs] for values, arm_runs in runs.items()}),
         sizing_caption=sizing_table.CAPTION,
         total=len(every),

@@ -29,6 +29,14 @@ def acted(story, action, started_s, ended_s=None, *, step=0, **trigger):
     return story.add(END + 1 if ended_s is None else ended_s, "action", change="ended", **fields)
 
 
+def brief_collapse():
+    """Return `contained` with 30 of its 50 pods evicted, instead of 10."""
+    story = histories.contained()
+    for pod in range(10, 30):
+        story.add(126.0, "pod", pod=f"app-{pod}", node=histories.APP_NODES[0], change="evicting", reason="DeletionByTaintManager")
+    return story
+
+
 def test_a_run_without_actions_has_no_recovery_in_its_verdict():
     assert '"recovery": {\n    "status"' not in histories.contained().verdict().to_json()
 
@@ -114,7 +122,7 @@ def test_actions_by_hand_become_a_runbook_that_can_be_loaded(tmp_path):
 
 
 def test_stored_runs_are_compared_with_their_control(tmp_path):
-    stories = {"cpu": acted(histories.contained(), "add-app-cpu", 130), "none": acted(histories.cascade(), "do-nothing", 130, 140)}
+    stories = {"cpu": acted(brief_collapse(), "add-app-cpu", 130), "none": acted(histories.cascade(), "do-nothing", 130, 140)}
     compare_runbooks([str(histories.store(story.history(), tmp_path / name)) for name, story in stories.items()], tmp_path / "out")
     rows = [line.split(" | ")[:2] for line in (tmp_path / "out" / "recovery.md").read_text().splitlines()[2:4]]
     assert rows == [["| none (stored)", "not within 160 s"], ["| cpu (stored)", "54 s"]]
@@ -126,7 +134,7 @@ def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued
 
     def run(_runner, planned, experiment, *_):
         ran.append(action := experiment.runbook[0].action)
-        story = acted(histories.cascade() if action == "do-nothing" else histories.contained(), action, 130, 140)
+        story = acted(histories.cascade() if action == "do-nothing" else brief_collapse(), action, 130, 140)
         return judge_and_report(histories.store(story.history(), tmp_path / planned.folder)).verdict
 
     for name, fake in (("run", run), ("prepare", lambda *_: None), ("_verify_inputs", lambda _: None)):
@@ -139,3 +147,24 @@ def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued
     with (tmp_path / "runs.csv").open() as rows:
         assert [row["recovered_after_s"] for row in csv.DictReader(rows)] == ["inf", "54"]
     assert 'href="01-do-nothing/report.html"' in (tmp_path / "recovery.html").read_text()
+
+
+@pytest.mark.parametrize(("collapses", "is_decided"), [(2, False), (3, True)])
+def test_a_run_that_never_collapsed_is_no_recovery(tmp_path, monkeypatch, collapses, is_decided):
+    def run(_runner, planned, experiment, *_):
+        action = experiment.runbook[0].action
+        story = histories.cascade() if action == "do-nothing" else next(with_action)
+        return judge_and_report(histories.store(acted(story, action, 130, 140).history(), tmp_path / planned.folder)).verdict
+
+    with_action = iter([histories.contained(), *(brief_collapse() for _ in range(collapses))])
+    for name, fake in (("run", run), ("prepare", lambda *_: None), ("_verify_inputs", lambda _: None)):
+        monkeypatch.setattr(f"lab.studies.containers.ContainerRunner.{name}", fake)
+    compare_runbooks(["shed-queries"], tmp_path, repeat=collapses + 1)
+    for name in ("recovery.md", "recovery.html", "table.md", "sweep.html"):
+        text = (tmp_path / name).read_text()
+        assert f"{collapses} of {collapses} collapses" in text, name
+        assert f"0 of {collapses + 1} collapses" in text, name
+        assert ("Not decided: a comparison needs 3 collapses" not in text) == is_decided, name
+    assert "| shed-queries | no collapse |" in (tmp_path / "recovery.md").read_text()
+    with (tmp_path / "runs.csv").open() as rows:
+        assert [row["recovered_after_s"] for row in csv.DictReader(rows)][collapses + 1 :] == ["", *["54"] * collapses]

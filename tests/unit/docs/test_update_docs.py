@@ -5,10 +5,29 @@ from pathlib import Path
 import pytest
 
 from lab.core.paths import project
-from scripts.update_docs import manual_pages, regenerate_parts
+from scripts.update_docs import SWEEP_COLUMNS, generate_part, manual_pages, regenerate_parts
 
 
 @pytest.mark.parametrize("page", manual_pages(), ids=lambda page: str(page.relative_to(project())))
 def test_a_page_is_up_to_date(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
     assert regenerate_parts(text) == text, "run .venv/bin/python scripts/update_docs.py"
+
+
+def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(tmp_path, monkeypatch) -> None:
+    head = ",".join(["arm,verdict,link_7,pods_evicted_share,recovered_after_s", *SWEEP_COLUMNS])
+    runs = ["deviated,quiet,0.6,65,4,,,0", "deviated,quiet,0.2,0,1,,,0", "deviated,fired,0.2,inf,5,,,0.57", "unknown,quiet,1,9,5,,,0"]
+    (tmp_path / "docs" / "sweeps").mkdir(parents=True)
+    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *(f"cpu,{run},,," for run in runs)]))
+    monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
+    *table, _, notes = generate_part("sweep", "made-up").splitlines()
+    assert table[2:] == [
+        "| held | 0 of 3 |",
+        "| collapsed | 2 of 3 |",
+        "| recovered | 1 of 2 collapses |",
+        "| recovered after | 65 s, no collapse, no recovery |",
+        "| nodes lost | 4, 1, 5 |",
+        "| failed requests | 0 %, 0 %, 57 % |",
+    ]
+    assert notes.startswith("Not decided")
+    assert "left out: 1." in notes
