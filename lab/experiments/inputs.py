@@ -2,7 +2,7 @@
 
 import contextlib
 import hashlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 from ruamel.yaml import YAML
@@ -14,14 +14,14 @@ from lab.experiments.experiment import Experiment
 KUSTOMIZATION_FILES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 
 
-def user_file_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
+def user_file_digests(experiments: Iterable[Experiment], read: Callable[[Path], bytes] = Path.read_bytes) -> dict[str, str]:
     """Return a digest for each component and shipper config of these experiments, keyed by a name that messages can show."""
     experiments = list(experiments)
     components = sorted({component for experiment in experiments for component in experiment.components})
     configs = sorted({experiment.workload.shipper_config for experiment in experiments} - {""})
     files = {f"the component {name}": list(_kustomize_files(paths.resolve_in_project(name), set())) for name in components}
     files |= {f"the shipper config {name}": [paths.resolve_in_project(name)] for name in configs}
-    return {name: digest(file.read_bytes() for file in found if file.is_file()) for name, found in files.items()}
+    return {name: digest(read(file) for file in found if file.is_file()) for name, found in files.items()}
 
 
 def _kustomize_files(folder: Path, visited: set[Path]) -> Iterator[Path]:

@@ -1,24 +1,36 @@
 """Computes digests of everything that a study's runs depend on, so that the study can notice an edit."""
 
-from collections.abc import Collection, Iterable
+import json
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 from lab.core import paths
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
 from lab.experiments.inputs import digest, user_file_digests
+from lab.studies.comments import read_without_comments
 
 PROJECT_FOLDERS = ("manifests", "loadtests")
 """Every run on containers reads these folders of the project."""
 SIMULATOR_CODE = "the simulator's code"
-EQUIVALENT_INPUTS = {(SIMULATOR_CODE, "0d7c2cc2e35129ad")}
-"""A study continues although it has one of these former digests. The simulator of that release gives the same results as today's for
-every experiment that it accepted, which tests/sim/test_released.py checks."""
+BYTE_DIGESTS_FILE = Path(__file__).with_name("byte_digests.json")
+"""Older studies have digests of whole files. For the lab's own files, this maps each of them to the digest without comments."""
+EQUIVALENT_INPUTS = {(SIMULATOR_CODE, "0d7c2cc2e35129ad"), (SIMULATOR_CODE, "1fda437af4148b2d")}
+"""A study continues although it has one of these former digests, because that version gives the same results as today's for every
+experiment that it accepted. tests/sim/test_released.py checks this for the simulator."""
 
 
 def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> dict[str, str]:
-    """Return a digest for each input of these experiments, keyed by a name that messages can show."""
-    return user_file_digests(experiments) | (_simulator_digests(experiments) if simulated else _project_digests())
+    """Return a digest for each input of these experiments, keyed by a name that messages can show. Comments do not count."""
+    return user_file_digests(experiments, read_without_comments) | (_simulator_digests(experiments) if simulated else _project_digests())
+
+
+def changed_inputs(stored: Mapping[str, str], current: Mapping[str, str], experiments: Collection[Experiment]) -> list[str]:
+    """Return the names of the stored inputs that have another content today."""
+    converted = json.loads(BYTE_DIGESTS_FILE.read_bytes())
+    equivalent = EQUIVALENT_INPUTS | user_file_digests(experiments).items()  # The second set has the digests of whole files.
+    known = {name: converted.get(old, old) for name, old in stored.items() if name in current and (name, old) not in equivalent}
+    return [name for name, old in known.items() if current[name] != old]
 
 
 def deployment_digests(experiments: Iterable[Experiment], progress: Progress) -> dict[str, str]:
@@ -47,11 +59,11 @@ def _simulator_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
     sources = sorted((Path(__file__).parents[1] / "sim").rglob("*.py"))
     return {
         "the simulator's parameters": digest(sorted(costs)),
-        SIMULATOR_CODE: digest(file.read_bytes() for file in sources),
+        SIMULATOR_CODE: digest(map(read_without_comments, sources)),
     }
 
 
 def _project_digests() -> dict[str, str]:
     root = paths.project()
     files = sorted(file for folder in PROJECT_FOLDERS for file in (root / folder).rglob("[!.]*") if file.is_file())
-    return {file.relative_to(root).as_posix(): digest([file.read_bytes()]) for file in files if "__pycache__" not in file.parts}
+    return {file.relative_to(root).as_posix(): digest([read_without_comments(file)]) for file in files if "__pycache__" not in file.parts}

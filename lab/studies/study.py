@@ -14,7 +14,7 @@ from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
-from lab.studies.inputs import EQUIVALENT_INPUTS, deployment_digests, input_digests
+from lab.studies.inputs import changed_inputs, deployment_digests, input_digests
 from lab.studies.sweep.plan import StudyPlan, Variant
 
 PLAN_FILE = "sweep.json"
@@ -97,8 +97,7 @@ class Study:
             dict.fromkeys(change for title in now for change in _describe_differences(_add_field_defaults(before[title]), now[title]))
         ):
             raise Refused(action, f"the experiment has changed since the {self.kind} started: {_abbreviate_changes(changes)}", undo)
-        inputs = [known for known in stored.get("inputs", {}).items() if known not in EQUIVALENT_INPUTS]
-        if changes := [name for name, digest in inputs if current["inputs"].get(name, digest) != digest]:
+        if changes := changed_inputs(stored.get("inputs", {}), current["inputs"], self.experiments.values()):
             raise Refused(action, f"changed since the {self.kind} started: {_abbreviate_changes(changes)}", undo)
 
 

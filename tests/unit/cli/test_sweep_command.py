@@ -10,6 +10,7 @@ import pytest
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, NotHealed
 from lab.core.paths import project
+from lab.experiments.inputs import user_file_digests
 from lab.experiments.load import EXPERIMENTS
 from lab.runner.interrupts import Interrupted
 from tests.support.command_line import Lab
@@ -232,6 +233,27 @@ def test_an_edited_manifest_is_refused(backends: FakeBackends, lab: Lab, monkeyp
     with Path("project/manifests/kustomization.yaml").open("a") as file:
         file.write("commonAnnotations: {edited: 'yes'}\n")
     assert "changed since the sweep started: manifests/kustomization.yaml" in lab(*CASCADE).text
+
+
+def test_a_comment_in_a_manifest_or_a_component_does_not_stop_a_sweep(backends, lab, component, monkeypatch, tmp_path):
+    shutil.copytree(project() / "manifests", tmp_path / "project/manifests")
+    monkeypatch.setattr("lab.core.paths.project", lambda: tmp_path / "project")
+    command = (*CASCADE, "--arm", f"limit: components=[{component}]")
+    assert lab(*command).code == 0
+    for file in (Path("project/manifests/core/kafka.yaml"), Path("shared/patch.yaml")):
+        file.write_text(f"# This is new.\n{file.read_text()}")
+    assert (lab(*command, "--repeat", "2").code, len(backends.runs)) == (0, 2)
+
+
+def test_a_sweep_with_digests_of_whole_files_continues_until_their_content_changes(backends, lab, component):
+    command, plan = (*CASCADE, "--arm", f"limit: components=[{component}]"), Path("here/sweep.json")
+    assert lab(*command).code == 0
+    stored = json.loads(plan.read_text())
+    stored["inputs"] |= user_file_digests([backends.runs[0].experiment]) | {"manifests/core/namespace.yaml": "5197058037b77b72"}
+    plan.write_text(json.dumps(stored))
+    assert lab(*command, "--dry-run").code == 0
+    Path("shared/patch.yaml").write_text(Path("shared/patch.yaml").read_text().replace("10m", "900m"))
+    assert "changed since the sweep started: the component" in lab(*command).text
 
 
 def test_a_sweep_without_a_finished_run_may_be_corrected(backends: FakeBackends, lab: Lab) -> None:
