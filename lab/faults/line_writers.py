@@ -9,7 +9,11 @@ from lab.faults.churn_pods import KUBECTL
 from lab.faults.fault import Fault
 
 WRITER_NAME = "line-writer"
-"""The pods and their ConfigMap have this name as a label."""
+WRITER_LABEL = "cascade-lab/role"
+"""The pods and their ConfigMap have this label, with `WRITER_NAME` as its value.
+
+The key has no dot. OpenSearch reads a dot as nesting, and rejects `app.kubernetes.io/name` once any pod with the label `app` is indexed.
+"""
 ORDERS_FOLDER = "/run/lab-line-writers"
 """Each app node has this folder, with a file for each pod that tells it what to write."""
 KUBECTL_TIMEOUT_S = 25.0
@@ -31,7 +35,7 @@ class LineWriters(Fault):
     @property
     def _objects(self) -> str:
         """Return the arguments that select the writers. Of two namespaces, kubectl takes the last."""
-        return f"pods,configmaps --namespace {self.namespace} --selector app.kubernetes.io/name={WRITER_NAME}"
+        return f"pods,configmaps --namespace {self.namespace} --selector {WRITER_LABEL}={WRITER_NAME}"
 
     def inject(self, cluster: Cluster) -> None:
         for node in cluster.app_nodes:

@@ -52,6 +52,8 @@ class LineArrivals:
         joined: has the numbers of each pod's lines that arrived appended to another line, as a multiline rule does it.
         cursors: has the position in each partition.
         unreadable: holds the start of the latest batch without any line of the app.
+        first_rejection: holds the first error that the server has answered, if the lab can see its answers.
+        senders: has the nodes from which each pod's lines were sent. It is None if the server does not tell, as with Kafka.
         arrived_s: gives the time at which a new line last arrived.
         gaps_changed_s: gives the time at which the number of missing lines below the highest last changed.
     """
@@ -64,6 +66,8 @@ class LineArrivals:
         self.joined: defaultdict[str, set[int]] = defaultdict(set)
         self.cursors: dict[Partition, Cursor] = {}
         self.unreadable = b""
+        self.first_rejection = ""
+        self.senders: Mapping[str, Sequence[str]] | None = None
         self.arrived_s = self.gaps_changed_s = now_s
         self._sized = sized
         self._written: dict[bytes, int] = {}

@@ -6,6 +6,7 @@ from lab.logs import writer_pods
 from lab.logs.arrivals import LineArrivals
 from lab.logs.containers import SHIPPER_POD_SELECTOR, indented, log_tail, read_log, shipper_containers
 from lab.logs.deployment import OTHER_PROGRAM, Deployment
+from lab.logs.destinations.receiver.observations import REJECTION_CHARACTERS_MAX
 from lab.logs.table import Shipper
 
 FIRST_LINE_TIMEOUT_S = 100.0
@@ -27,11 +28,8 @@ def nothing_shipped_error(kube: Kube, shipper: Shipper, arrivals: LineArrivals, 
 
 def nothing_delivered_error(kube: Kube, deployment: Deployment, arrivals: LineArrivals, waited_s: float) -> Aborted:
     """Return the same error for a deployment, without its secrets."""
-    if arrivals.unreadable and not deployment.filters:
-        # The sample may end in a part of a secret, which `redact` would not recognise.
-        sample = deployment.redact(arrivals.unreadable.decode(errors="replace"))
-        shown = sample[: max(0, len(sample) - max(map(len, deployment.secrets), default=0))]
-        return _unreadable_error(deployment.name, ascii(shown)[1:-1])
+    if arrivals.unreadable and not deployment.filters and not arrivals.first_rejection:
+        return _unreadable_error(deployment.name, _printable(deployment, arrivals.unreadable.decode(errors="replace"), is_cut=True))
     filters = "".join(f"; {sentence}" for sentence in deployment.filters)
     places = [*deployment.topics, *(output.title for output in deployment.outputs if output.addresses)]
     checks = [f"that it reads and keeps the logs of the pods app-*, which a shipper test adapts with {writer_pods.OPTIONS}"]
@@ -39,11 +37,20 @@ def nothing_delivered_error(kube: Kube, deployment: Deployment, arrivals: LineAr
         checks.append("that its client supports Kafka 4 (Filebeat before 9 needs `version: 2.1.0`; SCRAM needs librdkafka 2.6.1 or later)")
     if deployment.program == OTHER_PROGRAM:
         checks.append("that it sends to the address in the plan, which --destination changes")
-    return Aborted(
-        f"get log lines from the shipper {deployment.name}",
-        f"none arrived in {', '.join(places)} within {waited_s:.0f} s{filters}; its log ends with:\n{log_tail(kube, deployment)}",
-        f"check {', and '.join(checks)}",
-    )
+    advice, rejection = f"check {', and '.join(checks)}", " "
+    if text := arrivals.first_rejection:
+        shown = _printable(deployment, text, is_cut=len(text) >= REJECTION_CHARACTERS_MAX)
+        rejection = f" the server's first rejection was:\n{indented(shown)}\n"
+        advice = f"remove the cause of this rejection; if that does not help, {advice}"
+    cause = f"none arrived in {', '.join(places)} within {waited_s:.0f} s{filters};{rejection}its log ends with:"
+    return Aborted(f"get log lines from the shipper {deployment.name}", f"{cause}\n{log_tail(kube, deployment)}", advice)
+
+
+def _printable(deployment: Deployment, text: str, *, is_cut: bool) -> str:
+    """Return a text without secrets and control characters. A cut text may end in a part of a secret, which `redact` would miss."""
+    text = deployment.redact(text)
+    unsafe = max(map(len, deployment.secrets), default=0) if is_cut else 0
+    return text[: max(0, len(text) - unsafe)].encode("unicode_escape").decode()
 
 
 def _unreadable_error(shipper: str, sample: str) -> Aborted:

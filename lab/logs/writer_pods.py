@@ -11,7 +11,6 @@ OPTIONS = "--writer-namespace, --writer-label and --writer-annotation"
 _DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){_DNS_LABEL}(?:\.{_DNS_LABEL})*/)?{_NAME}")
-_LAB_LABEL = re.compile(r"app\.kubernetes\.io/(?:name|part-of)|cascade-lab/.*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +36,11 @@ class WriterPods:
                     raise Refused(tried, "it is not a valid key", "use a key such as team or example.com/team")
                 if not isinstance(value, str) or (kind == "label" and not re.fullmatch(f"(?:{_NAME})?", value)):
                     raise Refused(tried, "its value is not valid", "use a text; a label has up to 63 letters, digits, dots and hyphens")
-                if kind == "label" and _LAB_LABEL.fullmatch(key):
+                if kind == "label" and key.startswith("cascade-lab/"):
                     raise Refused(tried, "the lab finds and removes its pods by this label", "for the test, select the pods by another")
+                if (kind, key, self.namespace) == ("label", "app.kubernetes.io/name", LAB_NAMESPACE):
+                    cause = f"in the namespace {LAB_NAMESPACE}, the lab finds and removes its pods by this label"
+                    raise Refused(tried, cause, "add --writer-namespace with another namespace, such as shop")
 
     def describe(self) -> str:
         """Return the pods in a few words."""

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from lab.logs.deployment import Deployment
 from lab.shippers.scenarios.scenario import Scenario
+from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
 
 USUAL_WAIT_S, TOPIC_WAIT_S, OUTAGE_WAIT_S = 30.0, 60.0, 100.0
 """Missing lines are waited for this long, unless a shipper's config pauses longer between its retries or scans."""
@@ -36,7 +37,9 @@ class Wait:
 def plan_wait(scenario: Scenario, outage_s: float, deployment: Deployment, asked_s: float | None = None) -> Wait:
     """Return the wait after a scenario with an outage of this length. A time that the user has asked for is never shortened."""
     pause_s = min(deployment.retry_pause_s, 2 * outage_s)  # A pause that doubles with each retry reaches about twice the outage.
-    scan_s = deployment.discovery_s if any(step.opens_log for step in scenario.steps) else 0.0
+    # A new process may find its files only at its second scan. Vector makes the first one before it knows the pods.
+    needs_scan = any(step.opens_log or isinstance(step, (KillShipper, UpdateShipper)) for step in scenario.steps)
+    scan_s = deployment.discovery_s if needs_scan else 0.0
     usual_s = TOPIC_WAIT_S if scenario.affects_all_nodes else min(OUTAGE_WAIT_S, outage_s + RETRY_MARGIN_S)
     silent_s = max(pause_s, scan_s + RETRY_MARGIN_S if scan_s else 0.0)
     at_most_s = deployment.flush_s + (asked_s or max(USUAL_WAIT_S, usual_s, pause_s + RETRY_MARGIN_S, silent_s))

@@ -9,11 +9,11 @@ from importlib import resources
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
-from lab.adapters.kube import NAME_LABEL, NAMESPACES, Kube, Object
+from lab.adapters.kube import NAMESPACES, Kube, Object
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, Unavailable
 from lab.core.polling import poll
-from lab.faults.line_writers import ORDERS_FOLDER, WRITER_NAME
+from lab.faults.line_writers import ORDERS_FOLDER, WRITER_LABEL, WRITER_NAME
 from lab.logs import containers, host_paths
 from lab.logs.deployment import OWNER_LABEL, Deployment
 from lab.logs.destinations.destination import Destination
@@ -248,7 +248,7 @@ class Testbed:
 
     def nothing_delivered_error(self, name: str, waited_s: float) -> Aborted:
         """Return the error for a shipper from which no line has arrived."""
-        arrivals = max(self.arrivals[name].by_output.values(), key=lambda lines: len(lines.unreadable))
+        arrivals = max(self.arrivals[name].by_output.values(), key=lambda lines: (bool(lines.first_rejection), len(lines.unreadable)))
         return nothing_delivered_error(self._kube, self.deployments[name], arrivals, waited_s)
 
     def _usage_of(self, node: str, pods: Mapping[str, Sequence[ShipperPod]]) -> dict[str, ContainerUsage]:
@@ -316,7 +316,7 @@ def _shipper_pod(pod: Object, container: str) -> ShipperPod:
 
 
 def _metadata(name: str) -> Object:
-    return {"name": name, "labels": {NAME_LABEL: WRITER_NAME, "app.kubernetes.io/part-of": "cascade-lab"}}
+    return {"name": name, "labels": {WRITER_LABEL: WRITER_NAME}}
 
 
 def _writer_pod(node: str, pod: str, writers: WriterPods) -> Object:

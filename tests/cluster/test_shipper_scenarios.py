@@ -6,7 +6,7 @@ import pytest
 
 from lab.clusters.kind.cluster import open_all
 from lab.faults.cut_off_node import CHAIN
-from lab.faults.line_writers import ORDERS_FOLDER, WRITER_NAME
+from lab.faults.line_writers import ORDERS_FOLDER, WRITER_LABEL, WRITER_NAME
 from lab.shippers.scorecard.history import read_shipper_test
 from tests.cluster.command import LAB, docker, lab, wait_for
 
@@ -18,7 +18,7 @@ def active_faults():
     cluster = open_all()[0]
     script = f"iptables -w -S | grep -o {CHAIN}; ls -d {ORDERS_FOLDER} 2>/dev/null; true"
     on_nodes = {word for node in cluster.app_nodes for word in docker("exec", node, "sh", "-c", script).split()}
-    writers = {WRITER_NAME} if cluster.kube().pods(f"app.kubernetes.io/name={WRITER_NAME}") else set()
+    writers = {WRITER_NAME} if cluster.kube().pods(f"{WRITER_LABEL}={WRITER_NAME}") else set()
     return on_nodes | writers | (set() if cluster.broker_answers(2.0) else {"Kafka away"})
 
 

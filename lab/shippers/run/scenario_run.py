@@ -204,6 +204,9 @@ class ScenarioRun:
         self._sample()
         self.scrape()
         self._is_counted = True
+        for name, arrivals in self._testbed.arrivals.items():
+            if others := arrivals.describe_other_senders(self.context.pods, self.context.node):
+                self.fail_proof(name, f"{others}, which can hide a loss here. Let each shipper read only the pods of its own node.")
         return ScenarioResult(
             at_s=self._recorder.now_s(),
             scenario=self.scenario.name,

@@ -245,6 +245,7 @@ def test_writers_are_created_found_and_removed_in_their_namespace(load):
         ("delete", "pods/app-x"),
     ]
     metadata = kube.requests[-2][2]["metadata"]
-    assert (metadata["labels"]["team"], metadata["labels"]["app.kubernetes.io/name"]) == ("shop", "line-writer")
+    assert metadata["labels"] == {"team": "shop", "cascade-lab/role": "line-writer"}  # A key with a dot could block OpenSearch.
+    assert "--selector cascade-lab/role=line-writer" in scripts[1]
     assert metadata["annotations"] == SHOP.annotations
     assert ("/var/log/pods/shop_app-x_" in scripts[0], scripts[1].rpartition("--namespace ")[2].split()[0]) == (True, "shop")

@@ -86,6 +86,24 @@ def test_a_rejection_hits_one_node_until_it_is_healed(plain, reason, status):
     assert [plain.destination.rejections(node, reason) for node in ("one", "two")] == [{"a": 0, "b": 0}, {"a": 0, "b": 1}]
 
 
+def test_the_sender_of_each_line_is_known(plain):
+    plain.send(0, "/", lines(1, 1), node="two")
+    plain.send(2, "/", lines(1, 1))
+    plain.send(2, "/", lines(1, 1), node="two")
+    assert [plain.lines(output).senders for output in range(3)] == [{"app": ["two"]}, {}, {"app": ["one", "two"]}]
+    assert [plain.lines(output).first_rejection for output in range(3)] == [""] * 3
+
+
+def test_a_failed_handshake_and_tls_at_a_plain_port_are_reported(plain):
+    with pytest.raises((ssl.SSLError, ConnectionError)):
+        plain.send(1, "/", lines(1, 1), dict([LOGIN]), client_certificate=False)
+    connection = plain.connect(1)
+    connection.port = plain.plan.frontends[0].port
+    with closing(connection), pytest.raises((ssl.SSLError, ConnectionError)):
+        connection.connect()
+    eventually(lambda: "certificate" in plain.lines(1).first_rejection and "without TLS" in plain.lines(0).first_rejection)
+
+
 def test_a_frozen_proxy_keeps_its_connections(plain):
     process = plain.processes["haproxy"]
     assert plain.destination.answers()
@@ -137,6 +155,7 @@ def test_a_field_that_changes_its_type_costs_its_line(search):
     assert statuses(search.send(3, "/_bulk", bulk(documents))) == [201, 400, 201]
     assert search.lines(3).seen == {"app": b"\1\1\0\1"}
     assert search.destination.rejections("one", "field-type") == dict.fromkeys("abcef", 0) | {"d": 1}
+    assert "failed to parse field [seq]" in search.lines(3).first_rejection
 
 
 def test_a_document_that_is_sent_again_with_its_id_is_no_duplicate(search):
@@ -178,12 +197,14 @@ def test_the_collector_takes_grpc_up_to_its_limit(tmp_path, address):
         with rejecting(servers, "one", "503"):
             assert "HTTP/2 503" in call_grpc(servers, 0, export(lines(6, 6)))
         eventually(lambda: servers.destination.rejections("one", "batch-size") == {"a": 2})
+        assert "larger than max" in servers.lines(0).first_rejection
         assert (servers.lines(0).seen, servers.destination.rejections("one", "503")) == ({"app": b"\1\1\1"}, {"a": 1})
 
 
 def test_the_collector_takes_http_at_any_path(tmp_path):
     with running_servers(tmp_path, [shipper("a", ("otlp-http", PLAIN))]) as servers:
-        assert servers.send(0, "/otlp/v1/logs", export(lines(1, 2)), {"Content-Type": "application/x-protobuf"})[0] == 200
+        assert servers.send(0, "/otlp/v1/logs", export(lines(1, 2)), {"Content-Type": "application/x-protobuf"}, node="two")[0] == 200
         assert servers.send(0, "/otlp/v1/metrics", b"{}")[0] == 200
         assert servers.send(0, "/v1/logs", export(lines(3, 4))[:-9], {"Content-Type": "application/x-protobuf"})[0] == 400
-        assert servers.lines(0).seen == {"app": b"\1\1\1"}
+        assert (servers.lines(0).seen, servers.lines(0).senders) == ({"app": b"\1\1\1"}, {"app": ["two"]})
+        eventually(lambda: "POST /v1/logs got the status 400" in servers.lines(0).first_rejection)

@@ -71,6 +71,9 @@ class Output:
     def numbers(self):
         return [number for number, seen in enumerate(self.lines().seen.get("app", b"")) if seen and number]
 
+    def observed(self):
+        return json.loads(self.receiver.answer_lab("/batches/0").body)["outputs"][0]
+
     def rejections(self):
         return {reason: count for _, _, reason, count in json.loads(self.receiver.answer_lab("/rejections").body)["rejections"]}
 
@@ -87,6 +90,29 @@ def _without_opensearch():
         patch.setattr(OpenSearch, "write", write)
         patch.setattr(OpenSearch, "read_page", lambda self, to: to.add(0, vars(self).pop("documents", [])))
         yield
+
+
+def test_a_copy_that_loki_drops_still_shows_its_sender():
+    output = Output("loki")
+    for node in ("one", "two", "unknown"):
+        assert output.send(protobuf_push(line(1)), "application/x-protobuf", node=node) == 204
+    assert (output.observed()["senders"], output.lines().duplicates) == ({"app": ["one", "two"]}, 0)
+
+
+def test_only_the_first_rejection_is_kept():
+    output = Output("loki")
+    assert (output.send(push((0, line(1)))), output.observed()["first_rejection"]) == (204, "")
+    assert output.send(push((0, line(2)), labels={})) == output.send(b"{") == 400
+    expected = "POST /loki/api/v1/push got the status 400; at least one label pair is required per stream"
+    assert output.observed()["first_rejection"] == expected
+
+
+def test_the_first_rejected_item_is_one_with_a_line_of_the_writers(monkeypatch):
+    results = [{"index": {"status": 400, "error": {"reason": reason}}} for reason in ("another pod", "a writer")]
+    monkeypatch.setattr(OpenSearch, "write", lambda *_: results)
+    output, action = Output("opensearch"), '{"index": {"_index": "logs"}}'
+    assert output.send(f"{action}\n{{}}\n{action}\n{line(1)}\n".encode()) == 200
+    assert output.observed()["first_rejection"].endswith('an item has the status 400: {"reason": "a writer"}')
 
 
 @pytest.mark.parametrize("file", RECORDED, ids=lambda file: file.stem)

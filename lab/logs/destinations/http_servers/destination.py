@@ -56,6 +56,8 @@ class HttpDestination:
                 payload = bytes(cramjam.snappy.decompress_raw(base64.b64decode(batch["snappy"])))
                 self._lines[batch["output"]].add([Batch(payload, batch["records"], batch["number"] + 1)], self._clock.now_s())
                 self._last_batch = batch["number"]
+            for lines, observed in zip(self._lines, page["outputs"], strict=True):
+                lines.first_rejection, lines.senders = observed["first_rejection"], observed["senders"]
             if not page["more"]:
                 return
             if self._clock.now_s() > deadline_s:

@@ -1,13 +1,15 @@
 """Numbers the HTTP and gRPC outputs of deployments, and gives each of their addresses a port of the proxy."""
 
+import itertools
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
 from lab.core.errors import Refused
 from lab.faults.reject_requests import FAULTS_FOLDER
 from lab.logs.deployment import Deployment, HttpAddress, Output
+from lab.logs.destinations.receiver.observations import UNKNOWN_NODE
 from lab.logs.destinations.routes import Route, routable_host
 
 POD_NAME = "shipper-servers"
@@ -41,10 +43,6 @@ class Layout:
         """Return the ports that no shipper dials, by name."""
         return {name: self.first_port + FRONTENDS_MAX + place for place, name in enumerate(_INNER_PORTS)}
 
-    def collector_port(self, output: int) -> int:
-        """Return the port at which the Collector takes the output with this number."""
-        return self.first_port + FRONTENDS_MAX + len(_INNER_PORTS) + output
-
 
 @dataclass(frozen=True, slots=True)
 class Frontend:
@@ -77,6 +75,11 @@ class ServerPlan:
         """Return the protocol, `grpc` or `http`, of each output that the Collector serves, by its number."""
         kinds = enumerate(output.kind for _, output in self.outputs)
         return {number: kind.removeprefix("otlp-") for number, kind in kinds if kind.startswith("otlp-")}
+
+    def collector_ports(self, nodes: Iterable[str]) -> dict[tuple[int, str], int]:
+        """Return the Collector's port for each of its outputs and each node. It passes no header on, so the port must tell the sender."""
+        first = self.layout.first_port + FRONTENDS_MAX + len(_INNER_PORTS)
+        return {pair: first + place for place, pair in enumerate(itertools.product(self.otlp_outputs, [*nodes, UNKNOWN_NODE]))}
 
     @property
     def programs(self) -> list[str]:

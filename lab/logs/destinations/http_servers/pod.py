@@ -11,7 +11,7 @@ from lab.logs.destinations import receiver
 from lab.logs.destinations.http_servers import proxy
 from lab.logs.destinations.http_servers.plan import POD_NAME, Layout, ServerPlan
 from lab.logs.destinations.receiver import server
-from lab.logs.destinations.receiver.server import LOOPBACK, OUTPUT_HEADER, Settings
+from lab.logs.destinations.receiver.server import LOOPBACK, NODE_HEADER, OUTPUT_HEADER, Settings
 from lab.logs.destinations.servers import COLLECTOR_VERSION, OPENSEARCH_VERSION
 
 IMAGES = {
@@ -68,8 +68,8 @@ def config_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict
         servers["OpenSearch"] = ports["opensearch"]
         files |= {"opensearch.yml": json.dumps(_opensearch_config(layout)), "log4j2.properties": _OPENSEARCH_LOGGING}
     if plan.otlp_outputs:
-        servers["the Collector"] = layout.collector_port(max(plan.otlp_outputs))
-        files["collector.yaml"] = json.dumps(_collector_config(plan))
+        servers["the Collector"] = max(plan.collector_ports(sources).values())
+        files["collector.yaml"] = json.dumps(_collector_config(plan, list(sources)))
     kinds: list[str] = [output.kind for _, output in plan.outputs]
     settings = Settings(kinds, list(sources), layout.address, ports, servers, layout.faults, f"{layout.config}/{proxy.FAULTS_MAP}")
     return files | {"receiver.json": json.dumps(asdict(settings))}
@@ -134,23 +134,23 @@ def _opensearch_config(layout: Layout) -> Object:
     }
 
 
-def _collector_config(plan: ServerPlan) -> Object:
-    """Return a pipeline for each output, with the default limits. It has no queue, so it acknowledges only what the receiver has."""
+def _collector_config(plan: ServerPlan, nodes: Sequence[str]) -> Object:
+    """Return a pipeline for each output and node, with the default limits. Without a queue, it acknowledges only what the receiver has."""
     receivers: Object = {}
     exporters: Object = {"nop": {}}
     pipelines: Object = {}
-    for number, protocol in plan.otlp_outputs.items():
-        source, sink = f"otlp/{number}", f"otlp_http/{number}"
-        receivers[source] = {"protocols": {protocol: {"endpoint": f"{LOOPBACK}:{plan.layout.collector_port(number)}"}}}
+    for (number, node), port in plan.collector_ports(nodes).items():
+        source, sink = f"otlp/{port}", f"otlp_http/{port}"
+        receivers[source] = {"protocols": {plan.otlp_outputs[number]: {"endpoint": f"{LOOPBACK}:{port}"}}}
         exporters[sink] = {
             "endpoint": f"http://{LOOPBACK}:{plan.layout.ports['receiver']}",
-            "headers": {OUTPUT_HEADER: str(number)},
+            "headers": {OUTPUT_HEADER: str(number), NODE_HEADER: node},
             "compression": "none",
             "timeout": "5m",
             "sending_queue": {"enabled": False},
             "retry_on_failure": {"enabled": False},
         }
         for signal, exporter in {"logs": sink, "metrics": "nop", "traces": "nop"}.items():
-            pipelines[f"{signal}/{number}"] = {"receivers": [source], "exporters": [exporter]}
+            pipelines[f"{signal}/{port}"] = {"receivers": [source], "exporters": [exporter]}
     telemetry = {"metrics": {"level": "none"}, "logs": {"level": "error"}}
     return {"receivers": receivers, "exporters": exporters, "service": {"telemetry": telemetry, "pipelines": pipelines}}

@@ -4,7 +4,8 @@ import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 
 from lab.logs.destinations.http_servers.plan import Frontend, ServerPlan
-from lab.logs.destinations.receiver.apis import GRPC_MESSAGE_BYTES_MAX, GRPC_RESOURCE_EXHAUSTED
+from lab.logs.destinations.receiver.apis import GRPC_MESSAGE_BYTES_MAX
+from lab.logs.destinations.receiver.observations import UNKNOWN_NODE
 from lab.logs.destinations.receiver.server import (
     FAULT_HEADER,
     LOOPBACK,
@@ -43,9 +44,9 @@ def proxy_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict[
     """Return the config with its maps and certificates, by file name. `sources` has the addresses and ranges of each node."""
     layout = plan.layout
     lines = [_COMMON.format(loopback=LOOPBACK, address=layout.address, **layout.ports)]
-    for number, protocol in plan.otlp_outputs.items():
-        server = f"server collector {LOOPBACK}:{layout.collector_port(number)}{' proto h2' if protocol == 'grpc' else ''}"
-        lines.append(f"backend collector{number}\n  {server}\n")
+    for (number, node), port in plan.collector_ports(sources).items():
+        server = f"server collector {LOOPBACK}:{port}{' proto h2' if plan.otlp_outputs[number] == 'grpc' else ''}"
+        lines.append(f"backend collector{number}-{node}\n  {server}\n")
     lines += ("\n  ".join(_frontend(plan, frontend)) + "\n" for frontend in plan.frontends)
     files = {
         CONFIG_FILE: "".join(lines),
@@ -65,7 +66,14 @@ def _frontend(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
     verify = f" ca-file {layout.config}/ca{number}.pem verify required" if address.tls and address.client_certificate else ""
     yield f"frontend port{frontend.port}"
     yield f"bind {layout.address}:{frontend.port}{tls}{verify}"
-    yield f"http-request set-var(txn.node) src,map_ip({layout.config}/nodes.map,unknown)"
+    # The log has only the rejections that the receiver does not see: failed handshakes, invalid requests, and those of the Collector.
+    yield f"log {LOOPBACK}:{layout.ports['log']} format raw local0 info"
+    yield "option dontlognull"
+    hint = "TLS reports: %[fc_err_str] %[ssl_fc_err_str]" if address.tls else "the lab serves this address without TLS"
+    yield f'error-log-format "{number} - - a connection brought no valid HTTP request; {hint}"'
+    yield f'log-format "{number} %[var(txn.node)] %[var(txn.grpc)] %HM %HP got the status %ST %[var(txn.message)]"'
+    yield "http-request set-log-level silent"
+    yield f"http-request set-var(txn.node) src,map_ip({layout.config}/nodes.map,{UNKNOWN_NODE})"
     yield f"http-request set-var(txn.fault) var(txn.node),map({layout.config}/{FAULTS_MAP},{NO_FAULT})"
     if address.login:
         # A hash needs no quoting, whatever characters the password has. Splunk's health check needs no token.
@@ -86,10 +94,9 @@ def _frontend(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
         for signal in ("metrics", "traces"):
             yield f"http-request set-path /v1/{signal} if {{ path_end /v1/{signal} }}"
         yield "http-request set-path /v1/logs unless { path /v1/metrics /v1/traces }"
-    if otlp == "grpc":
-        yield f"log {LOOPBACK}:{layout.ports['log']} format raw local0 notice"
-        yield f'log-format "{number} %[var(txn.node)]"'
-        yield f"http-response set-log-level notice if {{ res.hdr(grpc-status) -m str {GRPC_RESOURCE_EXHAUSTED} }} !{is_rejected}"
     if otlp:
-        yield f"use_backend collector{number} unless {is_rejected}"
+        yield "http-response set-var(txn.grpc) res.hdr(grpc-status)"
+        yield "http-response set-var(txn.message) res.fhdr(grpc-message)"
+        yield f"http-response set-log-level info if !{is_rejected} {{ status ge 400 }} || !{is_rejected} {{ var(txn.grpc) -m int gt 0 }}"
+        yield f"use_backend collector{number}-%[var(txn.node)] unless {is_rejected}"
     yield "default_backend receiver"

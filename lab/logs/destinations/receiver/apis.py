@@ -52,7 +52,7 @@ def reject_grpc_message(request: Request) -> Answer:
     """Answer as the Collector does to a message that is too large as it was sent."""
     message = f"grpc: received message larger than max ({int.from_bytes(request.body[1:5])} vs. {GRPC_MESSAGE_BYTES_MAX})"
     headers = {"grpc-status": str(GRPC_RESOURCE_EXHAUSTED), "grpc-message": message}
-    return Answer(200, rejected={"batch-size": 1}, content_type="application/grpc", headers=headers)
+    return Answer(200, rejected={"batch-size": 1}, content_type="application/grpc", headers=headers, error=message)
 
 
 def take_otlp(request: Request) -> Answer:

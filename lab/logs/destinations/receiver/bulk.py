@@ -8,6 +8,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
+from lab.logs.destinations.receiver.observations import LINE_ID
 from lab.logs.destinations.receiver.opensearch import Item, OpenSearch
 
 _VERSION = {"number": "9.5.0", "distribution": "opensearch", "build_flavor": "default"}
@@ -36,9 +37,11 @@ class BulkApi:
         """Answer a request. With `withhold`, every second item from the node fails with 429 and is not stored."""
         parts = [unquote(part) for part in request.path.split("/") if part]
         if request.method in ("POST", "PUT") and parts[-1:] == ["_bulk"]:
-            results, rejected = self._write(list(_parse_bulk(request.body, parts[0] if parts[1:] else "")), request.node, withhold=withhold)
+            items = list(_parse_bulk(request.body, parts[0] if parts[1:] else ""))
+            results, rejected = self._write(items, request.node, withhold=withhold)
             errors = any("error" in result for item in results for result in item.values())
-            return Answer(200, to_json({"took": 1, "errors": errors, "items": results}), rejected=rejected)
+            body = to_json({"took": 1, "errors": errors, "items": results})
+            return Answer(200, body, rejected=rejected, error=_first_error(items, results) if errors else "")
         if request.method in ("POST", "PUT") and _is_document_path(parts):
             parameters = dict(zip(_KEPT_PARAMETERS, parts[::2], strict=False))
             item = Item("create" if parts[1] == "_create" else "index", parameters, request.body.replace(b"\n", b" "))
@@ -57,6 +60,15 @@ class BulkApi:
         rest = iter(stored)
         pairs = zip(items, withheld, strict=True)
         return [{item.action: item.parameters | _WITHHELD} if skip else next(rest) for item, skip in pairs], rejected
+
+
+def _first_error(items: list[Item], results: list[dict[str, Any]]) -> str:
+    """Return the error of the first rejected item with a writer's line. The errors of other pods' logs do not explain a missing line."""
+    for item, answered in zip(items, results, strict=True):
+        result = answered[item.action]
+        if "error" in result and LINE_ID.search(item.source):
+            return f"an item has the status {result['status']}: {json.dumps(result['error'])}"
+    return ""
 
 
 def _is_document_path(parts: list[str]) -> bool:

@@ -7,6 +7,7 @@ import json
 import re
 import threading
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Any
 
 from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, decompress, protobuf_children, protobuf_fields
@@ -55,7 +56,8 @@ class Loki:
             if not self._is_within_rate(request.node, size, now_s):
                 message = f"ingestion rate limit exceeded (limit: {RATE_BYTES_PER_S} bytes/sec) while attempting to ingest {size} bytes"
                 return _text_answer(429, message, reason="batch-size" if size > BURST_BYTES else "429")
-            return self._store([stream for stream in valid if stream[1]], errors)
+            answer = self._store([stream for stream in valid if stream[1]], errors)
+        return replace(answer, offered=[line for _, entries in streams for _, line in entries])
 
     def _is_within_rate(self, node: str, size: int, now_s: float) -> bool:
         """Take `size` bytes from the node's token bucket, if it has them."""

@@ -41,7 +41,10 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """Holds a response, the records to count, and the number of requests or items that were rejected for each reason."""
+    """Holds a response, the records to count, and the number of requests or items that were rejected for each reason.
+
+    `error` describes a rejection that the status does not show. `offered` has all lines of a request whose body does not show them.
+    """
 
     status: int
     body: bytes = b""
@@ -49,6 +52,8 @@ class Answer:
     rejected: Mapping[str, int] = field(default_factory=dict)
     content_type: str = "application/json"
     headers: Mapping[str, str] = field(default_factory=dict)
+    error: str = ""
+    offered: list[bytes] = field(default_factory=list)
 
 
 def to_json(value: Any) -> bytes:

@@ -5,11 +5,11 @@
 
 import contextlib
 import json
+import re
 import socket
 import sys
 import threading
 import time
-from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
@@ -21,16 +21,18 @@ from lab.logs.destinations.receiver import apis
 from lab.logs.destinations.receiver.bulk import BulkApi
 from lab.logs.destinations.receiver.loki import Loki
 from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, decompress, read_body, to_json
+from lab.logs.destinations.receiver.observations import Observations
 from lab.logs.destinations.receiver.opensearch import OpenSearch, OpenSearchFailed
 from lab.logs.destinations.receiver.spool import Spool
 
 LOOPBACK = "127.0.0.1"
 OUTPUT_HEADER, NODE_HEADER, FAULT_HEADER = "X-Lab-Output", "X-Lab-Node", "X-Lab-Fault"
-"""The proxy sets these headers. The Collector sets only the first."""
+"""The proxy sets these headers. The Collector sets the first two."""
 NO_FAULT, WRONG_LOGIN, TOO_LARGE = "none", "wrong-login", "too-large"
 STATUSES = {"429": 429, "500": 500, "503": 503, "login": 401, WRONG_LOGIN: 401}
 """These values of the fault's header reject a whole request."""
 FAULT_POLL_S = 0.05
+_LOG_ENTRY = re.compile(r"([0-9]+) (\S+) (\S+) (.*)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +59,7 @@ class Settings:
 
 
 class Receiver:
-    """Answers requests, and counts what it rejects."""
+    """Answers the requests of the shippers and of the lab."""
 
     def __init__(self, settings: Settings, now_s: Callable[[], float] = time.time) -> None:
         self._settings = settings
@@ -65,8 +67,7 @@ class Receiver:
         self._opensearch = OpenSearch(settings.ports["opensearch"])
         self._loki = {number: Loki(now_s) for number, kind in enumerate(settings.kinds) if kind == "loki"}
         self._bulk = {number: BulkApi(self._opensearch, number) for number, kind in enumerate(settings.kinds) if kind == "opensearch"}
-        self._rejected: Counter[tuple[int, str, str]] = Counter()
-        self._lock = threading.Lock()
+        self.observations = Observations(len(settings.kinds))
         self._failure = ""
 
     def answer_shipper(self, output: int, request: Request, encoding: str = "", fault: str = NO_FAULT) -> Answer:
@@ -80,6 +81,7 @@ class Receiver:
                 body = request.body if output in self._loki and encoding == "snappy" else decompress(request.body, encoding)
                 plain = Request(request.method, request.path, body, request.content_type, len(request.body), request.node)
                 answer = self._take(output, plain, fault)
+                self.observations.note_sender(output, request.node, b"\0".join(answer.offered) or body)
         except BadRequest as error:
             answer = Answer(error.status, to_json({"error": str(error)}), rejected={"batch-size": int(error.status == 413)})
         except OpenSearchFailed as error:
@@ -87,7 +89,10 @@ class Receiver:
             answer = Answer(503, to_json({"error": str(error)}))
         self._spool.add(output, answer.records)
         for reason, count in answer.rejected.items():
-            self.count_rejection(output, request.node, reason, count)
+            self.observations.count_rejection(output, request.node, reason, count)
+        if answer.error or answer.status >= 400:
+            text = answer.error or answer.body.decode(errors="replace")
+            self.observations.note_rejection(output, f"{request.method} {request.path} got the status {answer.status}; {text}")
         return answer
 
     def _take(self, output: int, request: Request, fault: str) -> Answer:
@@ -99,16 +104,10 @@ class Receiver:
             return self._loki[output].take(request)
         return {"splunk": apis.take_splunk, "json": apis.take_json}.get(self._settings.kinds[output], apis.take_otlp)(request)
 
-    def count_rejection(self, output: int, node: str, reason: str, count: int = 1) -> None:
-        """Count rejected requests or items."""
-        with self._lock:
-            self._rejected[output, node, reason] += count
-
     def answer_lab(self, path: str) -> Answer:
         """Answer /ready, /rejections or /batches/AFTER. If a server has failed, the count would blame the shipper, so there is none."""
         if path == "/rejections":
-            with self._lock:
-                return Answer(200, to_json({"rejections": [[*key, count] for key, count in self._rejected.items() if count]}))
+            return Answer(200, to_json({"rejections": self.observations.rejections()}))
         if problem := self._stopped_server() or self._failure:
             return Answer(503, to_json({"message": problem}))
         try:
@@ -120,7 +119,7 @@ class Receiver:
         except OpenSearchFailed as error:
             return Answer(503, to_json({"message": str(error)}))
         batches, has_batches = self._spool.read(int(path.removeprefix("/batches/")))
-        return Answer(200, to_json({"batches": batches, "more": has_documents or has_batches}))
+        return Answer(200, to_json({"batches": batches, "more": has_documents or has_batches, "outputs": self.observations.outputs()}))
 
     def _stopped_server(self) -> str | None:
         for name, port in self._settings.servers.items():
@@ -171,7 +170,8 @@ class _Handler(BaseHTTPRequestHandler):
             body = read_body(self.rfile, header("Content-Length", ""), header("Transfer-Encoding", ""))
         except BadRequest as error:
             self.close_connection = True
-            self._receiver.count_rejection(output, node, "batch-size", int(error.status == 413))
+            self._receiver.observations.count_rejection(output, node, "batch-size", int(error.status == 413))
+            self._receiver.observations.note_rejection(output, f"a request got the status {error.status}; {error}")
             return Answer(error.status, to_json({"error": str(error)}))
         request = Request(self.command, self.path.partition("?")[0], body, header("Content-Type", "").lower(), node=node)
         return self._receiver.answer_shipper(output, request, header("Content-Encoding", "").lower(), header(FAULT_HEADER, NO_FAULT))
@@ -189,11 +189,14 @@ def http_server(receiver: Receiver, address: tuple[str, int], *, for_lab: bool) 
     return _Server(address, partial(_Handler, receiver, for_lab))
 
 
-def _count_grpc_rejections(receiver: Receiver, log: socket.socket) -> NoReturn:
-    """Count the requests that the Collector found too large. The proxy logs each as OUTPUT NODE."""
+def _follow_proxy_log(observations: Observations, log: socket.socket) -> NoReturn:
+    """Note the rejections that the receiver does not see. The proxy logs each as OUTPUT NODE GRPC_STATUS DESCRIPTION."""
     while True:
-        output, node = log.recv(1024).decode().split()
-        receiver.count_rejection(int(output), node, "batch-size")
+        if entry := _LOG_ENTRY.match(log.recv(2048).decode(errors="replace")):
+            output, node, grpc_status, description = entry.groups()
+            observations.note_rejection(int(output), description)
+            if grpc_status == str(apis.GRPC_RESOURCE_EXHAUSTED):
+                observations.count_rejection(int(output), node, "batch-size")
 
 
 def _follow_faults(settings: Settings) -> NoReturn:
@@ -218,7 +221,7 @@ def main(settings_file: str) -> None:
     log.bind((LOOPBACK, settings.ports["log"]))
     for work in (
         http_server(receiver, (LOOPBACK, settings.ports["receiver"]), for_lab=False).serve_forever,
-        partial(_count_grpc_rejections, receiver, log),
+        partial(_follow_proxy_log, receiver.observations, log),
         partial(_follow_faults, settings),
     ):
         threading.Thread(target=work, daemon=True).start()

@@ -2,17 +2,17 @@
 
 import base64
 import itertools
-import re
 import threading
 from collections import deque
 from typing import Any, NamedTuple
 
 import cramjam
 
+from lab.logs.destinations.receiver.observations import LINE_ID
+
 PAGE_BYTES = 8 * 2**20
 """The lab counts this much in about 0.1 s, so it notices its time-out soon enough."""
 SAMPLE_BYTES = 400
-_LINE_ID = re.compile(rb"line:[a-z0-9.-]{1,253}:[0-9]")
 
 
 class _Batch(NamedTuple):
@@ -38,7 +38,7 @@ class Spool:
         """
         if not records:
             return
-        kept = list(filter(_LINE_ID.search, records)) or [records[0][:SAMPLE_BYTES]]
+        kept = list(filter(LINE_ID.search, records)) or [records[0][:SAMPLE_BYTES]]
         payload = b"\0".join(kept)  # With a line break between them, two records would look like lines that a shipper has joined.
         compressed = bytes(cramjam.snappy.compress_raw(payload))
         with self._lock:

@@ -85,6 +85,41 @@ def test_shipper_gets_its_scan_interval_to_find_a_new_log(tmp_path, discovery_s,
     assert lab.run(tmp_path, "pod-replaced").scorecard.exit_code == exit_code
 
 
+@pytest.mark.parametrize("scenario", ["rolling-update", "kill-in-outage"])
+@pytest.mark.parametrize(("discovery_s", "exit_code"), [(60, 0), (1, 1)])
+def test_restarted_shipper_gets_its_scan_interval_to_find_its_files(tmp_path, scenario, discovery_s, exit_code):
+    lab = Lab({"it": Habits(discovery_s=discovery_s)})
+    ship, restart, found_s = lab.testbed._ship, lab.testbed._restart, [0.0]
+    lab.testbed._restart = lambda *args, **changes: (found_s.append(lab.cluster.clock.now_s() + 70), restart(*args, **changes))
+    lab.testbed._ship = lambda *args: lab.cluster.clock.now_s() >= found_s[-1] and ship(*args)
+    assert lab.run(tmp_path, scenario).scorecard.exit_code == exit_code
+
+
+def test_shippers_that_read_every_node_cannot_pass_for_a_killed_one(tmp_path):
+    lab = Lab({"it": Habits(queue_in_memory=True)})
+    write = lab.testbed._write
+
+    def read_by_all(node, stream, lines, order):
+        own = lab.testbed.processes["it", node].queue
+        before = len(own)
+        write(node, stream, lines, order)
+        for other in set(lab.cluster.app_nodes) - {node}:
+            lab.testbed.processes["it", other].queue += own[before:]
+
+    lab.testbed._write = read_by_all
+    verdict = verdicts(lab.run(tmp_path, "kill-in-outage"))["kill-in-outage"]
+    assert (verdict.count.missing, verdict.outcome, "other nodes probably send" in verdict.evidence) == (0, "unknown", True)
+
+
+@pytest.mark.parametrize(("senders", "outcome"), [(["one"], "passed"), (["one", "two"], "unknown"), (["two"], "unknown")])
+def test_line_from_another_node_leaves_the_scenario_without_a_verdict(tmp_path, senders, outcome):
+    lab = Lab({"it": Habits()})
+    (lines,) = lab.testbed.arrivals["it"].by_output.values()
+    lines.senders = {"app-rolling-update": senders, "app-elsewhere": ["three"]}
+    verdict = verdicts(lab.run(tmp_path, "rolling-update"))["rolling-update"]
+    assert (verdict.outcome, "were sent from two," in verdict.evidence) == (outcome, outcome == "unknown")
+
+
 def test_rate_limit_excuses_a_fast_step_among_slow_ones(tmp_path):
     lab = Lab({"it": Habits(filters=("It throttles.",), rate_limit=RateLimit(100, 1))})
     write = lab.testbed._write
