@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.backends import judging
+from lab.backends.judging import JudgedRun
+from lab.backends.stored_result import StoredResult
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
@@ -23,9 +24,10 @@ from lab.history.history import History
 from lab.live.console import terminal
 from lab.logs.deployment import ShipperInput
 from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
+from lab.results.table import kind_of
 from lab.shippers.planning.request import ShipperRequest
-from lab.shippers.scorecard.history import is_shipper_test
-from lab.shippers.scorecard.stored import JudgedShipperTest, judge_folder, write_files
+from lab.shippers.proof.stored import JudgedFix
+from lab.shippers.scorecard.stored import JudgedShipperTest, judge_folder
 from lab.studies.single_run import RunRequest
 
 if TYPE_CHECKING:
@@ -33,12 +35,14 @@ if TYPE_CHECKING:
     from lab.shippers.planning.plan import PlannedTest
 
 __all__ = [
+    "JudgedFix",
     "JudgedShipperTest",
     "LabError",
     "LinkResult",
     "Run",
     "Series",
     "ShipperInput",
+    "StoredResult",
     "Verdict",
     "WriterPods",
     "judge",
@@ -61,43 +65,31 @@ class Series:
     value: NDArray[np.float64]
 
 
-class Run:
-    """Gives access to a stored run.
-
-    Attributes:
-        folder: folder of the run.
-        verdict: as from `lab judge`, with the fields of verdict.json.
-        links: the links of the chain by number; `status` is fired, quiet, unknown or unmeasured.
-    """
-
-    def __init__(self, folder: Path, history: History, verdict: Verdict) -> None:
-        self.folder = folder
-        self.verdict = verdict
-        self.links: Mapping[int, LinkResult] = {link.link: link for link in verdict.links}
-        self._history = history
+class Run(JudgedRun):
+    """Gives access to a stored run. `folder` is its folder, and `verdict` has the fields of verdict.json, as from `lab judge`."""
 
     def __repr__(self) -> str:
         return f"<Run {self.folder}: {self.verdict.verdict}>"
 
     @property
-    def report(self) -> Path:
-        """Return the path of the report, which `run` and `judge` write."""
-        return self.folder / "report.html"
+    def links(self) -> Mapping[int, LinkResult]:
+        """Return the links of the chain by number; `status` is fired, quiet, unknown or unmeasured."""
+        return {link.link: link for link in self.verdict.links}
 
     @property
     def steady_start_s(self) -> float:
         """Return the `at_s` at which the steady phase began. The report and the summary count their seconds from it."""
-        return self._history.origin_s
+        return self.history.origin_s
 
     @property
     def steady_end_s(self) -> float:
         """Return the `at_s` at which the timeline began. Align runs by it, because sizing makes the steady phase vary in length."""
-        span_s = self._history.phase_span_s("steady")
-        return span_s[1] if span_s else self._history.end_s
+        span_s = self.history.phase_span_s("steady")
+        return span_s[1] if span_s else self.history.end_s
 
     def series_names(self) -> list[str]:
         """Return the names of the measured series, such as `consul_read_ms`."""
-        return sorted({event["series"] for event in self._history.events_of("sample")})
+        return sorted({event["series"] for event in self.history.events_of("sample")})
 
     def series(self, name: str) -> dict[str, Series]:
         """Return a series, keyed by target: a node, a server, a pod, or "" if there is only one target.
@@ -105,10 +97,10 @@ class Run:
         Raises:
             KeyError: there is no series with this name.
         """
-        targets = self._history.targets(name)
+        targets = self.history.targets(name)
         if not targets:
             raise KeyError(f"no series {name!r}; there are {', '.join(self.series_names())}")
-        return {target: _series_as_arrays(self._history, name, target) for target in targets}
+        return {target: _series_as_arrays(self.history, name, target) for target in targets}
 
     def frame(self, *names: str) -> Any:
         """Return these series (default: all) as a pandas DataFrame with the columns at_s, series, target and value.
@@ -128,31 +120,27 @@ class Run:
         ]
         return pandas.concat(parts, ignore_index=True)
 
-    def summary(self) -> str:
-        """Return the summary that `lab judge` prints."""
-        return "\n".join(judging.result_lines(self._history, self.verdict))
 
-
-def open_run(folder: str | Path) -> Run | JudgedShipperTest:
-    """Read and judge a stored run or shipper test without writing files.
+def open_run(folder: str | Path) -> StoredResult:
+    """Read and judge a folder without writing files, and return a `Run`, a `JudgedShipperTest` or a `JudgedFix`.
 
     Raises:
-        Refused: its history is missing or damaged.
+        Refused: the result is missing or damaged.
     """
     path = expand_user(folder)
-    return judge_folder(path) if is_shipper_test(path) else Run(*judging.judge(path))
+    kind = kind_of(path)
+    return (Run if kind is JudgedRun else kind).read(path)
 
 
-def judge(folder: str | Path) -> Run | JudgedShipperTest:
-    """Read and judge a stored run or shipper test, and write verdict.json and report.html into its folder.
+def judge(folder: str | Path) -> StoredResult:
+    """Read and judge a folder as `open_run` does, and write report.html and the result's other files into it.
 
     Raises:
         Refused: as for `open_run`, or the folder cannot be written.
     """
-    if not is_shipper_test(path := expand_user(folder)):
-        return Run(*judging.judge_and_report(path))
-    write_files(judged := judge_folder(path))
-    return judged
+    result = open_run(folder)
+    result.write_files()
+    return result
 
 
 def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
@@ -307,7 +295,7 @@ def execute_run_request(request: RunRequest, out: str | Path | None = None) -> R
         if isinstance(error.__cause__, KeyboardInterrupt):
             raise KeyboardInterrupt(str(error)) from error
         raise
-    return Run(*judged)
+    return Run(judged.folder, judged.history, judged.verdict)
 
 
 def _series_as_arrays(history: History, name: str, target: str) -> Series:

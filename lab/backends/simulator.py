@@ -18,7 +18,7 @@ import numpy as np
 from lab.adapters.clock import SystemClock
 from lab.backends import provenance
 from lab.backends.gc_control import gc_disabled
-from lab.backends.judging import JudgedRun, judge, judge_and_report
+from lab.backends.judging import JudgedRun, judge_and_report
 from lab.backends.parallel import Key, run_on_all_cores
 from lab.backends.sidecar_limit import sidecar_limit_cores
 from lab.checkers.order import simulated_order_warnings
@@ -190,7 +190,7 @@ def simulate_for_sweep(job: SimulationJob, settings: tuple[str, ...]) -> Simulat
         try:
             _simulate_into(folder := Path(place), job)
             return SimulatedRun(
-                settings=settings, seed=job.experiment.seed, history_sha256=history_sha256(folder), verdict=judge(folder).verdict
+                settings=settings, seed=job.experiment.seed, history_sha256=history_sha256(folder), verdict=JudgedRun.read(folder).verdict
             )
         except LabError as error:
             return error

@@ -9,11 +9,12 @@ from typing import Annotated
 import typer
 
 from lab.backends.dispatch import refuse_unsupported
+from lab.backends.judging import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import register_command
 from lab.cli.output import path_option
-from lab.cli.run_commands import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE, ArmOption, FixArmOption, WorldOption
+from lab.cli.run_commands import ArmOption, FixArmOption, WorldOption
 from lab.cli.sweep_commands import container_runner
 from lab.core.files import write_atomically
 from lab.experiments.load import read_source

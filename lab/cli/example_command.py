@@ -14,7 +14,7 @@ from lab.cli.reading_commands import serve
 from lab.cli.run_commands import OpenBrowserOption
 from lab.live.console import terminal
 from lab.runner.folder import choose_folder, make_folder
-from lab.shippers.scorecard.stored import finish_shipper_test
+from lab.shippers.scorecard.stored import judge_folder
 
 RECORDED_RUN_FOLDER = Path(__file__).parents[1] / "example"
 """This folder has the output of `make cascade`, without the files that are made from the history."""
@@ -43,7 +43,7 @@ def example(
         (out / file.name).write_bytes(file.read_bytes())
     console = terminal()
     if shippers:
-        finish_shipper_test(out, console)
+        judge_folder(out).finish(console)
     else:
         print_summary(judge_and_report(out), console)
         console.line(f"replay it in the terminal: lab watch {quote(str(out))} --speed 5")

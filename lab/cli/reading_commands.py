@@ -1,7 +1,6 @@
 """Defines `lab why`, `diff`, `export` and `serve`, which only read runs."""
 
 import os
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
 
@@ -15,22 +14,14 @@ from lab.cli.output import path_option, write_output
 from lab.cli.run_commands import OpenBrowserOption, RunFolderArgument
 from lab.cli.watch_command import active_run_folders
 from lab.core.errors import Refused
-from lab.core.stored import find_stored
-from lab.history.history import HISTORY_FILE
 from lab.live.console import terminal
-from lab.report.diff import page as comparison
-from lab.report.diff.sides import align_run
-from lab.report.exports.stored import ExportedFiles, StoredRun
-from lab.report.exports.table import EXPORTERS_BY_FORMAT, ExportFormat
-from lab.report.folder import read_and_judge
+from lab.report.exports.table import ExportFormat
+from lab.report.folder import read_and_judge, read_header
 from lab.report.run import why as causes
 from lab.report.run.sentence import is_simulated
 from lab.results.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
-from lab.results.run_index import ListedRun, RunIndex, display_name, read_header
-from lab.shippers.scorecard import diff as scorecards
-from lab.shippers.scorecard import exports as scorecard_exports
-from lab.shippers.scorecard.history import is_shipper_test
-from lab.shippers.scorecard.stored import judge_folder
+from lab.results.run_index import ListedRun, RunIndex
+from lab.results.table import compare_results, kind_of, open_result, require_run
 
 DEFAULT_SERVE_PORT = 8321
 """This port is unassigned, and the lab's cluster does not use it."""
@@ -55,6 +46,7 @@ def why(
     Shows the chain of causes back to the step of the timeline that started it. The report shows the same for each link. If nodes
     were lost, it also tells where their pods moved. Seconds count from the start of the steady phase.
     """
+    require_run(run)
     history, verdict = read_and_judge(run)
     say = terminal().line
     if event is not None:
@@ -85,17 +77,9 @@ def diff(
     the table and the page have both scorecards.
     """
     target = page or second / f"diff-{first.resolve().name}.html"
-    if is_shipper_test(first) and is_shipper_test(second):
-        judged = zip("AB", map(judge_folder, (first, second)), strict=True)
-        tests = [scorecards.ComparedTest(letter, display_name(run.resolve().name), test.plan, card) for letter, (run, test, card) in judged]
-        write_output(target, scorecards.render_page(*tests))
-        terminal().line(*scorecards.format_text(*tests), f"page: {target}")
-        return
-    sides = [
-        align_run(letter, display_name(run.resolve().name), *read_and_judge(run)) for letter, run in zip("AB", (first, second), strict=True)
-    ]
-    write_output(target, comparison.render_diff_page(*sides))
-    terminal().line(*comparison.format_diff_text(*sides), f"page: {target}")
+    lines, html = compare_results(first, second)
+    write_output(target, html)
+    terminal().line(*lines, f"page: {target}")
 
 
 @register_command(
@@ -111,26 +95,10 @@ def export(
     junit: build servers. openmetrics: Prometheus. parquet: pandas, polars, DuckDB. csv: everything else. chaostoolkit: experiment and
     journal. A shipper test has junit and csv.
     """
-    files = _export_shipper_test(run, form) if is_shipper_test(run) else _export_run(run, form)
     folder = out or run / form
-    for name, content in files.items():
+    for name, content in open_result(run).export(form).items():
         write_output(folder / name, content)
         terminal().line(str(folder / name))
-
-
-def _export_run(run: Path, form: ExportFormat) -> ExportedFiles:
-    history, verdict = read_and_judge(run)
-    path = run / HISTORY_FILE
-    made = datetime.fromtimestamp((find_stored(path) or path).stat().st_mtime, UTC)
-    return EXPORTERS_BY_FORMAT[form](StoredRun(display_name(run.resolve().name), history, verdict, made))
-
-
-def _export_shipper_test(run: Path, form: ExportFormat) -> ExportedFiles:
-    exporters = scorecard_exports.EXPORTERS_BY_FORMAT
-    if form not in exporters:
-        raise Refused(f"export {run} as {form}", "a shipper test has no such export", f"use --format {' or --format '.join(exporters)}")
-    judged = judge_folder(run)
-    return exporters[form](judged.test, judged.scorecard)
 
 
 @register_command(
@@ -160,7 +128,8 @@ def serve(
     The site is read-only, and only reachable on 127.0.0.1. Ctrl-C stops it.
     """
     if replay:
-        if not is_shipper_test(replay):
+        if not kind_of(replay).render_live:
+            require_run(replay)
             read_header(replay)
         replay = Path(os.path.normpath(replay.absolute()))
         runs = replay.parent

@@ -11,8 +11,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from lab.backends import judging
-from lab.checkers.verdict import Verdict
+from lab.backends.judging import exit_code_of
 from lab.cli import completion
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
@@ -23,10 +22,7 @@ from lab.experiments.fixes import FIXES
 from lab.experiments.runbook_files import RUNBOOKS, load_runbook, runbook_names, runbook_override
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import serve_live_page
-from lab.shippers.proof import stored as fix_report
-from lab.shippers.proof.comparison import is_shipper_fix, read_comparison
-from lab.shippers.scorecard import stored as scorecard
-from lab.shippers.scorecard.history import is_shipper_test
+from lab.results.table import open_result
 from lab.sim import COMPILE_TIME_TEXT
 from lab.studies.single_run import RunRequest
 
@@ -39,7 +35,6 @@ RunFolderArgument = Annotated[
         autocompletion=completion.complete_run_folder,
     ),
 ]
-NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE = 1, 3
 ArmOption = Annotated[
     list[str] | None,
     typer.Option("--arm", metavar="'NAME: FIELD=VALUE ...'", help="a variant: its name and its changes, none or several; can be repeated"),
@@ -158,7 +153,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     for folder, verdict in verdicts.items() if as_json else ():
         result = {"run": str(folder), "report": str(folder / "report.html"), "verdict": verdict.model_dump(mode="json")}
         typer.echo(json.dumps(result, ensure_ascii=False))
-    exit_unless_as_expected(*verdicts.values())
+    raise typer.Exit(exit_code_of(*verdicts.values()))
 
 
 @register_command("lab judge runs/20260101T120000Z-cascade", exits=VERDICT_EXIT_CODES, see=("lab why", "lab report"))
@@ -168,18 +163,7 @@ def judge(run: RunFolderArgument) -> None:
     Only uses its history, so the verdict is the same on any machine. For a shipper test it prints the scorecard and writes all its files.
     For the folder of a shipper fix it prints the stored result, and exits as that command did.
     """
-    if is_shipper_fix(run):
-        raise typer.Exit(fix_report.finish_fix(run, terminal()))
-    if is_shipper_test(run):
-        raise typer.Exit(scorecard.finish_shipper_test(run, terminal()))
-    console, judged = terminal(), judging.judge(run)
-    try:
-        judging.write_verdict(judged)
-    except Refused as error:  # The folder may belong to another user.
-        console.error(error)
-    else:
-        judging.print_summary(judged, console)
-    exit_unless_as_expected(judged.verdict)
+    raise typer.Exit(open_result(run).finish(terminal()))
 
 
 @register_command("lab report runs/20260101T120000Z-cascade", see=("lab serve", "lab diff", "lab export"))
@@ -188,20 +172,9 @@ def report(run: RunFolderArgument) -> None:
 
     Only uses its history. The page is a single file and works offline.
     """
-    if is_shipper_fix(run):
-        fix_report.write_fix_files(read_comparison(run))
-    elif is_shipper_test(run):
-        scorecard.write_files(scorecard.judge_folder(run))
-    else:
-        judging.judge_and_report(run)
-    terminal().line(str(run / "report.html"))
-
-
-def exit_unless_as_expected(*verdicts: Verdict) -> None:
-    """Exit with the code for the first verdict that is not as expected, if there is one."""
-    for verdict in verdicts:
-        if not verdict.as_expected:
-            raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE if verdict.verdict == "unknown" else NOT_AS_EXPECTED_EXIT_CODE)
+    result = open_result(run)
+    result.write_files()
+    terminal().line(str(result.report))
 
 
 @contextmanager

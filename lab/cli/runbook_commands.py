@@ -5,10 +5,11 @@ from typing import Annotated
 
 import typer
 
+from lab.backends.judging import UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.experiment_commands import SetOption
 from lab.cli.help import register_command
 from lab.cli.output import path_option
-from lab.cli.run_commands import UNKNOWN_VERDICT_EXIT_CODE, OpenBrowserOption
+from lab.cli.run_commands import OpenBrowserOption
 from lab.experiments.runbook_files import RUNBOOKS, runbook_names
 from lab.live.console import terminal
 from lab.studies.runbooks import PAGE_FILE, plan_comparison

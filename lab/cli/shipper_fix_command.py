@@ -76,7 +76,7 @@ def fix_shipper(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per opti
     """
     from lab.shippers.proof.plan import plan_fix  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
     from lab.shippers.proof.run import run_fix  # noqa: PLC0415
-    from lab.shippers.proof.stored import finish_fix  # noqa: PLC0415
+    from lab.shippers.proof.stored import JudgedFix  # noqa: PLC0415
 
     console = terminal()
     fields = {"path": path, "values": values or [], "set_values": set_values or [], "version": version, "namespace": namespace}
@@ -89,5 +89,5 @@ def fix_shipper(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per opti
     if dry_run:
         return
     with serve_and_announce_live_page(console, open_page=open_page):
-        exit_code = finish_fix(run_fix(plan, out, console), console)
+        exit_code = JudgedFix.read(run_fix(plan, out, console)).finish(console)
     raise typer.Exit(exit_code)

@@ -8,11 +8,12 @@ import typer
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.backends.judging import UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import register_command
 from lab.cli.output import path_option
-from lab.cli.run_commands import UNKNOWN_VERDICT_EXIT_CODE, ArmOption, FixArmOption, WorldOption
+from lab.cli.run_commands import ArmOption, FixArmOption, WorldOption
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.experiments.load import parse_location, read_source

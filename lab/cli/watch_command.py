@@ -15,8 +15,8 @@ from lab.core.stored import find_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE
 from lab.live import watch as watching
 from lab.live.console import terminal
-from lab.report.folder import refuse_shipper_test
-from lab.results.run_index import read_header
+from lab.report.folder import read_header
+from lab.results.table import require_run
 from lab.runner.lock import active_run_folder
 
 NICENESS = 10
@@ -51,7 +51,7 @@ def watch(
     Keys: p pauses the view (not the run), ? explains the symbols, q quits. In the terminal of `lab run`, a aborts the run.
     """
     folder = run or _active_or_latest_run()
-    refuse_shipper_test(folder)
+    require_run(folder)
     console = terminal()
     if at is not None and second is not None:
         raise Refused("print the state of the run", "--second and --at both name a time", "remove one of them")
@@ -81,6 +81,7 @@ def _active_or_latest_run() -> Path:
         return now
     for folder in reversed(list(subfolders_with_file(HISTORY_FILE, completion.DEFAULT_RUNS_FOLDER))):
         try:
+            require_run(folder)
             read_header(folder)
         except Refused as error:
             terminal().line(f"{folder} is left out: {error.cause}")

@@ -3,8 +3,9 @@
 It is a separate process, because computing between the probes' threads would distort the latencies that they measure. The terminal and
 the page show the same judgement.
 
-`python -m lab.live.monitor [SOCKET]` reads two lines from standard input: the run's folder as JSON, and an empty line when the run is
-over. Between them it prints a line of JSON whenever a link changes. It serves the page on the inherited socket until its input closes.
+`python -m lab.live.monitor [SOCKET]` reads two lines from standard input: the run's folder and the name of its renderer as JSON, and
+an empty line when the run is over. Between them it prints a line of JSON whenever a link changes. It serves the page on the inherited
+socket until its input closes.
 """
 
 import contextlib
@@ -17,6 +18,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextvars import ContextVar
 from dataclasses import asdict
 from pathlib import Path
+from pkgutil import resolve_name
 from select import select
 from urllib.parse import parse_qsl, urlsplit
 
@@ -30,7 +32,7 @@ from lab.history.tail import HistoryTail
 from lab.live.buttons import Buttons
 from lab.live.link_status import to_link_statuses
 from lab.report.run.state import LinkStatus
-from lab.report.serve.growing_run import GrowingRun
+from lab.report.serve.growing_run import GrowingRun, LiveRenderer
 from lab.report.serve.live_page import HttpReply, LivePage
 
 LIVE_PAGE_PORT = 8320
@@ -58,11 +60,12 @@ class MonitorProcess:
         self._reader: threading.Thread | None = None
 
     @contextlib.contextmanager
-    def follow_run(self, run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
+    def follow_run(self, run: Path, on_change: Callable[[list[LinkStatus]], None], render: LiveRenderer | None = None) -> Iterator[None]:
         """Follow the run in this folder while the block runs. Another thread calls `on_change` whenever a link has changed."""
         self._reader = threading.Thread(target=self._read_link_updates, args=(on_change,), name="links", daemon=True)
         self._reader.start()
-        self._child.send(json.dumps(str(run.absolute())).encode() + b"\n")
+        renderer_name = render and f"{render.__module__}:{render.__qualname__}"
+        self._child.send(json.dumps([str(run.absolute()), renderer_name]).encode() + b"\n")
         try:
             yield
         finally:
@@ -106,15 +109,17 @@ def serve_live_page() -> Iterator[str | None]:
 
 
 @contextlib.contextmanager
-def monitor_run(run: Path, on_change: Callable[[list[LinkStatus]], None]) -> Iterator[None]:
+def monitor_run(run: Path, on_change: Callable[[list[LinkStatus]], None], render: LiveRenderer | None = None) -> Iterator[None]:
     """Follow a run with the monitor of the enclosing `serve_live_page`, or else with a new one that serves no page.
+
+    The monitor imports `render` by its name, so it must be a function of a module. An experiment needs none.
 
     Raises:
         Unavailable: the process cannot be started.
     """
     with contextlib.ExitStack() as stack:
         monitor = _page_serving_monitor.get() or stack.enter_context(contextlib.closing(MonitorProcess()))
-        with monitor.follow_run(run, on_change):
+        with monitor.follow_run(run, on_change, render):
             yield
 
 
@@ -135,7 +140,8 @@ class _MonitorChildProcess:
             site = LocalSite(self._answer_request, socket.socket(fileno=int(arguments[0])), post=self._buttons.answer)
             threading.Thread(target=site.serve, args=(None,), daemon=True).start()
         with os.fdopen(sys.stdin.fileno(), "rb", buffering=0) as commands:  # A buffer would hide the second line from `select`.
-            self._folder = Path(json.loads(commands.readline()))
+            folder, renderer_name = json.loads(commands.readline())
+            self._folder, self._run.render = Path(folder), resolve_name(renderer_name) if renderer_name else None
             if arguments:
                 self._buttons.publish_address(self._folder, site.address)
             self._run.read_events = HistoryTail.for_run(self._folder).read_new_events

@@ -1,7 +1,9 @@
 """Reads the history of a stored run and judges it, without writing files."""
 
+import os
 from pathlib import Path
 from shlex import quote
+from typing import Any
 
 from lab.checkers.judge import judge
 from lab.checkers.requests import requests_as_samples
@@ -9,10 +11,9 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.core.requests import LoadRequest, find_requests, read_requests
-from lab.core.stored import find_stored, subfolders_with_file
-from lab.history.history import HISTORY_FILE, History
-from lab.shippers.proof.comparison import is_shipper_fix
-from lab.shippers.scorecard.history import is_shipper_test
+from lab.core.stored import find_stored, open_stored, subfolders_with_file
+from lab.history.header import complete_header
+from lab.history.history import HISTORY_FILE, History, parse_event
 
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
 
@@ -23,9 +24,8 @@ def read_and_judge(folder: Path) -> tuple[History, Verdict]:
     The verdict has a warning if the requests are missing or unreadable.
 
     Raises:
-        Refused: the history is missing or damaged, or is that of a shipper test.
+        Refused: the history is missing or damaged, or is not that of an experiment.
     """
-    refuse_shipper_test(folder)
     if not find_stored(folder / HISTORY_FILE):
         _refuse_folder_of_runs(folder)
     history = History.read(folder / HISTORY_FILE)
@@ -35,14 +35,25 @@ def read_and_judge(folder: Path) -> tuple[History, Verdict]:
     return history, verdict.model_copy(update={"warnings": [*verdict.warnings, problem]}) if problem else verdict
 
 
-def refuse_shipper_test(folder: Path) -> None:
-    """Refuse the folder of a shipper test or a shipper fix, which has scenarios instead of an experiment's phases and links."""
-    if is_shipper_fix(folder):
-        next_step = f"print its result with `lab judge {quote(str(folder))}`, or name one of the tests in it"
-        raise Refused(f"read {folder} as a single run", "it is the folder of a shipper fix", next_step)
-    if is_shipper_test(folder):
-        next_step = f"print its scorecard with `lab judge {quote(str(folder))}`, or see its page with `lab serve`"
-        raise Refused(f"read {folder} as the run of an experiment", "it is a shipper test", next_step)
+def display_name(name: str) -> str:
+    """Return the name of a folder, with a replacement character for each invalid byte."""
+    return os.fsencode(name).decode(errors="replace")
+
+
+def read_header(folder: Path) -> dict[str, Any]:
+    """Read only the first event of the history in `folder`.
+
+    Raises:
+        Refused: it cannot be read, is damaged, is not that of an experiment, or is from a newer version of the lab.
+    """
+    path = folder / HISTORY_FILE
+    try:
+        with open_stored(path) as file:
+            header = parse_event(file.readline())
+    except (OSError, EOFError, ValueError) as error:
+        cause = (isinstance(error, OSError) and error.strerror) or f"its first line is not an event: {error}"
+        raise Refused(f"read the history {path}", cause, "restore the file, or make it readable") from error
+    return complete_header(header.fields, f"the history {path}")
 
 
 def _refuse_folder_of_runs(folder: Path) -> None:

@@ -10,22 +10,14 @@ from lab.core.errors import LabError, Refused
 from lab.core.stored import find_stored, open_stored
 from lab.history.history import HISTORY_FILE, History
 from lab.history.tail import HistoryTail
-from lab.report.diff import page as diff
-from lab.report.diff.sides import align_run
 from lab.report.exports.openmetrics import prometheus_text
-from lab.report.folder import read_and_judge
-from lab.report.run import page
-from lab.report.run.control import find_control_run
+from lab.report.folder import display_name
 from lab.report.serve.growing_run import REPLAY_CPU_FACTOR, GrowingRun, Replay
 from lab.report.serve.live_metrics import no_active_run_metrics
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
 from lab.report.template import TEMPLATE_FOLDER, render_template
-from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, RunIndex, display_name
-from lab.shippers.proof.comparison import is_shipper_fix, read_comparison
-from lab.shippers.proof.page import render_fix_page
-from lab.shippers.scorecard.history import is_shipper_test, read_shipper_test
-from lab.shippers.scorecard.judge import judge_shipper_test
-from lab.shippers.scorecard.page import render_scorecard_page
+from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, RunIndex
+from lab.results.table import compare_results, kind_of, open_result
 
 METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MIN, REPLAY_SPEED_MAX = 5.0, 0.1, 1000.0
@@ -75,8 +67,8 @@ class ReportSite:
                 return self._live_page_for(name)
             case ["runs", name, file] if file in CONTENT_TYPE_BY_RUN_FILE:
                 return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], _read_run_file(self._run_folder(name), file))
-            case ["runs", name, test, "report.html"] if is_shipper_fix(self._run_folder(name)):
-                return HttpReply(200, HTML_CONTENT_TYPE, _read_run_file(self._test_folder(name, test), "report.html"))
+            case ["runs", name, part, "report.html"]:
+                return HttpReply(200, HTML_CONTENT_TYPE, _read_run_file(self._inner_folder(name, part), "report.html"))
             case _:
                 return _error_page(f"There is no page {path}.")
 
@@ -85,16 +77,17 @@ class ReportSite:
             raise Refused(f"show the run {name}", "there is no such run", "choose one from the list")
         return folder
 
-    def _test_folder(self, fix: str, test: str) -> Path:
-        if (folder := RunIndex(self._run_folder(fix), self._clock).folder_of(test)) is None:
-            raise Refused(f"show {test} of {fix}", "that fix has no such test", "choose one on the page of the fix")
+    def _inner_folder(self, name: str, part: str) -> Path:
+        """Return the folder of a result within another one, such as a test of a shipper fix."""
+        if (folder := RunIndex(self._run_folder(name), self._clock).folder_of(part)) is None:
+            raise Refused(f"show {part} of {name}", "it has no such test", f"choose one on the page of {name}")
         return folder
 
     def _live_page_for(self, name: str) -> LivePage:
         """Return the page of a run in progress. It becomes the report when the run has ended or was killed."""
         if (name, None) not in self._live:
             folder = self._run_folder(name)
-            run = GrowingRun(HistoryTail.for_run(folder).read_new_events, self._clock)
+            run = GrowingRun(HistoryTail.for_run(folder).read_new_events, self._clock, render=kind_of(folder).render_live)
             live = LivePage(run, lambda: None if self._index.is_in_progress(name) else _read_run_file(folder, "report.html"))
             self._cache_live_page((name, None), live, None)
         return self._live[name, None][0]
@@ -108,7 +101,7 @@ class ReportSite:
             return live
         folder = self._run_folder(name)
         started = Replay(History.read(folder / HISTORY_FILE).events, self._clock, speed)
-        run = GrowingRun(started.read_due_events, self._clock, REPLAY_CPU_FACTOR)
+        run = GrowingRun(started.read_due_events, self._clock, REPLAY_CPU_FACTOR, render=kind_of(folder).render_live)
         live = LivePage(run, lambda: _read_run_file(folder, "report.html") if started.finished else None, f"replay, {speed:g}\u00d7")
         self._cache_live_page((name, speed), live, started)
         return live
@@ -120,12 +113,11 @@ class ReportSite:
             del self._live[next(iter(self._live))]
 
     def _diff_reply(self, query: Mapping[str, str]) -> HttpReply:
-        sides = []
-        for letter in "AB":
-            if (folder := self._index.folder_of(query.get(letter.lower(), ""))) is None:
-                return _error_page("To compare two runs use /diff?a=RUN&b=RUN.")
-            sides.append(align_run(letter, display_name(folder.name), *read_and_judge(folder)))
-        return HttpReply(200, HTML_CONTENT_TYPE, diff.render_diff_page(*sides).encode())
+        first, second = (self._index.folder_of(query.get(letter, "")) for letter in "ab")
+        if first is None or second is None:
+            return _error_page("To compare two runs use /diff?a=RUN&b=RUN.")
+        _, page = compare_results(first, second)
+        return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
 
 
 def _read_run_file(folder: Path, file: str) -> bytes:
@@ -135,13 +127,7 @@ def _read_run_file(folder: Path, file: str) -> bytes:
             return stored.read()
     if file != "report.html":
         raise Refused(f"show {file}", f"the run {display_name(folder.name)} has no such file", "choose one from the list")
-    if is_shipper_fix(folder):
-        return render_fix_page(read_comparison(folder)).encode()
-    if is_shipper_test(folder):
-        test = read_shipper_test(folder)
-        return render_scorecard_page(test, judge_shipper_test(test), folder).encode()
-    history, verdict = read_and_judge(folder)
-    return page.render_report(history, verdict, find_control_run(folder, history)).encode()
+    return open_result(folder).page().encode()
 
 
 def _parse_replay_speed(query: Mapping[str, str]) -> float:

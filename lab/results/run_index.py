@@ -3,25 +3,21 @@
 import os
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 from urllib.parse import quote
 
-from lab.checkers.verdict import Verdict
+from lab.backends.stored_result import Listing
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused
 from lab.core.requests import REQUESTS_FILES
-from lab.core.stored import find_stored, open_stored, subfolders_with_file
-from lab.history.header import complete_header
-from lab.history.history import HISTORY_FILE, parse_event
+from lab.core.stored import find_stored, subfolders_with_file
+from lab.history.history import HISTORY_FILE
 from lab.history.tail import HistoryTail
-from lab.report.folder import refuse_shipper_test
+from lab.report.folder import display_name, read_header
 from lab.report.serve.live_metrics import LiveMetrics
+from lab.results import table
 from lab.shippers.fixes.results import RESULT_FILE
-from lab.shippers.proof.comparison import is_shipper_fix, read_result
-from lab.shippers.scorecard.history import is_shipper_test
-from lab.shippers.scorecard.judge import Scorecard
 
 ACTIVE_HISTORY_AGE_S_MAX = 15.0
 """A run is active if its history was written to within this time. The slowest probe writes every 10 s."""
@@ -41,17 +37,13 @@ CONTENT_TYPE_BY_RUN_FILE = {
 
 @dataclass(frozen=True, slots=True)
 class ListedRun:
-    """A row of the run list. `verdict`, or a shipper test's `scorecard`, is None until it is judged. `problem` is a read error."""
+    """Holds a row of the list. `problem` says why the folder cannot be read."""
 
     name: str
-    simulated: bool = False
-    verdict: Verdict | None = None
+    listing: Listing = field(default_factory=Listing)
     in_progress: bool = False
     files: tuple[str, ...] = ()
     problem: str = ""
-    is_shipper_test: bool = False
-    scorecard: Scorecard | None = None
-    fix_outcome: str = ""
 
     @property
     def title(self) -> str:
@@ -62,28 +54,6 @@ class ListedRun:
     def url_segment(self) -> str:
         """Return the name for use in a URL."""
         return quote(os.fsencode(self.name), safe="")
-
-
-def display_name(name: str) -> str:
-    """Return the name of a folder, with a replacement character for each invalid byte."""
-    return os.fsencode(name).decode(errors="replace")
-
-
-def read_header(folder: Path) -> dict[str, Any]:
-    """Read only the first event of the history in `folder`.
-
-    Raises:
-        Refused: it cannot be read, is damaged, is that of a shipper test, or is from a newer version of the lab.
-    """
-    refuse_shipper_test(folder)
-    path = folder / HISTORY_FILE
-    try:
-        with open_stored(path) as file:
-            header = parse_event(file.readline())
-    except (OSError, EOFError, ValueError) as error:
-        cause = (isinstance(error, OSError) and error.strerror) or f"its first line is not an event: {error}"
-        raise Refused(f"read the history {path}", cause, "restore the file, or make it readable") from error
-    return complete_header(header.fields, f"the history {path}")
 
 
 class RunIndex:
@@ -136,7 +106,7 @@ class RunIndex:
         return live_metrics
 
     def _run_folders(self) -> list[Path]:
-        return sorted({folder for name in (HISTORY_FILE, RESULT_FILE) for folder in subfolders_with_file(name, self._folder)})
+        return sorted({folder for name in {kind.main_file for kind in table.KINDS} for folder in subfolders_with_file(name, self._folder)})
 
     def _active_run_name(self) -> str | None:
         """Return the name of the active run. Unreadable runs are skipped."""
@@ -151,18 +121,9 @@ class RunIndex:
 
     @staticmethod
     def _read_listed_run(folder: Path, in_progress: bool) -> ListedRun:
-        is_test = is_shipper_test(folder)
         try:
-            fix = read_result(folder) if is_shipper_fix(folder) else None
-            simulated = not (is_test or fix) and read_header(folder).get("world") == "simulated"
+            listing = table.kind_of(folder).listing(folder)
             files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if find_stored(folder / name))
         except (LabError, OSError) as error:
             return ListedRun(folder.name, problem=str(getattr(error, "cause", error)))
-        if fix:
-            return ListedRun(folder.name, files=files, fix_outcome=fix.outcome)
-        verdict, scorecard = None, None
-        with suppress(OSError, ValueError):
-            text = (folder / "verdict.json").read_text(encoding="utf-8")
-            verdict, scorecard = (None, Scorecard.model_validate_json(text)) if is_test else (Verdict.from_json(text), None)
-        in_progress = in_progress and not (verdict or scorecard)
-        return ListedRun(folder.name, simulated, verdict, in_progress, files, is_shipper_test=is_test, scorecard=scorecard)
+        return ListedRun(folder.name, listing, in_progress and not listing.outcome, files)

@@ -21,7 +21,7 @@ from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
 from lab.report.fix_effect import cost_lines, describe_effect, growing_backlog_lines
-from lab.results.run_index import read_header
+from lab.report.folder import read_header
 from lab.runner.folder import INPUTS_FILE, choose_folder
 from lab.studies.study import completed_verdict
 
@@ -67,7 +67,7 @@ class FixTest:
         choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
         if folder := self.find_unfixed_run(out):
             console.line(f"The nodes get the caps of {folder}, which ran without the fix.")
-            return judging.judge(folder)
+            return judging.JudgedRun.read(folder)
         console.line(
             f"{self.unfixed.name} first runs without the fix, which gives the nodes their caps and is kept for an hour's further fixes."
         )

@@ -69,8 +69,8 @@ class RunRequest:
         unfixed: list[Verdict] = []
         caps_of = None
         if self.fix and self.world == "kind" and not self.target:
-            caps_of, _, verdict = self.fix.unfixed_run_on_kind(out, self.unfixed_command, console)
-            unfixed = [verdict]
+            control = self.fix.unfixed_run_on_kind(out, self.unfixed_command, console)
+            caps_of, unfixed = control.folder, [control.verdict]
         run = dispatch.run_experiment(self.experiment, self.world, out, self.command, console, self.target, caps_of=caps_of)
         if self.world == "sim":
             unfixed = self._simulate_unfixed(console, 1)

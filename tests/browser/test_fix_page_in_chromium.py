@@ -2,8 +2,7 @@
 
 import pytest
 
-from lab.shippers.proof.comparison import read_comparison
-from lab.shippers.proof.stored import write_fix_files
+from lab.shippers.proof.stored import JudgedFix
 from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page
 from tests.support.shipper_fixes import DIFF, store_fix
 
@@ -12,7 +11,7 @@ BACKGROUND = "line => getComputedStyle(line).backgroundColor"
 
 
 def address(folder, **changes):
-    write_fix_files(read_comparison(store_fix(folder, **changes)))
+    JudgedFix.read(store_fix(folder, **changes)).write_files()
     return (folder / "report.html").as_uri()
 
 

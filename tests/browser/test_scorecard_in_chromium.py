@@ -8,7 +8,7 @@ import pytest
 from lab.adapters.site import LocalSite, listen
 from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
-from lab.shippers.scorecard.stored import judge_folder, write_files
+from lab.shippers.scorecard.stored import judge_folder
 from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page
 from tests.browser.test_live_page_in_chromium import MAIN_TEXT, SteppedClock
 from tests.support import histories
@@ -32,7 +32,7 @@ FAULT_IS_SHADED = """() => {
 @pytest.fixture
 def folder(tmp_path):
     stored = store(tmp_path / "run", OUTCOMES, shippers=SHIPPERS, accepted=["backlog"])
-    write_files(judge_folder(stored))
+    judge_folder(stored).write_files()
     return stored
 
 

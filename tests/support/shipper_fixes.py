@@ -2,7 +2,7 @@
 
 from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult, Pair, TriedFix
 from lab.shippers.results import Cost
-from lab.shippers.scorecard.stored import judge_folder, write_files
+from lab.shippers.scorecard.stored import judge_folder
 from tests.support.shipper_tests import FLUENT_BIT, outcome, store
 
 DIFF = (
@@ -48,7 +48,7 @@ def store_fix(folder, outcomes=OUTCOMES, **changes):
     """Store a fix that is partial, unless `changes` replaces fields of its result."""
     folder.mkdir(exist_ok=True)
     shippers = tuple(FLUENT_BIT.model_copy(update={"name": name}) for name in ("without-one", "agent-a", "agent-b"))
-    write_files(judge_folder(store(folder / "test-1", outcomes, shippers=shippers)))
+    judge_folder(store(folder / "test-1", outcomes, shippers=shippers)).write_files()
     fields = {"outcome": "partly fixed", "name": "agent", "command": "lab shipper fix ./chart", "diff": DIFF, "fixes": FIXES}
     fields |= {"test": "test-1", "original": "agent-a", "patched": "agent-b", "buffer_bytes": 10**9}
     (folder / RESULT_FILE).write_text(FixResult(**fields | changes).model_dump_json())

@@ -12,7 +12,7 @@ import pytest
 
 from lab import api
 from lab.adapters.kubeconfig import Context
-from lab.backends.judging import judge
+from lab.backends.judging import JudgedRun
 from tests.support import histories
 
 pytest_plugins = "pytester"
@@ -41,7 +41,7 @@ def test_a_stored_run_gives_its_verdict_links_and_series(stored: Path) -> None:
 
 def test_a_missing_sample_is_not_a_number(stored: Path) -> None:
     run = api.open_run(stored)
-    missing = sum(event["value"] is None for event in run._history.events_of("sample"))
+    missing = sum(event["value"] is None for event in run.history.events_of("sample"))
     values = [one.value for name in run.series_names() for one in run.series(name).values()]
     assert missing > 0
     assert sum(int(np.isnan(each).sum()) for each in values) == missing
@@ -138,7 +138,7 @@ def test_the_api_and_the_plugin_run_on_an_existing_cluster(
     monkeypatch.setattr("lab.adapters.kubeconfig.resolve_context", lambda name, _: Context(name, "/kubeconfig", "https://127.0.0.1:1"))
     monkeypatch.setattr("lab.backends.existing.remote.deployed", lambda target, *_: nullcontext(installs.append(target)))
     monkeypatch.setattr(
-        "lab.backends.existing.runner.run", lambda _, experiment, *__: expected.append(experiment.expected) or judge(stored)
+        "lab.backends.existing.runner.run", lambda _, experiment, *__: expected.append(experiment.expected) or JudgedRun.read(stored)
     )
     api.run("cascade", context="staging", images_from="registry.example/team")
     pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3], context="other")')

@@ -13,8 +13,7 @@ from lab.core.errors import LabError
 from lab.core.stored import subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
 from lab.report.chain_figures import FIGURES, format_figure
-from lab.report.folder import read_and_judge
-from lab.results.run_index import display_name, read_header
+from lab.report.folder import display_name, read_and_judge, read_header
 
 TIME_APART_S_MAX = 24 * 3600.0
 """A control must be at most this far away in time, because a machine may be faster or slower on another day."""

@@ -10,7 +10,6 @@ from lab.checkers.run_times import RunTimes
 from lab.core.clock import Clock
 from lab.history.history import Event, History
 from lab.report.run.state import RunTracker
-from lab.shippers.results import PLAN_EVENT
 
 JUDGING_CPU_SHARE = 0.005
 """Judging may use this share of one core, a tenth of the lab's own budget. A higher share shows links sooner but disturbs the probes."""
@@ -18,6 +17,8 @@ JUDGING_PAUSE_S_MIN = 2.0
 """Most probes write every two seconds, so judging more often would find little that is new."""
 REPLAY_CPU_FACTOR = 20.0
 """A replay measures nothing, so it may use this many times the CPU. Its links then appear on time even at a high speed."""
+LiveRenderer = Callable[[History, str, str], tuple[str, str]]
+"""A renderer gets the events so far, the page's label and its version. It returns the page, and the parts that a browser replaces."""
 
 
 class GrowingRun:
@@ -28,6 +29,7 @@ class GrowingRun:
         clock: paces the judging.
         cpu_factor: multiplies every CPU budget.
         on_judged: receives the links after each judgement.
+        render: renders the page if the events are not those of an experiment. There are then no links and no state to track.
     """
 
     def __init__(
@@ -36,8 +38,10 @@ class GrowingRun:
         clock: Clock,
         cpu_factor: float = 1.0,
         on_judged: Callable[[Sequence[LinkResult]], None] = lambda _: None,
+        render: LiveRenderer | None = None,
     ) -> None:
         self.read_events = read_events
+        self.render = render
         self.clock = clock
         self.cpu_factor = cpu_factor
         self.lock = threading.RLock()
@@ -47,11 +51,6 @@ class GrowingRun:
         self._on_judged = on_judged
         self._judged_events = 0
         self._judge_at_s = clock.now_s()
-
-    @property
-    def is_shipper_test(self) -> bool:
-        """Return whether the events are those of a shipper test, which has no links and no state to track."""
-        return self.history.first_event(PLAN_EVENT) is not None
 
     def update(self, *, force: bool = False) -> float:
         """Read the new events, and judge the links if the CPU budget allows it or `force` is set.
@@ -65,7 +64,7 @@ class GrowingRun:
         with self.lock:
             events = self.read_events()
             self.history.extend(events)
-            if self.is_shipper_test:
+            if self.render:
                 return JUDGING_PAUSE_S_MIN
             for event in events:
                 self.tracker.observe(event)

@@ -13,15 +13,12 @@ from dataclasses import dataclass
 from lab.history.history import History
 from lab.report.panels import points_to_append
 from lab.report.run import page
-from lab.report.serve.growing_run import GrowingRun
-from lab.shippers.results import PLAN_EVENT
-from lab.shippers.scorecard.history import shipper_test_of
-from lab.shippers.scorecard.page import render_live_scorecard
+from lab.report.serve.growing_run import GrowingRun, LiveRenderer
 
 RENDERING_CPU_SHARE = 0.003
 """Full renderings may use this share of one core. Between them the charts grow by appended samples, which costs much less."""
-SHIPPER_TEST_CPU_SHARE, SHIPPER_TEST_PAUSE_S_MAX = 0.02, 10.0
-"""The page of a shipper test is rendered again as often as this share of one core allows, but at least every 10 s."""
+OWN_PAGE_CPU_SHARE, OWN_PAGE_PAUSE_S_MAX = 0.02, 10.0
+"""A page with its own renderer is rendered again as often as this share of one core allows, but at least every 10 s."""
 VIEWERS_AT_FULL_RATE_MAX = 4
 """With more viewers than this, a run in progress is updated every two seconds instead of every second, to stay below 2 % of a core."""
 VIEWER_TIMEOUT_S = 20.0
@@ -100,8 +97,8 @@ class LivePage:
             self._report, self._update = report, b'"ended":true'
             self._page_json = json.dumps(report.decode(errors="replace")).encode()
             return
-        if run.is_shipper_test:
-            self._render_shipper_test(now_s)
+        if run.render and run.history.events:
+            self._render_with(run.render, now_s)
             return
         view = page.PartialRun(run.history, run.tracker.snapshot(0.0), run.links, self._label)
         if now_s >= self._render_at_s or view.axis != self._axis:
@@ -112,18 +109,18 @@ class LivePage:
         self._update = f'"version":"{self._version}","parts":{parts},"shades":{shades},"samples":[{",".join(self._batches)}]'.encode()
         self._second = int(now_s)
 
-    def _render_shipper_test(self, now_s: float) -> None:
+    def _render_with(self, render: LiveRenderer, now_s: float) -> None:
         """Render the whole page whenever the CPU budget allows it. Its charts are few, so no samples are appended in between."""
         self._second = int(now_s)
-        if self._axis == PLAN_EVENT and now_s < self._render_at_s:
+        if self._axis is render and now_s < self._render_at_s:
             return
         started_s = time.thread_time()
-        self._version, self._axis = f"{now_s:.3f}", PLAN_EVENT
-        html, parts = render_live_scorecard(shipper_test_of(self._run.history), self._label, self._version)
+        self._version, self._axis = f"{now_s:.3f}", render
+        html, parts = render(self._run.history, self._label, self._version)
         self._page, self._page_json = html.encode(errors="replace"), json.dumps(html).encode()
         self._update = f'"version":"{self._version}","parts":{json.dumps(parts)},"shades":[],"samples":[]'.encode()
-        pause_s = (time.thread_time() - started_s) / (SHIPPER_TEST_CPU_SHARE * self._run.cpu_factor)
-        self._render_at_s = now_s + min(pause_s, SHIPPER_TEST_PAUSE_S_MAX)
+        pause_s = (time.thread_time() - started_s) / (OWN_PAGE_CPU_SHARE * self._run.cpu_factor)
+        self._render_at_s = now_s + min(pause_s, OWN_PAGE_PAUSE_S_MAX)
 
     def _render_full_page(self, view: page.PartialRun, now_s: float) -> None:
         started_s = time.thread_time()

@@ -1,6 +1,5 @@
 """Reads the folder of `lab shipper fix`, and puts the original deployment beside the patched one."""
 
-import os
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -41,11 +40,6 @@ class Comparison:
     def kept(self) -> ShipperVerdict | None:
         """Return the verdict on the deployment that the user is left with."""
         return self.sides[-1 if self.has_patch else 0] if self.sides else None
-
-
-def is_shipper_fix(folder: Path) -> bool:
-    """Return whether `lab shipper fix` has stored its result in the folder."""
-    return os.path.isfile(folder / RESULT_FILE)  # noqa: PTH113  # Path.is_file raises for a folder that cannot be read.
 
 
 def read_result(folder: Path) -> FixResult:

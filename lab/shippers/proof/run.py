@@ -27,7 +27,7 @@ from lab.shippers.proof.pairs import (
 from lab.shippers.proof.plan import FixPlan
 from lab.shippers.run import on_kind as shipper_test
 from lab.shippers.scorecard.judge import Scorecard
-from lab.shippers.scorecard.stored import judge_folder, write_files
+from lab.shippers.scorecard.stored import judge_folder
 
 FOLDER_NAME = "shipper-fix"
 FIRST_TEST, SECOND_TEST = "test-1", "test-2"
@@ -93,7 +93,8 @@ def _run_test(plan: FixPlan, versions: Versions, folder: Path, console: LabConso
     outcome = shipper_test.execute(plan.test_of(versions), folder, console, live_page=True)
     if outcome.error:
         raise outcome.error
-    write_files(judged := judge_folder(folder))
+    judged = judge_folder(folder)
+    judged.write_files()
     return judged.scorecard
 
 

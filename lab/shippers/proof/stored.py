@@ -1,39 +1,57 @@
 """Writes the files of a stored `lab shipper fix`, and prints its result."""
 
+import os
+from dataclasses import dataclass
 from pathlib import Path
+from typing import Self
 
-from lab.core.errors import Refused
+from lab.backends.stored_result import Files, Listing, StoredResult
 from lab.live.console import LabConsole
-from lab.shippers.fixes.results import EXIT_CODES
-from lab.shippers.proof.comparison import Comparison, read_comparison
+from lab.shippers.fixes.results import EXIT_CODES, RESULT_FILE
+from lab.shippers.proof.comparison import Comparison, read_comparison, read_result
 from lab.shippers.proof.markdown import render_fix_markdown
 from lab.shippers.proof.page import render_fix_page
 from lab.shippers.proof.terminal import fix_lines
-from lab.shippers.scorecard.stored import write_into
 
 
-def write_fix_files(comparison: Comparison) -> None:
-    """Write summary.md and report.html.
+@dataclass(frozen=True, eq=False)
+class JudgedFix(StoredResult):
+    """Holds a stored shipper fix. `comparison.result` has the fields of fix.json, and `comparison.sides` the verdicts of its test."""
 
-    Raises:
-        Refused: a file cannot be written.
-    """
-    write_into(comparison.folder, {"summary.md": render_fix_markdown(comparison), "report.html": render_fix_page(comparison)})
+    comparison: Comparison
+    title = "shipper fix"
+    main_file = RESULT_FILE
+    alternative = "name one of the tests in it"
 
+    @classmethod
+    def is_in(cls, folder: Path) -> bool:
+        return os.path.isfile(folder / RESULT_FILE)  # noqa: PTH113  # Path.is_file raises for a folder that cannot be read.
 
-def finish_fix(folder: Path, console: LabConsole) -> int:
-    """Read a stored fix, write its files, print its result, and return its exit code. A file that cannot be written is reported.
+    @classmethod
+    def read(cls, folder: Path) -> Self:
+        return cls(folder, read_comparison(folder))
 
-    Raises:
-        Refused: fix.json or the deciding test is missing or damaged.
-    """
-    comparison = read_comparison(folder)
-    for pieces in fix_lines(comparison):
-        console.styled_line(pieces)
-    try:
-        write_fix_files(comparison)
-    except Refused as error:
-        console.error(error)
-    else:
-        console.line(f"report: {folder / 'report.html'}", f"for a pull request: {folder / 'summary.md'}")
-    return EXIT_CODES[comparison.result.outcome]
+    @classmethod
+    def listing(cls, folder: Path) -> Listing:
+        outcome = read_result(folder).outcome
+        return Listing(cls.title, outcome, {"fixed": "quiet", "no loss": "quiet", "no fix": "fired"}.get(outcome, "unknown"))
+
+    @property
+    def exit_code(self) -> int:
+        return EXIT_CODES[self.comparison.result.outcome]
+
+    def summary(self) -> str:
+        return "\n".join("".join(text for text, _ in pieces) for pieces in fix_lines(self.comparison)).strip()
+
+    def page(self) -> str:
+        return render_fix_page(self.comparison)
+
+    def files(self) -> Files:
+        yield "summary.md", render_fix_markdown(self.comparison)
+
+    def print_result(self, console: LabConsole) -> None:
+        for pieces in fix_lines(self.comparison):
+            console.styled_line(pieces)
+
+    def print_paths(self, console: LabConsole) -> None:
+        console.line(f"report: {self.report}", f"for a pull request: {self.folder / 'summary.md'}")

@@ -26,7 +26,8 @@ from lab.runner.run import RunOutcome
 from lab.runner.watchdog_client import Watchdog
 from lab.shippers.planning.plan import PlannedTest
 from lab.shippers.run.execute import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
-from lab.shippers.scorecard.stored import finish_shipper_test
+from lab.shippers.scorecard.page import render_live_scorecard
+from lab.shippers.scorecard.stored import judge_folder
 from lab.shippers.testbed import Testbed
 
 
@@ -62,7 +63,7 @@ class _KindLab:
     def opened(self, folder: Path) -> None:
         if self._live_page:
             with contextlib.suppress(LabError):  # The test goes on without its live page.
-                self._resources.enter_context(monitor_run(folder, lambda _: None))
+                self._resources.enter_context(monitor_run(folder, lambda _: None, render_live_scorecard))
 
     def install(self, meanwhile: Callable[[], None]) -> None:
         deployments.install(self._console, self.cluster, self._shippers, meanwhile)
@@ -87,9 +88,9 @@ def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: 
     """
     outcome = execute(test, out, console, live_page=live_page)
     if outcome.error is None:
-        return outcome.folder, finish_shipper_test(outcome.folder, console)
+        return outcome.folder, judge_folder(outcome.folder).finish(console)
     with contextlib.suppress(LabError):  # This must not hide the test's own error.
-        finish_shipper_test(outcome.folder, console)
+        judge_folder(outcome.folder).finish(console)
     raise outcome.error
 
 

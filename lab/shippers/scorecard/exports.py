@@ -1,6 +1,6 @@
 """Exports a shipper test as JUnit and as CSV."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
 from lab.core.spreadsheet import csv_text
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
@@ -55,6 +55,3 @@ def export_csv(test: ShipperTest, card: Scorecard) -> dict[str, bytes]:
         "scorecard.csv": csv_text(("shipper", "scenario", "outcome", *Count.model_fields), counts).encode(),
         "lines.csv": csv_text(("at_s", "shipper", "scenario", "written", "arrived"), samples).encode(),
     }
-
-
-EXPORTERS_BY_FORMAT: Mapping[str, Callable[[ShipperTest, Scorecard], dict[str, bytes]]] = {"junit": export_junit, "csv": export_csv}

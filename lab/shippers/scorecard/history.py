@@ -6,23 +6,13 @@ from typing import TypeVar
 from pydantic import BaseModel, ValidationError
 
 from lab.core.errors import Refused
-from lab.core.stored import open_stored
 from lab.history.header import FORMAT
-from lab.history.history import HISTORY_FILE, Event, History, parse_event
+from lab.history.history import HISTORY_FILE, Event, History
 from lab.shippers import results
 from lab.shippers.results import AddedRound, Exploration, LinesSample, Mark, Plan, ScenarioResult, Scrape, ShipperTest, Status
 
 Model = TypeVar("Model", bound=BaseModel)
 _END_STATUSES: dict[str, Status] = {"completed": "completed", "interrupted": "interrupted"}
-
-
-def is_shipper_test(folder: Path) -> bool:
-    """Return whether the folder has the history of a shipper test. Only its first line is read."""
-    try:
-        with open_stored(folder / HISTORY_FILE) as file:
-            return parse_event(file.readline()).kind == results.PLAN_EVENT
-    except (OSError, ValueError, EOFError):
-        return False
 
 
 def read_shipper_test(folder: Path) -> ShipperTest:

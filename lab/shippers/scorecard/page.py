@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from lab.history.history import Sample
+from lab.history.history import History, Sample
 from lab.report.panels import NODE_COLOURS, ChartLine, Panel
 from lab.report.run import chain
 from lab.report.run.board import format_minutes_seconds
@@ -15,6 +15,7 @@ from lab.report.run.shippers import DEPLOYMENT_NOTE_HEADINGS
 from lab.report.template import render_template
 from lab.shippers.results import LinesSample, PlannedScenario, ShipperTest
 from lab.shippers.scorecard import wording
+from lab.shippers.scorecard.history import shipper_test_of
 from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict, judge_shipper_test
 
 TIME_AXIS_LABEL = "seconds since the first line"
@@ -28,8 +29,9 @@ def render_scorecard_page(test: ShipperTest, card: Scorecard, folder: Path) -> s
     return _render(test, card, None, wording.fix_commands(test.plan, card, folder))[0]
 
 
-def render_live_scorecard(test: ShipperTest, label: str, version: str) -> tuple[str, str]:
+def render_live_scorecard(history: History, label: str, version: str) -> tuple[str, str]:
     """Return the page of a test in progress, and the parts of it that a browser replaces in place."""
+    test = shipper_test_of(history)
     return _render(test, judge_shipper_test(test), {"label": label, "version": version}, {})
 
 

@@ -45,7 +45,7 @@ def runs(monkeypatch):
         return JudgedRun(folder, *story.judged())
 
     monkeypatch.setattr("lab.backends.dispatch.run_experiment", run)
-    monkeypatch.setattr("lab.backends.judging.judge", lambda folder: JudgedRun(folder, *histories.cascade().judged()))
+    monkeypatch.setattr("lab.backends.judging.JudgedRun.read", lambda folder: JudgedRun(folder, *histories.cascade().judged()))
     return made
 
 

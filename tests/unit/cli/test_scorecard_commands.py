@@ -19,7 +19,7 @@ from lab.core.errors import Refused
 from lab.live.console import LabConsole
 from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
-from lab.shippers.scorecard.stored import finish_shipper_test
+from lab.shippers.scorecard.stored import judge_folder
 from tests.support.fakes import FakeClock
 from tests.support.shipper_tests import FLUENT_BIT, outcome, store
 
@@ -47,7 +47,7 @@ def finish(folder):
     console.rich = Console(
         file=io.StringIO(), force_terminal=True, color_system="standard", no_color=False, soft_wrap=True, highlight=False
     )
-    return finish_shipper_test(folder, console), console.rich.file.getvalue()
+    return judge_folder(folder).finish(console), console.rich.file.getvalue()
 
 
 def lab(*arguments):

@@ -9,7 +9,6 @@ from fake_testbed import Habits
 
 from lab.logs.deployment import RateLimit
 from lab.shippers.scenarios.table import SCENARIOS
-from lab.shippers.scorecard.stored import write_files
 from lab.shippers.scorecard.wording import remarks
 
 NEW = [scenario.name for scenario in SCENARIOS if scenario.selection == "thorough" and not any(step.needs for step in scenario.steps)]
@@ -137,7 +136,7 @@ def test_rate_limit_excuses_a_fast_step_among_slow_ones(tmp_path):
 def test_exploration_finds_a_loss_shortens_it_and_its_file_repeats_it(tmp_path, seed):
     habits = {"it": Habits(rereads_logs=True, retry_pause_s=10)}
     judged = Lab(habits).run(tmp_path / "explore", explore_minutes=30, seed=seed)
-    write_files(judged)
+    judged.write_files()
     *_, last = judged.test.plan.scenarios
     outage, removal, restart = last.steps
     assert (outage in {"cut-off", "refuse-connections"}, removal in {"delete-pods", "run-short-lived-pods"}) == (True, True)
@@ -193,7 +192,7 @@ def test_cost_has_the_peaks_and_the_burst_as_a_multiple_of_the_control(tmp_path)
 def test_each_limit_on_the_cost_fails_a_test_without_loss(tmp_path, limit, failed):
     judged = Lab({"it": Habits()}).run(tmp_path, "refused", **limit)
     assert ([name for name, one in cost(judged).items() if one.outcome == "failed"], judged.scorecard.exit_code) == (failed, len(failed))
-    write_files(judged)
+    judged.write_files()
     assert (judged.folder / "junit.xml").read_text().count("<failure") == len(failed)
 
 
