@@ -4,11 +4,12 @@ from pathlib import Path
 
 from lab.adapters.kubeconfig import kubectl
 from lab.logs.deployment import ShipperInput
+from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import read_input
 from lab.shippers.fixes.changes import render_with
 from lab.shippers.fixes.charts.values import edit_chart
 from lab.shippers.fixes.config import read_config
-from lab.shippers.fixes.edits import AddVolume, ConfigEdit
+from lab.shippers.fixes.edits import AddVolume
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.check import differences
 from tests.support.shipper_inputs import HELM

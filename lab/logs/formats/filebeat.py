@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import partial, reduce
+from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from lab.logs import writer_pods
@@ -10,24 +11,38 @@ from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, hide, in_base64, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
 from lab.logs.formats.reader import Reader
-from lab.logs.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config, yaml_tree
+from lab.logs.formats.text import Text, listed, located, mistake, section, sections, where, yaml_config, yaml_tree
 from lab.logs.formats.tls import tls_settings
+from lab.logs.formats.tree import Setting, Syntax
 
+OVERRIDE, DATA_OPTIONS = "-E", ("--path.data", "-path.data")
+INPUTS = "enabled inputs"
 _HOME = "/usr/share/filebeat"
-_FILE_INPUTS = ("filestream", "log", "container")
+FILE_INPUTS = ("filestream", "log", "container")
 _DROPPING_PROCESSORS = ("drop_event", "rate_limit")
-_CONTAINER_LOGS = "/var/log/containers/*.log"
+DEFAULT_HINTS_INPUT = {
+    "type": "filestream",
+    "id": "kubernetes-container-logs-${data.kubernetes.container.id}",
+    "paths": ["/var/log/containers/*-${data.kubernetes.container.id}.log"],
+    "parsers": [{"container": {"stream": "all"}}],
+    "prospector.scanner.symlinks": True,
+}
+"""Filebeat 9 starts this input for each container, unless `hints.default_config` has other settings than `enabled`."""
 _OLD_IMAGE = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")
 _FLUSH_S_BY_PRESET = {"balanced": 10.0, "throughput": 5.0, "scale": 20.0, "latency": 1.0}
 """A preset of the Elasticsearch output overrides the queue's flush time-out."""
-_KEY_DOTS_MAX = 4
-"""The lab reads no setting that is deeper than `queue.mem.flush.timeout` or `filebeat.config.inputs.path`."""
+_KEY_DOTS_MAX = 5
+"""The lab reads no setting that is deeper than `output.elasticsearch.queue.mem.flush.timeout`."""
 
 
-def _read(reader: Reader, paths: Sequence[str]) -> None:
-    overrides = [{Text(key, "-E"): Text(value, "-E")} for key, _, value in (option.partition("=") for option in reader.options("-E"))]
-    files = [file for path in paths for file in reader.open(path)]
-    tree: dict[str, Any] = reduce(merge, map(_nested, [*map(yaml_config, files), *overrides]), {})
+def _read(reader: Reader, paths: Sequence[str]) -> Setting:
+    """Return the merged config. Its entry `INPUTS` lists the inputs that are turned on, wherever the config has them."""
+    root = Setting(Syntax(reader, lambda key: key.split(".", _KEY_DOTS_MAX), has_dotted_keys=True), paths[0])
+    for file in (file for path in paths for file in reader.open(path)):
+        root.load(yaml_config(file), file.path)
+    for key, _, value in (option.partition("=") for option in reader.options(OVERRIDE)):
+        root.below(Text(key, OVERRIDE)).load(Text(value, OVERRIDE), OVERRIDE, (key,))
+    tree = section(root.plain())
     for name, settings in section(tree, "output").items():
         if name == "kafka" and _enabled(reader, section(settings)):
             _kafka(reader, name, section(settings))
@@ -37,32 +52,19 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     if "id" in section(tree, "cloud") and not section(tree, "output"):
         place = Text("elasticsearch", where(tree["cloud"]))
         add_http_output(reader, place, {}, partial(_http, reader, place, {}, section(tree, "cloud")))
-    for settings in _inputs(reader, section(tree, "filebeat"), [*reader.options("--path.config", "-path.config"), _HOME][0]):
-        if _enabled(reader, settings):
-            _input(reader, settings)
+    inputs = _inputs(reader, root["filebeat"], [*reader.options("--path.config", "-path.config"), _HOME][0])
+    root.below(INPUTS).children = dict(enumerate(one for one in inputs if one.children and one["enabled"].flag(default=True)))
+    for one in root[INPUTS]:
+        _input(reader, section(one.plain()))
     _processors(reader, tree.get("processors"))
-    data = [*reversed(reader.options("--path.data", "-path.data")), section(tree, "path").get("data"), f"{_HOME}/data"]
+    data = [*reversed(reader.options(*DATA_OPTIONS)), section(tree, "path").get("data"), f"{_HOME}/data"]
     reader.keeps_state(folder=_with_paths(next(filter(None, data)), _HOME))
     for own in (section(tree, "queue", "disk").get("path"), section(tree, "filebeat", "registry").get("path")):
         reader.keeps_state(folder=own if isinstance(own, str) and own.startswith("/") else None)
     reader.holds_lines(reader.seconds(section(tree, "queue", "mem", "flush").get("timeout"), 10.0))
     if _enabled(reader, section(tree, "http"), default=False):
         reader.settings.metrics_port = reader.port(section(tree, "http").get("port"), 5066)
-
-
-def _nested(tree: Any) -> Any:
-    """Expand keys with dots, which Filebeat treats like nested keys."""
-    if isinstance(tree, list):
-        return [_nested(item) for item in tree]
-    if not isinstance(tree, dict):
-        return tree
-    result: dict[str, Any] = {}
-    for key, value in tree.items():
-        entry = _nested(value)
-        for part in reversed(key.split(".", _KEY_DOTS_MAX)):
-            entry = {Text(part, where(key)): entry}
-        result.update(merge({name: result[name] for name in entry if name in result}, entry))
-    return result
+    return root
 
 
 def _enabled(reader: Reader, settings: dict[str, Any], *, default: bool = True) -> bool:
@@ -75,31 +77,33 @@ def _with_paths(raw: Any, config_folder: str) -> Text:
     return Text(re.sub(r"\$\{(?:data|kubernetes)\.[^}]*\}", "*", text), where(raw))
 
 
-def _inputs(reader: Reader, filebeat: dict[str, Any], folder: str) -> Iterator[dict[str, Any]]:
-    yield from sections(filebeat.get("inputs"))
-    external = section(filebeat, "config", "inputs")
-    if "path" in external and _enabled(reader, external):
-        files: list[TextFile] = reader.open(_with_paths(external["path"], folder), folder)
-        yield from (settings for file in files for settings in sections(_nested(yaml_tree(file))))
-    for provider in sections(section(filebeat, "autodiscover").get("providers")):
-        reader.settings.components.add(f"providers.{reader.value(provider.get('type'))}")
+def _inputs(reader: Reader, filebeat: Setting, folder: str) -> Iterator[Setting]:
+    yield from filebeat["inputs"] if isinstance(filebeat["inputs"].value, list) else [filebeat["inputs"]]
+    external = filebeat["config"]["inputs"]
+    if external["path"].exists and external["enabled"].flag(default=True):
+        for file in reader.open(_with_paths(external["path"].value, folder), folder):
+            yield from Setting(filebeat.syntax, file.path).load(listed(yaml_tree(file)), file.path)
+    for provider in filebeat["autodiscover"]["providers"]:
+        reader.settings.components.add(f"providers.{provider['type'].text()}")
         yield from _discovered_inputs(reader, provider)
-    reader.settings.other_inputs += [reader.value(module.get("module")) for module in sections(filebeat.get("modules"))]
+    reader.settings.other_inputs += [reader.value(module["module"].value) for module in filebeat["modules"]]
 
 
-def _discovered_inputs(reader: Reader, provider: dict[str, Any]) -> Iterator[dict[str, Any]]:
+def _discovered_inputs(reader: Reader, provider: Setting) -> Iterator[Setting]:
     """Yield the inputs that autodiscover starts for a pod, and warn if it may start none for the lab's pods."""
-    templates, hints = sections(provider.get("templates")), section(provider, "hints")
-    yield from (settings for template in templates for settings in sections(template.get("config")))
-    if _enabled(reader, hints, default=False):
-        place = where(hints)
-        default = {"type": Text("filestream", place), "paths": Text(_CONTAINER_LOGS, place)} | section(hints, "default_config")
-        if _enabled(reader, default):
-            yield default if "default_config" in hints else default | {"symlinks": "true"}
+    templates, hints = sections(provider["templates"].plain()), provider["hints"]
+    yield from (one for template in provider["templates"] for one in template["config"])
+    if hints["enabled"].flag():
+        default = hints["default_config"]
+        is_on, own = default["enabled"].flag(default=True), {key: one for key, one in default.children.items() if key != "enabled"}
+        if is_on or not templates:  # A pod's annotation turns this input on, even if it is off by default.
+            built_in = Setting(default.syntax, default.file, is_written=False)
+            built_in.load(located(DEFAULT_HINTS_INPUT, where(hints.plain())), default.file, default.path)
+            yield replace(default, children={key: built_in[key] for key in ("type", "paths")} | own) if own else built_in
+        if is_on:
             return
         if not templates:
-            reader.settings.needed_annotation = Text("co.elastic.logs/enabled", where(hints["default_config"]))
-            yield default | {"enabled": "true"}
+            reader.settings.needed_annotation = Text("co.elastic.logs/enabled", where(default.plain()))
     if templates and all("condition" in template for template in templates):
         reader.settings.warnings.append(
             f"Each autodiscover template has a condition ({where(templates)}). "
@@ -110,7 +114,7 @@ def _discovered_inputs(reader: Reader, provider: dict[str, Any]) -> Iterator[dic
 def _input(reader: Reader, settings: dict[str, Any]) -> None:
     kind = reader.value(settings.get("type"), default="log")
     reader.settings.components.add(f"inputs.{kind}")
-    if kind not in _FILE_INPUTS:
+    if kind not in FILE_INPUTS:
         reader.settings.other_inputs.append(kind)
         return
     if kind != "filestream" and not _OLD_IMAGE.search(reader.image) and not reader.flag(settings.get("allow_deprecated_use")):

@@ -11,12 +11,13 @@ from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_lines, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in
 from lab.logs.formats.reader import Reader
-from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, where, yaml_config
+from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, yaml_config
 from lab.logs.formats.tls import tls_settings
+from lab.logs.formats.tree import Setting, Syntax
 
-Section = tuple[str, dict[str, Any]]
-"""This is a section's kind, such as `input`, and its settings by lower-case key. A repeated key has a list."""
-_LOCAL_OUTPUTS = ("stdout", "null", "file", "counter", "flowcounter", "prometheus_exporter")
+Section = tuple[str, Setting]
+"""This is a section's kind, such as `input`, and its settings."""
+LOCAL_OUTPUTS = ("stdout", "null", "file", "counter", "flowcounter", "prometheus_exporter")
 _HTTP_OUTPUTS: dict[str, tuple[OutputKind, int]] = {
     "es": ("opensearch", 9200),
     "opensearch": ("opensearch", 9200),
@@ -29,13 +30,14 @@ _HTTP_OUTPUTS: dict[str, tuple[OutputKind, int]] = {
 _TOKEN_SCHEMES = {"bearer_token": "Bearer", "splunk_token": "Splunk", "http_api_key": "ApiKey"}
 _DROPPING_FILTERS = ("grep", "throttle", "throttle_size", "sampling")
 _FILE_KEYS = ("parsers_file", "plugins_file", "streams_file", "upstream")
+_KINDS = ("input", "filter", "output")
 _LUA_DROP = re.compile(r"return\s+-1\b")
 
 
-def _read(reader: Reader, paths: Sequence[str]) -> None:
+def _read(reader: Reader, paths: Sequence[str]) -> Setting:
     folder = posixpath.dirname(paths[-1])
-    found = list(_include(reader, paths[-1], folder))
-    service = {key: value for kind, settings in found if kind == "service" for key, value in settings.items()}
+    root, found = _load(reader, paths[-1])
+    service = section(root["service"].plain())
     for kind, settings in found:
         name = reader.value(settings.get("name"))
         if kind in ("input", "filter", "output") and not name:
@@ -55,6 +57,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     reader.keeps_state(folder=service.get("storage.path"))
     if reader.flag(service.get("http_server")):
         reader.settings.metrics_port = reader.port(service.get("http_port"), 2020)
+    return root
 
 
 def _retry_pause_s(reader: Reader, service: dict[str, Any], output: dict[str, Any]) -> float:
@@ -65,49 +68,62 @@ def _retry_pause_s(reader: Reader, service: dict[str, Any], output: dict[str, An
     return min(cap_s, base_s * math.pow(2, min(reader.number(output.get("retry_limit"), 1.0), 32)))
 
 
-def _include(reader: Reader, name: Any, folder: str) -> Iterator[Section]:
-    for file in reader.open(name, folder):
-        yield from _yaml_sections(reader, file) if file.path.endswith((".yaml", ".yml")) else _classic_sections(reader, file, folder)
+def _load(reader: Reader, path: str) -> tuple[Setting, list[tuple[str, dict[str, Any]]]]:
+    """Return a tree with the merged `service` and the `inputs`, `filters` and `outputs` of all files, and the sections in their order."""
+    root, found = Setting(Syntax(reader, lambda key: [snake_case(key)]), path), []
+    for kind, setting in list(_include(root.syntax, path, posixpath.dirname(path))):
+        found += [(kind, section(setting.plain())), *(("filter", step) for step in sections(setting["processors"]["logs"].plain()))]
+        if kind == "service" and setting.exists:
+            root.children.setdefault(kind, setting).children.update(setting.children)
+        elif kind in _KINDS:
+            group = root.below(f"{kind}s").children
+            group[len(group)] = setting
+    return root, found
 
 
-def _classic_sections(reader: Reader, file: TextFile, folder: str) -> list[Section]:
+def snake_case(key: str) -> str:
+    """Return the usual spelling of a key. Fluent Bit accepts any letter case, and camel case in place of underscores."""
+    return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", key).lower()
+
+
+def _include(syntax: Syntax, name: Any, folder: str) -> Iterator[Section]:
+    for file in syntax.reader.open(name, folder):
+        yield from _yaml_sections(syntax, file) if file.path.endswith((".yaml", ".yml")) else _classic_sections(syntax, file, folder)
+
+
+def _classic_sections(syntax: Syntax, file: TextFile, folder: str) -> list[Section]:
+    """Return the sections of a file and of its includes, with the paths that they would have in YAML."""
     found: list[Section] = []
     for line in file.lines():
         key, value = [*line.split(None, 1), ""][:2]
         if key.upper() == "@INCLUDE":
-            found += _include(reader, Text(value, line.where), folder)
+            found += _include(syntax, Text(value, line.where), folder)
         elif key.upper() == "@SET":
             name, _, content = value.partition("=")
-            reader.defined[name.strip()] = Text(content.strip(), line.where)
+            syntax.reader.defined[name.strip()] = Text(content.strip(), line.where)
         elif header := re.fullmatch(r"\s*\[(\w+)\](\s*#.*)?", line):
-            found.append((header[1].lower(), {}))
+            kind = header[1].lower()
+            index = sum(other == kind and one.file == file.path for other, one in found)
+            path = ("pipeline", f"{kind}s", index) if kind in _KINDS else (kind,)
+            found.append((kind, Setting(syntax, file.path).load({}, file.path, path)))
         elif not found or not line[0].isspace():
             raise mistake(line, "this line is neither a [SECTION] nor a setting that is indented below one", "indent it, or correct it")
         elif not value:
             raise mistake(line, "this setting has no value", "write the key and the value on one line, with a space between them")
         else:
-            settings, text = found[-1][1], Text(value, line.where)
-            name = Text(key.lower(), line.where)
-            settings[name] = [*listed(settings.get(name)), text] if name in (*_FILE_KEYS, "header") else text
+            holder, text = found[-1][1], Text(value, line.where)
+            setting, is_repeatable = holder.below(Text(key, line.where)), key.lower() in (*_FILE_KEYS, "header", "rule")
+            setting.load([*listed(setting.value), text] if is_repeatable else text, holder.file, (*holder.path, key))
     return found
 
 
-def _yaml_sections(reader: Reader, file: TextFile) -> Iterator[Section]:
-    tree = _with_plain_keys(yaml_config(file))
-    reader.defined.update(section(tree, "env"))
-    for name in listed(tree.get("includes")):
-        yield from _include(reader, name, posixpath.dirname(file.path))
-    yield "service", _with_plain_keys(section(tree, "service"))
-    pipeline = _with_plain_keys(section(tree, "pipeline"))
-    for kind in ("input", "filter", "output"):
-        for settings in map(_with_plain_keys, sections(pipeline.get(f"{kind}s"))):
-            yield kind, settings
-            yield from (("filter", _with_plain_keys(step)) for step in sections(section(settings, "processors").get("logs")))
-
-
-def _with_plain_keys(settings: dict[str, Any]) -> dict[str, Any]:
-    """Write the keys as in the classic format. YAML configs may also use camel case."""
-    return {Text(re.sub(r"(?<=[a-z])(?=[A-Z])", "_", key).lower(), where(key)): value for key, value in settings.items()}
+def _yaml_sections(syntax: Syntax, file: TextFile) -> Iterator[Section]:
+    tree = Setting(syntax, file.path).load(yaml_config(file), file.path)
+    syntax.reader.defined.update(section(tree["env"].value))
+    for name in tree["includes"]:
+        yield from _include(syntax, name.value, posixpath.dirname(file.path))
+    yield "service", tree["service"]
+    yield from ((kind, one) for kind in _KINDS for one in tree["pipeline"][f"{kind}s"] if isinstance(one.value, dict))
 
 
 def _input(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
@@ -140,7 +156,7 @@ def _output(reader: Reader, name: Text, settings: dict[str, Any], service: dict[
     if name == "kafka":
         _kafka(reader, name, settings)
         reader.pauses_between_retries(_retry_pause_s(reader, service, settings))
-    elif name not in _LOCAL_OUTPUTS:
+    elif name not in LOCAL_OUTPUTS:
         add_http_output(reader, name, settings, lambda: _http(reader, name, settings, service))
 
 

@@ -5,6 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from lab.logs.formats.reader import Reader
+from lab.logs.formats.tree import Setting
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +20,7 @@ class Format:
         variable_pattern: matches a variable in a config, with the groups `name...` and optionally `default...`.
         config_options: the options that name a config file.
         default_config: the path of the config file if no option names one.
-        read: reads the config files at the given paths into the reader's settings.
+        read: reads the config files at the given paths into the reader's settings, and returns their tree if the lab can edit them.
         output_example: the shortest description of an output, for messages.
         image: the image for a config file that comes alone, if the program has no stock shipper.
         arguments: the arguments for that image.
@@ -38,7 +39,7 @@ class Format:
     variable_pattern: re.Pattern[str]
     config_options: tuple[str, ...]
     default_config: str
-    read: Callable[[Reader, Sequence[str]], None]
+    read: Callable[[Reader, Sequence[str]], Setting | None]
     output_example: str
     image: str = ""
     arguments: tuple[str, ...] = ()
@@ -49,7 +50,8 @@ class Format:
     base_options: tuple[str, ...] = ()
     working_folder_options: tuple[str, ...] = ()
 
-    def read_config(self, paths: Sequence[str], reader: Reader) -> None:
-        """Read a config as the reader's container would. The reader then has the results."""
-        self.read(reader, paths)
+    def read_config(self, paths: Sequence[str], reader: Reader) -> Setting | None:
+        """Read a config as the reader's container would, and return what `read` returns. The reader then has the results."""
+        tree = self.read(reader, paths)
         reader.look_up_other_variables()
+        return tree

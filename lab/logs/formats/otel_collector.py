@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from functools import partial, reduce
+from functools import partial
 from typing import Any
 
 from lab.logs.deployment import OutputKind
@@ -10,8 +10,9 @@ from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, no_stand_in, warn_of_old_protocol
 from lab.logs.formats.reader import Reader
-from lab.logs.formats.text import Text, TextFile, listed, merge, mistake, section, sections, where, yaml_config
+from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, where, yaml_config
 from lab.logs.formats.tls import tls_settings
+from lab.logs.formats.tree import Setting, Syntax
 
 _LOCAL_EXPORTERS = ("debug", "logging", "nop", "file")
 _HTTP_EXPORTERS: dict[str, OutputKind] = {
@@ -34,8 +35,11 @@ _Component = tuple[Text, Text, dict[str, Any]]
 """This is a component's type, its full name and its settings."""
 
 
-def _read(reader: Reader, paths: Sequence[str]) -> None:
-    tree: dict[str, Any] = reduce(merge, (_with_includes(reader, yaml_config(file)) for path in paths for file in reader.open(path)), {})
+def _read(reader: Reader, paths: Sequence[str]) -> Setting:
+    root = Setting(Syntax(reader), paths[0])
+    for file in (file for path in paths for file in reader.open(path)):
+        _load(root, file)
+    tree = section(root.plain())
     pipelines = section(tree, "service", "pipelines")
     logs = [section(pipeline) for name, pipeline in pipelines.items() if name.partition("/")[0] == "logs"]
     _exporters(reader, tree, logs)
@@ -47,6 +51,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     _service(reader, tree)
     for group in ("receivers", "processors", "exporters", "connectors", "extensions"):  # An unknown type fails even if it is unused.
         reader.settings.components |= {f"{group}.{name.partition('/')[0]}" for name in section(tree, group)}
+    return root
 
 
 def _exporters(reader: Reader, tree: dict[str, Any], logs: Sequence[dict[str, Any]]) -> None:
@@ -68,13 +73,13 @@ def _exporters(reader: Reader, tree: dict[str, Any], logs: Sequence[dict[str, An
             _kafka(reader, name, settings, route="")
 
 
-def _with_includes(reader: Reader, tree: Any) -> Any:
-    if isinstance(tree, dict):
-        return {key: _with_includes(reader, value) for key, value in tree.items()}
-    if isinstance(tree, str) and (match := _WHOLE_FILE.fullmatch(tree)):
-        files: list[TextFile] = reader.open(Text(match[1], where(tree)))
-        return _with_includes(reader, yaml_config(files[0])) if files else {}
-    return tree
+def _load(setting: Setting, file: TextFile) -> None:
+    """Merge a file into a setting, with the files that `${file:...}` includes."""
+    for one in list(setting.load(yaml_config(file), file.path).walk()):
+        if isinstance(one.value, str) and (match := _WHOLE_FILE.fullmatch(one.value)):
+            name, one.value = Text(match[1], where(one.value)), {}
+            for included in setting.syntax.reader.open(name)[:1]:
+                _load(one, included)
 
 
 def _components(tree: dict[str, Any], group: str, users: Sequence[dict[str, Any]]) -> Iterator[_Component]:

@@ -59,6 +59,13 @@ def where(value: object) -> str:
     return value.where if isinstance(value, Text) else ""
 
 
+def located(tree: Any, place: str) -> Any:
+    """Return a tree as if it were read at this place, with a `Text` for each key and each scalar."""
+    if isinstance(tree, dict):
+        return {Text(key, place): located(value, place) for key, value in tree.items()}
+    return [located(item, place) for item in tree] if isinstance(tree, list) else Text(str(tree), place)
+
+
 def mistake(place: object, cause: str, advice: str) -> Refused:
     """Return the error for a mistake at a value, or at a place that is given as plain text."""
     name = place if type(place) is str else where(place)
@@ -103,10 +110,10 @@ def yaml_config(file: TextFile) -> dict[str, Any]:
 def yaml_tree(file: TextFile) -> Any:
     """Return the first document of a YAML or JSON file, in which each key and each value is a `Text`."""
 
-    def located(node: Any) -> Text:
+    def text_of(node: Any) -> Text:
         return Text(node.value, file.at(node.start_mark.line + 1))
 
-    return next(iter(_parse(file, located, located)), None)
+    return next(iter(_parse(file, text_of, text_of)), None)
 
 
 def _parse(file: TextFile, value: Callable[[Any], Any], key: Callable[[Any], str]) -> list[Any]:

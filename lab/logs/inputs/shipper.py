@@ -15,6 +15,7 @@ from lab.logs.formats.reader import Reader, Surroundings, option_values
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.table import FORMATS, format_named, formats_of_config
 from lab.logs.formats.text import Text, TextFile, mistake
+from lab.logs.formats.tree import Setting
 from lab.logs.inputs.container import Container, projections
 from lab.logs.inputs.draft import Draft, pod_spec, title
 from lab.logs.inputs.other_program import OPTION_EXAMPLE, mounts_pod_logs, read_destinations
@@ -39,6 +40,7 @@ class FoundShipper:
     settings: Settings
     files: tuple[TextFile, ...]
     title: str = ""
+    tree: Setting | None = None
 
 
 def check_inputs_and_outputs(settings: Settings, config_format: Format, label: str) -> None:
@@ -159,12 +161,12 @@ def _read_config(container: Container, config_format: Format, image: str, *, kaf
         container.spec.get("workingDir", "/"),
         Surroundings(kafka_only, partial(shipper_at, container)),
     )
-    config_format.read_config(paths, reader)
+    tree = config_format.read_config(paths, reader)
     settings = reader.settings
     if assumed:
         settings.warnings.append(f"No argument names the config, so the lab assumes that the image starts with {assumed}.")
     check_inputs_and_outputs(settings, config_format, container.draft.label)
-    return FoundShipper(container, config_format.name, variables, settings, tuple(dict.fromkeys(reader.opened)))
+    return FoundShipper(container, config_format.name, variables, settings, tuple(dict.fromkeys(reader.opened)), tree=tree)
 
 
 def _mounted_main_config(container: Container, config_format: Format) -> str | None:

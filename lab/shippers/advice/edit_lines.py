@@ -4,8 +4,9 @@ from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
+from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, Edit, KeyPath, SetSecurityContext
+from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, Edit, SetSecurityContext
 from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.text.trees import value_at
 from lab.shippers.fixes.text.yaml_text import parse_yaml

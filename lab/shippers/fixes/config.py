@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from lab.logs.deployment import Object, ShipperInput
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.text import TextFile
+from lab.logs.formats.tree import Setting
 from lab.logs.inputs import selection
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.draft import Draft, identity, pod_spec
@@ -25,6 +26,7 @@ class ShipperConfig:
         files: the config files that the program reads, with the main file first.
         settings: what they say, with the lab's values for variables that are not set.
         variables: the variables that the program sees, with those of `--set`.
+        tree: the merged settings, or None if the lab cannot edit this program's config.
     """
 
     program: str
@@ -32,6 +34,13 @@ class ShipperConfig:
     files: tuple[TextFile, ...] = field(repr=False)
     settings: Settings = field(repr=False)
     variables: ContainerVariables = field(repr=False)
+    tree: Setting | None = field(repr=False)
+
+    @property
+    def root(self) -> Setting:
+        """Return the merged settings of a program that has rules."""
+        assert self.tree is not None
+        return self.tree
 
 
 def copy_draft(draft: Draft) -> Draft:
@@ -56,4 +65,4 @@ def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
     found = find_shipper(searched, source, kafka_only=False)
     daemonset: Object = next(item for item in own.objects if identity(item) == identity(found.container.workload))
     spec = next(one for one in pod_spec(daemonset)["containers"] if one["name"] == found.container.spec["name"])
-    return ShipperConfig(found.program, Container(own, daemonset, spec), found.files, found.settings, found.variables)
+    return ShipperConfig(found.program, Container(own, daemonset, spec), found.files, found.settings, found.variables, found.tree)

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal
 
-KeyPath = tuple[str | int, ...]
-"""This leads through mappings and lists to a value, with each key spelt as in the file."""
+from lab.logs.formats.tree import ConfigEdit
+
 Choice = Literal["root", "alpha-gate", "old-protocol", "resend"]
 CHOICES: Mapping[Choice, str] = {
     "root": "The shipper runs as root, so that it can write its state to a folder of the node.",
@@ -14,27 +14,6 @@ CHOICES: Mapping[Choice, str] = {
     "resend": "Every restart sends each container's current log file again: about 500 MiB for 100 half-full logs.",
 }
 """A fix with one of these costs is made only if the user allows it."""
-
-
-@dataclass(frozen=True, slots=True)
-class ConfigEdit:
-    """Changes one setting of a parsed config file.
-
-    A classic file of Fluent Bit has the same paths as its YAML form, such as `("service", "Flush")` and `("pipeline", "inputs", 0, "DB")`,
-    where the number counts the sections of that kind in this file.
-
-    Args:
-        file: the file's path in the container.
-        action: `set` replaces or creates the value and its missing parents, and `remove` deletes the key if it exists. `append` adds
-            the value to a list that lacks it, and creates the list if needed. `drop` deletes the value from a list.
-        path: the place of the value or the list.
-        value: a scalar, or a mapping or list of them.
-    """
-
-    file: str
-    action: Literal["set", "remove", "append", "drop"]
-    path: KeyPath
-    value: Any = None
 
 
 @dataclass(frozen=True, slots=True)

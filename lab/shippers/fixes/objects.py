@@ -8,11 +8,12 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.deployment import Object, ShipperInput
+from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.logs.inputs import selection
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.draft import Draft, identity, pod_spec, text_field, title
 from lab.shippers.fixes.config import ShipperConfig, copy_draft, read_config
-from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, Edit, KeyPath, PodEdit
+from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, Edit, PodEdit
 from lab.shippers.fixes.text.config_text import edit_config
 from lab.shippers.fixes.text.trees import Action, edit_tree, plain, same, value_at
 

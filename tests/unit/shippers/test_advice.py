@@ -4,12 +4,13 @@ import pytest
 
 from lab.live.console import terminal
 from lab.logs.deployment import ShipperInput
+from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import read_input
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.advice.edit_lines import edit_lines
 from lab.shippers.advice.syslog_ng import printed_fixes
 from lab.shippers.fixes.config import read_config
-from lab.shippers.fixes.edits import AddArgument, AddVolume, ConfigEdit, Fix, SetSecurityContext
+from lab.shippers.fixes.edits import AddArgument, AddVolume, Fix, SetSecurityContext
 from lab.shippers.fixes.rules.table import RULES
 from lab.shippers.planning import advice as shipper_advice
 from lab.shippers.planning import plan as shipper_plan

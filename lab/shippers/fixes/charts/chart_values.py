@@ -11,10 +11,10 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.formats.text import section, yaml_documents
+from lab.logs.formats.tree import KeyPath
 from lab.logs.inputs.chart import local_chart, render
 from lab.logs.inputs.manifests import objects_in, read_text_file
 from lab.logs.inputs.release import Release
-from lab.shippers.fixes.edits import KeyPath
 
 _KIND = "CascadeLabValues"
 _TEMPLATE = f"apiVersion: v1\nkind: {_KIND}\nvalues: {{{{ toJson .Values | toJson }}}}\n"

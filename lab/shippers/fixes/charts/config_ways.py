@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Any
 
 from lab.logs.formats.text import section
+from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.changes import NotExpressible
 from lab.shippers.fixes.charts.layers import FileChange, ValueChange, Values, Way
 from lab.shippers.fixes.charts.template_text import Source, Transfer, transfer
 from lab.shippers.fixes.charts.tree_search import as_texts, existing_part, has_path, nodes, shared_scalars
-from lab.shippers.fixes.edits import ConfigEdit, KeyPath
 from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.text.trees import value_at
 

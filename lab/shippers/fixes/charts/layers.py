@@ -6,10 +6,10 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Self
 
+from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
 from lab.shippers.fixes.charts.chart_values import ChartValues
 from lab.shippers.fixes.charts.tree_search import dotted, has_path
-from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.text.trees import Action, edit_tree, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
 

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
+from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.charts.layers import FileChange, ValueChange, Values, Way
 from lab.shippers.fixes.charts.template_text import edit_object
 from lab.shippers.fixes.charts.tree_search import dotted, nodes
-from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.text.trees import Action, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml
 

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.changes import NotExpressible
-from lab.shippers.fixes.edits import KeyPath
 
 Source = KeyPath | Path
 """This names a text: a value of a chart, or a file."""

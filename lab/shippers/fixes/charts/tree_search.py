@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from lab.shippers.fixes.edits import KeyPath
+from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.text.trees import has_key, value_at
 
 

@@ -17,6 +17,7 @@ from typing import Any
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import Object, ShipperInput
+from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import is_plain_chart, read_input
 from lab.logs.inputs.overlay import overlaid, real_path
 from lab.logs.inputs.release import Release
@@ -29,7 +30,7 @@ from lab.shippers.fixes.charts.pod_ways import PodChange
 from lab.shippers.fixes.charts.tree_search import as_texts, dotted, nodes
 from lab.shippers.fixes.charts.wrappers import find_layers, wrapper_files
 from lab.shippers.fixes.config import ShipperConfig, read_config
-from lab.shippers.fixes.edits import AddVolume, ConfigEdit, Edit
+from lab.shippers.fixes.edits import AddVolume, Edit
 from lab.shippers.fixes.objects import pod_changes
 from lab.shippers.fixes.text.config_text import edit_config, parse_config
 from lab.shippers.fixes.text.trees import edit_tree, value_at

@@ -9,13 +9,13 @@ from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
 from lab.logs.formats.text import TextFile, decode, section, sections, strings, yaml_documents
+from lab.logs.formats.tree import KeyPath
 from lab.logs.inputs.detect import chart_reference
 from lab.logs.inputs.manifests import KUSTOMIZATION_NAMES, YAML_SUFFIXES, kustomization_file, read_text_file, shown_path
 from lab.logs.inputs.overlay import exists, real_path
 from lab.logs.inputs.release import Origin, Release, WrappedValues
 from lab.logs.inputs.wrappers.kustomization import refers_to
 from lab.shippers.fixes.charts.layers import Layer
-from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.text.trees import value_at
 
 _RELEASE_LISTS = {"helmfile": "releases", "kustomization": "helmCharts"}

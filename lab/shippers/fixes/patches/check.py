@@ -8,10 +8,10 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.logs.deployment import Object, ShipperInput, redact
 from lab.logs.formats.text import section, sections
+from lab.logs.formats.tree import KeyPath
 from lab.logs.inputs.credentials import secret_values
 from lab.logs.inputs.draft import Draft, identity, text_field
 from lab.shippers.fixes.config import ShipperConfig, read_config
-from lab.shippers.fixes.edits import KeyPath
 from lab.shippers.fixes.text.config_text import parse_config
 
 _HASHED_NAME = re.compile(r"(.+)-(?:[24-9bcdfghkmt]{10}|[0-9a-f]{8,64})")

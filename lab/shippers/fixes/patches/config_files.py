@@ -9,13 +9,14 @@ from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
 from lab.logs.formats.text import TextFile, decode
+from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.config import wrap_config
 from lab.logs.inputs.draft import Draft
 from lab.logs.inputs.globs import fixed_folder, is_within
 from lab.logs.inputs.overlay import exists, overlaid
 from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, read_exact, unused_path
 from lab.shippers.fixes.config import ShipperConfig, read_config
-from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, Edit, PodEdit
+from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, Edit, PodEdit
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.check import differences
 from lab.shippers.fixes.patches.secrets import config_credentials, has_secret

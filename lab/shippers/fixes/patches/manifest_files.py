@@ -10,10 +10,11 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, listed, section, yaml_documents
+from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.logs.inputs.draft import text_field, title
 from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import ConfigEdit, Edit, KeyPath, PodEdit
+from lab.shippers.fixes.edits import Edit, PodEdit
 from lab.shippers.fixes.objects import pod_changes
 from lab.shippers.fixes.text.config_text import edit_config
 from lab.shippers.fixes.text.line_ends import to_unix

@@ -11,6 +11,7 @@ from pathlib import Path
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.logs.deployment import ShipperInput, redact
+from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.credentials import secret_values
 from lab.logs.inputs.detect import read_input
 from lab.logs.inputs.draft import Draft
@@ -20,7 +21,7 @@ from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, new_values_files, read_exact, render_with
 from lab.shippers.fixes.charts.values import edit_chart
 from lab.shippers.fixes.config import ShipperConfig, read_config
-from lab.shippers.fixes.edits import ConfigEdit, Edit
+from lab.shippers.fixes.edits import Edit
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches import kustomize
 from lab.shippers.fixes.patches.check import differences, generated_places

@@ -4,21 +4,19 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 
+from lab.logs.formats.filebeat import DATA_OPTIONS, FILE_INPUTS, INPUTS
+from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import AddArgument, Choice, ConfigEdit, Edit, Fix
+from lab.shippers.fixes.edits import AddArgument, Choice, Edit, Fix
 from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, OUTAGES, UPDATES_IN_OUTAGE
-from lab.shippers.fixes.rules.settings import Setting, Syntax, new_reader
 from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage
-from lab.shippers.fixes.text.yaml_text import parse_yaml
-
-DATA_OPTIONS = ("--path.data", "-path.data")
 
 
 def find_fixes(config: ShipperConfig, allowed: Collection[Choice]) -> Iterator[Fix]:
     """Yield the fixes that this config lacks."""
-    root, listed = read_files(config)
-    files = [one for one in _inputs(root, listed) if _type(one) in ("filestream", "log", "container") and one["enabled"].flag(default=True)]
+    root = config.root
+    files = [one for one in root[INPUTS] if _type(one) in FILE_INPUTS]
     inputs = pod_log_inputs(config.container, files, _patterns)
     storage = choose_storage(config, allowed, image_is_root=False)
     yield from _disk_queue(config, root, inputs, storage)
@@ -30,30 +28,9 @@ def find_fixes(config: ShipperConfig, allowed: Collection[Choice]) -> Iterator[F
     yield from _join_long_lines(inputs)
 
 
-def read_files(config: ShipperConfig) -> tuple[Setting, list[Setting]]:
-    """Return the merged config, and the inputs from the files that only list inputs."""
-    syntax = Syntax(new_reader(config), lambda key: key.split("."), has_dotted_keys=True)
-    root, listed = Setting(syntax, config.files[0].path), list[Setting]()
-    for file in config.files:
-        if isinstance(tree := parse_yaml(file.text), list):
-            listed += Setting(syntax, file.path).load(tree, file.path)
-        else:
-            root.load(tree, file.path)
-    return root, listed
-
-
 def enabled_output(root: Setting, name: str) -> list[Setting]:
     """Return the output of this kind if it is turned on."""
     return [output for output in [root["output"][name]] if output.exists and output["enabled"].flag(default=True)]
-
-
-def _inputs(root: Setting, listed: list[Setting]) -> Iterator[Setting]:
-    yield from (*root["filebeat"]["inputs"], *listed)
-    for provider in root["filebeat"]["autodiscover"]["providers"]:
-        yield from (one for template in provider["templates"] for one in template["config"])
-        if provider["hints"]["enabled"].flag() and (default := provider["hints"]["default_config"])["paths"].exists:
-            # A pod's annotation turns this input on, even if it is off by default.
-            yield replace(default, children={key: one for key, one in default.children.items() if key != "enabled"})
 
 
 def _type(source: Setting) -> str:

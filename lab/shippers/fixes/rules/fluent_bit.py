@@ -5,11 +5,11 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from lab.core.formatting import join_with_and
+from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import Choice, ConfigEdit, Fix
+from lab.shippers.fixes.edits import Choice, Fix
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, downstream_of, entries, plugin, pod_log_pipeline, read_pipeline
 from lab.shippers.fixes.rules.scenario_groups import FULL_BUFFER, NEW_FILES, OUTAGES, RESTARTS, UPDATES_IN_OUTAGE
-from lab.shippers.fixes.rules.settings import Setting
 from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage, is_on_node, unused_name
 
 KAFKA_QUEUE_LINES = 10_000

@@ -1,14 +1,12 @@
-"""Reads the sections of Fluent Bit's config, and follows the tags of the pods' lines to the outputs."""
+"""Follows the tags of the pods' lines to Fluent Bit's outputs."""
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from lab.logs.formats.text import section
+from lab.logs.formats.tree import Setting
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
-from lab.shippers.fixes.rules.settings import Setting, Syntax, new_reader
-from lab.shippers.fixes.text.config_text import parse_config
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -22,14 +20,8 @@ class Pipeline:
 
 
 def read_pipeline(config: ShipperConfig) -> Pipeline:
-    """Return all sections, whose keys the rules spell in lower case and with underscores."""
-    syntax = Syntax(new_reader(config), lambda key: [re.sub(r"(?<=[a-z])(?=[A-Z])", "_", key).lower()])
-    roots = [Setting(syntax, file.path).load(parse_config(config.program, file.text), file.path) for file in config.files]
-    for root in roots:
-        syntax.reader.defined |= section(root["env"].value)
-    services = [root["service"] for root in roots if root["service"].exists] or [roots[0]["service"]]
-    service = replace(services[0], children={key: one for each in services for key, one in each.children.items()})
-    return Pipeline(service, *([one for root in roots for one in root["pipeline"][kind]] for kind in ("inputs", "filters", "outputs")))
+    """Return all sections."""
+    return Pipeline(config.root["service"], *(list(config.root[kind]) for kind in ("inputs", "filters", "outputs")))
 
 
 def plugin(settings: Setting) -> str:

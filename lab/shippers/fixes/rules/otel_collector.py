@@ -5,11 +5,11 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
 from lab.core.formatting import join_with_and
+from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import AddArgument, Choice, ConfigEdit, Fix
+from lab.shippers.fixes.edits import AddArgument, Choice, Fix
 from lab.shippers.fixes.rules.otel_collector_pipeline import PodLogs, exporters_of, kind, read_pod_logs
 from lab.shippers.fixes.rules.scenario_groups import FULL_BUFFER, OUTAGES, RESTARTS, UPDATES, UPDATES_IN_OUTAGE
-from lab.shippers.fixes.rules.settings import Setting
 from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage, is_on_node, unused_name
 
 GATE = "stanza.synchronousLogEmitter"

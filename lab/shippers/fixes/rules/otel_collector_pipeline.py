@@ -1,15 +1,10 @@
-"""Reads the Collector's config files as one, and follows the pods' lines through pipelines and connectors."""
+"""Follows the pods' lines through the Collector's pipelines and connectors."""
 
-import re
 from dataclasses import dataclass
 
-from lab.logs.formats.text import Text
+from lab.logs.formats.tree import Setting
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
-from lab.shippers.fixes.rules.settings import Setting, Syntax, new_reader
-from lab.shippers.fixes.text.config_text import parse_config
-
-_WHOLE_FILE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -27,24 +22,9 @@ def kind(name: str | int) -> str:
     return str(name).partition("/")[0]
 
 
-def read_root(config: ShipperConfig) -> Setting:
-    """Return the merged config, with the files that `${file:...}` includes."""
-    reader, texts = new_reader(config), {file.path: file.text for file in config.files}
-    root, included = Setting(Syntax(reader), config.files[0].path), set()
-    for path, text in texts.items():
-        if path in included:
-            continue
-        for setting in root.load(parse_config(config.program, text), path).walk():
-            match = _WHOLE_FILE.fullmatch(setting.value) if isinstance(setting.value, str) else None
-            if match and (other := str(reader.path(Text(match[1])))) in texts:
-                included.add(other)
-                setting.load(parse_config(config.program, texts[other]), other)
-    return root
-
-
 def read_pod_logs(config: ShipperConfig) -> PodLogs:
     """Return the components that handle the pods' lines."""
-    root = read_root(config)
+    root = config.root
     logs = [pipeline for name, pipeline in root["service"]["pipelines"].children.items() if kind(name) == "logs"]
     used = list(dict.fromkeys(name for pipeline in logs for name in pipeline["receivers"].texts()))
     creators = [name for name in used if kind(name) == "receiver_creator"]

@@ -4,15 +4,14 @@ import posixpath
 from collections.abc import Iterator
 
 from lab.core.errors import Refused
+from lab.logs.formats.filebeat import DATA_OPTIONS
+from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.logs.inputs.globs import is_within
 from lab.logs.inputs.pod import state_on_node
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import ConfigEdit
-from lab.shippers.fixes.rules.filebeat import DATA_OPTIONS, read_files
 from lab.shippers.fixes.rules.fluent_bit_pipeline import read_pipeline
 from lab.shippers.fixes.rules.otel_collector import storage_folder
-from lab.shippers.fixes.rules.otel_collector_pipeline import kind, read_root
-from lab.shippers.fixes.rules.settings import Setting
+from lab.shippers.fixes.rules.otel_collector_pipeline import kind
 
 
 def separate_state(config: ShipperConfig, suffix: str) -> list[ConfigEdit]:
@@ -47,7 +46,7 @@ def _fluent_bit(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
 
 
 def _otel_collector(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
-    for name, extension in read_root(config)["extensions"].children.items():
+    for name, extension in config.root["extensions"].children.items():
         if kind(name) == "file_storage":
             edits = _subfolder(config, extension["directory"], suffix, storage_folder(extension))
             edits += _subfolder(config, extension["compaction"]["directory"], suffix)
@@ -55,7 +54,7 @@ def _otel_collector(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
 
 
 def _filebeat(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
-    root, _ = read_files(config)
+    root = config.root
     folder = config.settings.state_folders[0]
     if _is_shared(config, folder):
         if root.syntax.reader.options(*DATA_OPTIONS):

@@ -3,12 +3,11 @@
 from collections.abc import Iterator
 
 from lab.core.errors import Refused
+from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import ConfigEdit
-from lab.shippers.fixes.rules.filebeat import enabled_output, read_files
+from lab.shippers.fixes.rules.filebeat import enabled_output
 from lab.shippers.fixes.rules.fluent_bit_pipeline import plugin, read_pipeline
-from lab.shippers.fixes.rules.otel_collector_pipeline import kind, read_root
-from lab.shippers.fixes.rules.settings import Setting
+from lab.shippers.fixes.rules.otel_collector_pipeline import kind
 
 _COLLECTOR_TOPICS = {"logs": "otlp_logs", "metrics": "otlp_metrics", "traces": "otlp_spans", "profiles": "otlp_profiles"}
 
@@ -51,7 +50,7 @@ def _fluent_bit(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
 
 
 def _otel_collector(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
-    root = read_root(config)
+    root = config.root
     for pipeline_name, pipeline in root["service"]["pipelines"].children.items():
         signal = kind(pipeline_name)
         for exporter in (root["exporters"][name] for name in pipeline["exporters"].texts() if kind(name) == "kafka"):
@@ -63,7 +62,7 @@ def _otel_collector(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
 
 
 def _filebeat(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
-    root, _ = read_files(config)
+    root = config.root
     if any(option.startswith("output.kafka.topic") for option in root.syntax.reader.options("-E")):
         raise _refusal(config, "the option -E sets the topic", "set it in the config file")
     for output in enabled_output(root, "kafka"):

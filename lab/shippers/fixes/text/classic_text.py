@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.logs.formats.text import listed
-from lab.shippers.fixes.edits import KeyPath
+from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.text.line_ends import like_original, to_unix
 from lab.shippers.fixes.text.trees import Action, cannot_change, changed_ranges, plain
 

@@ -1,12 +1,11 @@
 """Parses and edits the config file of a shipper, in the syntax that the file has."""
 
-import re
 from collections.abc import Sequence
 from typing import Any
 
-from lab.logs.formats.fluent_bit import FLUENT_BIT
+from lab.logs.formats.fluent_bit import FLUENT_BIT, snake_case
 from lab.logs.formats.text import TextFile, listed, yaml_tree
-from lab.shippers.fixes.edits import ConfigEdit, KeyPath
+from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.text.classic_text import as_text, edit_classic, is_classic, parse_classic, says
 from lab.shippers.fixes.text.line_ends import to_unix
 from lab.shippers.fixes.text.trees import has_key, plain, value_at
@@ -68,11 +67,7 @@ def _spelling(tree: Any, key: str | int) -> str | int:
     """Return a key as a mapping spells it. Fluent Bit accepts any letter case, and camel case in place of underscores."""
     if isinstance(key, int) or not isinstance(tree, dict) or key in tree:
         return key
-    return next((name for name in reversed(tree) if name.lower() == key.lower() or _snake_case(name) == _snake_case(key)), key)
-
-
-def _snake_case(key: str) -> str:
-    return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", key).lower()
+    return next((name for name in reversed(tree) if name.lower() == key.lower() or snake_case(name) == snake_case(key)), key)
 
 
 def _means(texts: Any, value: Any) -> bool:

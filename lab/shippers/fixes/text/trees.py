@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Literal
 
 from lab.core.errors import Refused
-from lab.shippers.fixes.edits import KeyPath
+from lab.logs.formats.tree import KeyPath
 
 Action = Literal["set", "remove", "append", "drop"]
 """`ConfigEdit` describes these."""

@@ -8,7 +8,7 @@ import yaml
 
 from lab.core.errors import Refused
 from lab.logs.formats.text import TextFile, yaml_documents
-from lab.shippers.fixes.edits import KeyPath
+from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.text.line_ends import like_original, to_unix
 from lab.shippers.fixes.text.trees import Action, Step, cannot_change, edit_tree, same, steps_between
 from lab.shippers.fixes.text.yaml_nodes import BLOCK_HEADER, Node, after, content_start, line_end, read_roots

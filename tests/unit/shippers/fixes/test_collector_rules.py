@@ -1,6 +1,7 @@
 """Tests which fixes the Collector's configs get, and what they change."""
 
-from lab.shippers.fixes.edits import ConfigEdit, edits_of
+from lab.logs.formats.tree import ConfigEdit
+from lab.shippers.fixes.edits import edits_of
 from tests.support.fix_rule_inputs import ALL, POD_LOGS, STATE, collector, deploy
 
 OTLP = {"endpoint": "otlp.example:4317"}

@@ -2,7 +2,8 @@
 
 import pytest
 
-from lab.shippers.fixes.edits import AddVolume, ConfigEdit, edits_of
+from lab.logs.formats.tree import ConfigEdit
+from lab.shippers.fixes.edits import AddVolume, edits_of
 from tests.support.fix_rule_inputs import ALL, STATE, deploy, fluent_bit
 
 LOKI = {"name": "loki", "host": "loki.example"}

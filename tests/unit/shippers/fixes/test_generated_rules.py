@@ -3,7 +3,8 @@
 import numpy as np
 import pytest
 
-from lab.shippers.fixes.edits import ConfigEdit, edits_of
+from lab.logs.formats.tree import ConfigEdit
+from lab.shippers.fixes.edits import edits_of
 from lab.shippers.scenarios.table import SCENARIOS
 from tests.support.fix_rule_inputs import ALL, STATE, collector, deploy, filebeat, fluent_bit, read
 

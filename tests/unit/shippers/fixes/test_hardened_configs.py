@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from lab.shippers.fixes.rules.filebeat import read_files
+from lab.logs.formats.filebeat import INPUTS
 from tests.support.fix_rule_inputs import ALL, read
 
 
@@ -33,7 +33,8 @@ def filebeat(shipper):
     def nested(setting):
         return {name: nested(child) for name, child in setting.children.items()} or setting.value
 
-    tree = nested(read_files(shipper.config)[0])
+    tree = nested(shipper.config.root)
+    del tree[INPUTS]
     tree.pop("http", None)
     inputs = tree["filebeat"]["inputs"]
     inputs.pop(1, None)  # This input reads a sidecar's file, which the first one excludes.

@@ -7,10 +7,11 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
+from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import read_input
 from lab.logs.inputs.draft import pod_spec
 from lab.shippers.fixes.config import read_config
-from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, SetSecurityContext
+from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, SetSecurityContext
 from lab.shippers.fixes.objects import apply_edits, config_place, pod_changes
 from lab.shippers.fixes.text.config_text import parse_config
 from tests.support.shipper_inputs import fluent_bit, kubernetes_object, manifests, write

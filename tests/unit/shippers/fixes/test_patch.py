@@ -20,11 +20,12 @@ import yaml
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
+from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import read_input
 from lab.logs.inputs.draft import pod_spec
 from lab.logs.inputs.manifests import read_standard_input
 from lab.shippers.fixes.changes import render_with
-from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, ConfigEdit, SetSecurityContext
+from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, SetSecurityContext
 from lab.shippers.fixes.patches import patch as patches
 from lab.shippers.fixes.patches.check import differences
 from lab.shippers.fixes.patches.patch import write_patch
