@@ -1,24 +1,30 @@
 """Checks and describes the `workload.deployment` or `workload.shipper_config` of an experiment. This needs no cluster."""
 
 import copy
+import fnmatch
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 from lab.core.errors import Refused
+from lab.core.formatting import join_with_and
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
 from lab.images.deployment_images import ImageChecker
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import terminal
-from lab.logs.config_check import check_config
 from lab.logs.deployment import Deployment
+from lab.logs.inputs.config import inspect_config
 from lab.logs.install import require_compatible
 from lab.logs.load import load_deployment
-from lab.logs.objects import SHIPPER_NAME_VARIABLE
+from lab.logs.objects import SHIPPER_NAME_VARIABLE, STATE_FOLDER, shipper_variables
 from lab.logs.plan import plan_lines
 from lab.logs.pod_specs import pod_specs
-from lab.logs.table import OWN_SHIPPER, STOCK_SHIPPERS
+from lab.logs.table import OWN_SHIPPER, STOCK_SHIPPERS, Shipper
+
+_KAFKA_HOSTS = ("kafka", "kafka.lab", "kafka.lab.svc", "kafka.lab.svc.cluster.local")
+_KAFKA_PORT = 9092
 
 
 def deployment_of(experiment: Experiment, progress: Progress | None = None) -> Deployment | None:
@@ -80,7 +86,7 @@ def config_warnings(experiment: Experiment) -> list[str]:
         return []
     shipper = workload.shippers[0]
     program = next(stock.name for stock in STOCK_SHIPPERS if stock.image == shipper.image)
-    return check_config(shipper, program)
+    return _check_config(shipper, program)
 
 
 def shipper_plan_lines(experiment: Experiment) -> Iterator[str]:
@@ -103,3 +109,29 @@ def deployment_facts(deployment: Deployment) -> dict[str, Any]:
     """Return what a run's history records about its deployment. It has no secret."""
     fields = ("name", "program", "kind", "digest", "images", "substitutions", "left_out", "filters", "warnings")
     return {name: getattr(deployment, name) for name in fields}
+
+
+def _check_config(shipper: Shipper, program: str) -> list[str]:
+    """Return a warning for each thing that the shipper's config expects and does not get.
+
+    Unlike a deployment, a `workload.shipper_config` gets only the lab's variables and one file.
+
+    Raises:
+        Refused: the config has a mistake, or cannot deliver a line in this way.
+    """
+    variables = {name: value for name, value in shipper_variables(shipper).items() if name != "CONFIG_FILE"}
+    config = inspect_config(Path(shipper.config), program, variables | {"POD_NAME": "*", "NODE_NAME": "*"})
+    settings, instead = config.settings, f"test it unchanged, with workload.deployment={shipper.config} in place of workload.shipper_config"
+    reachable = (b.host in _KAFKA_HOSTS and b.port == _KAFKA_PORT and b.protocol == "PLAINTEXT" for b in settings.brokers)
+    if others := [file.label for file in config.files[1:]]:
+        raise Refused(f"use {shipper.config}", f"it needs {join_with_and(others)}, but only the file itself is copied", instead)
+    if not any(reachable):
+        raise Refused(f"use {shipper.config}", "it does not connect to $KAFKA, without TLS and SASL", f"correct its brokers, or {instead}")
+    if not any(fnmatch.fnmatchcase(shipper.topic, topic) for topic in settings.topics):
+        raise Refused(f"use {shipper.config}", "it does not write to $KAFKA_TOPIC", f"correct its topic, or {instead}")
+    state = (path for path in (*settings.state_folders, *settings.state_files) if not f"{path}/".startswith(f"{STATE_FOLDER}/"))
+    return [
+        *(f"The variable {name} has no value." for name in config.unknown_variables),
+        *(f"{path} is outside $STATE_DIR, so a restart deletes it, and its size is not measured." for path in state),
+        *settings.filters,
+    ]

@@ -23,7 +23,7 @@ from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole, terminal
 from lab.report.folder import read_and_judge
 from lab.report.simulator import worlds
-from lab.report.simulator.worlds_page import render_page
+from lab.report.simulator.worlds import render_page
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate

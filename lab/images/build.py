@@ -17,7 +17,6 @@ from lab.experiments.runtime import CONTAINERD, DOCKERD, DOCKERD_FLUENTD, NodeRu
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.images import containers, golang, linked, nodes, programs, pull, versions
 from lab.images.debian import build_debian_image
-from lab.images.docker_node import build_dockerd_node
 from lab.images.jars import download_kafka_jars, download_opensearch
 from lab.images.parts import BuildContext, BuildFunction, Part, are_files_present, last_build_result, read_json
 from lab.images.schedule import BuildResults, build_parts
@@ -164,7 +163,7 @@ def _dockerd_node_part() -> Part:
     made_from = containers.image_id(base)
     if made_from is None:
         raise Refused(f"make {image_of_part(DOCKERD.part).tag}", f"it is made from {base}, which is not here", "lab images ensure")
-    return _image_part(DOCKERD.part, build_dockerd_node, 60, _recipe_files(DOCKERD.part), (made_from,))
+    return _image_part(DOCKERD.part, nodes.build_dockerd_node, 60, _recipe_files(DOCKERD.part), (made_from,))
 
 
 def _image_part(part: str, make: BuildFunction, expect_s: float, files: tuple[Path, ...] = (), settings: tuple[str, ...] = ()) -> Part:

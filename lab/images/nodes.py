@@ -17,6 +17,7 @@ from lab.adapters import shell
 from lab.adapters.clock import SystemClock
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import cache, project
+from lab.experiments.runtime import DOCKERD
 from lab.images import containers, golang, versions
 from lab.images.parts import BuildContext
 from lab.images.table import image_of_part
@@ -72,6 +73,11 @@ REMOVE_VOLUME_PROVISIONER = "rm -f /kind/manifests/default-storage.yaml"
 
 ADAPT_NODE = f"{DROP_RESOURCE_LIMITS}\n{REMOVE_FUSE_SNAPSHOTTER}\n{REMOVE_VOLUME_PROVISIONER}"
 """This script applies the lab's changes to a published node image."""
+IMAGE_ARCHIVE_PATH, PAUSE_IMAGE_NAME_PATH = "/kind/docker-images.tar", "/kind/pause-image"
+"""images/node-dockerd/lab-cri-dockerd reads these files."""
+
+APP_NODE_IMAGES = ("kube-proxy", "pause", "workload", "consul")
+"""An app node needs these images in this order. Each is the last component of an image name."""
 
 
 def build_node_base(context: BuildContext) -> dict[str, Any]:
@@ -261,3 +267,27 @@ def remove_build_leftovers() -> None:
     ).split()
     for container in left:
         containers.remove_container(container)
+
+
+def build_dockerd_node(context: BuildContext) -> dict[str, Any]:
+    """Add Docker to the app node, and move the images from containerd's store into an archive.
+
+    Docker has its own image store, which cannot be filled in an image build. So the archive is imported while the node boots.
+    """
+    tag = image_of_part(DOCKERD.part).tag
+    containers.build_image(context, DOCKERD.part, tag, {"cri-dockerd": golang.binary_path("cri-dockerd")})
+    with containers.temporary_container(tag) as container:
+        with running_containerd(container) as ctr:
+            stored = select_app_node_images(shell.run([*ctr, "list", "--quiet"], timeout_s=60).split())
+            context.step.set_detail(f"packing {len(stored)} images, log {context.log}")
+            shell.run([*ctr, "export", IMAGE_ARCHIVE_PATH, *stored], timeout_s=IMPORT_TIMEOUT_S)
+        pause = next(name for name in stored if "/pause:" in name)
+        # A starting node would copy everything left in the store.
+        containers.exec_in_container(container, ["sh", "-ec", f"printf %s {pause} >{PAUSE_IMAGE_NAME_PATH}; rm -rf /var/lib/containerd/*"])
+        return commit_node_image(container, tag)
+
+
+def select_app_node_images(stored: list[str]) -> list[str]:
+    """Return the tagged names of the images in `APP_NODE_IMAGES`, in that order."""
+    tagged = [name for name in stored if "@" not in name and not name.startswith("sha256:")]
+    return [name for word in APP_NODE_IMAGES for name in tagged if name.rpartition(":")[0].rpartition("/")[2] == word]

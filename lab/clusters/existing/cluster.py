@@ -3,8 +3,9 @@
 import contextlib
 import json
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from lab.adapters import forwarder
 from lab.adapters.child_process import ChildProcess
@@ -14,12 +15,50 @@ from lab.adapters.kube import NAMESPACE, NAMESPACES
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import PATH_BY_KIND, ROLE_LABEL, ScopedKube
 from lab.agent.commands import Handlers
-from lab.clusters.existing.agents import Agents
+from lab.agent.protocol import COMMAND_KEY, COMMANDS, REPLY_TIMEOUT_S, Request
 from lab.clusters.existing.objects import Installation, adapt_objects
+from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes, in_parallel
 from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
+
+
+class Agents:
+    """Fans a command out to the node agents that it concerns, and merges their replies. This is a `Transport`.
+
+    Args:
+        send_each: sends each node its request, and returns the replies within a time-out.
+        core: the core node.
+        nodes: all nodes that have an agent.
+    """
+
+    def __init__(self, send_each: Callable[[Mapping[str, Request], float], list[Any]], core: str, nodes: Sequence[str]) -> None:
+        self._send_each = send_each
+        self._core = core
+        self._nodes = nodes
+
+    def __call__(self, command: str, /, *, within_s: float = REPLY_TIMEOUT_S, **params: Any) -> Any:
+        requests = self._split_by_node({COMMAND_KEY: command, **params})
+        if command == Handlers.clear_undo.__name__:
+            with contextlib.suppress(Unavailable):  # An agent that misses this command only undoes the fault once more.
+                self._send_each(requests, within_s)
+            return None
+        replies = self._send_each(requests, within_s)
+        merge = COMMANDS[command].merge
+        return merge(replies) if merge else next(iter(replies), None)
+
+    def _split_by_node(self, request: Request) -> dict[str, Request]:
+        """Split a request into one for each node that it concerns."""
+        if request[COMMAND_KEY] == Handlers.register_undo.__name__:
+            steps = [self._split_by_node(step) for step in request["commands"]]
+            concerned = dict.fromkeys(node for step in steps for node in step)
+            return {node: {**request, "commands": [step[node] for step in steps if node in step]} for node in concerned}
+        if "nodes" in request:
+            return {node: {**request, "nodes": [node]} for node in request["nodes"]}
+        if "node" in request:
+            return {request["node"]: request}
+        return dict.fromkeys([self._core] if COMMANDS[request[COMMAND_KEY]].core_only else self._nodes, request)
 
 
 class ExistingCluster(PlatformCluster):

@@ -8,7 +8,7 @@ from typing import Any
 
 from lab.logs import writer_pods
 from lab.logs.formats.format import Format
-from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, hide, in_base64, refuse_logins, refuse_proxy
+from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, in_base64, record_secrets, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import Text, listed, located, mistake, section, sections, where, yaml_config, yaml_tree
@@ -157,7 +157,7 @@ def _http(reader: Reader, name: Text, settings: dict[str, Any], cloud: dict[str,
     output.tls_files = tls_settings(tls, "certificate_authorities", "certificate", "key") if _enabled(reader, tls) else {}
     output.user, output.password, output.headers = settings.get("username"), settings.get("password"), header_pairs(settings.get("headers"))
     if key := reader.value(settings.get("api_key"), "password"):
-        hide(reader, key, key.partition(":")[2])
+        record_secrets(reader, key, key.partition(":")[2])
         if ":" in key:  # Filebeat documents only ID:KEY, so the header for another value is unknown.
             output.token = "ApiKey", in_base64(key)
     preset = reader.value(settings.get("preset"), "tuning")

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.logs.formats.format import Format
-from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, hide, in_base64, refuse_logins
+from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, in_base64, record_secrets, refuse_logins
 from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in, topic_with_wildcards
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import NESTING_MAX, Text, TextFile, listed, mistake, section, where
@@ -174,7 +174,7 @@ def _http(reader: Reader, kind: Text, directive: _Directive, route: str) -> Http
         output.tls = reader.value(settings.get("scheme"), "tuning") == "https"
         output.tls_files = tls_settings(settings, "ca_file", "client_cert", "client_key")
         if key := reader.value(settings.get("api_key"), "password"):
-            hide(reader, key)
+            record_secrets(reader, key)
             output.token = "ApiKey", in_base64(key)
         if any("://" in reader.value(text, "host") for text in listed(output.urls)):
             output.port = None

@@ -8,10 +8,9 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.deployment import HttpAddress, Output, OutputKind
-from lab.logs.formats.outputs import first_host, output_title
 from lab.logs.formats.reader import Reader, Role
 from lab.logs.formats.settings import OtherOutput
-from lab.logs.formats.text import Text, listed, mistake, sections, where
+from lab.logs.formats.text import Text, listed, mistake, sections, strings, where
 from lab.logs.formats.tls import TlsSettings, tls_files
 from lab.logs.formats.urls import Url, parse_url
 
@@ -21,6 +20,7 @@ _COMPUTED = re.compile(r"^\*$|[ :]\*$|^\*:|[#%$]\{|\{\{")
 """This matches a value with a part that is known only at run time: a field of the pod, code or a template."""
 _PLACEHOLDER_LENGTH_MAX = 3
 """A password of this length is a placeholder, and hiding it would garble all output."""
+_ADDRESS_KEYS = ("host", "hosts", "logs_endpoint", "endpoint", "endpoints", "url", "uri", "address", "target", "server", "hec_host")
 
 
 @dataclass(slots=True, repr=False)
@@ -136,7 +136,7 @@ def in_base64(text: str) -> str:
     return base64.b64encode(text.encode(errors="replace")).decode()
 
 
-def hide(reader: Reader, *secrets: str) -> None:
+def record_secrets(reader: Reader, *secrets: str) -> None:
     """Record values that must not appear in any output."""
     reader.settings.secrets |= {str(secret) for secret in secrets if len(secret) > _PLACEHOLDER_LENGTH_MAX}
 
@@ -161,12 +161,12 @@ def _login(reader: Reader, output: HttpOutput, url: Url) -> tuple[str, str] | No
     scheme, raw_token = output.token
     if token := reader.value(raw_token, "password").strip():
         sent.append(("Authorization", f"{scheme} {token}".strip()))
-    hide(reader, *(value.rpartition(" ")[2] for _, value in sent))
+    record_secrets(reader, *(value.rpartition(" ")[2] for _, value in sent))
     is_known = not any(_COMPUTED.search(value) for _, value in sent)
     for user, password in ((url.user, url.password), (reader.value(output.user, "user"), reader.value(output.password, "password"))):
         if user:
             sent.append(("Authorization", f"Basic {in_base64(f'{user}:{password}')}"))
-            hide(reader, password or user, in_base64(f"{user}:{password}"))
+            record_secrets(reader, password or user, in_base64(f"{user}:{password}"))
             is_known &= bool(password) and not _COMPUTED.search(f"{user}:{password}")
     sent = [(name, value) for name, value in sent if value]
     logins = {value: name for name, value in sent if name.lower() == "authorization"} or {value: name for name, value in sent[:1]}
@@ -175,3 +175,19 @@ def _login(reader: Reader, output: HttpOutput, url: Url) -> tuple[str, str] | No
     [(value, name)] = logins.items()
     reader.settings.secrets.add(value)
     return name, value
+
+
+def output_title(kind: Text, settings: Mapping[str, Any]) -> Text:
+    """Return an output's type with its first host, as the config writes it. Variables stay, because their values may be secrets."""
+    host = first_host(settings)
+    return Text(f"{kind} to {host}" if host else kind, where(kind))
+
+
+def first_host(settings: Mapping[str, Any]) -> str:
+    """Return the first host and port in an output's settings, or an empty text."""
+    return next((host for key in _ADDRESS_KEYS for text in strings(settings.get(key)) if (host := host_of(text))), "")
+
+
+def host_of(address: str) -> str:
+    """Return the host and the port of an address, without the login and the path, which may have a token."""
+    return re.split(r"[/?,]", re.sub(r"^.*@|^\s*[\w+.-]+://", "", address.strip("\"' "), count=1, flags=re.DOTALL))[0].strip()[:100]

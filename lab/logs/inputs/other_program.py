@@ -116,7 +116,9 @@ def _add_option(reader: Reader, option: str, lines: Sequence[Text]) -> None:
 def _add_url(reader: Reader, text: Text, url: Url, kind: OutputKind, lines: Sequence[Text]) -> None:
     """Add a destination. Its login is demanded only if the container gets it within a URL, where the lab does not replace it."""
     written = text.partition("://")[2].partition("/")[0].rpartition("@")[0]
-    http.hide(reader, url.password or url.user, written.partition(":")[2], *re.findall(r"(?i)(?:token|key|password)=([^&]+)", url.path))
+    http.record_secrets(
+        reader, url.password or url.user, written.partition(":")[2], *re.findall(r"(?i)(?:token|key|password)=([^&]+)", url.path)
+    )
     is_insecure = any(re.search(r"\binsecure\W+true\b|\binsecure\(\)", line) for line in lines)
     tls = (kind == "otlp-grpc" and not is_insecure) if url.tls is None else url.tls  # gRPC clients use TLS by default.
     address = Text(f"{url.host}:{url.port}" if url.port else url.host, text.where)

@@ -1,10 +1,11 @@
-"""Compares the lab with the simulator: when links fire, their peaks, and a few series over time."""
+"""Compares the lab with the simulator, as text and as a page: when links fire, their peaks, and a few series over time."""
 
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 from statistics import fmean, median
+from typing import Any
 
 from lab.checkers.links import metastable
 from lab.checkers.links.log_flood import total_backlog
@@ -14,11 +15,14 @@ from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.history.history import History
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
+from lab.report.template import render_template
 
 LINK_TIME_TOLERANCE_SHARE = 0.30
 """Times of fired links should agree within this share."""
 RESAMPLING_INTERVAL_S = 5.0
 """Series are compared at this interval, which has two or three samples."""
+CHART_WIDTH, CHART_HEIGHT = 900, 150
+"""A drawing has this size in its own units."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,3 +210,34 @@ def _resample_series(run: ComparedRun, series: str, grid: Sequence[float]) -> di
     points, origin_s = total_backlog(run.history) if series == "log_backlog_bytes" else read_series(run.history, series), run.origin_s
     cells = groupby(points, key=lambda point: RESAMPLING_INTERVAL_S * math.floor((point.at_s - origin_s) / RESAMPLING_INTERVAL_S))
     return {at_s: fmean(numbers) for at_s, cell in cells if at_s in grid and (numbers := present_values(cell))}
+
+
+def render_page(comparison: Comparison, facts: Sequence[str]) -> str:
+    """Render the page. `facts` are sentences about the runs and the calibration."""
+    rows, drawings = map(format_row, comparison.rows), map(svg_chart_context, comparison.curves)
+    return render_template(
+        "worlds.html.j2", None, facts=facts, comparison=comparison, rows=rows, drawings=drawings, width=CHART_WIDTH, height=CHART_HEIGHT
+    )
+
+
+def svg_chart_context(curve: ComparedSeries) -> dict[str, Any]:
+    """Return a path for each run of the lab, and for the simulator's runs their mean and a band from their minimum to their maximum."""
+    top = max((value for run in (*curve.lab, *curve.sim) for value in run.values()), default=1.0) or 1.0
+
+    def path(points: Iterable[tuple[float, float]]) -> str:
+        return " ".join(f"{_x_position(curve, at_s):g},{round(CHART_HEIGHT * (1 - value / top), 1):g}" for at_s, value in points)
+
+    return {
+        "title": curve.title,
+        "top": number(top, curve.unit),
+        "residual": number(curve.residual, curve.unit),
+        "lab": [path(run.items()) for run in curve.lab],
+        "band": path([*aggregate_over_runs(curve.sim, max).items(), *reversed(aggregate_over_runs(curve.sim, min).items())]),
+        "middle": path(aggregate_over_runs(curve.sim, fmean).items()),
+        "zero_x": _x_position(curve, 0.0),
+    }
+
+
+def _x_position(curve: ComparedSeries, at_s: float) -> float:
+    span = max(curve.at_s[-1] - curve.at_s[0], 1e-9)
+    return round(CHART_WIDTH * (at_s - curve.at_s[0]) / span, 1)

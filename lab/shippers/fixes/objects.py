@@ -29,7 +29,7 @@ def apply_edits(draft: Draft, source: ShipperInput, edits: Sequence[Edit]) -> Dr
         Refused: an edit does not fit the config or the pod.
     """
     config, result = read_config(draft, source), copy_draft(draft)
-    objects = _by_assigned_identity(result, source)
+    objects = _originals_by_namespaced_name(result, source)
     workload = objects[identity(config.container.workload)]
     for edit in edits:
         if isinstance(edit, ConfigEdit):
@@ -47,7 +47,7 @@ def apply_edits(draft: Draft, source: ShipperInput, edits: Sequence[Edit]) -> Dr
     return result
 
 
-def _by_assigned_identity(draft: Draft, source: ShipperInput) -> dict[tuple[str, str, str], Object]:
+def _originals_by_namespaced_name(draft: Draft, source: ShipperInput) -> dict[tuple[str, str, str], Object]:
     """Return a draft's objects by the identities that they have in `read_config`, which gives each of them a namespace."""
     assigned = copy_draft(draft)
     originals = {id(twin): item for twin, item in zip(assigned.objects, draft.objects, strict=True)}

@@ -20,9 +20,8 @@ from lab.runner.lock import run_lock
 from lab.runner.run import RunOutcome, Status, as_lab_error, describe_failure
 from lab.runner.watchdog_client import Watchdog
 from lab.shippers.results import PLAN_EVENT, STAGE_EVENT, Plan
-from lab.shippers.run.exploration import explore
 from lab.shippers.run.faults import ShipperFaults
-from lab.shippers.run.rounds import Rounds
+from lab.shippers.run.rounds import Rounds, explore
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.search import Search
 from lab.shippers.testbed import Testbed

@@ -19,6 +19,7 @@ from lab.shippers.run.saturation import IdleCpu
 from lab.shippers.run.scenario_run import WAIT_MIN_S, Baselines, Counts, ScenarioRun
 from lab.shippers.scenarios.context import HEARTBEATS_PER_S
 from lab.shippers.scenarios.scenario import Scenario
+from lab.shippers.scenarios.search import Search
 from lab.shippers.scenarios.table import CONTROL
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 from lab.shippers.testbed import Order, Testbed
@@ -255,3 +256,17 @@ class Rounds:
 
     def _flush_s(self) -> float:
         return max(deployment.flush_s for deployment in self.testbed.deployments.values())
+
+
+def explore(rounds: Rounds, search: Search, limit_s: float) -> None:
+    """Run what the search proposes, each round with new shippers, and record its state after each round."""
+    clock = rounds.cluster.clock
+    deadline_s = clock.now_s() + limit_s
+    while scenarios := search.next_round(deadline_s - clock.now_s()):
+        search.report(
+            {
+                result.scenario: [name for name, outcome in result.shippers.items() if outcome.count.is_certain_loss]
+                for result in rounds.run_added(scenarios)
+            }
+        )
+        rounds.recorder.record(results.EXPLORATION_EVENT, **search.result().model_dump(mode="json"))

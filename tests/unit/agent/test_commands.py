@@ -6,7 +6,7 @@ from lab.agent.commands import Handlers
 from lab.agent.failure import CommandFailed
 from lab.agent.own_node import OwnNodeHandlers
 from lab.agent.protocol import COMMANDS, command, send
-from lab.clusters.existing.agents import Agents
+from lab.clusters.existing.cluster import Agents
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ import pytest
 
 from lab.adapters.rpc_client import RpcClient
 from lab.agent.commands import Handlers
-from lab.clusters.existing.agents import Agents
+from lab.clusters.existing.cluster import Agents
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.core.paths import project

@@ -4,7 +4,7 @@ from signal import SIGCONT
 
 import pytest
 
-from lab.clusters.existing.agents import Agents
+from lab.clusters.existing.cluster import Agents
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 

@@ -6,7 +6,7 @@ from lab.clusters.kind.config import main_config
 from lab.core.errors import LabError, Refused
 from lab.core.paths import project
 from lab.experiments.runtime import DOCKERD, DOCKERD_FLUENTD
-from lab.images import build, containers, docker_node, lockfile, nodes, schedule, versions
+from lab.images import build, containers, lockfile, nodes, schedule, versions
 from lab.images.pull import PULLABLE_PARTS
 from lab.images.table import IMAGES, ON_REQUEST_IMAGES, start_images
 from tests.support.fakes import FakeProgress
@@ -78,7 +78,7 @@ def test_the_dockerd_archive_has_the_tagged_app_images_in_start_order():
         "registry.k8s.io/pause:3",
     ]
     digests = ["registry.k8s.io/pause@sha256:1", "sha256:2"]
-    assert docker_node.select_app_node_images([*stored, *digests]) == [stored[2], stored[3], stored[0]]
+    assert nodes.select_app_node_images([*stored, *digests]) == [stored[2], stored[3], stored[0]]
 
 
 def test_every_dockerfile_base_is_in_the_image_table():

@@ -3,8 +3,7 @@
 import pytest
 
 from lab.report.simulator import worlds
-from lab.report.simulator.worlds import ComparedMeasure, ComparedRun, ComparedSeries
-from lab.report.simulator.worlds_page import render_page, svg_chart_context
+from lab.report.simulator.worlds import ComparedMeasure, ComparedRun, ComparedSeries, render_page, svg_chart_context
 from tests.support import histories
 
 

@@ -56,7 +56,7 @@ def transfer(before: str, after: str, sources: Mapping[Source, str], *, through_
     hunks: dict[Source, list[_Hunk]] = {}
     for hunk in _hunks(rendered, after.split("\n")):
         old = [number for number in range(hunk.start, hunk.end) if rendered[number].strip()]
-        anchor = _anchor(hunk, old, rendered, origins)
+        anchor = _line_locating_hunk(hunk, old, rendered, origins)
         content = (rendered[hunk.start : hunk.end], hunk.lines)
         if anchor is None and content in placed:  # A loop has rendered the same line again.
             continue
@@ -159,7 +159,7 @@ def _pattern(line: str) -> re.Pattern[str]:
     return re.compile("(.*?)".join(map(re.escape, _FILLED_IN.split(line.strip()))))
 
 
-def _anchor(hunk: _Hunk, old: Sequence[int], rendered: Sequence[str], origins: Mapping[int, tuple[Source, int]]) -> int | None:
+def _line_locating_hunk(hunk: _Hunk, old: Sequence[int], rendered: Sequence[str], origins: Mapping[int, tuple[Source, int]]) -> int | None:
     """Return the rendered line at whose origin a hunk goes: its first old line, or else a neighbour."""
     if old:
         return old[0] if all(number in origins and origins[number][0] == origins[old[0]][0] for number in old) else None
