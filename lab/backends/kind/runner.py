@@ -21,8 +21,9 @@ from lab.logs.deployment import Deployment
 from lab.logs.plan import plan_lines
 from lab.logs.table import OWN_SHIPPER
 from lab.runner.folder import choose_folder
+from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
-from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
+from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from lab.sizing.record import Sizing
 

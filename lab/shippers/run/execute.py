@@ -6,18 +6,10 @@ from pathlib import Path
 from typing import Protocol
 
 from lab.core.cluster import Cluster
-from lab.core.errors import Aborted, LabError
-from lab.core.ledger import Ledger
-from lab.core.paths import FAULT_LEDGER_FILE, LOCK, STATE
+from lab.core.paths import STATE
 from lab.core.progress import Progress
-from lab.history.history import HISTORY_FILE, HistoryWriter
-from lab.history.recorder import Recorder
-from lab.runner.folder import choose_folder, make_folder, require_free_space
-from lab.runner.heal import claim_and_heal, not_healed_error
-from lab.runner.injector import FaultInjector
-from lab.runner.interrupts import Interrupted, Interrupts
-from lab.runner.lock import run_lock
-from lab.runner.run import RunOutcome, Status, as_lab_error, describe_failure
+from lab.runner.folder import make_folder
+from lab.runner.life_cycle import LifeCycle, RunOutcome
 from lab.runner.watchdog_client import Watchdog
 from lab.shippers.results import PLAN_EVENT, STAGE_EVENT, Plan
 from lab.shippers.run.faults import ShipperFaults
@@ -75,78 +67,28 @@ def execute_shipper_test(request: ShipperTestRequest, lab: ShipperLab, progress:
     """Run the test, and return how it ended. After any signal or error, all faults are healed and the shippers are removed.
 
     Raises:
-        Refused: another run is active, the folder is not empty, or the disk is nearly full; nothing was changed.
-        NotHealed: a fault left by an earlier run cannot be healed.
-        Aborted: the cluster could not be prepared, or the test was interrupted before its folder existed.
+        LabError: the cluster could not be prepared, or the test did not start; see `LifeCycle.claim_lab`.
     """
-    cluster, interrupts, ledger = lab.cluster, Interrupts(), Ledger(request.state / FAULT_LEDGER_FILE.name)
-    with run_lock(request.state / LOCK.name, cluster.clock) as lock, interrupts.installed():
-        try:
-            folder = choose_folder(FOLDER_NAME, request.out, Path("runs"), cluster.clock)
-            require_free_space(request.state)
-            with progress.step("Healing faults of earlier runs") as step:
-                step.set_detail(", ".join(claim_and_heal(ledger, cluster)) or "nothing to heal")
-            testbed = lab.prepare()
-            make_folder(folder)
-            history = HistoryWriter(folder / HISTORY_FILE, cluster.clock)
-        except Interrupted as interrupted:
-            raise Aborted("start the test", f"interrupted by {interrupted}", "run it again") from interrupted
-        recorder = Recorder(history, interrupts.shielded)
-        injector = FaultInjector(folder.name, cluster, ledger, recorder, watchdog)
-
-        def check_for_abort() -> None:
-            interrupts.raise_if_interrupted()
-            watchdog.ensure_ready()
+    cluster = lab.cluster
+    life_cycle = LifeCycle(cluster, cluster.clock, progress, watchdog, request.state)
+    with life_cycle.claim_lab("test", FOLDER_NAME, request.out):
+        testbed = lab.prepare()
+        make_folder(life_cycle.folder)
+        injector = life_cycle.open_history()
+        recorder = life_cycle.recorder
 
         def run() -> None:
             started = {"started_utc": cluster.clock.utc().isoformat(timespec="seconds")}
             recorder.record(PLAN_EVENT, sync=True, **request.plan.model_dump(mode="json") | started)
-            lock.record_run_folder(folder)
-            lab.opened(folder)
+            life_cycle.lock.record_run_folder(life_cycle.folder)
+            lab.opened(life_cycle.folder)
             watchdog.start()
             faults = ShipperFaults(injector, recorder, cluster.clock)
-            rounds = Rounds(cluster, testbed, progress, recorder, faults, check_for_abort, request.wait_s)
+            rounds = Rounds(cluster, testbed, progress, recorder, faults, life_cycle.check_for_abort, request.wait_s)
             recorder.record(STAGE_EVENT, title="Installing the shippers")
             lab.install(lambda: rounds.create_writers(request.rounds))
             rounds.run()
             if request.search:
                 explore(rounds, request.search, request.search_s)
 
-        status, error = _run_until_end(run, interrupts)
-        failure = _clean_up(lab, injector, progress) or as_lab_error(status, error)
-        status = "aborted" if failure and status == "completed" else status
-        reason = describe_failure(failure) if failure else ""
-        try:
-            recorder.record("end", sync=True, status=status, reason=reason)
-            history.close()
-        except (Aborted, OSError) as full:
-            failure = failure or as_lab_error("aborted", full)
-        watchdog.end()
-        return RunOutcome(folder, status, reason, failure)
-
-
-def _run_until_end(run: Callable[[], None], interrupts: Interrupts) -> tuple[Status, BaseException | None]:
-    """Return how `run` ended. Signals are ignored from then on, so that nothing interrupts the clean-up."""
-    ended: tuple[Status, BaseException | None] = "completed", None
-    try:
-        try:
-            run()
-        except Exception as error:  # noqa: BLE001  # The test cleans up after any error, and reports it afterwards.
-            ended = "aborted", error
-        interrupts.stop_raising()
-    except Interrupted as interrupted:
-        ended = "interrupted", interrupted
-    interrupts.stop_raising()
-    return ended
-
-
-def _clean_up(lab: ShipperLab, injector: FaultInjector, progress: Progress) -> LabError | None:
-    """Heal all faults and remove the shippers. Return the error if something remains."""
-    with progress.step("Healing") as step:
-        failed = injector.heal_all()
-        step.set_detail("not healed" if failed else "all faults healed")
-    try:
-        lab.uninstall()
-    except LabError as error:
-        return not_healed_error(failed) if failed else error
-    return not_healed_error(failed) if failed else None
+        return life_cycle.run_and_heal(run, injector.heal_all, lambda _: lab.uninstall())

@@ -22,7 +22,7 @@ from lab.logs.destinations.kafka.destination import KafkaDestination
 from lab.logs.destinations.kafka.installer import uses_kafka
 from lab.platform import overlays, reset
 from lab.runner.folder import choose_folder
-from lab.runner.run import RunOutcome
+from lab.runner.life_cycle import RunOutcome
 from lab.runner.watchdog_client import Watchdog
 from lab.shippers.planning.plan import PlannedTest
 from lab.shippers.run.execute import FOLDER_NAME, ShipperTestRequest, execute_shipper_test

@@ -13,8 +13,8 @@ from lab.core import paths
 from lab.core.errors import Aborted, Refused, Unavailable
 from lab.experiments.load import load_experiment
 from lab.images import versions
+from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
-from lab.runner.run import RunOutcome
 from tests.support import histories
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress

@@ -9,7 +9,7 @@ import pytest
 
 from lab.adapters import registry
 from lab.images import deployment_images
-from lab.runner.run import RunOutcome
+from lab.runner.life_cycle import RunOutcome
 from lab.shippers.run import on_kind as shipper_test
 from tests.support.shipper_tests import outcome, store
 

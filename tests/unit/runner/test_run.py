@@ -18,8 +18,9 @@ from lab.core.ledger import Entry, Ledger
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.history.history import History
 from lab.report.folder import read_and_judge
+from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
-from lab.runner.run import Request, RunContext, RunOutcome, run_experiment
+from lab.runner.run import Request, RunContext, run_experiment
 from tests.support.fakes import FakeProgress, FakeWatchdog, FakeWorld, largest_file, silent
 
 

@@ -1,0 +1,156 @@
+"""Gives experiments and shipper tests one life cycle: lock the lab, heal leftovers, run under a watchdog, heal, and end the history."""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+from lab.core.clock import Clock
+from lab.core.cluster import Cluster
+from lab.core.errors import Aborted, LabError, NotHealed
+from lab.core.ledger import Ledger
+from lab.core.paths import FAULT_LEDGER_FILE, LOCK
+from lab.core.progress import Progress
+from lab.history.history import HISTORY_FILE, HistoryWriter, Observer
+from lab.history.recorder import Recorder
+from lab.runner.folder import choose_folder, require_free_space
+from lab.runner.heal import HealFailure, claim_and_heal, not_healed_error
+from lab.runner.injector import FaultInjector
+from lab.runner.interrupts import Interrupted, Interrupts
+from lab.runner.lock import RunLock, run_lock
+from lab.runner.watchdog_client import Watchdog
+
+Status = Literal["completed", "aborted", "interrupted"]
+
+
+@dataclass(frozen=True, slots=True)
+class RunOutcome:
+    """Describes how a run ended. The folder always contains the history, and the caller raises `error` after judging the run."""
+
+    folder: Path
+    status: Status
+    reason: str
+    error: LabError | None
+
+
+class LifeCycle:
+    """Takes one run from the lock to its last event. Call `open_history` and then `run_and_heal` inside the block of `claim_lab`.
+
+    Args:
+        state: folder of ledger and lock.
+    """
+
+    folder: Path
+    lock: RunLock
+    recorder: Recorder
+    _history: HistoryWriter
+
+    def __init__(self, cluster: Cluster, clock: Clock, progress: Progress, watchdog: Watchdog, state: Path) -> None:
+        self._cluster = cluster
+        self._clock = clock
+        self._progress = progress
+        self._watchdog = watchdog
+        self._state = state
+        self._interrupts = Interrupts()
+        self.ledger = Ledger(state / FAULT_LEDGER_FILE.name)
+
+    @contextmanager
+    def claim_lab(self, noun: str, name: str, out: Path | None, around: AbstractContextManager[object] | None = None) -> Iterator[None]:
+        """Hold the lock and handle signals inside this block. Before it, choose the run's folder and heal leftover faults.
+
+        Args:
+            noun: what messages call the run.
+            name: ends the name of the default folder, `runs/UTC-name`.
+            out: another folder.
+            around: is active while the run holds the lock.
+
+        Raises:
+            Refused: another run is active, the folder is not empty, or the disk is nearly full; nothing was changed.
+            NotHealed: a fault left by an earlier run cannot be healed.
+            Aborted: interrupted before `run_and_heal`.
+        """
+        with run_lock(self._state / LOCK.name, self._clock) as self.lock, around or nullcontext(), self._interrupts.installed():
+            try:
+                self.folder = choose_folder(name, out, Path("runs"), self._clock)
+                require_free_space(self._state)
+                with self._progress.step("Healing faults of earlier runs") as step:
+                    step.set_detail(", ".join(claim_and_heal(self.ledger, self._cluster)) or "nothing to heal")
+                yield
+            except Interrupted as interrupted:
+                raise Aborted(f"start the {noun}", f"interrupted by {interrupted}", "run it again") from interrupted
+
+    def open_history(self, observers: Sequence[Observer] = ()) -> FaultInjector:
+        """Start the history in the run's folder, which must exist, and return the injector that records into it."""
+        self._history = HistoryWriter(self.folder / HISTORY_FILE, self._clock, observers)
+        self.recorder = Recorder(self._history, self._interrupts.shielded)
+        return FaultInjector(self.folder.name, self._cluster, self.ledger, self.recorder, self._watchdog)
+
+    def check_for_abort(self) -> None:
+        """Raise an error if the run must stop. The run calls this regularly while it waits."""
+        self._interrupts.raise_if_interrupted()
+        self.recorder.raise_if_write_failed()
+        self._watchdog.ensure_ready()
+
+    def run_and_heal(
+        self, run: Callable[[], None], heal: Callable[[], list[HealFailure]], finish: Callable[[Status], Sequence[str] | None]
+    ) -> RunOutcome:
+        """Call the three functions in order, whatever signal or error ends the first, and write the last event.
+
+        Args:
+            run: injects the faults.
+            heal: returns the faults that are not confirmed as healed.
+            finish: cleans up, and returns any problems that do not fail the run.
+        """
+        status, error = self._run_until_end(run)
+        failure, problems = _as_lab_error(status, error), None
+        with self._progress.step("Healing") as step:
+            failed = heal()
+            step.set_detail("not healed" if failed else "all faults healed")
+        try:
+            problems = finish(status)
+        except LabError as unfinished:
+            failure = unfinished
+        failure = not_healed_error(failed) if failed else failure
+        status = "aborted" if failure and status == "completed" else status
+        reason = "; ".join([*([_describe_failure(failure)] if failure else []), *(problems or ())])
+        try:
+            with closing(self._history):
+                self.recorder.record("end", sync=True, status=status, reason=reason)
+        except (Aborted, OSError) as full:
+            failure = failure or _as_lab_error("aborted", full)
+        self._watchdog.end()
+        return RunOutcome(self.folder, status, reason, failure)
+
+    def _run_until_end(self, run: Callable[[], None]) -> tuple[Status, BaseException | None]:
+        """Return how `run` ended. Signals are ignored from then on, so that nothing interrupts the healing."""
+        ended: tuple[Status, BaseException | None] = "completed", None
+        try:
+            try:
+                run()
+            except Exception as error:  # noqa: BLE001  # The run heals after any error, and reports it afterwards.
+                ended = "aborted", error
+            self._interrupts.stop_raising()
+        except Interrupted as interrupted:
+            ended = "interrupted", interrupted
+        self._interrupts.stop_raising()
+        return ended
+
+
+def _as_lab_error(status: Status, error: BaseException | None) -> LabError | None:
+    """Return the error, if any, of a run that ended with all faults healed."""
+    if isinstance(error, NotHealed):
+        aborted = Aborted("heal a fault on time", f"{error.cause}; it was healed late", "run it again")
+    elif error is None or isinstance(error, LabError):
+        return error
+    elif status == "interrupted":
+        aborted = Aborted("finish the run", f"interrupted by {error}; all faults are healed", "run it again")
+    else:
+        aborted = Aborted("finish the run", f"{type(error).__name__}: {error}", "lab doctor; then run again")
+    aborted.__cause__ = error
+    return aborted
+
+
+def _describe_failure(error: LabError) -> str:
+    """Return the failure and its cause in one line, for the history."""
+    return f"{error.failure}: {error.cause}" if error.cause else error.failure
