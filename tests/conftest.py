@@ -1,6 +1,7 @@
 """Gives every test the same environment, however the tests were started."""
 
 import gc
+import os
 import signal
 from collections.abc import Iterator
 
@@ -8,6 +9,9 @@ import pytest
 from hypothesis import settings
 
 from lab.adapters import engine_address
+from tests.support import programs
+
+os.environ["PATH"] += f":/usr/sbin:{programs.FOLDER}"  # Debian installs HAProxy into /usr/sbin, which only root has on PATH.
 
 settings.register_profile("any machine", deadline=None)  # a busy one takes longer than the 200 ms that an example may take
 settings.load_profile("any machine")
@@ -17,6 +21,13 @@ def pytest_collection_finish() -> None:
     """Exclude the imported modules from garbage collection, which would take a third of the time of tests with histories."""
     gc.freeze()
     gc.set_threshold(200_000, 20, 50)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Check the programs that a test names with the mark `needs`, before its fixtures run."""
+    for mark in item.iter_markers("needs"):
+        programs.require(*mark.args)
 
 
 @pytest.fixture(scope="session", autouse=True)

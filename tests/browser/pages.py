@@ -11,7 +11,7 @@ from axe_playwright_python.sync_playwright import Axe
 
 CHROMIUM = shutil.which("chromium")
 ARGS = ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
-NEEDS_CHROMIUM = [pytest.mark.browser, pytest.mark.skipif(CHROMIUM is None, reason="no chromium on this machine: apt-get install chromium")]
+NEEDS_CHROMIUM = [pytest.mark.browser, pytest.mark.needs("chromium")]
 VIEWS = [(1280, "light"), (390, "dark")]
 """These views cover both widths and both colour schemes."""
 

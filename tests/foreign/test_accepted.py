@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -10,15 +9,13 @@ from pathlib import Path
 import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
-from lab.core.paths import cache
 from lab.experiments.load import load_experiment
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from tests.support import histories
 
 HERE = Path(__file__).parent
-PROMTOOL = shutil.which("promtool", path=f"{os.environ.get('PATH', '')}:{cache() / 'tools' / 'bin'}")
-NEEDS_PROMTOOL = pytest.mark.skipif(PROMTOOL is None, reason="no promtool: scripts/readers")
+NEEDS_PROMTOOL = pytest.mark.needs("promtool")
 
 
 @pytest.fixture(scope="module", params=["baseline", "cascade", "unknown"])
@@ -53,17 +50,17 @@ def test_junit_is_valid_for_jenkins(stored: StoredRun) -> None:
 @NEEDS_PROMTOOL
 def test_promtool_accepts_the_summary(stored: StoredRun, tmp_path: Path) -> None:
     text = (write(stored, "openmetrics", tmp_path) / "summary.txt").read_text(encoding="utf-8")
-    checked = ran(PROMTOOL, "check", "metrics", cwd=tmp_path, input=text)
+    checked = ran("promtool", "check", "metrics", cwd=tmp_path, input=text)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, "", "")
 
 
 @NEEDS_PROMTOOL
 def test_prometheus_backfills_the_series(cascade: StoredRun, tmp_path: Path) -> None:
     write(cascade, "openmetrics", tmp_path)
-    made = ran(PROMTOOL, "tsdb", "create-blocks-from", "openmetrics", "series.txt", "blocks", cwd=tmp_path)
+    made = ran("promtool", "tsdb", "create-blocks-from", "openmetrics", "series.txt", "blocks", cwd=tmp_path)
     assert made.returncode == 0, made.stderr
     (tmp_path / "blocks" / "wal").mkdir()
-    dumped = ran(PROMTOOL, "tsdb", "dump", "blocks", "--match={__name__='cascade_lab_nodes_not_ready'}", cwd=tmp_path)
+    dumped = ran("promtool", "tsdb", "dump", "blocks", "--match={__name__='cascade_lab_nodes_not_ready'}", cwd=tmp_path)
     assert dumped.returncode == 0, dumped.stderr
     assert len(dumped.stdout.splitlines()) == len(cascade.history.samples("nodes_not_ready"))
 

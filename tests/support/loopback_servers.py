@@ -26,6 +26,7 @@ from lab.logs.destinations.http_servers.plan import Layout, ServerPlan, plan_ser
 from lab.logs.destinations.installer import poll_cluster
 from lab.logs.inputs import certificates
 from tests.support.fakes import FakeCluster
+from tests.support.programs import require
 
 SOURCES = {"one": ["127.0.0.1"], "two": ["127.0.2.0/24"]}
 OPENSEARCH = cache() / "opensearch" / f"opensearch-{versions.OPENSEARCH}"
@@ -103,11 +104,12 @@ def running_servers(folder, deployments):
     layout = Layout("127.0.0.1", first_port, str(config), str(scratch), str(faults), str(OPENSEARCH))
     plan, processes = plan_servers(deployments, layout), {}
     present = {
-        "haproxy": shutil.which("haproxy"),
         "opensearch": shutil.which("java") and OPENSEARCH.exists(),
         "otel-collector": COLLECTOR.exists(),
     }
     with reservation, ExitStack() as stack:
+        if "haproxy" in plan.programs:
+            require("haproxy")
         if missing := [program for program in plan.programs if not present.get(program, True)]:
             pytest.skip(f"this machine has no {', '.join(missing)}")
         pems = {f"{role}.pem": certificates._client_pem(role) for role in ("ca", "certificate", "key")}

@@ -8,16 +8,14 @@ import textwrap
 
 import pytest
 
-from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
 from lab.logs.load import load_deployment
-from lab.platform import components
 
 PASSWORD = "planted-Pa55word"
-HELM = shutil.which("helm") or next(paths.cache().glob("tools/helm-*/helm"), None)
-needs_helm = pytest.mark.skipif(not HELM, reason="helm is not installed")
-needs_kubectl = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
+HELM = shutil.which("helm")
+needs_helm = pytest.mark.needs("helm")
+needs_kubectl = pytest.mark.needs("kubectl")
 
 
 def fluent_bit(output="", tail="path: /var/log/containers/*.log", brokers="b1.example:9092"):

@@ -21,6 +21,7 @@ from lab.adapters.kube import NODES
 from lab.adapters.scoped_kube import ScopedKube
 from lab.core.errors import Refused, Unavailable
 from tests.support.fakes import eventually, has_ended
+from tests.support.programs import require
 
 API_VERSION = "client.authentication.k8s.io/v1"
 PRINT_TOKEN = f"""printf '{{"kind": "ExecCredential", "apiVersion": "{API_VERSION}", "status": {{"token": "%s"}}}}' """
@@ -29,10 +30,7 @@ PRINT_TOKEN = f"""printf '{{"kind": "ExecCredential", "apiVersion": "{API_VERSIO
 @pytest.fixture(scope="module")
 def certificate(tmp_path_factory):
     """Return a self-signed certificate without key identifiers, like those of old clusters. Its key is in the same file."""
-    try:
-        kubeconfig.kubectl()
-    except Refused:
-        pytest.skip("kubectl is not installed")
+    require("kubectl")
     if not shutil.which("openssl"):
         pytest.skip("openssl is not installed")
     file = tmp_path_factory.mktemp("tls") / "server.pem"

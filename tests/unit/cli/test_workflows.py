@@ -2,7 +2,6 @@
 
 import os
 import shlex
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -10,12 +9,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from lab.core.paths import cache, project
+from lab.core.paths import project
 from lab.experiments.load import load_experiment
 
 OFFERED = project() / "docs" / "workflows"
 WORKFLOWS = sorted([*OFFERED.glob("*.yml"), *(project() / ".github" / "workflows").glob("*.yml")])
-ACTIONLINT = shutil.which("actionlint", path=f"{os.environ.get('PATH', '')}:{cache() / 'tools' / 'actionlint' / 'bin'}")
 
 
 def steps_of(name: str) -> list[dict]:
@@ -23,11 +21,11 @@ def steps_of(name: str) -> list[dict]:
     return job["steps"]
 
 
-@pytest.mark.skipif(ACTIONLINT is None, reason="no actionlint: scripts/readers")
+@pytest.mark.needs("actionlint")
 @pytest.mark.parametrize("workflow", WORKFLOWS, ids=lambda file: file.name)
 def test_actionlint_accepts_the_workflow(workflow: Path) -> None:
     shellcheck = Path(sys.executable).with_name("shellcheck")
-    checked = subprocess.run([ACTIONLINT, f"-shellcheck={shellcheck}", workflow], capture_output=True, text=True, check=False)
+    checked = subprocess.run(["actionlint", f"-shellcheck={shellcheck}", workflow], capture_output=True, text=True, check=False)
     assert checked.returncode == 0, checked.stdout + checked.stderr
 
 

@@ -181,7 +181,7 @@ def test_a_restarted_or_damaged_light_lab_is_recreated_light(machine, monkeypatc
     assert machine.events == ["light images", *["light cluster"] * 3]
 
 
-@pytest.mark.skipif(not components.can_render(), reason="needs kubectl")
+@pytest.mark.needs("kubectl")
 def test_kafka_is_the_only_pod_of_a_light_lab():
     running = [item for item in components.render(OVERLAY) if components.pod_template(item) and item["spec"].get("replicas", 1)]
     assert components.images(running) == [image_of_part("kafka").tag]

@@ -1,18 +1,14 @@
 """Evaluates every Prometheus query in the manual with promtool, on series that have the exporters' names and labels."""
 
 import json
-import os
-import shutil
 import subprocess
 from typing import NamedTuple
 
 import pytest
 from pages import blocks
 
-from lab.core.paths import cache
 from scripts.update_docs import manual_pages
 
-PROMTOOL = shutil.which("promtool", path=f"{os.environ.get('PATH', '')}:{cache() / 'tools' / 'bin'}")
 QUERIES = {block.lines[0].removeprefix("# "): block for page in manual_pages() for block in blocks(page) if block.language == "promql"}
 """Each query begins with a comment, which is its title."""
 
@@ -118,7 +114,7 @@ def test_every_query_has_series_that_match_and_series_that_do_not():
     assert all(cases.matching and cases.other for cases in CASES_BY_TITLE.values())
 
 
-@pytest.mark.skipif(PROMTOOL is None, reason="no promtool: scripts/readers")
+@pytest.mark.needs("promtool")
 def test_each_query_returns_what_the_manual_says(tmp_path):
     tests = []
     for title, block in QUERIES.items():
@@ -130,5 +126,5 @@ def test_each_query_returns_what_the_manual_says(tmp_path):
             tests.append({"name": title, "interval": "1m", "input_series": inputs, "promql_expr_test": [query]})
     file = tmp_path / "queries.json"
     file.write_text(json.dumps({"tests": tests}), encoding="utf-8")
-    result = subprocess.run([PROMTOOL, "test", "rules", file], capture_output=True, text=True, check=False)
+    result = subprocess.run(["promtool", "test", "rules", file], capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr

@@ -12,6 +12,7 @@ from lab.clusters.existing import checks
 from lab.clusters.existing.capacity import pod_requests
 from lab.core.errors import Refused
 from lab.experiments.load import ExperimentSource, load_experiment, read_source
+from tests.support.programs import require
 
 LAB_TAINT = {"key": "lab.role", "effect": "NoSchedule"}
 
@@ -147,10 +148,7 @@ def test_thousands_of_pods_need_an_existing_cluster():
 @pytest.fixture
 def two_files(tmp_path, monkeypatch):
     """Both have the context `a`; the second one's user needs a plugin."""
-    try:
-        kubeconfig.kubectl()
-    except Refused:
-        pytest.skip("no kubectl")
+    require("kubectl")
     plugin = {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "no-such-plugin", "interactiveMode": "Never"}}
     for number, (user, contexts) in enumerate((({}, "a"), (plugin, "ab")), 1):
         config = {

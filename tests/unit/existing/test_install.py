@@ -21,7 +21,7 @@ from lab.platform import components
 from tests.support.fakes import FakeClock, FakeProgress
 from tests.unit.existing.fake_api import NAMESPACE, PODS, FakeApi
 
-pytestmark = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
+pytestmark = pytest.mark.needs("kubectl")
 
 TARGET = remote.RemoteTarget(Context("staging", "/no/kubeconfig", "https://127.0.0.1:1"), "registry.example/team")
 CASCADE = load_experiment("cascade")

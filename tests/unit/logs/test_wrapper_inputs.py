@@ -4,7 +4,6 @@ import base64
 import contextlib
 import functools
 import json
-import shutil
 import tarfile
 import threading
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -343,7 +342,7 @@ releases:
 }
 
 
-@pytest.mark.skipif(not shutil.which("helmfile"), reason="helmfile is not installed")
+@pytest.mark.needs("helmfile")
 def test_helmfile_fills_in_its_templates(load, monkeypatch):
     assert seen(load(TEMPLATED)) == {"topic": "logs-test", "a": "default"}
     monkeypatch.setenv("HELMFILE_ENVIRONMENT", "prod")

@@ -10,7 +10,7 @@ from lab.core.paths import project
 from lab.platform import components
 from lab.platform.overlays import Overlay
 
-pytestmark = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
+pytestmark = pytest.mark.needs("kubectl")
 
 DIGEST = "mine:1@sha256:" + "a" * 64
 LIMIT = {"name": "logger", "resources": {"limits": {"cpu": "15m"}}}

@@ -117,7 +117,7 @@ def test_honest_requests_that_leave_steady_pods_pending_are_refused():
         honest_overlay("2", "workload.pods=23", "shape.cap_multiple=1.05")
 
 
-@pytest.mark.skipif(not components.can_render(), reason="no kubectl here: lab images ensure builds one")
+@pytest.mark.needs("kubectl")
 def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
     def pod_spec(overlay):
         return next(item for item in components.render(overlay) if item["metadata"]["name"] == "app" and item["kind"] == "Deployment")[

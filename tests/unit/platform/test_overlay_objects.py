@@ -2,7 +2,7 @@ import pytest
 
 from lab.adapters.kube import NotFound
 from lab.experiments.load import load_experiment
-from lab.platform import components, overlay_objects, overlays
+from lab.platform import overlay_objects, overlays
 from lab.platform.overlays import Overlay
 from tests.support.fakes import FakeProgress
 
@@ -28,7 +28,7 @@ def objects(kube, monkeypatch):
     return kube.objects
 
 
-@pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
+@pytest.mark.needs("kubectl")
 def test_a_components_objects_are_removed_unless_they_were_there_before(cluster, kube, objects, tmp_path):
     (tmp_path / "limits").mkdir()
     (tmp_path / "limits/kustomization.yaml").write_text(COMPONENT)

@@ -21,7 +21,7 @@ from lab.platform.overlays import Overlay
 
 KUBECTL = shutil.which("kubectl", path=str(paths.cache() / "bin")) or shutil.which("kubectl")
 SIDECARS = {"app", "logger", "metrics", "consul"}
-pytestmark = pytest.mark.skipif(KUBECTL is None, reason="no kubectl here: lab images ensure builds one")
+pytestmark = pytest.mark.needs("kubectl")
 
 
 @cache

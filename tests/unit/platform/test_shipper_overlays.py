@@ -14,7 +14,7 @@ from lab.platform import components, overlays
 from lab.platform.overlays import Overlay
 from tests.support.fakes import FakeProgress
 
-needs_kubectl = pytest.mark.skipif(not components.can_render(), reason="kubectl is not installed: lab images ensure")
+needs_kubectl = pytest.mark.needs("kubectl")
 
 
 def render(experiment, *settings):
