@@ -64,7 +64,11 @@ def _with_verbose_option(function: Callable[..., None]) -> Callable[..., None]:
         finally:
             VERBOSE.reset(token)
 
-    # Typer reads a command's options from its signature and its annotations.
-    vars(wrapper)["__signature__"] = inspect.Signature(parameters)
+    return with_parameters(wrapper, parameters)
+
+
+def with_parameters(wrapper: Callable[..., None], parameters: Sequence[inspect.Parameter]) -> Callable[..., None]:
+    """Give the wrapper of a command these parameters. Typer reads the options from a signature and its annotations."""
+    vars(wrapper)["__signature__"] = inspect.Signature([parameter.replace(kind=parameter.KEYWORD_ONLY) for parameter in parameters])
     wrapper.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
     return wrapper

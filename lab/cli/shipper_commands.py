@@ -12,9 +12,6 @@ from lab.cli import shipper_options as options
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
 from lab.live.console import terminal
-from lab.logs.deployment import ShipperInput
-from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
-from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.scenarios.steps.table import STEPS
 from lab.shippers.scenarios.table import SCENARIOS, find_scenarios
 
@@ -46,33 +43,15 @@ register_subcommand = partial(register_command, group=shipper_app)
     name="test",
     verbose=True,
 )
+@options.with_shared_options
 def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     inputs: options.Inputs,
-    values: options.Values = None,
-    set_values: options.SetValues = None,
+    shared: options.SharedOptions,
     variants: options.Variants = None,
-    version: options.Version = "",
-    namespace: options.Namespace = "",
-    program: options.Program = "",
     destination: options.Destination = None,
-    image: options.Image = "",
-    release: options.Release = "",
-    skip_init_containers: options.SkipInitContainers = None,
-    scenarios: options.Scenarios = None,
-    quick: options.Quick = False,
-    thorough: options.Thorough = False,
     all_nodes: options.AllNodes = False,
     explore_minutes: options.ExploreMinutes = None,
     seed: options.Seed = 1,
-    accept: options.Accept = None,
-    wait_s: options.Wait = None,
-    max_duplicates: options.MaxDuplicates = None,
-    max_memory: options.MaxMemory = None,
-    max_disk: options.MaxDisk = None,
-    max_burst: options.MaxBurst = None,
-    writer_namespace: options.WriterNamespace = LAB_NAMESPACE,
-    writer_labels: options.WriterLabels = None,
-    writer_annotations: options.WriterAnnotations = None,
     out: options.Out = None,
     dry_run: options.DryRun = False,
     open_page: OpenBrowserOption = False,
@@ -92,14 +71,8 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     from lab.shippers.run import on_kind as shipper_test  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
 
     console = terminal()
-    shared = {"values": values or [], "set_values": set_values or [], "version": version, "namespace": namespace}
-    shared |= {"release": release, "skip_init_containers": skip_init_containers or [], "destination": destination or []}
-    sources = [ShipperInput.model_validate({"path": path, "program": program, "image": image, **shared}) for path in inputs]
-    labels, annotations = parse_pairs("--writer-label", writer_labels or ()), parse_pairs("--writer-annotation", writer_annotations or ())
-    writers = WriterPods(writer_namespace, labels, annotations)
-    request = ShipperRequest(sources, scenarios or (), quick, accept or (), wait_s, max_duplicates, writers, variants or ())
-    request = replace(request, thorough=thorough, all_nodes=all_nodes, explore_minutes=explore_minutes, seed=seed)
-    request = replace(request, max_memory=max_memory, max_disk=max_disk, max_burst=max_burst)
+    request = shared.request(inputs, destination or ())
+    request = replace(request, variants=variants or (), all_nodes=all_nodes, explore_minutes=explore_minutes, seed=seed)
     test = plan_shipper_test(request, console, dry_run=dry_run)
     if dry_run:
         return

@@ -1,11 +1,19 @@
-"""Defines the arguments and options of `lab shipper test`."""
+"""Defines the arguments and options of `lab shipper test`, most of which `lab shipper fix` has too."""
 
+import functools
+import inspect
+from collections.abc import Callable, Sequence
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
+from lab.cli.help import with_parameters
 from lab.cli.output import path_option
+from lab.logs.deployment import ShipperInput
+from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
+from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.scenarios.table import SCENARIOS
 
 
@@ -73,3 +81,50 @@ WriterLabels = Annotated[list[str] | None, _writer_option("label")]
 WriterAnnotations = Annotated[list[str] | None, _writer_option("annotation")]
 Out = Annotated[Path | None, path_option("folder of the run; default: runs/UTC-shipper-test")]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="check the input and print the plan; needs no cluster and no registry")]
+
+
+@dataclass(frozen=True, slots=True)
+class SharedOptions:
+    """Declares the options that both commands have."""
+
+    values: Values = None
+    set_values: SetValues = None
+    version: Version = ""
+    namespace: Namespace = ""
+    program: Program = ""
+    image: Image = ""
+    release: Release = ""
+    skip_init_containers: SkipInitContainers = None
+    scenarios: Scenarios = None
+    quick: Quick = False
+    thorough: Thorough = False
+    accept: Accept = None
+    wait_s: Wait = None
+    max_duplicates: MaxDuplicates = None
+    max_memory: MaxMemory = None
+    max_disk: MaxDisk = None
+    max_burst: MaxBurst = None
+    writer_namespace: WriterNamespace = LAB_NAMESPACE
+    writer_labels: WriterLabels = None
+    writer_annotations: WriterAnnotations = None
+
+    def request(self, paths: Sequence[str], destination: Sequence[str] = ()) -> ShipperRequest:
+        """Return the test of these inputs."""
+        fields = {name: value for name, value in asdict(self).items() if name in ShipperInput.model_fields and value is not None}
+        inputs = [ShipperInput.model_validate({"path": path, "destination": list(destination), **fields}) for path in paths]
+        labels = parse_pairs("--writer-label", self.writer_labels or ())
+        writers = WriterPods(self.writer_namespace, labels, parse_pairs("--writer-annotation", self.writer_annotations or ()))
+        request = ShipperRequest(inputs, self.scenarios or (), self.quick, self.accept or (), self.wait_s, self.max_duplicates, writers)
+        return replace(request, thorough=self.thorough, max_memory=self.max_memory, max_disk=self.max_disk, max_burst=self.max_burst)
+
+
+def with_shared_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Replace a command's second parameter, `shared`, with the options of `SharedOptions`."""
+    shared = inspect.signature(SharedOptions).parameters
+
+    @functools.wraps(command)
+    def wrapper(**arguments: Any) -> None:
+        command(shared=SharedOptions(**{name: arguments.pop(name) for name in shared}), **arguments)
+
+    inputs, _, *own = inspect.signature(command).parameters.values()
+    return with_parameters(wrapper, [inputs, *shared.values(), *own])

@@ -10,6 +10,7 @@ from ruamel.yaml.error import YAMLError
 
 from lab.core import paths
 from lab.experiments.experiment import Experiment
+from lab.logs.formats.text import strings
 
 KUSTOMIZATION_FILES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 
@@ -35,18 +36,10 @@ def _kustomize_files(folder: Path, visited: set[Path]) -> Iterator[Path]:
         content = YAML(typ="safe", pure=True).load(kustomization)
     except YAMLError:  # kustomize reports the syntax error
         return
-    for text in _nested_strings(content):
+    for text in strings(content):
         path = folder / text.rpartition("=")[2]  # generators name a file as KEY=PATH
         with contextlib.suppress(OSError, ValueError):  # an inline patch is not a valid path
             yield from [path] if path.is_file() else _kustomize_files(path, visited)
-
-
-def _nested_strings(node: object) -> Iterator[str]:
-    if isinstance(node, str):
-        yield node
-    elif isinstance(node, dict | list):
-        for child in node.values() if isinstance(node, dict) else node:
-            yield from _nested_strings(child)
 
 
 def digest(contents: Iterable[bytes]) -> str:

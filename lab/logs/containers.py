@@ -50,7 +50,7 @@ def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
                     pod["spec"].get("nodeName", ""),
                     status["containerID"].rpartition("//")[2] if "running" in status["state"] else None,
                     status.get("restartCount", 0),
-                    status["state"].get("terminated") or status.get("lastState", {}).get("terminated") or {},
+                    _last_exit(status),
                     status["state"].get("waiting") or {},
                 )
 
@@ -68,8 +68,7 @@ def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
             advice = "docker pull or docker build the image, so that the lab can copy it, and run again"
             raise Refused(f"start the shipper {container.shipper}", waiting, advice)
         if container.id is None and container.restarts:
-            exited = f"it exited with code {container.last_exit.get('exitCode')} ({container.last_exit.get('reason')})"
-            cause = f"{exited}; its log ends with:\n{indented(container.last_exit.get('message', ''))}"
+            cause = f"it {_describe_exit(container.last_exit, container.last_exit.get('message', ''))}"
             raise Refused(f"start the shipper {container.shipper}", cause, "correct its config or command, and run again")
 
 
@@ -99,13 +98,12 @@ def refuse_crashing_deployment(kube: Kube, deployment: Deployment) -> None:
             if waiting.get("reason") in _PERMANENT_WAITING_REASONS:
                 cause = f"the container {name} has {waiting['reason']}: {waiting.get('message', '')}"
                 raise Refused(tried, deployment.redact(cause), "correct its image or its references, and run again")
-            ended = state.get("terminated") or container.get("lastState", {}).get("terminated") or {}
+            ended = _last_exit(container)
             is_finished_init = container.get("ready") and not ended.get("exitCode")
             if ended and container.get("restartCount") and "running" not in state and not is_finished_init:
                 log = _request_log(kube, pod["metadata"]["namespace"], pod["metadata"]["name"], name) or ended.get("message", "")
-                exited = f"the container {name} exited with code {ended.get('exitCode')} ({ended.get('reason')})"
                 advice = "raise its memory limit" if ended.get("reason") == "OOMKilled" else "correct its config or command"
-                raise Refused(tried, f"{exited}; its log ends with:\n{indented(deployment.redact(log))}", f"{advice}, and run again")
+                raise Refused(tried, f"the container {name} {_describe_exit(ended, deployment.redact(log))}", f"{advice}, and run again")
 
 
 def log_tail(kube: Kube, deployment: Deployment) -> str:
@@ -131,6 +129,14 @@ def read_log(kube: Kube, container: ShipperContainer) -> str:
 def indented(log: str) -> str:
     """Return the last lines of a log, shortened and indented for an error message."""
     return "\n".join(f"           {line[:500]}" for line in log.strip().splitlines()[-LOG_TAIL_LINES:] or ["(nothing)"])
+
+
+def _last_exit(status: Object) -> Object:
+    return status["state"].get("terminated") or status.get("lastState", {}).get("terminated") or {}
+
+
+def _describe_exit(ended: Object, log: str) -> str:
+    return f"exited with code {ended.get('exitCode')} ({ended.get('reason')}); its log ends with:\n{indented(log)}"
 
 
 def _request_log(kube: Kube, namespace: str, pod: str, container: str) -> str | None:

@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.core import paths
 from lab.core.errors import Refused
+from lab.logs.pod_specs import DAEMON_SET_RESOURCES, container_env, daemon_set_spec
 from lab.logs.table import TOPIC, Shipper
 
 SHIPPER_NAME_VARIABLE = "LAB_SHIPPER"
@@ -29,8 +30,6 @@ _STDOUT_LOG_VARIABLES = {
 }
 _SIDECAR_RESOURCES = {"requests": {"cpu": "5m", "memory": "32Mi"}, "limits": {"memory": "256Mi"}}
 """These are the resources of the lab's own logger (manifests/workload/app.yaml)."""
-_COLLECTOR_RESOURCES = {"requests": {"cpu": "35m", "memory": "64Mi"}, "limits": {"memory": "512Mi"}}
-"""A collector requests the CPU of seven sidecars."""
 
 
 def read_shipper_config(path: str) -> str:
@@ -90,7 +89,6 @@ def shipper_variables(shipper: Shipper) -> dict[str, str]:
 
 
 def _shipper_container(shipper: Shipper) -> dict[str, Any]:
-    fields = {"POD_NAME": "metadata.name", "NODE_NAME": "spec.nodeName"}
     logs = _NODE_LOG_FOLDERS if shipper.per_node else {"log": "/var/log/app", "tally": "/var/lib/cascade-lab/tally"}
     return {
         # Components such as manifests/mitigations/sidecar-limit address the first sidecar as `logger`.
@@ -98,11 +96,8 @@ def _shipper_container(shipper: Shipper) -> dict[str, Any]:
         "image": shipper.image,
         "imagePullPolicy": "Never",
         "command": list(shipper.command) or None,
-        "env": [
-            *({"name": name, "value": value} for name, value in shipper_variables(shipper).items()),
-            *({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}} for name, path in fields.items()),
-        ],
-        "resources": _COLLECTOR_RESOURCES if shipper.per_node else _SIDECAR_RESOURCES,
+        "env": container_env(shipper_variables(shipper)),
+        "resources": DAEMON_SET_RESOURCES if shipper.per_node else _SIDECAR_RESOURCES,
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
             *({"name": name, "mountPath": path, **({"readOnly": True} if shipper.per_node else {})} for name, path in logs.items()),
@@ -123,13 +118,10 @@ def _collector_daemonset(collectors: Sequence[Shipper]) -> dict[str, Any]:
     pod = {
         "nodeSelector": {"lab.role": "app"},
         "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
         "terminationGracePeriodSeconds": 5,
-        "securityContext": {"runAsUser": 0},  # Only root may read the containers' logs.
         "containers": [_shipper_container(shipper) for shipper in collectors],
         "volumes": [*logs, *_shipper_volumes(collectors)],
     }
     metadata = _metadata(COLLECTOR_NAME)
-    template = {"metadata": {"labels": metadata["labels"]}, "spec": pod}
-    spec = {"revisionHistoryLimit": 1, "selector": {"matchLabels": {"app.kubernetes.io/name": COLLECTOR_NAME}}, "template": template}
+    spec = {"revisionHistoryLimit": 1, **daemon_set_spec(COLLECTOR_NAME, metadata["labels"], pod)}
     return {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": metadata, "spec": spec}

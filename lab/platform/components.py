@@ -18,6 +18,7 @@ from lab.adapters.kubeconfig import kubectl
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.core.image_names import with_default_tag
+from lab.logs.pod_specs import pod_template
 from lab.platform import overlays
 from lab.platform.overlays import Overlay
 
@@ -114,15 +115,6 @@ def require_local_images(overlay: Overlay) -> None:
 def images(objects: Iterable[Object]) -> list[str]:
     """Return the images of all containers in these objects, each once and with its tag or digest."""
     return list(dict.fromkeys(with_default_tag(container["image"]) for container in all_containers(objects)))
-
-
-def pod_template(item: Object) -> Object | None:
-    """Return the object itself if it is a pod, the pod template of a controller, and otherwise None."""
-    if item["kind"] == "Pod":
-        return item
-    spec = item.get("spec") or {}
-    template = spec.get("jobTemplate", {}).get("spec", spec).get("template")
-    return template if isinstance(template, dict) and "containers" in template.get("spec", {}) else None
 
 
 def all_containers(objects: Iterable[Object]) -> Iterator[Object]:

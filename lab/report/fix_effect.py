@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from lab.checkers.verdict import Verdict
+from lab.core import screen
 from lab.core.formatting import join_with_and
 from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE, COST_FIGURES
 from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
@@ -50,9 +51,8 @@ def cost_lines(fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> Iterator
             for figure in figures
         ),
     ]
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    for row in rows if figures else ():
-        yield "  " + "   ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
+    if figures:
+        yield from screen.table(rows, "  ")
 
 
 def _describe_counts(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:

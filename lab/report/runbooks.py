@@ -13,6 +13,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.history.history import History, Sample
 from lab.report import recovery_count
+from lab.report.markdown import table_lines
 from lab.report.template import render_template
 
 BEFORE_S = 60.0
@@ -88,8 +89,7 @@ def conclusion(runs: Sequence[ComparedRun]) -> list[str]:
 
 def markdown_table(runs: Sequence[ComparedRun]) -> str:
     """Return a table with one row for each run, followed by the conclusion and the notes."""
-    rows = [COLUMNS, ["---"] * len(COLUMNS), *(cells for _, cells in _table_rows(runs))]
-    lines = ["| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in rows]
+    lines = table_lines([COLUMNS, *(cells for _, cells in _table_rows(runs))])
     return "\n".join([*lines, "", *conclusion(runs), "", " ".join(_notes(runs))]) + "\n"
 
 

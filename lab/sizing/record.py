@@ -28,12 +28,16 @@ class Sizing:
 
 
 def stored_settings(folder: Path) -> dict[str, Any]:
-    """Read the settings with which a run's steady phase ended, without reading the rest of its history."""
+    """Read the settings with which a run's steady phase ended."""
+    return read_steady_end(folder)[0]
+
+
+def read_steady_end(folder: Path) -> tuple[dict[str, Any], float]:
+    """Read those settings and the time of that end, which is 0 if the run never got there. The rest of the history is not read."""
     settings: dict[str, Any] = {}
     with open_stored(folder / "history.jsonl") as lines:
-        for event in map(json.loads, lines):
-            if event["kind"] == "phase":
-                settings = event.get("settings") or settings
-                if (event["phase"], event.get("state")) == ("steady", "end"):
-                    break
-    return settings
+        for event in (json.loads(line) for line in lines if b'"phase"' in line):
+            settings = event.get("settings") or settings
+            if (event.get("phase"), event.get("state")) == ("steady", "end"):
+                return settings, event["at_s"]
+    return settings, 0.0

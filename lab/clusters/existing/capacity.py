@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 
 from lab.adapters.kube import Object
 from lab.adapters.scoped_kube import quantity_to_float
-from lab.platform.components import pod_template
+from lab.logs.pod_specs import pod_template
 
 Resources = Counter[str]
 DISPLAY_UNITS = {"cpu": ("cores", 1000), "memory": ("GiB", 1000 * 2**30), "pods": ("pods", 1000)}

@@ -20,7 +20,7 @@ from lab.clusters.existing.capacity import DISPLAY_UNITS, Resources, first_unsch
 from lab.clusters.existing.objects import RUN_LABEL
 from lab.core.errors import Unavailable
 from lab.core.formatting import pluralize
-from lab.platform.components import pod_template
+from lab.logs.pod_specs import pod_template
 from lab.platform.reset import is_ready
 
 NAMESPACE_PATH = f"{NAMESPACES}/{NAMESPACE}"

@@ -10,7 +10,7 @@ from ruamel.yaml import YAML
 
 from lab.adapters.kube import Object
 from lab.core import paths
-from lab.platform.components import pod_template
+from lab.logs.pod_specs import pod_template
 
 FOLDER = paths.project() / "manifests" / "existing"
 CODE_FOLDERS = {"agent": Path(__file__).parents[2] / "agent", "load": paths.project() / "loadtests"}

@@ -12,7 +12,8 @@ from lab.adapters.kube import NAMESPACE, Object
 from lab.adapters.scoped_kube import PATH_BY_KIND, ROLE_LABEL
 from lab.core.errors import Refused
 from lab.core.image_names import name_in_registry, with_default_tag
-from lab.platform.components import all_containers, pod_template
+from lab.logs.pod_specs import pod_template
+from lab.platform.components import all_containers
 
 RUN_LABEL = "cascade-lab/run"
 """Every object that the lab creates has this label, and the lab deletes only objects that have it."""

@@ -22,12 +22,11 @@ from lab.logs.inputs.manifests import read_text_file
 from lab.logs.inputs.programs import is_other_program, other_program_title
 from lab.logs.inputs.shipper import check_inputs_and_outputs
 from lab.logs.inputs.variables import LAB_BROKER, POD_LOG_LINKS, POD_LOGS, STATE_FOLDER, ContainerVariables
+from lab.logs.pod_specs import DAEMON_SET_RESOURCES, container_env, daemon_set_spec
 from lab.logs.table import SHIPPERS
 
 CONFIG_BYTES_MAX = 900_000
 """All files of a config go into one ConfigMap, which holds at most 1 MiB."""
-RESOURCES = {"requests": {"cpu": "35m", "memory": "64Mi"}, "limits": {"memory": "512Mi"}}
-"""These are the resources of the stock shippers' DaemonSets."""
 _LAB_ONLY_VARIABLES = {"LOG_FILE", "LOG_PATTERN", "STATE_DIR"}
 """A config that uses one of these was written for the lab, so a broker from an unknown variable is a spelling mistake."""
 _IMAGE_FOLDERS = ("/bin", "/etc", "/lib", "/usr/bin", "/usr/lib", "/usr/share/filebeat", "/var/run", "/fluent-bit/bin", "/fluentd/vendor")
@@ -145,7 +144,7 @@ def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -
     for path in NODE_LOG_FOLDERS:
         container.add_mount(path, {"hostPath": {"path": path, "type": "DirectoryOrCreate"}}, readOnly=True)
     draft.substitutions.append(
-        f"The config runs in a DaemonSet of the lab, as root, with a memory limit of {RESOURCES['limits']['memory']}, "
+        f"The config runs in a DaemonSet of the lab, as root, with a memory limit of {DAEMON_SET_RESOURCES['limits']['memory']}, "
         "the node's log folders, and permission to read pods."
     )
     used = {name: value for name, value in variables.items() if name in inspected.used_variables and name not in given}
@@ -169,18 +168,14 @@ def _main_path(file: TextFile, config_format: Format) -> str:
 
 def _container_spec(config_format: Format, variables: Mapping[str, str]) -> Object:
     stock = SHIPPERS.get(config_format.name)
-    fields = {"POD_NAME": "metadata.name", "NODE_NAME": "spec.nodeName"}
-    env: list[Object] = [{"name": name, "value": value} for name, value in variables.items()]
-    env += [{"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}} for name, path in fields.items()]
+    env = container_env(variables)
     start = {"command": list(stock.command)} if stock else {"args": list(config_format.arguments)}
-    resources = {kind: dict(amounts) for kind, amounts in RESOURCES.items()}
+    resources = {kind: dict(amounts) for kind, amounts in DAEMON_SET_RESOURCES.items()}
     return {"name": config_format.name, "image": stock.image if stock else config_format.image, **start, "env": env, "resources": resources}
 
 
 def _daemon_set(namespace: str, name: str, container: Object) -> Object:
-    labels = {"app.kubernetes.io/name": name}
-    pod = {"serviceAccountName": name, "enableServiceLinks": False, "securityContext": {"runAsUser": 0}, "containers": [container]}
-    spec = {"selector": {"matchLabels": dict(labels)}, "template": {"metadata": {"labels": labels}, "spec": pod}}
+    spec = daemon_set_spec(name, {}, {"serviceAccountName": name, "containers": [container]})
     return new_object("DaemonSet", namespace, name, "apps/v1") | {"spec": spec}
 
 

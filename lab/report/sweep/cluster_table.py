@@ -6,7 +6,8 @@ from functools import partial
 
 from lab.checkers.verdict import Verdict
 from lab.report.chain_figures import Figure, field_at_path
-from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, format_figure_median, markdown_lines
+from lab.report.markdown import table_section
+from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, format_csv_number, format_figure_median
 
 CLUSTERS_MAX = 4
 """This is the upper limit of `clusters.count`."""
@@ -41,16 +42,14 @@ BLAST_RADIUS_FIGURES = (
 
 
 def markdown_section(fields: Sequence[str], runs: VerdictsByVariant) -> list[str]:
-    """Return the lines of the table with its heading and caption, or none if no run has a blast radius."""
+    """Return the paragraphs of the table with its heading and caption, or none if no run has a blast radius."""
     counted = {values: conclusive_verdicts(arm) for values, arm in runs.items()}
     figures = [figure for figure in BLAST_RADIUS_FIGURES if any(figure.of(run) is not None for arm in counted.values() for run in arm)]
-    if not figures:
-        return []
     titles = [*fields, "runs", *(figure.title for figure in figures)]
     rows = [[*values, str(len(arm)), *(format_figure_median(figure, arm) for figure in figures)] for values, arm in counted.items()]
-    return ["**The blast radius**", "", *markdown_lines(titles, rows), "", CAPTION, ""]
+    return table_section("**The blast radius**", [titles, *rows], CAPTION) if figures else []
 
 
 def csv_columns(verdict: Verdict) -> dict[str, str]:
     """Return the CSV columns of a run. A figure that it lacks is empty, so that every sweep has the same columns."""
-    return {figure.name: "" if (value := figure.of(verdict)) is None else f"{value:g}" for figure in BLAST_RADIUS_FIGURES}
+    return {figure.name: format_csv_number(figure.of(verdict)) for figure in BLAST_RADIUS_FIGURES}

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.report.chain_figures import FIGURES, Figure, format_median
+from lab.report.markdown import table_lines
 from lab.report.sweep.order_statistics import median_with_interval
 from lab.report.sweep.proportions import format_count
 
@@ -24,6 +25,11 @@ CAPTION = (
 def conclusive_verdicts(verdicts: Iterable[Verdict]) -> list[Verdict]:
     """Return the verdicts that count. A run whose verdict is unknown proves nothing, whatever its links say."""
     return [verdict for verdict in verdicts if verdict.verdict != "unknown"]
+
+
+def conclusive_by_name(runs: VerdictsByVariant) -> dict[str, Sequence[Verdict]]:
+    """Return the verdicts that count, keyed by the title of their variant's column."""
+    return {", ".join(values) or "all runs": conclusive_verdicts(arm) for values, arm in runs.items()}
 
 
 def shift_link_times(verdict: Verdict, origin_s: float) -> Verdict:
@@ -59,7 +65,7 @@ def markdown_table(fields: Sequence[str], runs: VerdictsByVariant) -> list[str]:
             **{f"limit {name}: broken": format_count(*count_runs_breaking_limit(name, verdicts)) for name in limits},
         }
 
-    return markdown_lines([*fields, *cells([])], [[*values, *cells(verdicts).values()] for values, verdicts in runs.items()])
+    return table_lines([[*fields, *cells([])], *([*values, *cells(verdicts).values()] for values, verdicts in runs.items())])
 
 
 def csv_columns(verdict: Verdict) -> dict[str, str]:
@@ -114,9 +120,3 @@ def _format_median(values: Sequence[float | None], unit: str) -> str:
 def format_csv_number(value: float | None) -> str:
     """Format a value for a CSV file, in which an unknown value is empty."""
     return "" if value is None else f"{value:g}"
-
-
-def markdown_lines(titles: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
-    """Return the lines of a Markdown table, with special characters escaped."""
-    escaped = ((" ".join(cell.splitlines()).replace("|", "\\|") for cell in row) for row in (titles, ["---"] * len(titles), *rows))
-    return [f"| {' | '.join(row)} |" for row in escaped]

@@ -8,7 +8,8 @@ from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.verdict import Evidence
 from lab.report.chain_figures import field_at_path
-from lab.report.sweep.link_table import format_csv_number, markdown_lines
+from lab.report.markdown import table_section
+from lab.report.sweep.link_table import format_csv_number
 from lab.report.sweep.order_statistics import MedianWithInterval, median_with_interval
 from lab.report.sweep.proportions import format_count
 
@@ -49,20 +50,18 @@ CAPTION = (
 NEIGHBOUR_HEADING = "**The neighbour**, a cluster without faults, as its own agents see their pool:"
 
 
-def markdown_tables(fields: Sequence[str], runs: EvidenceByVariant) -> list[str]:
-    """Return the lines of the table, and of a second one if the runs had a neighbour.
+def markdown_section(fields: Sequence[str], runs: EvidenceByVariant) -> list[str]:
+    """Return the paragraphs of the table, of a second one if the runs had a neighbour, and of the caption.
 
     Args:
         fields: names of the varied fields.
         runs: the evidence of each variant's runs, keyed by its values.
     """
-    lines = _markdown_table(fields, {values: [run.pool for run in arm] for values, arm in runs.items()})
+    own = _table_cells(fields, {values: [run.pool for run in arm] for values, arm in runs.items()})
     neighbours = {values: found for values, arm in runs.items() if (found := [run.neighbour for run in arm if run.neighbour])}
-    if neighbours:
-        titles = [*fields, "condition", "times its running agents were marked as failed"]
-        pools = {(*values, *_neighbour_cells(arm)): [run.after_the_kills for run in arm] for values, arm in neighbours.items()}
-        lines += ["", NEIGHBOUR_HEADING, "", *_markdown_table(titles, pools)]
-    return lines
+    pools = {(*values, *_neighbour_cells(arm)): [run.after_the_kills for run in arm] for values, arm in neighbours.items()}
+    others = _table_cells([*fields, "condition", "times its running agents were marked as failed"], pools)
+    return [*table_section("**The gossip pool**, after the last kill", own), *table_section(NEIGHBOUR_HEADING, others), CAPTION]
 
 
 def csv_columns(evidence: Evidence) -> dict[str, str]:
@@ -90,14 +89,14 @@ def _median_over_pools(path: str, pools: Sequence[Pool]) -> MedianWithInterval |
     return median_with_interval([value for pool in pools if (value := pool_figure(pool, path)) is not None])
 
 
-def _markdown_table(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Pool | None]]) -> list[str]:
-    rows = []
+def _table_cells(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[Pool | None]]) -> list[list[str]]:
+    rows = [[*fields, "runs", "level", *(title for title, _, _ in COLUMNS)]]
     for values, arm in runs.items():
         pools = [pool for pool in arm if pool is not None]
         calm = _median_over_pools("calm_after_s", pools)
         level = f"{calm.level:.0%}" if calm else "-"
         rows.append([*values, str(len(pools)), level, *(_median_cell(path, pools) for _, _, path in COLUMNS)])
-    return markdown_lines([*fields, "runs", "level", *(title for title, _, _ in COLUMNS)], rows)
+    return rows
 
 
 def _neighbour_cells(neighbours: Sequence[NeighbourVerdict]) -> tuple[str, str]:

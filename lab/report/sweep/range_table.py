@@ -3,11 +3,10 @@
 import statistics
 from collections.abc import Sequence
 
-from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.report import recovery_count
 from lab.report.chain_figures import COST_FIGURES, OUTAGE_FIGURES, RECOVERY_FIGURE, format_figure
-from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, markdown_lines
+from lab.report.sweep.link_table import VerdictsByVariant, conclusive_by_name
 
 TITLE = "What was measured"
 CAPTION = (
@@ -28,7 +27,7 @@ def format_median_and_range(measured: Sequence[float | None], unit: str) -> str:
 
 def table_cells(runs: VerdictsByVariant) -> list[list[str]]:
     """Return the head and a row for each quantity, with a column for each variant. It is empty if no conclusive run has any quantity."""
-    counted = _conclusive_by_name(runs)
+    counted = conclusive_by_name(runs)
     rows = [
         [figure.title, *(format_median_and_range([figure.of(verdict) for verdict in arm], figure.unit) for arm in counted.values())]
         for figure in (*OUTAGE_FIGURES, RECOVERY_FIGURE, *COST_FIGURES)
@@ -46,19 +45,9 @@ def caption(runs: VerdictsByVariant) -> str:
     return " ".join(filter(None, [CAPTION, recovery_count.RULE, recovery_count.undecided_sentence(times_s)]))
 
 
-def markdown_section(runs: VerdictsByVariant) -> list[str]:
-    """Return the lines of the table with its heading and caption."""
-    cells = table_cells(runs)
-    return [f"**{TITLE}**", "", *markdown_lines(cells[0], cells[1:]), "", caption(runs), ""] if cells else []
-
-
-def _conclusive_by_name(runs: VerdictsByVariant) -> dict[str, Sequence[Verdict]]:
-    return {", ".join(values) or "all runs": conclusive_verdicts(arm) for values, arm in runs.items()}
-
-
 def _recovery_times_s(runs: VerdictsByVariant) -> dict[str, list[float | None]]:
     """Return each run's time to recover, or nothing unless every run has measured its recovery."""
-    counted = _conclusive_by_name(runs)
+    counted = conclusive_by_name(runs)
     recoveries = [verdict.recovery for arm in counted.values() for verdict in arm]
     if not recoveries or None in recoveries:
         return {}

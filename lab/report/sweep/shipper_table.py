@@ -5,7 +5,8 @@ from functools import partial
 
 from lab.checkers.verdict import Verdict
 from lab.report.chain_figures import Figure
-from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts, format_csv_number, format_figure_median, markdown_lines
+from lab.report.markdown import table_section
+from lab.report.sweep.link_table import VerdictsByVariant, conclusive_by_name, format_csv_number, format_figure_median
 
 TITLE = "lines lost or still waiting at the end"
 
@@ -19,11 +20,11 @@ def shipper_figures(verdicts: Iterable[Verdict]) -> dict[str, Figure]:
 
 
 def markdown_section(runs: VerdictsByVariant) -> list[str]:
-    """Return the lines of the table with its heading, with a row per shipper and a column per variant."""
-    counted = {", ".join(values) or "all runs": conclusive_verdicts(arm) for values, arm in runs.items()}
+    """Return the paragraphs of the table with its heading, with a row per shipper and a column per variant."""
+    counted = conclusive_by_name(runs)
     figures = shipper_figures(verdict for arm in counted.values() for verdict in arm)
     rows = [[name, *(format_figure_median(figure, arm) for arm in counted.values())] for name, figure in figures.items()]
-    return ["", f"**The shippers**: {TITLE}", "", *markdown_lines(["shipper", *counted], rows)] if rows else []
+    return table_section(f"**The shippers**: {TITLE}", [["shipper", *counted], *rows])
 
 
 def csv_columns(verdict: Verdict) -> dict[str, str]:

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from lab.core.formatting import format_range, number
-from lab.report.sweep.link_table import format_csv_number, markdown_lines
+from lab.report.sweep.link_table import format_csv_number
 
 RunSizing = Mapping[str, Any]
 """These are the figures of `settings.sizing` in a run's history, and `steady_end_s`. A run of an older version has only its caps."""
@@ -29,12 +29,6 @@ def table_cells(fields: Sequence[str], runs: SizingByVariant) -> list[list[str]]
         return []
     rows = [[*values, _describe_caps(arm), *(_format_cell(arm, name, unit) for _, name, unit in COLUMNS)] for values, arm in runs.items()]
     return [[*fields, "caps", *(title for title, _, _ in COLUMNS)], *rows]
-
-
-def markdown_section(fields: Sequence[str], runs: SizingByVariant) -> list[str]:
-    """Return the lines of the table with its heading and caption."""
-    cells = table_cells(fields, runs)
-    return ["", "**The nodes**", "", *markdown_lines(cells[0], cells[1:]), "", CAPTION] if cells else []
 
 
 def csv_columns(sizing: RunSizing) -> dict[str, str]:

@@ -6,6 +6,7 @@ from typing import Any
 from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core.spreadsheet import csv_text
+from lab.report.markdown import table_section
 from lab.report.sweep import cluster_table, link_table, pool_table, range_table, shipper_table, sizing_table
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.sizing_table import RunSizing, SizingByVariant
@@ -30,34 +31,32 @@ def container_runs_markdown(fields: Sequence[str], runs: link_table.VerdictsByVa
         runs: the verdicts of each variant, keyed by its values.
         sizings: the sizing of each of these runs.
     """
-    parts = [
-        *range_table.markdown_section(runs),
-        *cluster_table.markdown_section(fields, runs),
-        "**The chain**",
-        "",
-        *link_table.markdown_table(fields, runs),
-        "",
-        link_table.CAPTION,
-    ]
+    parts = [*_range_section(runs), *cluster_table.markdown_section(fields, runs)]
+    parts += ["**The chain**", "\n".join(link_table.markdown_table(fields, runs)), link_table.CAPTION]
     measured = {values: [run.evidence for run in link_table.conclusive_verdicts(arm) if run.evidence.pool] for values, arm in runs.items()}
     if any(measured.values()):
-        parts += ["", "**The gossip pool**, after the last kill", "", *pool_table.markdown_tables(fields, measured), "", pool_table.CAPTION]
+        parts += pool_table.markdown_section(fields, measured)
     counted = {
         values: [sizing for verdict, sizing in arm if verdict.verdict != "unknown"] for values, arm in _with_sizings(runs, sizings).items()
     }
-    parts += [*shipper_table.markdown_section(runs), *sizing_table.markdown_section(fields, counted)]
-    return "\n".join([*parts, *_conclusion_lines(runs), ""])
+    parts += shipper_table.markdown_section(runs)
+    parts += table_section("**The nodes**", sizing_table.table_cells(fields, counted), sizing_table.CAPTION)
+    return _with_conclusion(parts, runs)
 
 
 def simulated_runs_markdown(fields: Sequence[str], runs: Mapping[tuple[str, ...], Sequence[SimulatedRun]]) -> str:
     """Return the Markdown table for simulated runs, marked as simulated."""
     verdicts = {values: [run.verdict for run in arm] for values, arm in runs.items()}
-    tables = [*range_table.markdown_section(verdicts), *link_table.markdown_table(fields, verdicts)]
-    return "\n".join([*tables, "", f"{SIMULATED_NOTICE} {link_table.CAPTION}", *_conclusion_lines(verdicts), ""])
+    chain = "\n".join(link_table.markdown_table(fields, verdicts))
+    return _with_conclusion([*_range_section(verdicts), chain, f"{SIMULATED_NOTICE} {link_table.CAPTION}"], verdicts)
 
 
-def _conclusion_lines(runs: link_table.VerdictsByVariant) -> list[str]:
-    return ["", text] if (text := Conclusion.from_runs(runs).describe()) else []
+def _range_section(runs: link_table.VerdictsByVariant) -> list[str]:
+    return table_section(f"**{range_table.TITLE}**", range_table.table_cells(runs), range_table.caption(runs))
+
+
+def _with_conclusion(paragraphs: Sequence[str], runs: link_table.VerdictsByVariant) -> str:
+    return "\n\n".join(filter(None, [*paragraphs, Conclusion.from_runs(runs).describe()])) + "\n"
 
 
 def container_runs_csv(fields: Sequence[str], runs: link_table.VerdictsByVariant, sizings: SizingByVariant | None = None) -> str:

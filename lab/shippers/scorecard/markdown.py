@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from lab.core.formatting import NBSP, join_with_and
+from lab.report.markdown import table_row
 from lab.shippers.results import Plan
 from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.shippers.scorecard.wording import (
@@ -29,7 +30,7 @@ def render_markdown(plan: Plan, card: Scorecard, folder: Path) -> str:
     lines = [f"## Shipper test: {OUTCOME_TITLES[card.outcome].lower()}", "", f"Result: {escape(summarize(card))}", ""]
     lines += scenario_rows(card.shippers)
     if any(verdict.metrics for shipper in card.shippers for verdict in shipper.scenarios):
-        lines.append(_table_row("losses that its metrics admitted", *map(_admitted_cell, card.shippers)))
+        lines.append(table_row("losses that its metrics admitted", *map(_admitted_cell, card.shippers)))
     lines += _cost_and_remarks(card)
     for planned in plan.shippers:
         if planned.untested:
@@ -64,19 +65,15 @@ def _one_line(text: str) -> str:
 
 def scenario_rows(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
     """Yield the head of a table with a column for each shipper, and a row for each scenario."""
-    yield from (_table_row("scenario", *(escape(shipper.name) for shipper in shippers)), "|---" * (len(shippers) + 1) + "|")
+    yield from (table_row("scenario", *(escape(shipper.name) for shipper in shippers)), "|---" * (len(shippers) + 1) + "|")
     for verdicts in zip(*(shipper.scenarios for shipper in shippers), strict=True):
-        yield _table_row(escape(verdicts[0].scenario), *map(_cell, verdicts))
+        yield table_row(escape(verdicts[0].scenario), *map(_cell, verdicts))
 
 
 def cost_rows(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
     """Yield a row of that table for each figure of the cost, or nothing if it was not measured."""
     if any(shipper.cost for shipper in shippers):
-        yield from (_table_row(title, *(_cost_cell(shipper, name) for shipper in shippers)) for name, title in COST_TITLES.items())
-
-
-def _table_row(*cells: str) -> str:
-    return f"| {' | '.join(cells)} |"
+        yield from (table_row(title, *(_cost_cell(shipper, name) for shipper in shippers)) for name, title in COST_TITLES.items())
 
 
 def _cell(verdict: ScenarioVerdict) -> str:
@@ -89,7 +86,7 @@ def _cost_and_remarks(card: Scorecard) -> Iterator[str]:
     """Yield the last rows of the table, and the sentences below it."""
     yield from cost_rows(card.shippers)
     if any(shipper.servers for shipper in card.shippers):
-        yield _table_row("server", *(escape("; ".join(shipper.servers)) for shipper in card.shippers))
+        yield table_row("server", *(escape("; ".join(shipper.servers)) for shipper in card.shippers))
     for sentence in remarks(card):
         yield from ("", escape(sentence))
     if card.exploration and card.exploration.shortest:

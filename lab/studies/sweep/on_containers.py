@@ -1,6 +1,5 @@
 """Runs a sweep on containers: every missing run, one after another, with new tables and a new page after each."""
 
-import json
 from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import quote
@@ -9,8 +8,6 @@ from lab.adapters.clock import SystemClock
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError, NotHealed, Refused
 from lab.core.formatting import pluralize
-from lab.core.stored import open_stored
-from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.link_table import shift_link_times
@@ -18,6 +15,7 @@ from lab.report.sweep.page import PlottedRun
 from lab.report.sweep.sizing_table import RunSizing
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
+from lab.sizing.record import read_steady_end
 from lab.studies.containers import ContainerRunner, has_conclusive_run
 from lab.studies.shared_caps import shares_caps_in_sweep
 from lab.studies.study import Study, completed_verdict
@@ -124,12 +122,5 @@ def _plotted_run(study: Study, run: PlannedRun, verdict: Verdict) -> PlottedRun:
 
 
 def _read_sizing(folder: Path) -> RunSizing:
-    """Return the sizing of a run and the end of its steady phase, without reading the history beyond that phase."""
-    sizing: RunSizing = {}
-    with open_stored(folder / HISTORY_FILE) as lines:
-        for event in (json.loads(line) for line in lines if b'"phase"' in line):
-            settings = event.get("settings") or {}
-            sizing = settings.get("sizing") or settings.get("caps") or sizing
-            if (event.get("phase"), event.get("state")) == ("steady", "end"):
-                return {**sizing, "steady_end_s": event["at_s"]}
-    return {**sizing, "steady_end_s": 0.0}
+    settings, steady_end_s = read_steady_end(folder)
+    return {**(settings.get("sizing") or settings.get("caps") or {}), "steady_end_s": steady_end_s}

@@ -14,6 +14,7 @@ from lab.core import paths
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.images.table import image_of_part
+from lab.logs.pod_specs import pod_template
 from lab.platform import components, overlays
 from lab.runner.lock import run_lock
 from lab.shippers.run import on_kind as shipper_test
@@ -183,5 +184,5 @@ def test_a_restarted_or_damaged_light_lab_is_recreated_light(machine, monkeypatc
 
 @pytest.mark.needs("kubectl")
 def test_kafka_is_the_only_pod_of_a_light_lab():
-    running = [item for item in components.render(OVERLAY) if components.pod_template(item) and item["spec"].get("replicas", 1)]
+    running = [item for item in components.render(OVERLAY) if pod_template(item) and item["spec"].get("replicas", 1)]
     assert components.images(running) == [image_of_part("kafka").tag]

@@ -12,7 +12,8 @@ from lab.clusters.kind import config
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Refused
 from lab.core.paths import project
-from lab.platform.components import all_containers, pod_template
+from lab.logs.pod_specs import pod_template
+from lab.platform.components import all_containers
 
 INSTALLATION = Installation("today", "registry.example/team", has_pull_secret=True, digests={"cascade-lab/kafka:4.3.1": "sha256:abc"})
 FILES = [file for folder in ("core", "workload") for file in (project() / "manifests" / folder).glob("*.yaml")]

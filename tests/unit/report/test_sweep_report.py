@@ -144,3 +144,7 @@ def test_the_achieved_multiple_and_the_throttling_are_in_the_table_unless_the_ru
     assert "| a | adjusted | 0.1 | 1.25 | 1.22 to 1.27 | 7 % |" in container_runs_markdown(["arm"], runs, sizings).replace(NBSP, " ")
     rows = csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs, sizings)))
     assert [(row["achieved_multiple"], row["core_throttled_share"]) for row in rows] == [("1.27", "0.07"), ("1.22", "0.07"), ("", "")]
+
+
+def test_the_name_of_a_variant_cannot_add_html_to_the_table() -> None:
+    assert "| &lt;img src=x> <5 |" in container_runs_markdown(["arm"], {("<img src=x> <5",): []})
