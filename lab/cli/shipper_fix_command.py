@@ -28,6 +28,12 @@ Allow = Annotated[
 Stored = Annotated[
     Path | None, typer.Option("--from", metavar="FOLDER", help="an earlier test of this input; only fixes for its losses are tried")
 ]
+EmptyDir = Annotated[
+    bool,
+    typer.Option(
+        "--empty-dir", help="keep new offsets and buffers in an emptyDir, if your cluster forbids a hostPath; an update loses them"
+    ),
+]
 Write = Annotated[bool, typer.Option("--write", help="apply the proven patch to your files")]
 Rate = Annotated[str, typer.Option(metavar="SIZE", help="what one node logs in a second, to say how long an outage fits into the buffer")]
 
@@ -37,6 +43,7 @@ def fix_shipper(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per opti
     path: Input,
     shared: options.SharedOptions,
     allow: Allow = None,
+    empty_dir: EmptyDir = False,
     stored: Stored = None,
     write: Write = False,
     rate: Rate = DEFAULT_RATE,
@@ -57,7 +64,7 @@ def fix_shipper(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per opti
     from lab.shippers.proof.stored import JudgedFix  # noqa: PLC0415
 
     console = terminal()
-    plan = plan_fix(FixRequest(shared.request([path]), allow or (), stored, write, rate), console, dry_run=dry_run)
+    plan = plan_fix(FixRequest(shared.request([path]), allow or (), stored, write, rate, empty_dir), console, dry_run=dry_run)
     if dry_run:
         return
     with serve_and_announce_live_page(console, open_page=open_page):

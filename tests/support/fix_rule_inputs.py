@@ -1,6 +1,6 @@
 """Deploys small configs of the three programs that have rules, and applies their fixes."""
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import yaml
@@ -30,13 +30,17 @@ class Shipper:
     folder: Path
     source: ShipperInput
     draft: Draft
+    terms: dict = field(default_factory=dict)
 
     @property
     def config(self):
         return read_config(self.draft, self.source)
 
     def fixes(self, allowed=()):
-        return {fix.name: fix for fix in find_fixes(self.config, allowed)}
+        return {fix.name: fix for fix in find_fixes(self.config, allowed, **self.terms)}
+
+    def on_terms(self, **terms):
+        return replace(self, terms=terms)
 
     def usable(self, allowed=()):
         return {name: fix for name, fix in self.fixes(allowed).items() if fix.edits and set(fix.choices) <= set(allowed)}

@@ -52,6 +52,17 @@ def untested_sentences(container: Container, settings: Settings, reading: list[L
         )
 
 
+def reads_writers(container: Container, path: LogPath, namespace: str) -> bool:
+    """Return whether a path, as the user wrote it, reads the logs of the lab's pods in this namespace."""
+    folder = _matched_folder(container, path.pattern, namespace)
+    return folder is not None and not _exclusion(path, folder, namespace)
+
+
+def writer_files(namespace: str) -> list[str]:
+    """Return the paths under which a node has the log of one of the lab's pods."""
+    return [f"{folder}/{example}" for folder, example in _examples(namespace).items()]
+
+
 def _examples(namespace: str) -> dict[str, str]:
     """Return the log of one of the lab's pods, as it appears in each of the kubelet's folders."""
     return {

@@ -9,6 +9,7 @@ from lab.logs.formats.text import TextFile
 from lab.logs.formats.tree import Setting
 from lab.logs.inputs import selection
 from lab.logs.inputs.container import Container
+from lab.logs.inputs.detect import chart_reference
 from lab.logs.inputs.draft import Draft, identity, pod_spec
 from lab.logs.inputs.pod import set_variables
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
@@ -27,6 +28,8 @@ class ShipperConfig:
         settings: what they say, with the lab's values for variables that are not set.
         variables: the variables that the program sees, with those of `--set`.
         tree: the merged settings, or None if the lab cannot edit this program's config.
+        image: the image that the user deploys. For a config file alone, it is that of `--image`, or empty.
+        is_named: whether the input says under which name and in which namespace it is installed. Otherwise the lab has chosen them.
     """
 
     program: str
@@ -35,6 +38,8 @@ class ShipperConfig:
     settings: Settings = field(repr=False)
     variables: ContainerVariables = field(repr=False)
     tree: Setting | None = field(repr=False)
+    image: str
+    is_named: bool
 
     @property
     def root(self) -> Setting:
@@ -65,4 +70,7 @@ def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
     found = find_shipper(searched, source, kafka_only=False)
     daemonset: Object = next(item for item in own.objects if identity(item) == identity(found.container.workload))
     spec = next(one for one in pod_spec(daemonset)["containers"] if one["name"] == found.container.spec["name"])
-    return ShipperConfig(found.program, Container(own, daemonset, spec), found.files, found.settings, found.variables, found.tree)
+    container, is_config = Container(own, daemonset, spec), draft.kind == "config"
+    has_name = not is_config and bool(source.release or not chart_reference(source.path))
+    image, is_named = source.image if is_config else spec["image"], has_name and container.namespace != f"shipper-{draft.name}"
+    return ShipperConfig(found.program, container, found.files, found.settings, found.variables, found.tree, image, is_named)

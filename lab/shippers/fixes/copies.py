@@ -37,7 +37,8 @@ def _separate_host_paths(config: ShipperConfig, name: str) -> None:
     state = state_on_node(config.container, config.settings)
     for volume in (volume["hostPath"] for volume in config.container.pod.get("volumes", ()) if "hostPath" in volume):
         path = volume["path"].rstrip("/")
-        if any(is_within(one, path) for one in state) and not any(is_within(one, path) for one in _FOLDERS_OF_THE_NODE):
+        is_state = any(is_within(one, path) or is_within(path, one) for one in state)
+        if is_state and not any(is_within(one, path) for one in _FOLDERS_OF_THE_NODE):
             volume["path"] = f"{path}-{name}"
 
 

@@ -1,28 +1,44 @@
 """Defines a fix: the edits of a shipper's config and pod that remove one cause of lost lines."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from lab.core.formatting import number
 from lab.logs.formats.tree import ConfigEdit
 
-Choice = Literal["root", "alpha-gate", "old-protocol", "resend"]
+Choice = Literal["root", "alpha-gate", "old-protocol", "resend", "change-limits", "block-outputs"]
 CHOICES: Mapping[Choice, str] = {
     "root": "The shipper runs as root, so that it can write its state to a folder of the node.",
     "alpha-gate": "The shipper runs with an alpha feature gate, which a later version may change or remove.",
     "old-protocol": "The shipper speaks an old version of Kafka's protocol, which later brokers may refuse.",
     "resend": "Every restart sends each container's current log file again: about 500 MiB for 100 half-full logs.",
+    "change-limits": "The patch changes a limit that your config sets, such as the number of retries or the size of a queue.",
+    "block-outputs": "While one output is down, Fluent Bit also stops sending to the other outputs that get the same lines.",
 }
 """A fix with one of these costs is made only if the user allows it."""
 
 
 @dataclass(frozen=True, slots=True)
 class AddVolume:
-    """Mounts a new volume into the shipper's container. `source` is the volume without its name, such as `{"hostPath": {...}}`."""
+    """Mounts a new volume into the shipper's container.
+
+    Args:
+        name: the volume's name.
+        mount_path: its path in the container.
+        source: the volume without its name, such as `{"hostPath": {...}}`.
+        subfolder: the mount's `subPathExpr`, if only a folder of the volume is mounted.
+    """
 
     name: str
     mount_path: str
     source: Mapping[str, Any]
+    subfolder: str = ""
+
+    @property
+    def mount(self) -> dict[str, str]:
+        """Return its entry in `volumeMounts`."""
+        return {"name": self.name, "mountPath": self.mount_path} | ({"subPathExpr": self.subfolder} if self.subfolder else {})
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +68,24 @@ Edit = ConfigEdit | PodEdit
 
 
 @dataclass(frozen=True, slots=True)
+class OutageLimit:
+    """Holds the length of an outage after which a patched shipper can lose lines.
+
+    Args:
+        seconds: that length.
+        reason: a clause that says what happens then.
+        lifted_by: the name of the fix that removes this limit, if there is one.
+    """
+
+    seconds: float
+    reason: str
+    lifted_by: str = ""
+
+
+LOKI_LIMIT = OutageLimit(3600, "Loki by default rejects lines that are more than an hour older than the newest line of their stream")
+
+
+@dataclass(frozen=True, slots=True)
 class Fix:
     """Holds the edits against one cause of lost lines, in one deployment.
 
@@ -65,6 +99,9 @@ class Fix:
         note: its price or its limit, or what to do if no setting helps. It names a batching step that the fix removes.
         choices: what the user must allow.
         buffer_bytes: the limit of the buffer that it adds or enlarges, or 0.
+        outage_limits: what else ends the outage that this buffer can hold.
+        version_min: the oldest version of the program that has its edits.
+        untested: further edits that no test line passes, or that no scenario can prove, as short lines. No patch has them.
     """
 
     name: str
@@ -74,6 +111,9 @@ class Fix:
     note: str = ""
     choices: tuple[Choice, ...] = ()
     buffer_bytes: int = 0
+    outage_limits: tuple[OutageLimit, ...] = ()
+    version_min: str = ""
+    untested: tuple[str, ...] = ()
 
 
 def describe_choices(choices: Iterable[str]) -> list[str]:
@@ -88,3 +128,17 @@ def edits_of(fixes: Iterable[Fix]) -> list[Edit]:
         if edit not in edits:
             edits.append(edit)
     return edits
+
+
+def untested_of(fixes: Iterable[Fix]) -> list[str]:
+    """Return the untested edits of the fixes in order, each once."""
+    return list(dict.fromkeys(line for fix in fixes for line in fix.untested))
+
+
+def longest_outage(fixes: Sequence[Fix], rate_bytes_per_s: float) -> OutageLimit | None:
+    """Return the first limit that an outage reaches with these fixes, on a node that logs at this rate, or None if they add no buffer."""
+    names, sizes = {fix.name for fix in fixes}, [fix.buffer_bytes for fix in fixes if fix.buffer_bytes]
+    rate = number(rate_bytes_per_s, "B/s")
+    limits = [OutageLimit(size / rate_bytes_per_s, f"the buffer of {number(size, 'B')} is full, at {rate} on one node") for size in sizes]
+    limits += [limit for fix in fixes for limit in fix.outage_limits if limit.lifted_by not in names]
+    return min(limits, key=lambda limit: limit.seconds, default=None)

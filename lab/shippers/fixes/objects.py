@@ -119,7 +119,7 @@ def _add_volume(container: Container, path: KeyPath, edit: AddVolume) -> list[Ch
     named = next((volume for volume in container.pod.get("volumes") or () if volume["name"] == edit.name), None)
     if named and not _includes(named, source):
         raise _conflict(container, addition, "another volume has this name", "rename that volume")
-    mount: Change = ("append", (*path, "volumeMounts"), {"name": edit.name, "mountPath": edit.mount_path})
+    mount: Change = ("append", (*path, "volumeMounts"), edit.mount)
     return [mount] if named else [("append", (*_POD, "volumes"), {"name": edit.name, **source}), mount]
 
 

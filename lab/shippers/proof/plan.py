@@ -104,7 +104,8 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     test = plan_deployments(request.test, [original], select_scenarios(request.test))
     wanted = {one.copy_of or one.name for scenarios in test.rounds for one in scenarios} - set(test.accepted)
     wanted = wanted if failed is None else wanted & failed
-    fixes = [fix for fix in find_fixes(read_config(draft, source), request.choices()) if wanted & set(fix.scenarios)]
+    found = find_fixes(read_config(draft, source), request.choices(), writers=request.test.writers, empty_dir=request.empty_dir)
+    fixes = [fix for fix in found if wanted & set(fix.scenarios)]
     console.line(*test.lines(), *(original.redact(_describe(fix, request)) for fix in fixes))
     (original,), lines = shipper_input.with_checked_images([original], dry_run=dry_run)
     plan = FixPlan(request, draft, original, fixes, stored_name, helm, kubectl)

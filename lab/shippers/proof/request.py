@@ -23,6 +23,7 @@ class FixRequest:
         stored: the folder of an earlier test of the same input, which says what has to be fixed.
         write: whether the user's files are changed.
         rate: the bytes that one node logs in a second.
+        empty_dir: whether new state goes into an emptyDir, and never into a folder of the node.
 
     Raises:
         Refused: a choice is unknown, or the rate is no size.
@@ -33,6 +34,7 @@ class FixRequest:
     stored: Path | None = None
     write: bool = False
     rate: str = DEFAULT_RATE
+    empty_dir: bool = False
 
     def __post_init__(self) -> None:
         self.choices()
@@ -62,5 +64,6 @@ class FixRequest:
         """Return the command that repeats the fix, without the values of `--set`."""
         words = [word for choice in self.choices() for word in ("--allow", choice)]
         words += [] if self.rate == DEFAULT_RATE else ["--rate", self.rate]
+        words += ["--empty-dir"] if self.empty_dir else []
         words += ["--from", str(self.stored)] if self.stored else []
         return f"{self.test.command().replace('lab shipper test', 'lab shipper fix', 1)} {shlex.join(words)}".rstrip()

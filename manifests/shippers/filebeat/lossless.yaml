@@ -20,7 +20,7 @@ queue.disk: {max_size: 1GB}
 output.kafka:
   hosts: ["${KAFKA}"]
   topic: ${KAFKA_TOPIC}
+  # This waits for all replicas. The lab has one broker, so it cannot test that.
   required_acks: -1
-  backoff.max: 10s
 # The usual port stays free for another Filebeat in the same pod.
 http: {enabled: true, host: 0.0.0.0, port: 15066}

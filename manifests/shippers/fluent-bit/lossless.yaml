@@ -3,9 +3,7 @@
 # Without one, every restart sends the current files again: about 500 MiB on a node with 100 half-full logs.
 service:
   storage.path: ${STATE_DIR}/buffer
-  storage.max_chunks_up: 32
-  scheduler.base: 1
-  scheduler.cap: 10
+  scheduler.cap: 60
   http_server: on
   # The usual port stays free for another Fluent Bit in the same pod.
   http_port: 12020
@@ -19,7 +17,7 @@ pipeline:
       multiline.parser: docker, cri
       skip_long_lines: on
       storage.type: filesystem
-      # With a buffer on disk, this limits the chunks in memory, and does not stop the reading.
+      # With a buffer on disk, this unloads full chunks, so that retries have room. It does not stop the reading.
       mem_buf_limit: 32M
   outputs:
     - name: kafka

@@ -12,10 +12,8 @@ config:
         HTTP_Listen 0.0.0.0
         HTTP_Port {{ .Values.metricsPort }}
         Health_Check On
-        scheduler.base 1
-        scheduler.cap 10
+        scheduler.cap 60
         storage.path /var/lib/fluent-bit
-        storage.max_chunks_up 32
   inputs: |
     [INPUT]
         Name tail
@@ -46,7 +44,11 @@ config:
         rdkafka.queue.buffering.max.messages 10000
         storage.total_limit_size 1G
         rdkafka.message.max.bytes 50000000
+# Fluent Bit sends every chunk that it finds in its buffer, so each release needs its own folder on the node.
+env:
+  - {name: STATE_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+  - {name: STATE_RELEASE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['app.kubernetes.io/instance']"}}}
 extraVolumes:
-  - {name: state, hostPath: {path: /var/lib/fluent-bit, type: DirectoryOrCreate}}
+  - {name: state, hostPath: {path: /var/lib/log-shipper/fluent-bit, type: DirectoryOrCreate}}
 extraVolumeMounts:
-  - {name: state, mountPath: /var/lib/fluent-bit}
+  - {name: state, mountPath: /var/lib/fluent-bit, subPathExpr: $(STATE_NAMESPACE)/$(STATE_RELEASE)}

@@ -1,8 +1,11 @@
 # This config keeps offsets and queue on disk, retries without a time limit, and applies backpressure when the queue is full.
 # Start the Collector with --feature-gates=stanza.synchronousLogEmitter, or a kill can lose the lines of the last 0.1 s.
+# These settings need version 0.130.0 or later.
 extensions:
   file_storage:
     directory: ${env:STATE_DIR}
+    # Without this, a power loss can damage the file, and the Collector then crashes at each start.
+    fsync: true
     # Without compaction, the queue's file keeps its largest size.
     compaction: {on_rebound: true, directory: "${env:STATE_DIR}"}
 receivers:
@@ -24,14 +27,14 @@ exporters:
     logs: {topic: "${env:KAFKA_TOPIC}"}
     # This version has no topic IDs, so the client accepts a topic that was created again.
     protocol_version: 2.7.0
-    retry_on_failure: {max_elapsed_time: 0, max_interval: 10s}
+    retry_on_failure: {max_elapsed_time: 0}
     sending_queue:
       storage: file_storage
       block_on_overflow: true
       sizer: bytes
       queue_size: 1000000000
       # A batch is one Kafka message, which may have 1 MB.
-      batch: {sizer: bytes, min_size: 1, max_size: 900000}
+      batch: {sizer: bytes, min_size: 1, max_size: 900000, flush_timeout: 200ms}
 service:
   extensions: [file_storage]
   telemetry:

@@ -8,11 +8,13 @@ command:
 presets:
   logsCollection:
     enabled: true
+    # The chart keeps the state in the node's /var/lib/otelcol, so only one release on a node may turn this on.
     storeCheckpoints: true
     maxRecombineLogSize: 524288
 config:
   extensions:
     file_storage:
+      fsync: true
       compaction: {on_rebound: true, directory: /var/lib/otelcol}
   receivers:
     filelog:
@@ -25,13 +27,12 @@ config:
       protocol_version: 2.7.0
       retry_on_failure:
         max_elapsed_time: 0
-        max_interval: 10s
       sending_queue:
         storage: file_storage
         block_on_overflow: true
         sizer: bytes
         queue_size: 1000000000
-        batch: {sizer: bytes, min_size: 1, max_size: 900000}
+        batch: {sizer: bytes, min_size: 1, max_size: 900000, flush_timeout: 200ms}
   service:
     pipelines:
       logs:

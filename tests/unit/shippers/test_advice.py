@@ -7,9 +7,9 @@ from lab.logs.deployment import ShipperInput
 from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import read_input
 from lab.shippers.advice import PATCHED_PROGRAMS
-from lab.shippers.advice.edit_lines import edit_lines
 from lab.shippers.advice.syslog_ng import printed_fixes
 from lab.shippers.fixes.config import read_config
+from lab.shippers.fixes.edit_lines import edit_lines
 from lab.shippers.fixes.edits import AddArgument, AddVolume, Fix, SetSecurityContext
 from lab.shippers.fixes.rules.table import RULES
 from lab.shippers.planning import advice as shipper_advice
@@ -96,7 +96,7 @@ def test_every_program_with_rules_gets_advice():
 
 
 def test_stored_fix_has_no_secret(tmp_path, monkeypatch):
-    def quoting_fix(config, allowed):
+    def quoting_fix(config, allowed, writers):
         return [Fix("a", ("outage",), PASSWORD, (ConfigEdit(config.files[0].path, "set", ("service", "a"), [PASSWORD]),), PASSWORD)]
 
     monkeypatch.setattr(shipper_advice, "find_fixes", quoting_fix)

@@ -17,6 +17,7 @@ from typing import Any
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import Object, ShipperInput
+from lab.logs.formats.text import TextFile
 from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import is_plain_chart, read_input
 from lab.logs.inputs.overlay import overlaid, real_path
@@ -26,6 +27,7 @@ from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_ex
 from lab.shippers.fixes.charts.chart_values import read_chart_values
 from lab.shippers.fixes.charts.config_ways import ConfigChange
 from lab.shippers.fixes.charts.layers import Layer, ValueChange, Values, Way
+from lab.shippers.fixes.charts.other_values import check_branches, check_values_files
 from lab.shippers.fixes.charts.pod_ways import PodChange
 from lab.shippers.fixes.charts.tree_search import as_texts, dotted, nodes
 from lab.shippers.fixes.charts.wrappers import find_layers, wrapper_files
@@ -60,7 +62,19 @@ def edit_chart(
     def render(changes: Changes) -> ShipperConfig:
         return read_config(render_with(source, changes, helm=helm, kubectl=kubectl), source)
 
-    values, steps = _read_values(source, helm, kubectl), _steps(config, edits)
+    def config_with(changes: Changes, file: Path) -> Sequence[TextFile]:
+        alone = ShipperInput(path=str(chart), values=[str(file)], release=source.release, namespace=source.namespace)
+        return read_config(render_with(alone, changes, helm=helm, kubectl=kubectl), alone).files
+
+    values, chart = _read_values(source, helm, kubectl)
+    changes = _find_changes(values, _steps(config, edits), edits, accepts, render)
+    if chart and (own := {path: text for path, text in changes.items() if path.is_relative_to(chart) and path.exists()}):
+        check_branches({path: text for path, text in own.items() if path in values.files})
+        check_values_files(chart, own, config_with)
+    return changes
+
+
+def _find_changes(values: Values, steps: Sequence[_Step], edits: Sequence[Edit], accepts: Accepts, render: _Render) -> Changes:
     for switch in _state_switches(values, edits):
         with contextlib.suppress(NotExpressible, Refused):
             switched = values.after([switch])
@@ -73,7 +87,8 @@ def edit_chart(
     return changes
 
 
-def _read_values(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> Values:
+def _read_values(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> tuple[Values, Path | None]:
+    """Return the values, and the chart's folder if it is the user's own."""
     with overlaid({}) as read:
         release = read_input(source, helm, kubectl).release
     if release is None:
@@ -90,7 +105,7 @@ def _read_values(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) 
         file = folder / "values.yaml" if is_own and not layers else _new_values_file(release)
         layers.append(Layer(file.name, file))
     files += _own_files(folder, chart.templates) if is_own else []
-    return Values(chart, layers, release.settings, [file for file in files if _is_text(file)], chart.effective)
+    return Values(chart, layers, release.settings, [file for file in files if _is_text(file)], chart.effective), folder if is_own else None
 
 
 def _new_values_file(release: Release) -> Path:

@@ -79,7 +79,7 @@ def _check(expected: Draft, rendered: Draft, source: ShipperInput) -> None:
 
 def _pod_note(edit: PodEdit) -> str:
     if isinstance(edit, AddVolume):
-        volume, mount = json.dumps({"name": edit.name, **edit.source}), json.dumps({"name": edit.name, "mountPath": edit.mount_path})
+        volume, mount = json.dumps({"name": edit.name, **edit.source}), json.dumps(edit.mount)
         return f"Add {volume} to the `volumes` of your pod, and {mount} to the `volumeMounts` of the shipper's container."
     if isinstance(edit, AddArgument):
         return f"Add {json.dumps(edit.argument)} to the `args` of the shipper's container."

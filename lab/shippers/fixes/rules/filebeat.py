@@ -1,31 +1,65 @@
 """Finds the fixes for Filebeat."""
 
+import json
 import re
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 
-from lab.logs.formats.filebeat import DATA_OPTIONS, FILE_INPUTS, INPUTS
+from lab.logs.formats.filebeat import DATA_OPTIONS, DEFAULT_HINTS_INPUT, FILE_INPUTS, INPUTS, OVERRIDE
 from lab.logs.formats.tree import ConfigEdit, Setting
-from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import AddArgument, Choice, Edit, Fix
-from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
+from lab.shippers.fixes.edits import AddArgument, Edit, Fix
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, OUTAGES, UPDATES_IN_OUTAGE
-from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage
+from lab.shippers.fixes.rules.scope import Scope, log_paths
+from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage, storage_as_root
+
+FINGERPRINTS = "9.0.0"
+"""Since this version, Filebeat by default identifies a file by its first bytes."""
 
 
-def find_fixes(config: ShipperConfig, allowed: Collection[Choice]) -> Iterator[Fix]:
+def find_fixes(scope: Scope) -> Iterator[Fix]:
     """Yield the fixes that this config lacks."""
-    root = config.root
-    files = [one for one in root[INPUTS] if _type(one) in FILE_INPUTS]
-    inputs = pod_log_inputs(config.container, files, _patterns)
-    storage = choose_storage(config, allowed, image_is_root=False)
-    yield from _disk_queue(config, root, inputs, storage)
+    files = [one for one in scope.config.root[INPUTS] if _type(one) in FILE_INPUTS]
+    inputs = scope.inputs(files, lambda one: log_paths(_patterns(one)))
+    return (_writable(fix, inputs) for fix in _fixes(scope, inputs))
+
+
+def _fixes(scope: Scope, inputs: list[Setting]) -> Iterator[Fix]:
+    storage = choose_storage(scope, image_is_root=False, buffers_bytes=max(_queue(scope)["disk"]["max_size"].number(0), DISK_BUFFER_BYTES))
+    yield from _disk_queue(scope, inputs, storage)
     if not storage.is_on_node:
-        for fix in _disk_queue(config, root, inputs, choose_storage(config, ["root"], image_is_root=False)):
+        for fix in _disk_queue(scope, inputs, storage_as_root(scope)):
             cause = "The queue ends with the pod, so an update loses the waiting lines whose file is gone."
             yield from [replace(fix, name="state-on-node", scenarios=UPDATES_IN_OUTAGE, cause=cause)] if fix.choices else []
-    yield from _frequent_scan(inputs, allowed)
+    yield from _frequent_scan(scope, inputs)
     yield from _join_long_lines(inputs)
+
+
+def _writable(fix: Fix, inputs: list[Setting]) -> Fix:
+    """Return the fix with the edits that it needs for settings that are in no file: those of the command line, and built-in ones."""
+    own = [edit for edit in fix.edits if isinstance(edit, ConfigEdit)]
+    if stuck := [str(edit.path[0]) for edit in own if edit.file == OVERRIDE and edit.action != "set"]:
+        return Fix(fix.name, fix.scenarios, fix.cause, note=f"Remove the option `-E {stuck[0]}`, and run the command again.")
+    edits: list[Edit] = [_as_option(edit) if isinstance(edit, ConfigEdit) and edit.file == OVERRIDE else edit for edit in fix.edits]
+    for source in (one for one in inputs if not one.is_written and any(edit.path[: len(one.path)] == one.path for edit in own)):
+        edits[:0] = [ConfigEdit(source.file, "set", (*source.path, key), value) for key, value in DEFAULT_HINTS_INPUT.items()]
+        fix = replace(fix, note=f"{fix.note} A `hints.default_config` replaces the built-in one, so the patch repeats that.")
+        fix = replace(fix, version_min=FINGERPRINTS)
+    return replace(fix, edits=tuple(edits))
+
+
+def _as_option(edit: ConfigEdit) -> AddArgument:
+    """Return an option that overrides an earlier one."""
+    return AddArgument(
+        f"{OVERRIDE}={'.'.join(map(str, edit.path))}={edit.value if isinstance(edit.value, str) else json.dumps(edit.value)}"
+    )
+
+
+def _outputs(scope: Scope) -> list[Setting]:
+    return [output for name in ("kafka", "elasticsearch") for output in enabled_output(scope.config.root, name)]
+
+
+def _queue(scope: Scope) -> Setting:
+    return next((output["queue"] for output in _outputs(scope) if output["queue"].exists), scope.config.root["queue"])
 
 
 def enabled_output(root: Setting, name: str) -> list[Setting]:
@@ -50,12 +84,11 @@ def _keep_files_open(inputs: list[Setting]) -> list[ConfigEdit]:
     return [edit for close in closes for edit in close.set(False, unless=not close.flag(default=True))]
 
 
-def _disk_queue(config: ShipperConfig, root: Setting, inputs: list[Setting], storage: Storage) -> Iterator[Fix]:
-    kafka = enabled_output(root, "kafka")
-    outputs = [*kafka, *enabled_output(root, "elasticsearch")]
-    queue = next((output["queue"] for output in outputs if output["queue"].exists), root["queue"])
+def _disk_queue(scope: Scope, inputs: list[Setting], storage: Storage) -> Iterator[Fix]:
+    config, root, outputs, queue = scope.config, scope.config.root, _outputs(scope), _queue(scope)
     size = queue["disk"]["max_size"].number(0)
-    edits: list[Edit] = [*queue["disk"]["max_size"].set("1GB", unless=size >= DISK_BUFFER_BYTES_MIN), *queue["mem"].remove()]
+    resized = scope.limit(queue["disk"]["max_size"], "1GB", unless=size >= DISK_BUFFER_BYTES_MIN)
+    edits: list[Edit] = [*resized, *queue["mem"].remove()]
     notes = ["Every line is written to disk once more. With a full queue, Filebeat stops reading."]
     for preset in (output["preset"] for output in outputs if output["preset"].text() not in ("", "custom")):
         edits += preset.set("custom")
@@ -71,16 +104,14 @@ def _disk_queue(config: ShipperConfig, root: Setting, inputs: list[Setting], sto
     if not edits:
         return
     edits += _keep_files_open(inputs)
-    if acks := [edit for output in kafka for edit in output["required_acks"].set(-1, unless=output["required_acks"].text() == "-1")]:
-        notes.append("Filebeat also waits for all replicas, which the lab cannot test with one broker.")
-    edits += acks
-    edits += [edit for output in outputs for edit in output["backoff"]["max"].set("10s", unless=output["backoff"]["max"].seconds(60) <= 10)]
+    acks = [output["required_acks"] for output in enabled_output(root, "kafka")]  # The lab has one broker, and so no replica to lose.
+    untested = tuple("output kafka: required_acks -1" for setting in acks if setting.text() != "-1")
     cause = "Filebeat stops reading when its queue in memory is full, and loses the lines whose file is gone before they are delivered."
-    size = size if size >= DISK_BUFFER_BYTES_MIN else DISK_BUFFER_BYTES
-    yield storage.provide(Fix("disk-queue", OUTAGES, cause, tuple(edits), " ".join(notes), buffer_bytes=int(size)), needed=moved)
+    fix = Fix("disk-queue", OUTAGES, cause, tuple(edits), " ".join(notes), untested=untested)
+    yield storage.provide(replace(fix, buffer_bytes=DISK_BUFFER_BYTES if resized else int(size)), needed=moved)
 
 
-def _frequent_scan(inputs: list[Setting], allowed: Collection[Choice]) -> Iterator[Fix]:
+def _frequent_scan(scope: Scope, inputs: list[Setting]) -> Iterator[Fix]:
     """Yield the fix for the scan, which includes a shorter fingerprint if the user allows that."""
     edits: list[ConfigEdit] = []
     shorter: list[ConfigEdit] = []
@@ -88,7 +119,7 @@ def _frequent_scan(inputs: list[Setting], allowed: Collection[Choice]) -> Iterat
         scanner, is_filestream = source["prospector"]["scanner"], _type(source) == "filestream"
         interval, fingerprint = scanner["check_interval"] if is_filestream else source["scan_frequency"], scanner["fingerprint"]
         edits += interval.set("500ms", unless=interval.seconds(10) <= 0.5)
-        if is_filestream and fingerprint["enabled"].flag(default=True):
+        if is_filestream and fingerprint["enabled"].flag(default=scope.has_version(FINGERPRINTS)):
             shorter += fingerprint["length"].set(64, unless=fingerprint["length"].number(1024) <= 64)
     cause = "Filebeat looks for new files only every few seconds, and a log that is deleted sooner is gone before that."
     scan = Fix(
@@ -98,13 +129,14 @@ def _frequent_scan(inputs: list[Setting], allowed: Collection[Choice]) -> Iterat
         "Filebeat ignores a file until it has 1,024 bytes.",
         "A new fingerprint length makes Filebeat send the existing files once more.",
     )
-    if edits and shorter and "resend" in allowed:
-        yield replace(scan, edits=(*scan.edits, *shorter), note=f"{scan.note} {note}", choices=("resend",))
+    version = FINGERPRINTS if scope.has_version(FINGERPRINTS) else ""
+    if edits and shorter and "resend" in scope.allowed:
+        yield replace(scan, edits=(*scan.edits, *shorter), note=f"{scan.note} {note}", choices=("resend",), version_min=version)
         return
     if edits:
         yield scan
     if shorter:
-        yield Fix("short-fingerprint", ("short-lived-pods",), cause, tuple(shorter), note, ("resend",))
+        yield Fix("short-fingerprint", ("short-lived-pods",), cause, tuple(shorter), note, ("resend",), version_min=version)
 
 
 def _join_long_lines(inputs: list[Setting]) -> Iterator[Fix]:

@@ -1,47 +1,90 @@
 """Finds the fixes for Fluent Bit."""
 
+import math
 import re
-from collections.abc import Collection, Iterator
-from dataclasses import replace
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 
 from lab.core.formatting import join_with_and
 from lab.logs.formats.tree import ConfigEdit, Setting
-from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import Choice, Fix
-from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, downstream_of, entries, plugin, pod_log_pipeline, read_pipeline
-from lab.shippers.fixes.rules.scenario_groups import FULL_BUFFER, NEW_FILES, OUTAGES, RESTARTS, UPDATES_IN_OUTAGE
-from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage, is_on_node, unused_name
+from lab.shippers.fixes.edits import LOKI_LIMIT, Choice, Fix, OutageLimit
+from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, downstream_of, entries, plugin, pod_log_pipeline, read_pipeline, remote
+from lab.shippers.fixes.rules.fluent_bit_retries import (
+    BULK_OUTPUTS,
+    ES_KEEPS_TAKEN_ITEMS,
+    Schedule,
+    makes_duplicates,
+    retries_of,
+    schedule_of,
+    shorter_pauses,
+)
+from lab.shippers.fixes.rules.scenario_groups import FULL_BUFFER, NEW_FILES, OUTAGES, REJECTIONS, RESTARTS, UPDATES_IN_OUTAGE
+from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.storage import (
+    DISK_BUFFER_BYTES,
+    DISK_BUFFER_BYTES_MIN,
+    Storage,
+    choose_storage,
+    is_on_node,
+    storage_as_root,
+    unused_name,
+)
 
 KAFKA_QUEUE_LINES = 10_000
 """Fluent Bit sleeps for a second when librdkafka's queue is full, so a smaller queue would limit the lines a second."""
+KAFKA_MESSAGE_BYTES = 50_000_000
 MEMORY_BUFFER_MB = 32
 """This was chosen to fit into the usual memory limits of a Fluent Bit pod."""
-_SERVED_OUTPUTS = ("kafka", "es", "opensearch", "loki", "splunk", "http", "opentelemetry")
-_REJECTIONS = ("status-429", "status-500", "status-503", "login-refused", "bulk-fails-in-part")
-_SMALL_QUEUE_NOTE = f"librdkafka's queue holds at most {KAFKA_QUEUE_LINES:,} lines, which a restart during an outage can still lose."
-_SHORT_PAUSES_NOTE = "All outputs then retry at least every 10 s, so one with a limited number of retries gives up sooner."
+BUSY_CONTAINERS = 40
+"""The promised length of an outage is for a node on which this many containers write during each flush interval."""
+_RETRIES_FIX = "endless-retries"
+_SERVED_OUTPUTS = ("kafka", *BULK_OUTPUTS, "loki", "splunk", "http", "opentelemetry")
+_SMALL_QUEUE_NOTE = "A restart during an outage can still lose the lines in librdkafka's queue."
+_SHORT_PAUSES_NOTE = "All outputs then retry at least once a minute."
+_ID_NOTE = "With `generate_id`, the server keeps a line only once, so two equal lines with the same time also become one."
 
 
-def find_fixes(config: ShipperConfig, allowed: Collection[Choice]) -> Iterator[Fix]:
+@dataclass(frozen=True, slots=True, repr=False)
+class _Route:
+    """Holds the sections on the way of the test's lines.
+
+    Args:
+        scope: the user's terms.
+        whole: all sections.
+        pods: those that get the lines, with only the outputs that the rules may edit.
+        sharing: all outputs that get a chunk of the same inputs, and send it to a server.
+    """
+
+    scope: Scope
+    whole: Pipeline
+    pods: Pipeline
+    sharing: list[Setting]
+
+    @property
+    def choices(self) -> tuple[Choice, ...]:
+        """Return the cost of keeping chunks. One that waits for a dead output takes the room that the other outputs need."""
+        return ("block-outputs",) if len(self.sharing) > 1 else ()
+
+
+def find_fixes(scope: Scope) -> Iterator[Fix]:
     """Yield the fixes that this config lacks."""
-    whole = read_pipeline(config)
-    pods = pod_log_pipeline(config, whole)
-    storage = choose_storage(config, allowed, image_is_root=True, buffers=len(pods.outputs))
-    yield from _endless_retries(pods, whole)
-    yield from _offsets(config, pods, storage, allowed)
-    yield from _disk_buffer(pods, storage)
-    yield from _frequent_scan(pods)
-    yield from _join_long_lines(pods)
-    yield from _let_the_broker_refuse(pods)
-    yield from _without_setting(pods)
+    whole = read_pipeline(scope.config)
+    reached = pod_log_pipeline(scope, whole)
+    editable = [one for one in remote(reached.outputs) if scope.is_served(one["name"].value)]
+    route = _Route(scope, whole, replace(reached, outputs=editable), remote(reached.outputs))
+    buffers_bytes = sum(max(output["storage.total_limit_size"].number(0), DISK_BUFFER_BYTES) for output in route.sharing)
+    storage = choose_storage(scope, image_is_root=True, buffers_bytes=buffers_bytes)
+    yield from _endless_retries(route)
+    yield from _offsets(route, storage)
+    yield from _disk_buffer(route, storage)
+    yield from _frequent_scan(route.pods)
+    yield from _join_long_lines(route.pods)
+    yield from _let_the_broker_refuse(route.pods)
+    yield from _without_setting(route.pods)
 
 
 def _outputs(pods: Pipeline, *plugins: str) -> list[Setting]:
     return [output for output in pods.outputs if plugin(output) in plugins]
-
-
-def _is_endless(limit: Setting) -> bool:
-    return limit.text().lower() in ("no_limits", "false", "off")
 
 
 def _buffers_on_disk(source: Setting, service: Setting) -> bool:
@@ -49,96 +92,141 @@ def _buffers_on_disk(source: Setting, service: Setting) -> bool:
     return (source["storage.type"].text() or inherited).lower() == "filesystem" and service["storage.path"].exists
 
 
-def _short_pauses(service: Setting) -> list[ConfigEdit]:
-    """Return the edits that shorten the pause between retries, which by default grows to 2,000 s."""
-    if service["scheduler.cap"].seconds(2000) <= 10:
-        return []
-    return [*service["scheduler.base"].set(1, unless=service["scheduler.base"].seconds(5) <= 1), *service["scheduler.cap"].set(10)]
+def _small_queue(route: _Route) -> list[ConfigEdit]:
+    sizes = [output["rdkafka.queue.buffering.max.messages"] for output in _outputs(route.pods, "kafka")]
+    return [edit for size in sizes for edit in route.scope.limit(size, KAFKA_QUEUE_LINES, unless=0 < size.number(0) <= KAFKA_QUEUE_LINES)]
 
 
-def _small_queue(pods: Pipeline) -> list[ConfigEdit]:
-    sizes = [output["rdkafka.queue.buffering.max.messages"] for output in _outputs(pods, "kafka")]
-    return [edit for size in sizes for edit in size.set(KAFKA_QUEUE_LINES, unless=0 < size.number(0) <= KAFKA_QUEUE_LINES)]
+def _memory_limits(pods: Pipeline) -> list[ConfigEdit]:
+    """Return the limits that stop a buffer in memory. With one on disk they unload full chunks, which would leave no room for retries."""
+    return [edit for source in pods.inputs for edit in source["mem_buf_limit"].add(f"{MEMORY_BUFFER_MB}M")]
 
 
-def _disk_limits(pods: Pipeline, bytes_min: int) -> list[ConfigEdit]:
-    limits = [output["storage.total_limit_size"] for output in pods.outputs]
-    return [edit for limit in limits for edit in limit.set("1G", unless=limit.number(0) >= bytes_min)]
+def _disk_limits(route: _Route, bytes_min: int) -> list[ConfigEdit]:
+    limits = [output["storage.total_limit_size"] for output in route.pods.outputs]
+    return [edit for limit in limits for edit in route.scope.limit(limit, "1G", unless=limit.number(0) >= bytes_min)]
 
 
-def _endless_retries(pods: Pipeline, whole: Pipeline) -> Iterator[Fix]:
-    served, kafka = _outputs(pods, *_SERVED_OUTPUTS), _outputs(pods, "kafka")
-    edits = [edit for output in served for edit in output["retry_limit"].set("no_limits", unless=_is_endless(output["retry_limit"]))]
-    for output in kafka:
-        alias = output["rdkafka.delivery.timeout.ms"]
+def _buffer_bytes(route: _Route, edits: list[ConfigEdit]) -> int:
+    limits = [output["storage.total_limit_size"] for output in route.pods.outputs]
+    return int(min((DISK_BUFFER_BYTES if limit.set("1G")[0] in edits else limit.number(0) for limit in limits), default=0))
+
+
+def _ids(route: _Route, outputs: list[Setting]) -> list[ConfigEdit]:
+    return [edit for output in outputs for edit in output["generate_id"].set(True, unless=not makes_duplicates(route.scope, output))]
+
+
+def _es_version(route: _Route, outputs: list[Setting]) -> str:
+    """Return the version in which these outputs can retry more often without making duplicates."""
+    is_needed = any(plugin(one) == "es" and not one["generate_id"].flag() and not one["id_key"].exists for one in outputs)
+    return ES_KEEPS_TAKEN_ITEMS if is_needed and route.scope.has_version(ES_KEEPS_TAKEN_ITEMS) else ""
+
+
+def _new_retries(route: _Route) -> tuple[Schedule, dict[Setting, float], list[ConfigEdit]]:
+    """Return the schedule after the fix, the outputs that get more retries with their number, and the edit of the schedule."""
+    scope, served = route.scope, _outputs(route.pods, *_SERVED_OUTPUTS)
+
+    def wanted(output: Setting, schedule: Schedule) -> float:
+        return schedule.bulk_retries() if plugin(output) in BULK_OUTPUTS else math.inf
+
+    today = schedule_of(route.whole.service)
+    raised = [one for one in served if scope.limit(one["retry_limit"], 0, unless=retries_of(one) >= wanted(one, today))]
+    if not raised:
+        return today, {}, []
+    schedule, edits = shorter_pauses(scope, route.whole, raised)
+    return schedule, {output: wanted(output, schedule) for output in raised}, edits
+
+
+def _outage_limits(route: _Route) -> tuple[OutageLimit, ...]:
+    """Return what ends the outage that a buffer on disk can hold, apart from its size."""
+    pods, (schedule, raised, _) = route.pods, _new_retries(route)
+    # Each tag starts a chunk at each flush, and each chunk that waits for a retry holds one of a fixed number of tasks.
+    tasks, flush_s = 16_384 if route.scope.has_version("4.0.0") else 2_048, pods.service["flush"].seconds(1)
+    tags = sum(BUSY_CONTAINERS if re.search(r"[*<]", source["tag"].text()) else 1 for source in pods.inputs) or 1
+    busy = f" on a node with {BUSY_CONTAINERS} busy containers" if tags >= BUSY_CONTAINERS else ""
+    limits = [OutageLimit(tasks * flush_s / tags, f"Fluent Bit retries its maximum of {tasks:,} chunks{busy}, and all its outputs wait")]
+    for output in (output for output in pods.outputs if plugin(output) != "kafka"):
+        reason, is_raised = f"the output `{plugin(output)}` can reach its `retry_limit`, and drops the chunk", output in raised
+        if retries_of(output) < math.inf:
+            limits.append(OutageLimit(schedule_of(pods.service).lasts_s(retries_of(output)), reason, _RETRIES_FIX if is_raised else ""))
+        if raised.get(output, math.inf) < math.inf:
+            limits.append(OutageLimit(schedule.lasts_s(raised[output]), reason))
+    return (*limits, *([LOKI_LIMIT] if _outputs(pods, "loki") else []))
+
+
+def _kafka_retries(route: _Route) -> list[ConfigEdit]:
+    edits: list[ConfigEdit] = []
+    for output in _outputs(route.pods, "kafka"):
+        alias, retries = output["rdkafka.delivery.timeout.ms"], output["queue_full_retries"]
         timeout = alias if alias.exists else output["rdkafka.message.timeout.ms"]
-        edits += timeout.set(0, unless=timeout.text() == "0")
-    if not edits:
+        if own := route.scope.limit(timeout, 0, unless=timeout.text() == "0"):  # After its last try, it sends the whole chunk again.
+            edits += own + route.scope.limit(retries, 0, unless=retries.text().lower() in ("0", "false"))
+    return edits
+
+
+def _endless_retries(route: _Route) -> Iterator[Fix]:
+    pods, (_, raised, pauses) = route.pods, _new_retries(route)
+    edits = [edit for one, count in raised.items() for edit in one["retry_limit"].set("no_limits" if count == math.inf else count)]
+    if not (edits := edits + _kafka_retries(route)):
         return
-    for retries in (output["queue_full_retries"] for output in kafka):  # After its last try, Fluent Bit sends the whole chunk again.
-        edits += retries.set(0, unless=retries.text().lower() in ("0", "false"))
-    in_memory = [source for source in pods.inputs if not _buffers_on_disk(source, pods.service)]
-    for limit in (source["mem_buf_limit"] for source in in_memory):
-        edits += limit.set(f"{MEMORY_BUFFER_MB}M", unless=limit.number(0) > 0)
-    disk_limits, pauses = _disk_limits(pods, 1) if in_memory != pods.inputs else [], _short_pauses(pods.service)
+    ids, is_on_disk = _ids(route, list(raised)), any(_buffers_on_disk(source, pods.service) for source in pods.inputs)
+    edits += [*ids, *_memory_limits(pods), *(_disk_limits(route, 1) if is_on_disk else []), *pauses]
     notes = ["When a buffer in memory is full, Fluent Bit stops reading. When one on disk is full, it drops the oldest lines."]
-    notes += [_SHORT_PAUSES_NOTE] if pauses else []
-    if any(not output["generate_id"].flag() and not output["id_key"].exists for output in _outputs(pods, "opensearch")):
-        notes.append("If the server never takes one line, its whole chunk is sent again and again. `generate_id on` prevents duplicates.")
-    others = [one for one in whole.inputs if one not in pods.inputs and set(downstream_of([one], whole).outputs) & set(served)]
+    if any(count < math.inf for count in raised.values()):
+        notes.append(
+            "The retries of a bulk output end after about 10 minutes or more, because it also repeats what the server never takes."
+        )
+    notes += [*([_SHORT_PAUSES_NOTE] if pauses else []), *([_ID_NOTE] if ids else [])]
+    others = [one for one in route.whole.inputs if one not in pods.inputs and set(downstream_of([one], route.whole).outputs) & set(raised)]
     if unlimited := [plugin(one) for one in others if not one["mem_buf_limit"].exists and not _buffers_on_disk(one, pods.service)]:
         notes.append(f"Other inputs ({join_with_and(unlimited)}) use the same output, so give them a `mem_buf_limit` too.")
-    cause = "Fluent Bit drops a chunk after its last retry, which by default is the first."
+    cause, kafka = "Fluent Bit drops a chunk after its last retry, which by default is the first.", _outputs(pods, "kafka")
     if kafka:
         cause = "Fluent Bit counts a line as sent once librdkafka has it, which drops it after 300 s, and it retries a chunk only once."
-    yield Fix(
-        "endless-retries",
-        (*OUTAGES, *(_REJECTIONS if served != kafka else ())),
-        cause,
-        (*edits, *disk_limits, *pauses),
-        " ".join(notes),
-        buffer_bytes=DISK_BUFFER_BYTES if disk_limits else 0,
-    )
+    scenarios = (*OUTAGES, *(REJECTIONS if pods.outputs != kafka else ()))
+    fix = Fix(_RETRIES_FIX, scenarios, cause, tuple(edits), " ".join(notes), route.choices, version_min=_es_version(route, list(raised)))
+    yield replace(fix, buffer_bytes=_buffer_bytes(route, edits), outage_limits=_outage_limits(route)) if is_on_disk else fix
 
 
-def _offsets(config: ShipperConfig, pods: Pipeline, storage: Storage, allowed: Collection[Choice]) -> Iterator[Fix]:
+def _offsets(route: _Route, storage: Storage) -> Iterator[Fix]:
     """Yield the fix with offsets, or the one that sends whole files again, or both if the user does not allow the second."""
-    has_kafka = bool(_outputs(pods, "kafka"))
+    scope, has_kafka = route.scope, bool(_outputs(route.pods, "kafka"))
     if has_kafka or not storage.is_on_node:
-        for fix in _resend(config, pods, has_kafka=has_kafka):
+        for fix in _resend(route, has_kafka=has_kafka):
             yield fix
-            if "resend" in allowed:
+            if "resend" in scope.allowed:
                 return
-    if not storage.is_on_node:
-        storage = choose_storage(config, ["root"], image_is_root=True)
+    if not storage.is_on_node and (as_root := storage_as_root(scope)).is_on_node:
+        storage = as_root
     edits: list[ConfigEdit] = []
-    taken = [path.removesuffix(".db") for path in config.settings.state_files]
+    taken = [path.removesuffix(".db") for path in scope.config.settings.state_files]
     moved = False
-    for source in (source for source in pods.inputs if not source["read_from_head"].flag()):
-        edits += source["read_from_head"].set(True)
+    for source in (source for source in route.pods.inputs if not source["read_from_head"].flag()):
+        edits += source["read_from_head"].set(True, unless=not storage.is_on_node)  # Each new pod would send all files again.
         if not storage.keeps(source["db"].state_path()):
             taken.append(unused_name(f"{storage.folder}/tail", taken))
             edits += source["db"].set(f"{taken[-1]}.db")
             moved = True
     if edits:
         cause = "A new process starts at the end of each file that it has no offset for, and so skips the lines that were not yet read."
-        note = "The first start sends the current log files once more." + (f" {_SMALL_QUEUE_NOTE}" if has_kafka else "")
-        fix = Fix("keep-offsets", RESTARTS, cause, (*edits, *_small_queue(pods)), note)
-        yield storage.provide(fix, needed=moved)
+        notes = ["The first start sends the current log files once more."] if storage.is_on_node else []
+        notes += [_SMALL_QUEUE_NOTE] if has_kafka else []
+        yield storage.provide(Fix("keep-offsets", RESTARTS, cause, (*edits, *_small_queue(route)), " ".join(notes)), needed=moved)
 
 
-def _resend(config: ShipperConfig, pods: Pipeline, *, has_kafka: bool) -> Iterator[Fix]:
-    inputs = [source for source in pods.inputs if has_kafka or not is_on_node(config.container, source["db"].state_path())]
+def _resend(route: _Route, *, has_kafka: bool) -> Iterator[Fix]:
+    container = route.scope.config.container
+    inputs = [source for source in route.pods.inputs if has_kafka or not is_on_node(container, source["db"].state_path())]
     edits = [edit for source in inputs for edit in source["read_from_head"].set(True, unless=source["read_from_head"].flag())]
     edits += [edit for source in inputs if has_kafka for edit in source["db"].remove()]
     if edits:
         cause = "A new process does not read the lines again that the old one had not read, or had not yet delivered."
         note = "Without `db`, each restart of a crash loop sends the current files again. Lines whose file is gone are still lost."
-        yield Fix("resend-after-restart", RESTARTS, cause, (*edits, *_small_queue(pods)), note, ("resend",))
+        yield Fix("resend-after-restart", RESTARTS, cause, (*edits, *_small_queue(route)), note, ("resend",))
 
 
-def _disk_buffer(pods: Pipeline, storage: Storage) -> Iterator[Fix]:
-    service = pods.service
+def _disk_buffer(route: _Route, storage: Storage) -> Iterator[Fix]:
+    pods, service = route.pods, route.pods.service
     moved = not storage.keeps(service["storage.path"].state_path())
     edits = service["storage.path"].set(f"{storage.folder}/buffer", unless=not moved)
     for source in pods.inputs:
@@ -146,21 +234,27 @@ def _disk_buffer(pods: Pipeline, storage: Storage) -> Iterator[Fix]:
     for step in pods.filters:  # These filters put their lines into a buffer of their own.
         if plugin(step) == "rewrite_tag" or (plugin(step) == "multiline" and step["buffer"].flag(default=True)):
             edits += step["emitter_storage.type"].set("filesystem", unless=step["emitter_storage.type"].text().lower() == "filesystem")
-    limits = [output["storage.total_limit_size"].number(0) for output in _outputs(pods, *_SERVED_OUTPUTS)]
+    sizes = _disk_limits(route, DISK_BUFFER_BYTES_MIN)
     cause = "Lines wait in memory, so a restart loses them, and a full buffer stops the reading until the kubelet has removed the file."
-    if not edits and not _small_queue(pods) and not any(0 < limit < DISK_BUFFER_BYTES_MIN for limit in limits):
+    if not edits and not _small_queue(route) and sizes == _disk_limits(route, 1):
         return
     if not edits:
         cause = "Too few of the waiting lines are kept on disk, because librdkafka holds them in memory or the buffer is small."
-    edits += [*_small_queue(pods), *_disk_limits(pods, DISK_BUFFER_BYTES_MIN), *service["storage.max_chunks_up"].add(32)]
+    edits += [*_small_queue(route), *sizes, *_memory_limits(pods)]
     edits += [edit for source in pods.inputs for edit in source["rotate_wait"].set(60, unless=source["rotate_wait"].seconds(5) >= 60)]
     notes = ["At the buffer's limit, Fluent Bit drops the oldest lines. Each output has its own limit."]
     notes += [_SMALL_QUEUE_NOTE] if _outputs(pods, "kafka") else []
-    if all(_is_endless(output["retry_limit"]) for output in _outputs(pods, *_SERVED_OUTPUTS)) and _short_pauses(service):
-        edits += _short_pauses(service)
-        notes.append(_SHORT_PAUSES_NOTE)
-    size = min((int(limit) if limit >= DISK_BUFFER_BYTES_MIN else DISK_BUFFER_BYTES for limit in limits), default=DISK_BUFFER_BYTES)
-    fix = Fix("disk-buffer", (*FULL_BUFFER, "outage", *RESTARTS), cause, tuple(edits), " ".join(notes), buffer_bytes=size)
+    hurried = []
+    if all(retries_of(output) == math.inf for output in pods.outputs) and (
+        pauses := shorter_pauses(route.scope, route.whole, pods.outputs)[1]
+    ):
+        hurried, ids = pods.outputs, _ids(route, pods.outputs)  # By default, a chunk can wait for 33 minutes after the server is back.
+        edits += [*pauses, *ids]
+        notes += [_SHORT_PAUSES_NOTE, *([_ID_NOTE] if ids else [])]
+    fix = Fix("disk-buffer", (*FULL_BUFFER, "outage", *RESTARTS), cause, tuple(edits), " ".join(notes), route.choices)
+    fix = replace(
+        fix, buffer_bytes=_buffer_bytes(route, edits), outage_limits=_outage_limits(route), version_min=_es_version(route, hurried)
+    )
     yield storage.provide(fix, needed=moved)
 
 
@@ -203,8 +297,13 @@ def _can_take_cri_parser(source: Setting, pods: Pipeline) -> bool:
 
 
 def _let_the_broker_refuse(pods: Pipeline) -> Iterator[Fix]:
-    limits = [output["rdkafka.message.max.bytes"] for output in _outputs(pods, "kafka")]
-    if edits := [edit for limit in limits for edit in limit.set(50_000_000, unless=limit.number(0) >= 50_000_000)]:
+    edits: list[ConfigEdit] = []
+    for output in _outputs(pods, "kafka"):
+        if (limit := output["rdkafka.message.max.bytes"]).number(0) < KAFKA_MESSAGE_BYTES:
+            # The old limit has also bounded the batches, and the topic may refuse larger ones.
+            batch, old = output["rdkafka.batch.size"], int(limit.number(1_000_000))
+            edits += [*limit.set(KAFKA_MESSAGE_BYTES), *batch.set(old, unless=batch.number(1_000_000) <= old)]
+    if edits:
         cause = "When librdkafka refuses a line as too large, Fluent Bit drops the rest of that line's chunk."
         note = "The broker then refuses only that line, and no metric counts it."
         yield Fix("let-the-broker-refuse", ("oversized-line",), cause, tuple(edits), note)

@@ -1,12 +1,16 @@
 """Follows the tags of the pods' lines to Fluent Bit's outputs."""
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
+from lab.logs.formats.fluent_bit import LOCAL_OUTPUTS
 from lab.logs.formats.tree import Setting
+from lab.logs.inputs.globs import matches
+from lab.logs.inputs.logs import writer_files
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.rules.pod_logs import pod_log_inputs
+from lab.shippers.fixes.rules.scope import Scope, log_paths
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -34,15 +38,21 @@ def entries(setting: Setting) -> list[str]:
     return [entry.strip() for text in setting.texts() for entry in text.split(",") if entry.strip()]
 
 
-def pod_log_pipeline(config: ShipperConfig, whole: Pipeline) -> Pipeline:
-    """Return the inputs that read the pods' logs, and the filters and outputs that can get their lines."""
-    inputs = pod_log_inputs(config.container, [one for one in whole.inputs if plugin(one) == "tail"], lambda one: entries(one["path"]))
-    return downstream_of(inputs, whole)
+def remote(outputs: list[Setting]) -> list[Setting]:
+    """Return the outputs that send to a server, and so can be down."""
+    return [output for output in outputs if plugin(output) not in LOCAL_OUTPUTS]
 
 
-def downstream_of(inputs: list[Setting], whole: Pipeline) -> Pipeline:
-    """Return these inputs with the filters and outputs that can get their lines, also under a rewritten tag."""
-    tags = {tag for one in inputs for tag in _tags(one)}
+def pod_log_pipeline(scope: Scope, whole: Pipeline) -> Pipeline:
+    """Return the inputs that get the test's lines, and the filters and outputs that can get them."""
+    tails = [one for one in whole.inputs if plugin(one) == "tail"]
+    inputs = scope.inputs(tails, lambda one: log_paths(entries(one["path"]), entries(one["exclude_path"])))
+    return downstream_of(inputs, whole, writer_files(scope.namespace) if scope.namespace else [])
+
+
+def downstream_of(inputs: list[Setting], whole: Pipeline, files: Sequence[str] = ()) -> Pipeline:
+    """Return these inputs with the filters and outputs that can get their lines, or those of `files`, also under a rewritten tag."""
+    tags = {tag for one in inputs for tag in _tags(one, files)}
     rewriters = [one for one in whole.filters if plugin(one) == "rewrite_tag"]
     for _ in rewriters:  # A new tag may match another of these filters.
         rules = [rule.split() for one in rewriters if _takes(one, tags) for rule in one["rule"].texts()]
@@ -51,12 +61,14 @@ def downstream_of(inputs: list[Setting], whole: Pipeline) -> Pipeline:
     return Pipeline(whole.service, inputs, filters, outputs)
 
 
-def _tags(source: Setting) -> list[str]:
+def _tags(source: Setting, files: Sequence[str]) -> list[str]:
     """Return an input's tags, with a star for each part that is known only at run time. `tail` puts the file's path at its own star."""
     tag = source["tag"].text()
     if not tag:
         return [f"{plugin(source)}.*"]
-    paths = [re.sub(r"\?|\[.*?\]", "*", path).strip("/").replace("/", ".") for path in entries(source["path"])]
+    patterns = entries(source["path"])
+    read = [file for file in files if any(matches(pattern, file) for pattern in patterns)] or patterns
+    paths = [re.sub(r"\?|\[.*?\]", "*", path).strip("/").replace("/", ".") for path in read]
     return [re.sub(r"<\w+>", "*", tag.replace("*", path)) for path in (paths if plugin(source) == "tail" else ["*"])]
 
 

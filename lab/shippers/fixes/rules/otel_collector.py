@@ -4,26 +4,32 @@ import re
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
-from lab.core.formatting import join_with_and
+from lab.core.formatting import join_with_and, number
 from lab.logs.formats.tree import ConfigEdit, Setting
-from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import AddArgument, Choice, Fix
-from lab.shippers.fixes.rules.otel_collector_pipeline import PodLogs, exporters_of, kind, read_pod_logs
-from lab.shippers.fixes.rules.scenario_groups import FULL_BUFFER, OUTAGES, RESTARTS, UPDATES, UPDATES_IN_OUTAGE
-from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage, is_on_node, unused_name
+from lab.shippers.fixes.edits import LOKI_LIMIT, AddArgument, Choice, Fix, OutageLimit
+from lab.shippers.fixes.rules.otel_collector_pipeline import PodLogs, exporters_of, kind, read_pod_logs, signals_of
+from lab.shippers.fixes.rules.otel_collector_queue import BLOCKING, BYTE_LIMITS, WITHOUT_DEFAULT_QUEUE, Queue
+from lab.shippers.fixes.rules.scenario_groups import FULL_BUFFER, OUTAGES, REJECTIONS, RESTARTS, UPDATES, UPDATES_IN_OUTAGE
+from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.storage import (
+    Storage,
+    choose_storage,
+    is_on_node,
+    storage_as_root,
+    unused_name,
+)
 
 GATE = "stanza.synchronousLogEmitter"
-MEMORY_QUEUE_BYTES = 64_000_000
-"""This was chosen because the lines take three to four times as much memory, and 512 MiB is a usual limit."""
 LINE_BYTES = 524_288
 """A line of this size fits into one Kafka message."""
-REQUEST_BYTES = 3_000_000
-"""gRPC servers and Loki accept 4 MiB by default."""
+_CHART_LINE_BYTES = 102_400
+"""The official chart sets this by default, so it is not a limit that the user chose."""
+_REQUESTS_PER_S = 10
+"""A receiver passes its lines on every 0.1 s, and sooner if it has 100."""
 _GRPC = ("otlp", "otlp_grpc")
-_WITHOUT_DEFAULT_QUEUE = ("elasticsearch", "opensearch")
-_SERVED = ("kafka", *_GRPC, "otlphttp", "otlp_http", *_WITHOUT_DEFAULT_QUEUE, "splunk_hec", "loki")
+_SERVED = ("kafka", *_GRPC, "otlphttp", "otlp_http", *WITHOUT_DEFAULT_QUEUE, "splunk_hec", "loki")
 _LOCAL = ("debug", "logging", "nop", "file")
-_REJECTIONS = ("status-429", "status-500", "status-503", "login-refused", "bulk-fails-in-part")
+_RETRIES_FIX = "endless-retries"
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,17 +45,17 @@ class _Extension:
         return self.storage.provide(replace(fix, edits=(*self.edits, *fix.edits))) if needed and self.edits else fix
 
 
-def find_fixes(config: ShipperConfig, allowed: Collection[Choice]) -> Iterator[Fix]:
-    """Yield the fixes that this config lacks. The queue on disk comes after the fixes that give a queue in memory a smaller limit."""
-    pods = read_pod_logs(config)
-    storage = choose_storage(config, allowed, image_is_root=False, buffers=len(_served(pods)))
+def find_fixes(scope: Scope) -> Iterator[Fix]:
+    """Yield the fixes that this config lacks. A later one overrides the size of a queue or the unit of a batch that an earlier one sets."""
+    pods = read_pod_logs(scope)
+    storage = choose_storage(scope, image_is_root=False, buffers_bytes=_disk_bytes(pods))
     extension = _choose_extension(pods.root, storage)
     yield from _endless_retries(pods)
-    yield from _batch_in_queue(pods)
     yield from _disk_queue(pods, extension)
-    yield from _offsets(pods, extension, allowed)
-    if not extension.storage.is_on_node:
-        yield from _state_on_node(pods, _choose_extension(pods.root, choose_storage(config, ["root"], image_is_root=False)))
+    yield from _batch_in_queue(pods)
+    yield from _offsets(pods, extension, scope.allowed)
+    if not extension.storage.is_on_node and (as_root := storage_as_root(scope)).is_on_node:
+        yield from _state_on_node(pods, _choose_extension(pods.root, as_root))
     yield from _join_long_lines(pods)
     yield from _no_topic_ids(pods)
     yield from _without_setting(pods)
@@ -61,7 +67,30 @@ def storage_folder(extension: Setting) -> str:
 
 
 def _served(pods: PodLogs, kinds: Collection[str] = _SERVED) -> dict[str, Setting]:
-    return {name: exporter for name, exporter in pods.exporters.items() if kind(name) in kinds}
+    return {name: exporter for name, exporter in pods.exporters.items() if kind(name) in kinds and pods.scope.is_served(name)}
+
+
+def _is_shared(pods: PodLogs) -> bool:
+    """Return whether several servers get the lines. To stop reading for one of them would then stop the others too."""
+    return sum(kind(name) not in _LOCAL for name in pods.exporters) > 1
+
+
+def _queues(pods: PodLogs) -> list[Queue]:
+    return [Queue(pods.scope, name, exporter, may_block=not _is_shared(pods)) for name, exporter in _served(pods).items()]
+
+
+def _disk_bytes(pods: PodLogs) -> float:
+    return sum(queue.disk_bytes() * len(signals_of(pods.root, queue.name)) for queue in _queues(pods))
+
+
+def _full_queue_note(pods: PodLogs) -> str:
+    blocking = [queue for queue in _queues(pods) if queue.blocks]
+    if not blocking:
+        reason = "so that the other exporters go on" if _is_shared(pods) else f"because only versions since {BLOCKING} can stop reading"
+        return f"A full queue refuses new lines, {reason}."
+    note = "With a full queue the Collector stops reading, and the lines wait until the kubelet removes their files."
+    others = sorted({signal for queue in blocking for signal in signals_of(pods.root, queue.name)} - {"logs"})
+    return note + (f" The same exporter sends {join_with_and(others)}, whose senders then wait too." if others else "")
 
 
 def _keeps(root: Setting, name: str, storage: Storage) -> bool:
@@ -78,81 +107,62 @@ def _choose_extension(root: Setting, storage: Storage) -> _Extension:
         return _Extension(name, storage)
     taken = [str(name) for name in root["extensions"].children]
     name = unused_name("file_storage/state", taken) if "file_storage" in taken else "file_storage"
-    edits = (*root["extensions"][name]["directory"].set(storage.folder), ConfigEdit(started.file, "append", started.path, name))
-    return _Extension(name, storage, edits)
+    settings = root["extensions"][name]
+    # Without fsync, a power loss can damage the file, and the Collector then crashes at each start.
+    edits = (*settings["directory"].set(storage.folder), *settings["fsync"].set(True))
+    return _Extension(name, storage, (*edits, ConfigEdit(started.file, "append", started.path, name)))
 
 
-def _has_queue(name: str, exporter: Setting) -> bool:
-    return exporter["sending_queue"]["enabled"].flag(default=kind(name) not in _WITHOUT_DEFAULT_QUEUE)
+def _endless_retry(pods: PodLogs, retry: Setting, *, is_default: bool) -> list[ConfigEdit]:
+    """Return the edits of a `retry_on_failure`. To turn the retries off is a limit too."""
+    is_on = retry["enabled"].flag(default=is_default)
+    edits = pods.scope.limit(retry["enabled"], True, unless=is_on)
+    if not is_on and not edits:
+        return []
+    return edits + pods.scope.limit(retry["max_elapsed_time"], 0, unless=retry["max_elapsed_time"].seconds(300) == 0)
 
 
-def _blocking_queue(name: str, exporter: Setting, *, on_disk: bool) -> list[ConfigEdit]:
-    """Return the edits that give a queue a limit in bytes, at which the Collector stops reading."""
-    queue = exporter["sending_queue"]
-    edits = queue["enabled"].set(True, unless=_has_queue(name, exporter))
-    edits += queue["block_on_overflow"].set(True, unless=queue["block_on_overflow"].flag())
-    in_bytes = queue["sizer"].text() == "bytes"
-    if not in_bytes or queue["queue_size"].number(0) < (DISK_BUFFER_BYTES_MIN if on_disk else REQUEST_BYTES):
-        edits += [
-            *queue["sizer"].set("bytes", unless=in_bytes),
-            *queue["queue_size"].set(DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES),
-        ]
-    if not in_bytes and queue["batch"].exists and not queue["batch"]["sizer"].exists:  # The batch would take the queue's new unit.
-        edits += _batch_limit(name, exporter)
-    return edits
+def _elasticsearch_retries(pods: PodLogs, exporter: Setting) -> list[ConfigEdit]:
+    """Return the edits of this exporter's own retries, which end with their number, with the time-out, and at any status but 429."""
+    scope, retry = pods.scope, exporter["retry"]
+    is_limited = retry["max_requests"].exists or not retry["enabled"].flag(default=True)
+    if is_limited and "change-limits" not in scope.allowed:
+        return []
+    edits = retry["enabled"].set(True, unless=retry["enabled"].flag(default=True)) + retry["max_requests"].remove()
+    edits += scope.limit(retry["max_retries"], 1_000_000, unless=retry["max_retries"].number(2) >= 1_000_000)
+    edits += scope.limit(exporter["timeout"], "1h", unless=exporter["timeout"].seconds(90) >= 3600)
+    return edits + retry["retry_on_status"].add([429, 502, 503, 504])
 
 
-def _endless_retry(retry: Setting, *, is_default: bool) -> list[ConfigEdit]:
-    edits = retry["enabled"].set(True, unless=retry["enabled"].flag(default=is_default))
-    return edits + retry["max_elapsed_time"].set(0, unless=retry["max_elapsed_time"].seconds(300) == 0)
+def _retry_edits(pods: PodLogs, queue: Queue) -> list[ConfigEdit]:
+    if kind(queue.name) == "elasticsearch":
+        return _elasticsearch_retries(pods, queue.exporter)
+    return _endless_retry(pods, queue.exporter["retry_on_failure"], is_default=True)
 
 
 def _endless_retries(pods: PodLogs) -> Iterator[Fix]:
     edits: list[ConfigEdit] = []
-    for name, exporter in _served(pods).items():
-        if kind(name) == "elasticsearch":  # It has its own retries, which are limited by number.
-            retry = exporter["retry"]
-            own = retry["enabled"].set(True, unless=retry["enabled"].flag(default=True)) + retry["max_requests"].remove()
-            own += retry["max_retries"].set(1_000_000, unless=retry["max_retries"].number(2) >= 1_000_000)
-        else:
-            retry = exporter["retry_on_failure"]
-            own = _endless_retry(retry, is_default=True)
-        if own:
-            edits += own + retry["max_interval"].set("10s", unless=retry["max_interval"].seconds(30) <= 10)
-            on_disk = exporter["sending_queue"]["storage"].exists
-            edits += _blocking_queue(name, exporter, on_disk=on_disk) if _has_queue(name, exporter) else []
-    if edits:
-        edits += [edit for receiver in pods.receivers for edit in _endless_retry(receiver["retry_on_failure"], is_default=False)]
-        cause = "The exporter drops a batch when its retries end, by default after 300 s, and refuses new ones when its queue is full."
-        note = "With a full queue the Collector stops reading, for all exporters, and the lines wait until the kubelet removes their files."
-        scenarios = (*OUTAGES, *(_REJECTIONS if _served(pods) != _served(pods, ["kafka"]) else ()))
-        yield Fix("endless-retries", scenarios, cause, tuple(edits), note)
-
-
-def _batch_bytes(name: str, exporter: Setting) -> int:
-    """Return the largest batch that the destination takes. The Collector measures it as protobuf, and JSON is larger."""
-    is_json = "json" in (exporter["logs"]["encoding"].text() or exporter["encoding"].text())
-    if kind(name) == "kafka":
-        return int(exporter["producer"]["max_message_bytes"].number(1_000_000) * (0.6 if is_json else 0.9))
-    return REQUEST_BYTES // 2 if is_json else REQUEST_BYTES
-
-
-def _has_batch_limit(name: str, exporter: Setting) -> bool:
-    queue = exporter["sending_queue"]
-    in_bytes = (queue["batch"]["sizer"].text() or queue["sizer"].text()) == "bytes"
-    return in_bytes and 0 < queue["batch"]["max_size"].number(0) <= _batch_bytes(name, exporter)
-
-
-def _batch_limit(name: str, exporter: Setting) -> list[ConfigEdit]:
-    """Return the edits that let the queue form batches. Kafka's client joins small messages by itself."""
-    batch, size = exporter["sending_queue"]["batch"], _batch_bytes(name, exporter)
-    return [*batch["sizer"].set("bytes"), *batch["min_size"].set(1 if kind(name) == "kafka" else size // 3), *batch["max_size"].set(size)]
+    for queue in _queues(pods):
+        if own := _retry_edits(pods, queue):
+            edits += own + (queue.limited(on_disk=queue.settings["storage"].exists) if queue.is_enabled else [])
+    if not edits:
+        return
+    for receiver in () if _is_shared(pods) else pods.receivers:  # Its retries would go to the healthy exporters again.
+        edits += _endless_retry(pods, receiver["retry_on_failure"], is_default=False)
+    cause = "The exporter drops a batch when its retries end, by default after 300 s, and refuses new ones when its queue is full."
+    scenarios = (*OUTAGES, *(REJECTIONS if _served(pods) != _served(pods, ["kafka"]) else ()))
+    yield Fix(_RETRIES_FIX, scenarios, cause, tuple(edits), _full_queue_note(pods))
 
 
 def _removable_batch_steps(pods: PodLogs) -> Iterator[tuple[Setting, str]]:
-    """Yield the pipeline and name of each batch processor whose work the exporters' queues can take over."""
+    """Yield the pipeline and name of each batch processor whose work the exporters' queues can take over.
+
+    With several servers it stays, because it keeps the error of one full queue from the receiver, which would retry for all.
+    """
+    if _is_shared(pods) or any(queue.keeps_request_limit for queue in _queues(pods)):
+        return
     for pipeline in pods.pipelines:
-        if all(kind(name) in (*_SERVED, *_LOCAL) for name in exporters_of([pipeline], pods.root)):
+        if all(name in _served(pods) or kind(name) in _LOCAL for name in exporters_of([pipeline], pods.root)):
             names = [name for name in pipeline["processors"].texts() if kind(name) == "batch"]
             yield from ((pipeline, name) for name in names if not pods.root["processors"][name]["metadata_keys"].exists)
 
@@ -160,17 +170,15 @@ def _removable_batch_steps(pods: PodLogs) -> Iterator[tuple[Setting, str]]:
 def _batch_in_queue(pods: PodLogs) -> Iterator[Fix]:
     steps = list(_removable_batch_steps(pods))
     behind = exporters_of([pipeline for pipeline, _ in steps], pods.root)
+    processor = pods.root["processors"][steps[0][1]] if steps else None
     edits = [ConfigEdit(pipeline["processors"].file, "drop", pipeline["processors"].path, name) for pipeline, name in steps]
-    for name, exporter in _served(pods).items():
-        if name in behind or kind(name) in ("kafka", *_GRPC):
-            edits += [] if _has_batch_limit(name, exporter) else _batch_limit(name, exporter)
-            on_disk = exporter["sending_queue"]["storage"].exists
-            edits += [] if _has_queue(name, exporter) else _blocking_queue(name, exporter, on_disk=on_disk)
+    for queue in (queue for queue in _queues(pods) if queue.name in behind or kind(queue.name) in ("kafka", *_GRPC)):
+        edits += queue.batching(processor) + ([] if queue.is_enabled else queue.turned_on())
     notes = ["The exporter's queue forms the batches, and splits those that are too large."]
-    if kafka := _served(pods, ["kafka"]):
-        bytes_max = max(min(_batch_bytes(name, exporter) for name, exporter in kafka.items()), LINE_BYTES)
+    if kafka := [queue for queue in _queues(pods) if kind(queue.name) == "kafka"]:
+        bytes_max = max(min(queue.batch_bytes() for queue in kafka), LINE_BYTES)
         for size in (operator["max_log_size"] for operator in _container_operators(pods)):
-            edits += size.set(LINE_BYTES, unless=0 < size.number(0) <= bytes_max)
+            edits += pods.scope.limit(size, LINE_BYTES, unless=0 < size.number(0) <= bytes_max)
         notes.append("A line above the operator's `max_log_size` arrives in pieces.")
     if steps:
         names = join_with_and(
@@ -179,30 +187,59 @@ def _batch_in_queue(pods: PodLogs) -> Iterator[Fix]:
         notes.insert(0, f"This removes the processor {names}, which holds lines in memory. All other processors stay.")
     if edits:
         cause = "A batch is dropped as a whole if it exceeds the destination's limit, or if it is not yet in the queue at a crash."
-        yield Fix("batch-in-queue", ("oversized-line", "large-batch", *RESTARTS), cause, tuple(dict.fromkeys(edits)), " ".join(notes))
+        scenarios = ("oversized-line", "large-batch", *RESTARTS)
+        yield Fix("batch-in-queue", scenarios, cause, tuple(dict.fromkeys(edits)), " ".join(notes), version_min=BYTE_LIMITS)
+
+
+def _outage_limits(pods: PodLogs, queue: Queue) -> Iterator[OutageLimit]:
+    """Yield what ends the outage that a queue on disk can hold, apart from a size in bytes."""
+    unit, size = queue.on_disk()
+    if unit == "requests":
+        yield OutageLimit(size / _REQUESTS_PER_S, f"the queue of {size:,.0f} requests is full, at {_REQUESTS_PER_S} a second")
+    edited = {edit.path[-1] for edit in _retry_edits(pods, queue)}
+    is_own = kind(queue.name) == "elasticsearch"
+    limit, default_s = (queue.exporter["timeout"], 90) if is_own else (queue.exporter["retry_on_failure"]["max_elapsed_time"], 300)
+    reason = f"the exporter `{queue.name}` reaches its `{limit.path[-1]}`, and drops the batch"
+    if limit.seconds(default_s):
+        yield OutageLimit(limit.seconds(default_s), reason, _RETRIES_FIX if limit.path[-1] in edited else "")
+    if "timeout" in edited:
+        yield OutageLimit(3600, reason)
+    retry = queue.exporter["retry" if is_own else "retry_on_failure"]
+    if not retry["enabled"].flag(default=True) or (is_own and retry["max_retries"].number(2) < 1_000_000):
+        yield OutageLimit(
+            0, f"the exporter `{queue.name}` has few retries or none", _RETRIES_FIX if edited & {"enabled", "max_retries"} else ""
+        )
+    urls = queue.exporter["endpoint"].text() + queue.exporter["logs_endpoint"].text()
+    if "loki" in f"{queue.name} {urls}".lower():
+        yield LOKI_LIMIT
 
 
 def _disk_queue(pods: PodLogs, extension: _Extension) -> Iterator[Fix]:
     edits: list[ConfigEdit] = []
-    used, sizes = [], []
-    for name, exporter in _served(pods).items():
-        queue = exporter["sending_queue"]
-        is_kept = _keeps(pods.root, queue["storage"].text(), extension.storage)
-        own = queue["storage"].set(extension.name, unless=is_kept) + _blocking_queue(name, exporter, on_disk=True)
-        if own:
-            edits += own + queue["wait_for_result"].set(False, unless=not queue["wait_for_result"].flag())
-            used.append(queue["storage"].text() if is_kept else extension.name)
-            sizes.append(DISK_BUFFER_BYTES if queue["queue_size"].set(DISK_BUFFER_BYTES)[0] in own else int(queue["queue_size"].number(0)))
+    used, queues = [], _queues(pods)
+    for queue in queues:
+        storage, waits = queue.settings["storage"], queue.settings["wait_for_result"]
+        is_kept = _keeps(pods.root, storage.text(), extension.storage)
+        if own := storage.set(extension.name, unless=is_kept) + queue.limited(on_disk=True):
+            edits += own + waits.set(False, unless=not waits.flag())
+            used.append(storage.text() if is_kept else extension.name)
+    if not edits:
+        return
+    notes = [f"Each signal of each exporter has its own queue, and together they can take {number(_disk_bytes(pods), 'B')}."]
     for name in (name for name in dict.fromkeys(used) if kind(name) == "file_storage"):
         settings = pods.root["extensions"][name]
         if not settings["compaction"]["on_rebound"].flag() and not settings["max_size"].exists:  # The file would keep its largest size.
             folder = settings["directory"].value or (storage_folder(settings) if settings.places else extension.storage.folder)
             edits += [*settings["compaction"]["on_rebound"].set(True), *settings["compaction"]["directory"].add(folder)]
-    if edits:
-        cause = "The exporter's queue is in memory or small, so a restart empties it, and a full queue drops lines or stops the reading."
-        note = "Each exporter has its own queue. When one is full, the Collector stops reading."
-        fix = Fix("disk-queue", (*FULL_BUFFER, "outage", *RESTARTS), cause, tuple(edits), note, buffer_bytes=min(sizes))
-        yield extension.provide(fix, needed=extension.name in used)
+        if settings.places:
+            edits += settings["fsync"].add(True)
+        if settings["fsync"].exists and not settings["fsync"].flag():
+            notes.append("Your config turns `fsync` off, so a power loss can damage the file, and the Collector then does not start.")
+    cause = "The exporter's queue is in memory or small, so a restart empties it, and a full queue drops lines or stops the reading."
+    fix = Fix("disk-queue", (*FULL_BUFFER, "outage", *RESTARTS), cause, tuple(edits), " ".join([*notes, _full_queue_note(pods)]))
+    limits = tuple(limit for queue in queues for limit in _outage_limits(pods, queue))
+    fix = replace(fix, buffer_bytes=int(min(queue.disk_bytes() for queue in queues)), outage_limits=limits)
+    yield extension.provide(fix, needed=extension.name in used)
 
 
 def _starts_at_beginning(receiver: Setting) -> bool:
@@ -213,6 +250,7 @@ def _offsets(pods: PodLogs, extension: _Extension, allowed: Collection[Choice]) 
     """Yield one allowed fix for what a new process reads, and one fix for each part of it that the user does not allow."""
     storage, root = extension.storage, pods.root
     has_gate = any(re.search(rf"(?:^|[=,+]){GATE}", word) for word in root.syntax.reader.arguments)
+    can_have_gate = pods.scope.has_version("0.122.0")
     gate = Fix(
         "synchronous-reading",
         RESTARTS,
@@ -234,13 +272,13 @@ def _offsets(pods: PodLogs, extension: _Extension, allowed: Collection[Choice]) 
     for receiver in (one for one in pods.receivers if not _keeps(root, one["storage"].text(), storage)):
         # A receiver that reads whole files again loses nothing in a crash, and with offsets it would, unless the gate is on.
         resends = _starts_at_beginning(receiver) or (receiver in passing and "resend" in allowed)
-        if not resends or has_gate or "alpha-gate" in allowed:
+        if not resends or has_gate or ("alpha-gate" in allowed and can_have_gate):
             edits += receiver["storage"].set(extension.name)
             edits += receiver["start_at"].set("beginning", unless=resends or not storage.is_on_node)
     cause = "The offsets do not outlast the process, so a new one does not go on where the old one stopped."
     note = "The first start sends the current log files once more." if storage.is_on_node else ""
     parts = [extension.provide(Fix("keep-offsets", RESTARTS, cause, tuple(edits), note), needed=True)] if edits else []
-    parts += [*([resend] if resend.edits else []), *([gate] if pods.receivers and not has_gate else [])]
+    parts += [*([resend] if resend.edits else []), *([gate] if pods.receivers and not has_gate and can_have_gate else [])]
     if joined := [part for part in parts if set(part.choices) <= set(allowed)]:
         yield replace(
             joined[0],
@@ -270,7 +308,9 @@ def _container_operators(pods: PodLogs) -> list[Setting]:
 
 def _join_long_lines(pods: PodLogs) -> Iterator[Fix]:
     sizes = [operator["max_log_size"] for operator in _container_operators(pods)]
-    edits = [edit for size in sizes for edit in size.set(LINE_BYTES, unless=not 0 < size.number(0) < LINE_BYTES)]
+    edits = []
+    for size in (size for size in sizes if 0 < size.number(0) < LINE_BYTES):
+        edits += size.set(LINE_BYTES) if size.number(0) == _CHART_LINE_BYTES else pods.scope.limit(size, LINE_BYTES)
     notes = ["A line above 512 KiB arrives in pieces."]
     if plain := [receiver for receiver in pods.receivers if not receiver["operators"].children and not receiver["multiline"].exists]:
         notes.append("The body is then the line without the runtime's prefix. Check what reads it.")

@@ -1,7 +1,9 @@
 """Tests which fixes the Collector's configs get, and what they change."""
 
+import pytest
+
 from lab.logs.formats.tree import ConfigEdit
-from lab.shippers.fixes.edits import edits_of
+from lab.shippers.fixes.edits import edits_of, longest_outage
 from tests.support.fix_rule_inputs import ALL, POD_LOGS, STATE, collector, deploy
 
 OTLP = {"endpoint": "otlp.example:4317"}
@@ -61,12 +63,15 @@ def test_without_choices_the_state_is_in_an_empty_dir_and_no_file_is_sent_again(
     assert fixed.config.container.mount_of(fixed.config.settings.state_folders[0])[2]["emptyDir"] == {"sizeLimit": "2Gi"}
     assert "start_at" not in fixed.tree()["receivers"]["filelog"]
     assert "securityContext" not in fixed.config.container.spec
-    assert {fix.choices for fix in original.fixes().values()} == {(), *((choice,) for choice in ALL)}
+    assert {fix.choices for fix in original.fixes().values()} == {
+        (),
+        *((choice,) for choice in ("root", "alpha-gate", "old-protocol", "resend")),
+    }
 
 
 def test_root_moves_the_state_to_the_node_also_after_an_earlier_fix(tmp_path):
     config = shipper(tmp_path, collector()).fixed().fixed(["root"]).config
-    assert config.container.node_path(config.settings.state_folders[-1]) == "/var/lib/agent-state"
+    assert config.container.node_path(config.settings.state_folders[-1]) == "/var/lib/log-shipper/logging/agent"
     assert config.container.spec["securityContext"] == {"runAsUser": 0}
 
 
@@ -74,7 +79,8 @@ def test_an_existing_storage_is_reused_and_gets_compaction(tmp_path):
     original = shipper(tmp_path, collector(**ON_NODE), **STATE)
     assert all(isinstance(edit, ConfigEdit) for edit in edits_of(original.usable().values()))
     fixed = original.fixed().tree()
-    assert fixed["extensions"] == {"file_storage/own": {"directory": "/data", "compaction": {"on_rebound": True, "directory": "/data"}}}
+    compaction = {"on_rebound": True, "directory": "/data"}
+    assert fixed["extensions"] == {"file_storage/own": {"directory": "/data", "compaction": compaction, "fsync": True}}
     assert fixed["receivers"]["filelog"]["storage"] == fixed["exporters"]["kafka"]["sending_queue"]["storage"] == "file_storage/own"
 
 
@@ -105,3 +111,59 @@ def test_a_receiver_that_resends_gets_offsets_only_with_the_gate(tmp_path):
 def test_own_operators_are_not_changed(tmp_path):
     fix = shipper(tmp_path, collector({"operators": [{"type": "regex_parser", "regex": "^(?P<time>[^ ]+)"}]})).fixes()["join-long-lines"]
     assert (fix.edits, "container" in fix.note) == ((), True)
+
+
+@pytest.mark.parametrize(
+    ("tag", "keys", "needed"),
+    [
+        ("0.110.0", {"storage", "queue_size"}, "0.96.0"),
+        ("0.123.0", {"storage", "queue_size", "block_on_overflow"}, "0.123.0"),
+        ("0.130.0", {"storage", "queue_size", "block_on_overflow", "sizer", "batch"}, "0.130.0"),
+        ("latest", {"storage", "queue_size", "block_on_overflow", "sizer", "batch"}, "0.130.0"),
+    ],
+)
+def test_the_tag_chooses_the_settings_of_the_queue(tmp_path, tag, keys, needed):
+    original = shipper(tmp_path, collector(exporters={"otlp": OTLP}), container={"image": f"otel/opentelemetry-collector-contrib:{tag}"})
+    queue = original.fixed().tree()["exporters"]["otlp"]["sending_queue"]
+    assert (set(queue), original.fixes()["disk-queue"].version_min) == (keys, needed)
+    assert "flush_timeout" in queue.get("batch", ["flush_timeout"])
+
+
+def test_the_queue_takes_over_the_limit_of_the_batch_processor(tmp_path):
+    config = collector(exporters={"otlp": OTLP})
+    config["processors"]["batch"] = {"send_batch_size": 100, "send_batch_max_size": 200, "timeout": "5s"}
+    batch = shipper(tmp_path, config).fixed().tree()["exporters"]["otlp"]["sending_queue"]["batch"]
+    assert batch == {"sizer": "items", "min_size": 100, "max_size": 200, "flush_timeout": "5s"}
+
+
+def test_a_queue_that_the_user_limits_keeps_its_size_and_the_size_of_its_requests(tmp_path):
+    exporter = OTLP | {"sending_queue": {"queue_size": 5000}, "retry_on_failure": {"max_elapsed_time": "2m"}}
+    original = shipper(tmp_path, collector(exporters={"otlp": exporter}))
+    fixed = original.fixed().tree()
+    assert (fixed["exporters"]["otlp"]["sending_queue"]["queue_size"], fixed["service"]["pipelines"]["logs"]["processors"]) == (
+        5000,
+        ["batch"],
+    )
+    assert longest_outage(list(original.usable().values()), 100_000).seconds == 120
+
+
+def test_one_of_two_exporters_never_stops_the_reading(tmp_path):
+    fixed = shipper(tmp_path, collector(exporters={"otlp/a": dict(OTLP), "otlp/b": dict(OTLP)})).fixed(ALL).tree()
+    assert "block_on_overflow" not in str(fixed)
+    assert "retry_on_failure" not in fixed["receivers"]["filelog"]
+
+
+def test_each_signal_counts_as_a_queue(tmp_path):
+    config = collector(exporters={"otlp": OTLP})
+    config["receivers"]["otlp"] = {}
+    config["service"]["pipelines"] |= {signal: {"receivers": ["otlp"], "exporters": ["otlp"]} for signal in ("metrics", "traces")}
+    fix = shipper(tmp_path, config).fixes()["disk-queue"]
+    assert fix.edits[-1].source == {"emptyDir": {"sizeLimit": "6Gi"}}
+    assert "metrics and traces" in fix.note
+
+
+def test_elasticsearch_retries_an_unavailable_server_for_an_hour(tmp_path):
+    original = shipper(tmp_path, collector(exporters={"elasticsearch": {"endpoint": "http://es.example:9200"}}))
+    exporter = original.fixed().tree()["exporters"]["elasticsearch"]
+    assert (503 in exporter["retry"]["retry_on_status"], exporter["timeout"]) == (True, "1h")
+    assert longest_outage(list(original.usable().values()), 100_000).seconds == 3600

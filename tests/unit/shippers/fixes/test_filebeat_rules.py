@@ -38,7 +38,7 @@ def test_the_queue_on_disk_replaces_the_one_in_memory_and_a_preset(tmp_path):
 def test_the_data_folder_moves_to_the_node_unless_it_is_there(tmp_path):
     arguments = {"args": ["-c", "/config/main.yaml", "--path.data", "/tmp/data"]}
     config = shipper(tmp_path, filebeat(), container=arguments).fixed(["root"]).config
-    assert config.container.node_path(config.settings.state_folders[0]) == "/var/lib/agent-state"
+    assert config.container.node_path(config.settings.state_folders[0]) == "/var/lib/log-shipper/logging/agent"
     fixes = shipper(tmp_path, filebeat(**{"path.data": "/data"}), **STATE).fixes()
     assert (fixes["disk-queue"].choices, "state-on-node" in fixes) == ((), False)
 
@@ -59,3 +59,28 @@ def test_templates_hints_and_input_files_are_edited(tmp_path):
     assert provider["hints.default_config"] == default | {"scan_frequency": "500ms"}
     assert parse_yaml(fixed.config.files[1].text)[0]["scan_frequency"] == "500ms"
     assert fixed.tree()["filebeat.inputs"] == config["filebeat.inputs"]
+
+
+def with_options(folder, *options):
+    arguments = ["-c", "/config/main.yaml", *(word for option in options for word in ("-E", option))]
+    return shipper(folder, filebeat(**{"path.data": "/data"}), container={"args": arguments}, **STATE)
+
+
+def test_options_of_the_command_line_count_and_are_overridden_there(tmp_path):
+    assert "disk-queue" not in with_options(tmp_path, "queue.disk.max_size=10GB").fixes()
+    fixed = with_options(tmp_path, "queue.disk.max_size=10MB").fixed(ALL)
+    assert (fixed.config.container.spec["args"][-1], fixed.usable(ALL)) == ("-E=queue.disk.max_size=1GB", {})
+    assert "-E queue.mem.events" in with_options(tmp_path, "queue.mem.events=100").fixes()["disk-queue"].note
+
+
+@pytest.mark.parametrize("hints", [{"hints.enabled": True}, {"hints": {"enabled": True, "default_config": {"enabled": True}}}])
+def test_the_built_in_input_of_hints_is_written_out_with_its_edit(tmp_path, hints):
+    config = filebeat(**{"filebeat.autodiscover.providers": [{"type": "kubernetes", **hints}]})
+    del config["filebeat.inputs"]
+    original = shipper(tmp_path, config)
+    fixed = original.fixed((), "frequent-scan").config.settings
+    assert (fixed.discovery_s, fixed.log_patterns, fixed.follows_links) == (0.5, original.config.settings.log_patterns, True)
+
+
+def test_a_version_without_fingerprints_gets_no_shorter_one(tmp_path):
+    assert "short-fingerprint" not in shipper(tmp_path, filebeat(), container={"image": "docker.elastic.co/beats/filebeat:7.17.3"}).fixes()

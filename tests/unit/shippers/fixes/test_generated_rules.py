@@ -90,7 +90,7 @@ def test_fixes_apply_load_and_leave_nothing_to_fix(tmp_path, program, seed):
     original = deploy(tmp_path, program, GENERATORS[program](chance), **pod)
     allowed = [choice for choice in ALL if chance.random() < 0.5]
     fixes = original.usable(allowed)
-    assert 0 < len(fixes) <= 6
+    assert 0 < len(fixes) <= 7
     assert {name for fix in original.fixes(allowed).values() for name in fix.scenarios} <= {scenario.name for scenario in SCENARIOS}
     fixed = original.fixed(allowed)
     assert fixed.load().program == program
@@ -111,7 +111,7 @@ def test_every_subset_loads_and_has_a_volume_for_its_state(tmp_path, program, co
         variants += [variant.edited(fix.edits) for variant in variants]
     for variant in variants:
         has_state = any(word in str(variant.tree()) for word in ("/var/lib/", "filesystem", "file_storage", "queue.disk"))
-        assert variant.load().state_paths == (("/var/lib/agent-state",) if has_state else ())
+        assert variant.load().state_paths == (("/var/lib/log-shipper/logging/agent",) if has_state else ())
 
 
 def test_another_program_has_no_fixes(tmp_path):

@@ -35,6 +35,7 @@ def filebeat(shipper):
 
     tree = nested(shipper.config.root)
     del tree[INPUTS]
+    tree["output"]["kafka"].pop("required_acks", None)  # No scenario can prove this edit, so no patch has it.
     tree.pop("http", None)
     inputs = tree["filebeat"]["inputs"]
     inputs.pop(1, None)  # This input reads a sidecar's file, which the first one excludes.

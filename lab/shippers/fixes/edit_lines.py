@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 
+from lab.logs.formats.text import section
 from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, Edit, SetSecurityContext
@@ -23,7 +24,8 @@ def edit_lines(config: ShipperConfig, edit: Edit) -> list[str]:
             component, keys = _split_path(_parse(config.program, text, is_list=isinstance(edit.path[0], int)), edit.path)
             return [f"{component}: {change}" for change in _changes(edit.action, keys, edit.value)]
         case AddVolume():
-            return [f"pod: {kind} volume at {edit.mount_path} {_plain(source)}" for kind, source in edit.source.items()]
+            part = f", subPathExpr {edit.subfolder}" if edit.subfolder else ""
+            return [f"pod: {kind} volume at {edit.mount_path} {_plain(source)}{part}" for kind, source in edit.source.items()]
         case AddArgument():
             return [f"pod: argument {edit.argument}"]
         case AddVariable():
@@ -44,12 +46,18 @@ def _split_path(tree: Any, path: KeyPath) -> tuple[str, KeyPath]:
         kind = parent.rpartition(".")[2].lower().removesuffix("s")
         if isinstance(key, str) and parent in _NAMED_BY_KEY:
             return f"{kind} {key}", path[place + 1 :]
-        tree = value_at(tree, (key,))
+        siblings, tree = tree, value_at(tree, (key,))
         if isinstance(key, int) and isinstance(tree, dict):
             settings = {str(name).lower(): value for name, value in tree.items()}
-            plugin, own = settings.get("name") or settings.get("type") or key + 1, settings.get("alias") or settings.get("id")
+            plugin, own = _plugin(tree) or key + 1, settings.get("alias") or settings.get("id")
+            if sum(_plugin(one) == plugin for one in siblings) > 1:
+                own = own or settings.get("tag") or settings.get("match")
             return f"{kind} {plugin}" + (f" ({own})" if own else ""), path[place + 1 :]
     return ("service", path[1:]) if path[0] == "service" else ("config", path)
+
+
+def _plugin(settings: Any) -> Any:
+    return next((value for key, value in section(settings).items() if str(key).lower() in ("name", "type")), None)
 
 
 def _changes(action: str, keys: KeyPath, value: Any) -> Iterator[str]:

@@ -1,0 +1,33 @@
+"""Tests which version an image has, and what a result says about it."""
+
+import pytest
+
+from lab.shippers.fixes.versions import image_version, version_note
+from tests.support.fix_rule_inputs import collector, deploy
+
+OFFICIAL = "otel/opentelemetry-collector-contrib"
+
+
+@pytest.mark.parametrize(
+    ("program", "image", "version"),
+    [
+        ("fluent-bit", "mirror.example:5000/fluent/fluent-bit:3.2-debug", (3, 2, 0)),
+        ("fluent-bit", "fluent/fluent-bit:4.0.1@sha256:abc", (4, 0, 1)),
+        ("fluent-bit", "amazon/aws-for-fluent-bit:2.32.0", ()),
+        ("fluent-bit", "fluent/fluent-bit:20250101", ()),
+        ("otel-collector", "otel/opentelemetry-collector-k8s:0.110.0-arm64", (0, 110, 0)),
+        ("otel-collector", "team.example/otel-collector:1.4.0", ()),
+        ("otel-collector", f"{OFFICIAL}:latest", ()),
+        ("filebeat", "elastic/filebeat-oss:7.17.3", (7, 17, 3)),
+    ],
+)
+def test_only_the_makers_tags_give_a_version(program, image, version):
+    assert image_version(program, image) == version
+
+
+@pytest.mark.parametrize(
+    ("own", "tested", "is_named"), [("0.165.0", "0.165.0", False), ("0.140.0", "0.165.0", True), ("latest", "latest", True)]
+)
+def test_the_needed_version_is_named_unless_the_users_own_has_run(tmp_path, own, tested, is_named):
+    shipper = deploy(tmp_path, "otel-collector", collector(), container={"image": f"{OFFICIAL}:{own}"})
+    assert ("0.130.0 or later" in version_note(shipper.config, shipper.usable().values(), f"{OFFICIAL}:{tested}")) == is_named
