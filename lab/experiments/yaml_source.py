@@ -15,6 +15,7 @@ from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.resolver import VersionedResolver
 
 from lab.core.errors import Refused
+from lab.core.text import decode_unicode
 
 EXAMPLE_HINT = "for an example: lab experiments show cascade"
 _TEMPLATE_PLACEHOLDER = re.compile(r"(?m)^ *(?:- +)?(?:[\w.-]+: +)?(?P<template>\{\{.*?\}\}|\{%.*?%\}|<%.*?%>)")
@@ -49,14 +50,8 @@ def decode_text(raw: bytes, what: str) -> str:
     Raises:
         Refused: it is not Unicode text.
     """
-    try:
-        text = raw.decode(json.detect_encoding(raw))
-    except UnicodeDecodeError as error:
-        line = raw[: error.start].count(b"\n") + 1
-        raise Refused(
-            what, f"line {line} is not UTF-8 text", "save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8 OLD.yaml > NEW.yaml"
-        ) from error
-    text = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n").replace("\u00a0", " ")
+    text = decode_unicode(raw, what, "save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8 OLD.yaml > NEW.yaml")
+    text = text.replace("\u00a0", " ")
     if text.lstrip().startswith("```"):  # The text was copied from Markdown with its code fence.
         text = re.sub(r"(?m)^```.*$", "#", text)
     # YAML allows tabs outside of the indentation, but the parser does not.

@@ -1,6 +1,5 @@
 """Decodes and parses a shipper's text files. Errors name the file and the line, and never quote a value, which could be a password."""
 
-import json
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
@@ -9,6 +8,7 @@ from typing import Any, Self
 import yaml
 
 from lab.core.errors import Refused
+from lab.core.text import decode_unicode
 
 NESTING_MAX = 100
 """Real files are about 15 levels deep. The limit keeps the recursive parsers within their stacks."""
@@ -74,14 +74,10 @@ def mistake(place: object, cause: str, advice: str) -> Refused:
 
 def decode(raw: bytes, label: str) -> str:
     """Return text in any Unicode encoding without its byte order mark, and with Unix line ends."""
-    try:
-        text = raw.decode(json.detect_encoding(raw))
-    except UnicodeDecodeError as error:
-        line = raw[: error.start].count(b"\n") + 1
-        raise Refused(f"read {label}", f"line {line} is not UTF-8 text", "give a text file that is saved as UTF-8") from None
+    text = decode_unicode(raw, f"read {label}", "give a text file that is saved as UTF-8")
     if "\0" in text:
         raise Refused(f"read {label}", "it is not a text file", "give a chart, manifests or a config file")
-    return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+    return text
 
 
 def yaml_documents(file: TextFile) -> list[Any]:

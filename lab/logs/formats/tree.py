@@ -1,16 +1,15 @@
 """Merges the files of a config into one tree of settings, which know their places. The plan reads it, and the fixes edit it."""
 
-import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+from lab.core.text import parse_size
 from lab.logs.formats.reader import Reader, Role
 from lab.logs.formats.text import Text, where
 
 KeyPath = tuple[str | int, ...]
 """This leads through mappings and lists to a value, with each key spelt as in the file."""
-_SIZE = re.compile(r"(?i)([0-9]{1,15}(?:\.[0-9]+)?) ?(?:([kmgt])(i?))?b?")
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,9 +129,7 @@ class Setting:
 
     def number(self, default: float) -> float:
         """Return its value as a number, which may have a unit such as `M`, `MB` or `MiB`."""
-        if not (match := _SIZE.fullmatch(self.text("tuning"))):
-            return default
-        return float(match[1]) * float((1024 if match[3] else 1000) ** ("kmgt".index(match[2].lower()) + 1 if match[2] else 0))
+        return default if (size := parse_size(self.text("tuning"))) is None else size
 
     def state_path(self) -> str:
         """Return its value as the absolute path of a file or folder with state, or an empty text."""

@@ -1,7 +1,6 @@
 """Defines what `lab shipper test`, `lab.api` and the pytest plugin ask for."""
 
 import math
-import re
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -9,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.errors import Refused
+from lab.core.text import parse_size
 from lab.live.command_log import without_set_values
 from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.draft import dns_label
@@ -18,7 +18,6 @@ from lab.shippers.results import CostLimits
 WAIT_S_MAX = 2400.0
 """Fluent Bit's pause between retries grows to 2,000 s."""
 EXPLORE_MINUTES_MAX = 240
-_SIZE = re.compile(r"([0-9]{1,15}(?:\.[0-9]{1,9})?) ?(?:([kmgt])(i)?)?b?", re.IGNORECASE)
 _LIST_FIELDS = ("scenarios", "accept", "variants")
 _OPTIONS_BY_FIELD = {"set_values": "--set", "skip_init_containers": "--skip-init-container"}
 """The option of any other field of `ShipperInput` has the field's name."""
@@ -141,9 +140,7 @@ def parse_bytes(option: str, size: str | int | None) -> int | None:
     """Return the value of an option that is a size, as bytes or with a unit."""
     if size is None:
         return None
-    match = _SIZE.fullmatch(str(size).strip())
-    power = " kmgt".index((match[2] or " ").lower()) if match else 0
-    if not match or not (size_bytes := int(float(match[1]) * (1024 if match[3] else 1000) ** power)):
+    if not (size_bytes := int(parse_size(str(size).strip()) or 0)):
         raise Refused(f"use {option} {size!r}", "it is not a size above 0", f"{option} 200Mi, or 1.5GB")
     return size_bytes
 
