@@ -37,7 +37,6 @@ def test_faults_of_a_test_that_is_killed_in_the_outage_are_healed_without_a_comm
     assert healed.code == 0, healed.text
 
 
-@pytest.mark.long
 def test_quick_scenarios_are_proven_and_find_the_lines_that_a_kill_costs(up, tmp_path):
     up()
     answer = lab("shipper", "test", "syslog-ng", "--quick", "--out", str(tmp_path / "run"))
