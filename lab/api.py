@@ -5,7 +5,8 @@ exit code of the command line in `exit_code`.
 """
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from importlib import import_module
 from pathlib import Path
@@ -231,12 +232,8 @@ def execute_shipper_plan(test: "PlannedTest", out: str | Path | None = None) -> 
     """Run and judge what `plan_shipper_request` has accepted. The errors are those of `run_shipper_test`."""
     from lab.shippers.run import on_kind as shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
 
-    try:
+    with _keyboard_interrupt_restored():
         folder, _ = shipper_test.run(test, None if out is None else expand_user(out), terminal(on_stderr=True))
-    except LabError as error:
-        if isinstance(error.__cause__, KeyboardInterrupt):
-            raise KeyboardInterrupt(str(error)) from error
-        raise
     return judge_folder(folder)
 
 
@@ -287,15 +284,20 @@ def _as_names(names: Sequence[str | Path]) -> list[str]:
 
 def execute_run_request(request: RunRequest, out: str | Path | None = None) -> Run:
     """Run and judge a request that `validate_run_request` has accepted. The errors are those of `run`."""
-    folder = None if out is None else expand_user(out)
-    console = terminal(on_stderr=True)
+    with _keyboard_interrupt_restored():
+        judged = request.execute(None if out is None else expand_user(out), terminal(on_stderr=True))
+    return Run(judged.folder, judged.history, judged.verdict)
+
+
+@contextmanager
+def _keyboard_interrupt_restored() -> Iterator[None]:
+    """Let Ctrl-C end the caller's program, although the runner has turned it into an error of the lab."""
     try:
-        judged = request.execute(folder, console)
+        yield
     except LabError as error:
         if isinstance(error.__cause__, KeyboardInterrupt):
             raise KeyboardInterrupt(str(error)) from error
         raise
-    return Run(judged.folder, judged.history, judged.verdict)
 
 
 def _series_as_arrays(history: History, name: str, target: str) -> Series:

@@ -35,12 +35,12 @@ class StopEvictions(OperatorAction):
         return WITHOUT_EVICTIONS in targets.cluster.nodes.read(targets.cluster.control, MANIFEST)
 
     def prove_effect(self, targets: Targets, baseline: Baseline) -> str | None:
-        commands = _running_commands(targets.cluster)
+        commands = controller_manager_commands(targets.cluster)
         is_stopped = commands and all(WITHOUT_EVICTIONS in command for command in commands)
         return f"{CONTROLLER_MANAGER} runs without taint-eviction-controller" if is_stopped else None
 
 
-def _running_commands(cluster: Cluster) -> list[str]:
+def controller_manager_commands(cluster: Cluster) -> list[str]:
     """Return the command line of each controller manager. The exit code of grep is ignored, because other processes may vanish."""
     output = cluster.nodes.run(cluster.control, ["sh", "-c", f"grep -ahs {CONTROLLER_MANAGER} /proc/[0-9]*/cmdline"]).output
     return [line for line in output.splitlines() if line.partition("\0")[0].endswith(CONTROLLER_MANAGER)]

@@ -30,7 +30,6 @@ from lab.core.errors import LabError
 from lab.core.paths import STATE
 from lab.history.tail import HistoryTail
 from lab.live.buttons import Buttons
-from lab.live.link_status import to_link_statuses
 from lab.report.run.state import LinkStatus
 from lab.report.serve.growing_run import GrowingRun, LiveRenderer
 from lab.report.serve.live_page import HttpReply, LivePage
@@ -168,7 +167,7 @@ class _MonitorChildProcess:
         return report.read_bytes() if report and report.is_file() else None
 
     def _print_changes(self, results: Sequence[LinkResult]) -> None:
-        if (links := to_link_statuses(results)) != self._printed:
+        if (links := [LinkStatus.of(result) for result in results]) != self._printed:
             self._printed = links
             sys.stdout.write(json.dumps([asdict(link) for link in links]) + "\n")
             sys.stdout.flush()

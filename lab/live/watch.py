@@ -7,13 +7,14 @@ from shlex import quote
 
 from rich.console import Console
 
+from lab.checkers.judge import check_all_links
+from lab.checkers.run_times import RunTimes
 from lab.core.clock import Clock
 from lab.history.history import Event, History
 from lab.history.tail import HistoryTail
 from lab.live.keys import KeyHandler
-from lab.live.link_status import judge_links
 from lab.live.view import PlainLineOutput, TerminalOutput, open_output, render_state
-from lab.report.run.state import RunTracker
+from lab.report.run.state import LinkStatus, RunTracker
 from lab.report.serve.growing_run import Replay
 
 HISTORY_POLL_INTERVAL_S = 0.5
@@ -107,3 +108,9 @@ def print_state(run: Path, console: Console, at_s: float | None, *, from_steady:
     model.update_links(judge_links(events))
     console.print(render_state(model.snapshot(at_s or 0.0), console))
     console.line()
+
+
+def judge_links(events: list[Event]) -> list[LinkStatus]:
+    """Return the status of every link after these events. All are unknown until the steady phase has ended."""
+    history = History(events)
+    return [LinkStatus.of(result) for result in check_all_links(history, RunTimes.from_history(history))]

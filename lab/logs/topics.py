@@ -35,10 +35,11 @@ def shared_topic_sentences(output: Output, others: Sequence[Output]) -> Iterator
 
 
 def _shared_topic(one: Output, other: Output) -> str:
-    return next((mine for mine in one.topics for theirs in other.topics if _can_be_equal(mine, theirs)), "")
+    return next((mine for mine in one.topics for theirs in other.topics if patterns_overlap(mine, theirs)), "")
 
 
-def _can_be_equal(one: str, other: str) -> bool:
+def patterns_overlap(one: str, other: str) -> bool:
+    """Return whether some text matches both patterns, in which `*` is a wildcard."""
     if "*" not in one or "*" not in other:
         return fnmatchcase(one, other) or fnmatchcase(other, one)
     starts, ends = (sorted((topic.split("*")[place] for topic in (one, other)), key=len) for place in (0, -1))

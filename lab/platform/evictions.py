@@ -17,12 +17,12 @@ from lab.adapters.scoped_kube import quantity_to_float
 from lab.core.errors import Aborted, Refused
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
+from lab.faults.stop_evictions import CONTROLLER_MANAGER, controller_manager_commands
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.platform.redeploy import APP_PATH
 from lab.platform.wait import wait_until
 
-CONTROLLER_MANAGER = "kube-controller-manager"
 STATIC_POD_MANIFEST = f"/etc/kubernetes/manifests/{CONTROLLER_MANAGER}.yaml"
 GRACE_FLAG = "node-monitor-grace-period"
 KUBERNETES_DEFAULT_FLAGS = {
@@ -107,10 +107,8 @@ def _describe_running_flags(running: Sequence[dict[str, float]]) -> str:
 
 
 def _running_eviction_flags(cluster: PlatformCluster) -> list[dict[str, float]]:
-    """Return the eviction flags of each controller manager process. grep's exit code is ignored, because other processes may vanish."""
-    output = cluster.nodes.run(cluster.control, ["sh", "-c", f"grep -ahs {CONTROLLER_MANAGER} /proc/[0-9]*/cmdline"]).output
-    commands = [line.split("\0") for line in output.splitlines()]
-    return [_parse_eviction_flags(command) for command in commands if command[0].rpartition("/")[2] == CONTROLLER_MANAGER]
+    """Return the eviction flags of each controller manager process."""
+    return [_parse_eviction_flags(command.split("\0")) for command in controller_manager_commands(cluster)]
 
 
 def _parse_eviction_flags(command: Sequence[str]) -> dict[str, float]:

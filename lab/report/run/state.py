@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from lab.checkers.result import LinkResult
 from lab.checkers.run_times import settled_at_s
 from lab.checkers.series import samples_between, series_percentile
 from lab.core.series import TIMED_OUT_MS
@@ -44,6 +45,11 @@ class LinkStatus:
     status: str
     fired_at_s: float | None
     recovered_at_s: float | None
+
+    @classmethod
+    def of(cls, result: LinkResult) -> "LinkStatus":
+        """Reduce a checker's result to what the terminal shows."""
+        return cls(result.link, result.title, result.status, result.fired_at_s, result.recovered_at_s)
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,8 +14,8 @@ from lab.history.recorder import Recorder
 from lab.logs.no_lines import FIRST_LINE_TIMEOUT_S
 from lab.shippers import results
 from lab.shippers.results import AddedRound, Proof, ScenarioResult
+from lab.shippers.run.cost_meter import IdleCpu
 from lab.shippers.run.faults import ShipperFaults
-from lab.shippers.run.saturation import IdleCpu
 from lab.shippers.run.scenario_run import WAIT_MIN_S, Baselines, Counts, ScenarioRun
 from lab.shippers.scenarios.context import HEARTBEATS_PER_S
 from lab.shippers.scenarios.scenario import Scenario

@@ -12,8 +12,8 @@ import pytest
 from lab.adapters.site import listen
 from lab.core.errors import Refused
 from lab.history.history import Event
-from lab.live.link_status import judge_links
 from lab.live.monitor import monitor_run, serve_live_page
+from lab.live.watch import judge_links
 from tests.support import histories
 
 CASCADE = histories.cascade().history()

@@ -3,12 +3,12 @@
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 
 from lab.logs.formats.fluent_bit import LOCAL_OUTPUTS
 from lab.logs.formats.tree import Setting
 from lab.logs.inputs.globs import matches
 from lab.logs.inputs.logs import writer_files
+from lab.logs.topics import patterns_overlap
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.scope import Scope, log_paths
 
@@ -79,12 +79,4 @@ def _takes(settings: Setting, tags: set[str]) -> bool:
         start = re.match(r"\^?((?:(?:[\w-]|\\\.)(?![*?{]))*)", expression)
         patterns.append((start[1].replace("\\", "") if start and "|" not in expression else "") + "*")
     # An output without a pattern gets its lines by an input's `routes`, or as the only output.
-    return not any(patterns) or any(_overlap(pattern, tag) for pattern in filter(None, patterns) for tag in tags)
-
-
-def _overlap(first: str, second: str) -> bool:
-    """Return whether some text matches both patterns."""
-    if "*" not in first or "*" not in second:
-        return fnmatchcase(first, second) or fnmatchcase(second, first)
-    starts, ends = (sorted((first.split("*")[end], second.split("*")[end]), key=len) for end in (0, -1))
-    return starts[1].startswith(starts[0]) and ends[1].endswith(ends[0])
+    return not any(patterns) or any(patterns_overlap(pattern, tag) for pattern in filter(None, patterns) for tag in tags)
