@@ -77,6 +77,10 @@ MaxBurst = Annotated[
     float | None, typer.Option(metavar="MULTIPLE", help="fail if its CPU after an outage exceeds this multiple of its use at rest")
 ]
 WriterNamespace = Annotated[str, typer.Option(metavar="NAME", help="namespace of the pods that write lines")]
+WriterNamespaceLabels = Annotated[
+    list[str] | None,
+    typer.Option("--writer-namespace-label", metavar="KEY=VALUE", help="label of the namespace of these pods; can be repeated"),
+]
 WriterLabels = Annotated[list[str] | None, _writer_option("label")]
 WriterAnnotations = Annotated[list[str] | None, _writer_option("annotation")]
 Out = Annotated[Path | None, path_option("folder of the run; default: runs/UTC-shipper-test")]
@@ -105,6 +109,7 @@ class SharedOptions:
     max_disk: MaxDisk = None
     max_burst: MaxBurst = None
     writer_namespace: WriterNamespace = LAB_NAMESPACE
+    writer_namespace_labels: WriterNamespaceLabels = None
     writer_labels: WriterLabels = None
     writer_annotations: WriterAnnotations = None
 
@@ -113,7 +118,9 @@ class SharedOptions:
         fields = {name: value for name, value in asdict(self).items() if name in ShipperInput.model_fields and value is not None}
         inputs = [ShipperInput.model_validate({"path": path, "destination": list(destination), **fields}) for path in paths]
         labels = parse_pairs("--writer-label", self.writer_labels or ())
-        writers = WriterPods(self.writer_namespace, labels, parse_pairs("--writer-annotation", self.writer_annotations or ()))
+        annotations = parse_pairs("--writer-annotation", self.writer_annotations or ())
+        namespace_labels = parse_pairs("--writer-namespace-label", self.writer_namespace_labels or ())
+        writers = WriterPods(self.writer_namespace, labels, annotations, namespace_labels)
         request = ShipperRequest(inputs, self.scenarios or (), self.quick, self.accept or (), self.wait_s, self.max_duplicates, writers)
         return replace(request, thorough=self.thorough, max_memory=self.max_memory, max_disk=self.max_disk, max_burst=self.max_burst)
 

@@ -160,6 +160,7 @@ class Deployment:
         components: the plugins that a config of the Collector or Filebeat needs, such as `receivers.filelog`.
         stand_in_images: the lab's image that runs in place of one of `images`, by the name of the replaced one.
         program_title: the program's name in sentences, if it is `OTHER_PROGRAM`.
+        needed_options: the options of a shipper test without which its config reads none of the writers' lines.
     """
 
     name: str
@@ -192,6 +193,7 @@ class Deployment:
     components: tuple[str, ...] = ()
     stand_in_images: Mapping[str, str] = field(default_factory=dict)
     program_title: str = ""
+    needed_options: tuple[str, ...] = ()
 
     def redact(self, text: str) -> str:
         """Return the text, such as a shipper's log, without the values of secrets."""

@@ -17,7 +17,10 @@ from lab.logs.inputs.container import Container
 from lab.logs.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
 from lab.logs.inputs.detect import read_input
 from lab.logs.inputs.draft import Draft, containers, pod_spec
+from lab.logs.inputs.known_losses import known_losses, unmeasured_costs
+from lab.logs.inputs.label_selectors import missing_options
 from lab.logs.inputs.logs import connect_pod_logs, untested_sentences
+from lab.logs.inputs.permissions import grant_permissions
 from lab.logs.inputs.services import leave_out_stores
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
 from lab.logs.inputs.shipper import FoundShipper, NoOutput, find_shipper
@@ -95,10 +98,15 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
     shipper.variables.apply()
     certificate = supply_certificates(container, settings)
     pod.supply_missing_objects(container)
+    permission_warnings = grant_permissions(container)
     pod.place_on_app_nodes(container)
     objects = selection.installable_objects(draft)
     name = container.workload["metadata"]["name"]
     topics = list(dict.fromkeys(settings.topics))
+    tested = [path for path in reading if not missing_options(path, writers)]
+    needed_options = missing_options(reading[0], writers) if reading and not tested else []
+    warnings = [f"No line arrives, because the config selects pods by label. Add {' '.join(needed_options)}"] if needed_options else []
+    warnings += [*draft.warnings, *permission_warnings, *settings.warnings, *init_warnings, *known_losses(shipper)]
 
     def sentences(texts: list[str]) -> tuple[str, ...]:
         return tuple(dict.fromkeys(redact(text, draft.secrets) for text in texts))
@@ -125,17 +133,18 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
             *separate_outputs(settings.outputs, share_lines=settings.outputs_share_lines),
             *separate_http_outputs(settings.http_outputs, share_lines=settings.outputs_share_lines),
         ),
-        tested=sentences([f"{path.pattern} ({path.pattern.where})" for path in reading]),
-        untested=sentences([*untested_sentences(container, settings, reading, writers), *settings.untested]),
+        tested=sentences([f"{path.pattern} ({path.pattern.where})" for path in tested]),
+        untested=sentences([*untested_sentences(container, settings, reading, writers), *settings.untested, *unmeasured_costs(shipper)]),
         substitutions=sentences(draft.substitutions),
         left_out=sentences(draft.left_out),
         secrets=frozenset(draft.secrets),
         topic_names=tuple(topic for topic in topics if "*" not in topic),
         discovery_s=settings.discovery_s,
-        warnings=sentences([*settings.warnings, *init_warnings, *map(_other_output_warning, settings.other_outputs)]),
+        warnings=sentences([*warnings, *map(_other_output_warning, settings.other_outputs)]),
         config_files=tuple(file.label for file in shipper.files),
         components=tuple(sorted(settings.components)),
         program_title=shipper.title,
+        needed_options=tuple(needed_options),
     )
 
 

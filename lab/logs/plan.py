@@ -1,10 +1,13 @@
 """Describes a deployment in lines of text, for `--dry-run` and for reports."""
 
+from typing import NamedTuple
+
 from lab.logs.deployment import OTHER_PROGRAM, BrokerAddress, Deployment, HttpAddress, OutputKind
 from lab.logs.formats.table import FORMATS
 
 _KINDS = {"chart": "a Helm chart", "manifests": "manifests", "config": "a config file"}
-_PROTOCOLS: dict[OutputKind, str] = {
+PROTOCOLS: dict[OutputKind, str] = {
+    "kafka": "Kafka",
     "opensearch": "bulk API of Elasticsearch and OpenSearch",
     "otlp-grpc": "OTLP over gRPC",
     "otlp-http": "OTLP over HTTP",
@@ -13,11 +16,25 @@ _PROTOCOLS: dict[OutputKind, str] = {
     "json": "JSON or text over HTTP",
 }
 _LOGINS = {"Basic": "password", "Bearer": "bearer token", "Splunk": "HEC token", "ApiKey": "API key"}
-_LABEL_WIDTH = 13
+LABEL_WIDTH = 13
+
+
+class Row(NamedTuple):
+    """Holds one statement of a plan."""
+
+    label: str
+    text: str
 
 
 def plan_lines(deployment: Deployment, *, coverage: bool = False) -> list[str]:
-    """Return what the lab found in the input, supplies and leaves out, and with `coverage` what is tested. The lines have no secret."""
+    """Return the rows of `plan_rows` as lines. A label that repeats is shown once."""
+    rows = plan_rows(deployment, coverage=coverage)
+    pairs = zip([Row("", ""), *rows], rows, strict=False)
+    return [f"{row.label if row.label != before.label else '':<{LABEL_WIDTH}}{row.text}" for before, row in pairs]
+
+
+def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[Row]:
+    """Return what the lab found in the input, supplies and leaves out, and with `coverage` what is tested. The rows have no secret."""
     workload = deployment.workload
     program = FORMATS[deployment.program].title if deployment.program in FORMATS else deployment.program_title or deployment.program
     is_read = deployment.program != OTHER_PROGRAM
@@ -41,14 +58,14 @@ def plan_lines(deployment: Deployment, *, coverage: bool = False) -> list[str]:
         "Left out": deployment.left_out,
         "Warnings": deployment.warnings,
     }
-    lines = [f"{'' if index else label:<{_LABEL_WIDTH}}{text}" for label, texts in rows.items() for index, text in enumerate(texts)]
-    return ["".join(sign if sign.isprintable() else "?" for sign in deployment.redact(line)) for line in lines]
+    shown = ((label, deployment.redact(text)) for label, texts in rows.items() for text in texts)
+    return [Row(label, "".join(sign if sign.isprintable() else "?" for sign in text)) for label, text in shown]
 
 
 def _describe_address(kind: OutputKind, address: HttpAddress) -> str:
     name, value = address.login or ("", "")
     login = _LOGINS.get(value.partition(" ")[0], f"login in the header {name}") if name else "no login is checked"
-    details = [_PROTOCOLS[kind], "TLS" if address.tls else "no TLS", *["client certificate"] * address.client_certificate, login]
+    details = [PROTOCOLS[kind], "TLS" if address.tls else "no TLS", *["client certificate"] * address.client_certificate, login]
     return f"{address.host}:{address.port} ({', '.join(details)})"
 
 

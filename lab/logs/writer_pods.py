@@ -7,7 +7,10 @@ from dataclasses import dataclass, field
 from lab.core.errors import Refused
 
 LAB_NAMESPACE = "lab"
-OPTIONS = "--writer-namespace, --writer-label and --writer-annotation"
+OPTIONS = "--writer-namespace, --writer-namespace-label, --writer-label and --writer-annotation"
+LABELLED_NAMESPACE = "writers"
+"""The lab's own namespace outlasts a test, so writers whose namespace needs labels run in this one."""
+_LASTING_NAMESPACE = re.compile(r"default|kube-.*|local-path-storage")
 _DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){_DNS_LABEL}(?:\.{_DNS_LABEL})*/)?{_NAME}")
@@ -24,19 +27,25 @@ class WriterPods:
     namespace: str = LAB_NAMESPACE
     labels: Mapping[str, str] = field(default_factory=dict)
     annotations: Mapping[str, str] = field(default_factory=dict)
+    namespace_labels: Mapping[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
+        if self.namespace_labels and self.namespace == LAB_NAMESPACE:
+            object.__setattr__(self, "namespace", LABELLED_NAMESPACE)
+        if self.namespace_labels and _LASTING_NAMESPACE.fullmatch(self.namespace):
+            cause = "it belongs to the cluster, so its labels would outlast the test"
+            raise Refused(f"label the namespace {self.namespace}", cause, f"use another one: --writer-namespace {LABELLED_NAMESPACE}")
         if not re.fullmatch(_DNS_LABEL, self.namespace):
             advice = "use up to 63 lower-case letters, digits and hyphens"
             raise Refused(f"run the writers in the namespace {self.namespace!r}", "it is not a valid name", advice)
-        for kind, entries in (("label", self.labels), ("annotation", self.annotations)):
+        for kind, entries in self._entries_by_kind():
             for key, value in entries.items():
                 tried = f"give the writers the {kind} {key!r}"
                 if not _KEY.fullmatch(key):
                     raise Refused(tried, "it is not a valid key", "use a key such as team or example.com/team")
-                if not isinstance(value, str) or (kind == "label" and not re.fullmatch(f"(?:{_NAME})?", value)):
+                if not isinstance(value, str) or (kind != "annotation" and not re.fullmatch(f"(?:{_NAME})?", value)):
                     raise Refused(tried, "its value is not valid", "use a text; a label has up to 63 letters, digits, dots and hyphens")
-                if kind == "label" and key.startswith("cascade-lab/"):
+                if kind != "annotation" and key.startswith("cascade-lab/"):
                     raise Refused(tried, "the lab finds and removes its pods by this label", "for the test, select the pods by another")
                 if (kind, key, self.namespace) == ("label", "app.kubernetes.io/name", LAB_NAMESPACE):
                     cause = f"in the namespace {LAB_NAMESPACE}, the lab finds and removes its pods by this label"
@@ -44,9 +53,11 @@ class WriterPods:
 
     def describe(self) -> str:
         """Return the pods in a few words."""
-        kinds = (("label", self.labels), ("annotation", self.annotations))
-        entries = [f"{kind} {key}={value}" for kind, pairs in kinds for key, value in pairs.items()]
+        entries = [f"{kind} {key}={value}" for kind, pairs in self._entries_by_kind() for key, value in pairs.items()]
         return ", ".join([f"namespace {self.namespace}", "pods app-*", "container app", *entries])
+
+    def _entries_by_kind(self) -> list[tuple[str, Mapping[str, str]]]:
+        return [("label", self.labels), ("annotation", self.annotations), ("namespace label", self.namespace_labels)]
 
 
 DEFAULT_WRITERS = WriterPods()

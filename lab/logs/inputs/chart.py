@@ -8,6 +8,7 @@ import re
 import tarfile
 import tempfile
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -88,8 +89,7 @@ def local_chart(release: Release, folder: Path, helm: str) -> Path:
 
 def unknown_keys(release: Release, helm: str) -> list[str]:
     """Return a clause for each key of the values that the chart's own values lack, and that is therefore probably a mistake."""
-    result = _helm(helm, release, ["show", "values"], [])
-    defaults = yaml_config(TextFile("", "the chart's values", result.out)) if result.code == 0 else {}
+    defaults = _default_values(release, helm)
     trees = [yaml_config(file) for file in release.values]
     for _, entry in release.settings:
         tree: dict[str, Any] = {}
@@ -97,6 +97,29 @@ def unknown_keys(release: Release, helm: str) -> list[str]:
             tree = {key.partition("[")[0]: tree}
         trees.append(tree)
     return [clause for tree in trees if defaults for clause in _unknown_keys(tree, defaults, "")]
+
+
+def ineffective_values(release: Release, files: Sequence[TextFile], rendered: TextFile, helm: str) -> list[str]:
+    """Return a warning for each of these values files that is empty, or has no key of the chart or of one of its subcharts."""
+    keys_by_label = {file.label: list(yaml_config(file)) for file in files}
+    defaults = _default_values(release, helm) if any(keys_by_label.values()) else {}
+    warnings = []
+    for label, keys in keys_by_label.items():
+        if not keys:
+            warnings.append(f"The values file {label} is empty, so the lab tests the chart without it.")
+        elif defaults and not any(key in (*defaults, "global") or f"/charts/{key}/" in rendered.text for key in keys):
+            warnings.append(f"The chart's own values have no key of {label}, such as {keys[0]}, so that file may have no effect.")
+    return warnings
+
+
+def _default_values(release: Release, helm: str) -> dict[str, Any]:
+    """Return the chart's own values, or none if they cannot be read."""
+    with suppress(Refused):
+        if release.is_local:
+            return yaml_config(read_from_chart(release, "values.yaml", helm) or TextFile("", "", ""))
+        if (result := _helm(helm, release, ["show", "values"], [])).code == 0:
+            return yaml_config(TextFile("", "the chart's values", without_pull_messages(result.out)))
+    return {}
 
 
 def _unknown_keys(values: dict[str, Any], defaults: dict[str, Any], prefix: str) -> Iterator[str]:

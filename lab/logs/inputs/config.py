@@ -15,12 +15,12 @@ from lab.logs.formats.settings import Settings
 from lab.logs.formats.table import FORMATS, format_named, formats_of_config
 from lab.logs.formats.text import TextFile, mistake
 from lab.logs.inputs.container import Container
-from lab.logs.inputs.draft import NODE_STATE_FOLDER, Draft, dns_label, new_object, read_access
+from lab.logs.inputs.draft import METADATA_RULES, NODE_STATE_FOLDER, Draft, cluster_role, dns_label, new_object
 from lab.logs.inputs.globs import fixed_folder, is_within
 from lab.logs.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.logs.inputs.manifests import read_text_file
 from lab.logs.inputs.programs import is_other_program, other_program_title
-from lab.logs.inputs.shipper import check_inputs_and_outputs
+from lab.logs.inputs.shipper import read_checked
 from lab.logs.inputs.variables import LAB_BROKER, POD_LOG_LINKS, POD_LOGS, STATE_FOLDER, ContainerVariables
 from lab.logs.pod_specs import DAEMON_SET_RESOURCES, container_env, daemon_set_spec
 from lab.logs.table import SHIPPERS
@@ -102,12 +102,9 @@ def recognise(file: TextFile, program: str) -> Format:
         return found[0]
     if found:
         cause = f"it could be a config of {' or '.join(each.title for each in found)}"
-    else:
-        cause = f"it is neither manifests nor a config of {', '.join(each.title for each in FORMATS.values())}"
-        cause = cause if file.text.strip() else "it is empty"
-    raise Refused(
-        f"use {file.label}", cause, f"give the shipper's config, or name its program: --program {(found or [*FORMATS.values()])[0].name}"
-    )
+        raise Refused(f"use {file.label}", cause, f"name its program: --program {found[0].name}")
+    cause = f"it is neither manifests nor a config of {', '.join(each.title for each in FORMATS.values())}"
+    raise Refused(f"use {file.label}", cause if file.text.strip() else "it is empty", "give the shipper's chart, manifests or config")
 
 
 def inspect_config(path: Path, program: str, variables: Mapping[str, str]) -> InspectedConfig:
@@ -137,7 +134,8 @@ def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -
     daemon_set = _daemon_set(namespace, name, spec)
     keys = {each.path: f"{index}-{dns_label(posixpath.basename(each.path))}" for index, each in enumerate(inspected.files)}
     config_map = new_object("ConfigMap", namespace, name) | {"data": {keys[each.path]: each.text for each in inspected.files}}
-    draft.objects = [*read_access(namespace, name, f"shipper-{name}"), config_map, daemon_set]
+    role = cluster_role(f"shipper-{name}", METADATA_RULES, namespace, name)
+    draft.objects = [new_object("ServiceAccount", namespace, name), *role, config_map, daemon_set]
     container = Container(draft, daemon_set, spec)
     container.pod["volumes"] = [{"name": "config", "configMap": {"name": name}}]
     spec["volumeMounts"] = [{"name": "config", "mountPath": path, "subPath": key, "readOnly": True} for path, key in keys.items()]
@@ -188,8 +186,7 @@ def _inspect(file: TextFile, folder: Path, config_format: Format, variables: Map
     lookup.used.clear()
     reader = Reader(config_format.variable_pattern, config_format.image_files, files, lookup, arguments, posixpath.dirname(main.path))
     reader.image, reader.surroundings, settings = spec["image"], Surroundings(kafka_only), reader.settings
-    config_format.read_config([main.path], reader)
-    check_inputs_and_outputs(settings, config_format, file.label)
+    read_checked(config_format, [main.path], reader, lookup, file.label)
     for name, choice in lookup.chosen.items():
         if choice.role in ("brokers", "topic", "logs") and lookup.used & _LAB_ONLY_VARIABLES:
             meant = {"brokers": "KAFKA", "topic": "KAFKA_TOPIC", "logs": "LOG_FILE"}[choice.role]

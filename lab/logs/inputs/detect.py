@@ -4,6 +4,7 @@ import difflib
 import posixpath
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from lab.core import paths
@@ -26,14 +27,17 @@ from lab.logs.inputs.manifests import (
 )
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import Release, is_local
+from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_fleet_bundle
 from lab.logs.inputs.wrappers.helmfile import HELMFILE_NAMES, is_helmfile, render_helmfile
 from lab.logs.inputs.wrappers.kustomization import refers_to, render_kustomization
-from lab.logs.inputs.wrappers.objects import unwrap, wrappers_in
-from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer
+from lab.logs.inputs.wrappers.objects import generated_wrappers, unwrap, wrappers_in
+from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer, UnknownRelease
 from lab.logs.inputs.wrappers.repository import Repository
 from lab.logs.table import SHIPPERS
 
 FOLDER_FILES_MAX = 500
+WRAPPERS_MAX = 5
+"""An app of apps has two or three levels."""
 _VALUES_KEYS = {
     "image",
     "config",
@@ -63,22 +67,58 @@ def chart_reference(name: str) -> str | None:
 
 
 def read_input(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> Draft:
-    """Return the objects of an input."""
+    """Return the objects of an input. If it only generates HelmReleases or Applications, return those of the shipper's."""
+    unknown = None
+    try:
+        draft, renderer = _read_as_given(source, helm, kubectl)
+    except UnknownRelease as error:
+        unknown = error
+    if source.release and (unknown or generated_wrappers(renderer)):
+        outer = None
+        with suppress(Refused):
+            outer = _read_as_given(source.model_copy(update={"release": ""}), helm, kubectl)
+        if outer and source.release in generated_wrappers(outer[1]):
+            return _read_generated(*outer, source.release)
+    if unknown:
+        raise unknown
+    return _read_generated(draft, renderer)
+
+
+def _read_as_given(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> tuple[Draft, Renderer]:
     chart = chart_reference(source.path) or ""
     wrappers, values, object_files = _sort_values_files(source)
     if len(wrappers) > bool(chart):
         cause = f"{wrappers[-1]} installs a chart itself, and -f takes one such file, after a chart"
         raise Refused(f"use {wrappers[-1]} as values", cause, f"give it alone, or its kustomization: lab shipper test {wrappers[-1]}")
+    for file in values:
+        refuse_fleet_bundle(file, source.path if chart else "")
     name = wrappers[0] if wrappers else "" if chart else source.path
-    path = paths.expand_user(name).absolute()
+    path = paths.expand_user(name or (chart if is_local(chart) else "")).absolute()
     repository = Repository(path if exists(path) and path.is_dir() else path.parent)
     repository.objects = [(file.label, item) for file in object_files for item in objects_in(file)]
-    renderer = Renderer(source, helm, kubectl, name, repository, chart, values)
+    for label in (label for label, item in repository.objects if item["kind"] == "DaemonSet"):
+        raise Refused(f"use {label} as values", "it has Kubernetes objects with a DaemonSet", f"give it alone: lab shipper test {label}")
+    renderer = Renderer(source, helm, kubectl, name, repository, chart, values, added=object_files)
     draft = _read_path(name, path, renderer) if name or not chart else _read_chart(renderer)
-    if object_files and not (renderer.wrapper and renderer.tested):
-        cause = "it has Kubernetes objects, and Helm would ignore them"
-        raise Refused(f"use {object_files[0].label} as values", cause, "give a values file, a HelmRelease or an Application")
-    return draft
+    if object_files and draft.kind == "config":
+        cause = f"it has Kubernetes objects, and {draft.label} is only a config"
+        raise Refused(f"use {object_files[0].label}", cause, "leave it out, or give the manifests with the shipper's DaemonSet")
+    return draft, renderer
+
+
+def _read_generated(draft: Draft, renderer: Renderer, release: str = "") -> Draft:
+    """Follow the wrappers that a draft has in place of a DaemonSet. The user's values apply only to the outermost chart."""
+    if not generated_wrappers(renderer) or (not release and any(item["kind"] == "DaemonSet" for item in draft.objects)):
+        return draft
+    if len(renderer.unwrapped) >= WRAPPERS_MAX:
+        raise Refused(f"use {draft.label}", f"more than {WRAPPERS_MAX} wrappers generate each other", "give the shipper's own wrapper")
+    source = renderer.source.model_copy(update={"values": [], "set_values": [], "version": "", "release": release})
+    inner = Renderer(source, renderer.helm, renderer.kubectl, draft.label, Repository(renderer.repository.folder))
+    inner.notes, inner.secrets, inner.unwrapped, inner.warnings = renderer.notes, renderer.secrets, renderer.unwrapped, renderer.warnings
+    generated = inner.draft(unwrap(renderer.files, inner), draft.label)
+    generated.content += draft.content
+    generated.kind = "chart" if draft.kind == "chart" else generated.kind
+    return _read_generated(generated, inner)
 
 
 def is_plain_chart(source: ShipperInput) -> bool:
@@ -107,7 +147,11 @@ def _sort_values_files(source: ShipperInput) -> tuple[list[str], list[TextFile],
 def _read_chart(renderer: Renderer) -> Draft:
     source, chart = renderer.source, renderer.chart
     label = f"the chart {source.path}"
-    draft = renderer.draft([renderer.render_tested(Release(label, chart, source.release or chart_name(chart)))], label)
+    if not source.values and any(exists(Path(chart, name)) for name in FLEET_NAMES):
+        renderer.warnings.append("The lab does not read the fleet.yaml of Rancher Fleet in this chart. If it has values, add it with -f.")
+    namespaces = {str(section(item, "metadata").get("namespace") or "") for _, item in renderer.repository.objects} - {""}
+    release = Release(label, chart, source.release or chart_name(chart), namespaces.pop() if len(namespaces) == 1 else "")
+    draft = renderer.draft([renderer.render_tested(release)], label)
     if is_local(chart):  # A chart may render random values, so its files make a better digest.
         configs = [text for item in draft.objects if item["kind"] == "ConfigMap" for text in item.get("data", {}).values()]
         draft.content = [*chart_content(Path(chart)), *(text.encode() for text in [*configs, *(file.text for file in renderer.values)])]
@@ -127,7 +171,13 @@ def _read_path(name: str, path: Path, renderer: Renderer) -> Draft:
     for helmfile in (each for each in (path, *(path / usual for usual in HELMFILE_NAMES)) if each.name in HELMFILE_NAMES and exists(each)):
         file = None if helmfile.is_dir() else read_text_file(helmfile, shown_path(helmfile))
         return renderer.draft([render_helmfile(helmfile, file, renderer)], name)
+    _refuse_fleet_folder(paths.expand_user(name))
     return _read_folder(paths.expand_user(name), renderer)
+
+
+def _refuse_fleet_folder(folder: Path) -> None:
+    for path in filter(exists, (folder / name for name in FLEET_NAMES)):
+        refuse_fleet_bundle(read_text_file(path, str(path)))
 
 
 def _read_stock_shipper(name: str, renderer: Renderer) -> Draft:
@@ -175,6 +225,7 @@ def _read_file(file: TextFile, path: Path, renderer: Renderer, name: str) -> Dra
         if kustomization and refers_to(kustomization, path):  # It may generate the wrapper's values, or patch the wrapper.
             return _read_manifests([_render_with_kustomization(file, kustomization, renderer)], file.label, renderer, names)
         return _read_manifests([file], file.label, renderer)
+    refuse_fleet_bundle(file)
     _refuse_chart_options(renderer)
     if _is_values_file(file):
         cause = "it has the values of a Helm chart, and the chart is missing"

@@ -1,7 +1,7 @@
 """Holds the objects of an input while the lab adapts them, with a sentence for each change."""
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from lab.logs.deployment import InputKind, Object
@@ -11,6 +11,11 @@ NAME_LENGTH_MAX = 40
 """Namespaces and label values have at most 63 characters, and the lab adds a prefix."""
 NODE_STATE_FOLDER = "/var/lib/lab-shippers"
 """Each deployment has a folder below this one on the nodes, for the volumes that the lab gives it."""
+METADATA_RULES = tuple(
+    {"apiGroups": [group], "resources": resources, "verbs": ["get", "list", "watch"]}
+    for group, resources in {"": ["pods", "namespaces", "nodes"], "apps": ["replicasets", "deployments"], "batch": ["jobs"]}.items()
+)
+"""With these RBAC rules a shipper can look up the metadata of pods, as the shippers' charts allow it."""
 
 
 @dataclass(slots=True, repr=False)
@@ -29,6 +34,7 @@ class Draft:
         namespace: the namespace of its Helm release or its wrapper, if it has one.
         unknown_keys: returns a clause for each key of the user's values that the chart does not have.
         release: the shipper's Helm release, if it has one.
+        warnings: a sentence for each of the user's files that seems to have no effect.
     """
 
     label: str
@@ -45,6 +51,7 @@ class Draft:
     namespace: str = ""
     unknown_keys: Callable[[], list[str]] = list
     release: Release | None = None
+    warnings: tuple[str, ...] = ()
 
     def find(self, kind: str, namespace: str, name: str) -> Object | None:
         """Return an object, or None."""
@@ -102,17 +109,14 @@ def containers(pod: Object) -> Iterator[Object]:
     yield from pod["containers"]
 
 
-def read_access(namespace: str, account: str, name: str) -> list[Object]:
-    """Return the RBAC objects with which a service account can look up the metadata of pods, as the shippers' charts grant it."""
+def cluster_role(name: str, rules: Sequence[Object], namespace: str, account: str) -> list[Object]:
+    """Return a ClusterRole with these rules, and its binding to a service account."""
     group = "rbac.authorization.k8s.io"
-    resources = {"": ["pods", "namespaces", "nodes"], "apps": ["replicasets", "deployments"], "batch": ["jobs"]}
-    rules = [{"apiGroups": [api], "resources": names, "verbs": ["get", "list", "watch"]} for api, names in resources.items()]
     binding = {
         "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": name},
         "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": namespace}],
     }
     return [
-        new_object("ServiceAccount", namespace, account),
-        new_object("ClusterRole", "", name, f"{group}/v1") | {"rules": rules},
+        new_object("ClusterRole", "", name, f"{group}/v1") | {"rules": list(rules)},
         new_object("ClusterRoleBinding", "", name, f"{group}/v1") | binding,
     ]

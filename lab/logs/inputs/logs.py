@@ -9,6 +9,7 @@ from lab.logs.formats.settings import LogPath, Settings
 from lab.logs.formats.text import mistake
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.globs import fixed_folder, is_within, matches
+from lab.logs.inputs.label_selectors import missing_options
 from lab.logs.inputs.variables import POD_LOG_LINKS, POD_LOGS
 from lab.logs.writer_pods import OPTIONS, WriterPods
 
@@ -42,8 +43,8 @@ def connect_pod_logs(container: Container, settings: Settings, pods: WriterPods)
 def untested_sentences(container: Container, settings: Settings, reading: list[LogPath], pods: WriterPods) -> Iterator[str]:
     """Yield a sentence for each input that gets none of the writers' lines, and for each filter that treats other pods differently."""
     for path in settings.log_paths:
-        if path not in reading:
-            option = _namespace_option(container, path)
+        if path not in reading or missing_options(path, pods):
+            option = " ".join([*([] if path in reading else [_namespace_option(container, path)]), *missing_options(path, pods)]).strip()
             yield f"The path {path.pattern} ({path.pattern.where}) gets no line." + (f" To test it, use {option}." if option else "")
     for selector in settings.pod_selectors:
         yield (

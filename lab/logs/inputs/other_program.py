@@ -14,8 +14,9 @@ from lab.logs.formats.reader import TLS_PATH, Reader, Surroundings
 from lab.logs.formats.settings import Settings, TlsFile
 from lab.logs.formats.text import Text, TextFile, mistake
 from lab.logs.formats.urls import Url, parse_url, urls_in
+from lab.logs.inputs.address_variables import VARIABLE, AddressVariable, lead_to_server, name_of, unset_addresses
 from lab.logs.inputs.container import Container
-from lab.logs.inputs.logs import PODS_FOLDER
+from lab.logs.inputs.log_access import access_warnings
 from lab.logs.inputs.variables import ContainerVariables
 
 FLUSH_S = 10.0
@@ -27,7 +28,7 @@ DISCOVERY_S = 60.0
 KINDS: tuple[OutputKind, ...] = get_args(OutputKind)
 OPTION_EXAMPLE = "--destination loki=http://loki.example.com:3100"
 _NO_VARIABLES = re.compile("(?!)")
-_VARIABLE = re.compile(r"\$\{(?:env:)?(\w+)(?::-?([^}]*))?\}|`(\w+)`|\$\((\w+)\)")
+_ENV_CALL = re.compile(r'(?:" ?\+ ?)?\b(?:sys\.)?env\("(\w+)"\)(?: ?\+ ?")?')
 _CA_SETTING = re.compile(r"(?i)(?<![a-z])(?:ca|cacerts?|cafile|root|roots|authorities)(?![a-z])")
 _CERTIFICATES = re.compile(r"-----BEGIN CERTIFICATE-----[\w\s+/=\\]+-----END CERTIFICATE-----")
 
@@ -35,9 +36,22 @@ _CERTIFICATES = re.compile(r"-----BEGIN CERTIFICATE-----[\w\s+/=\\]+-----END CER
 def read_destinations(container: Container, variables: ContainerVariables, options: Sequence[str], surroundings: Surroundings) -> Settings:
     """Return the settings that the lab finds or assumes. `options` are the values of --destination, which replace the search."""
     reader = Reader(_NO_VARIABLES, (), container, variables, surroundings=surroundings)
-    settings, lines = reader.settings, list(_lines(container, variables))
+    settings, unset = reader.settings, unset_addresses_of(container, variables)
+    for one in [one for one in unset if one.kind and not options]:
+        variables.get(one.name, one.role, None)
+        unset.remove(one)
+    lines = list(_lines(container, variables))
     for option in options:
-        _add_option(reader, option, lines)
+        url, kind = _add_option(reader, option, lines)
+        if not any(url.host in line.lower() for line in lines) and (kind == "kafka" or not lead_to_server(unset, variables, url, kind)):
+            settings.warnings.append(
+                f"The input does not name {url.host}, and --destination changes no config. Unless the image sends there, no line arrives."
+            )
+    settings.warnings += [
+        f"The address in {one.name.where} leads to no server, because {one.name} is not set. "
+        f"If the pods' logs go there, give it a value: {variables.how_to_set(one.name)}"
+        for one in unset
+    ]
     found = [] if options else _find_urls(lines, settings)
     for text, url in found:
         _add_url(reader, text, url, cast("OutputKind", url.kind), lines)
@@ -53,29 +67,39 @@ def read_destinations(container: Container, variables: ContainerVariables, optio
         f"file within {DISCOVERY_S:g} s, flushes within {FLUSH_S:g} s, and pauses at most {RETRY_PAUSE_S:g} s between retries."
     )
     settings.untested.append("The lab knows no filter of this config, so a line that is dropped on purpose counts as lost.")
-    if not mounts_pod_logs(container):
-        settings.warnings.append(f"The container does not mount the node's {PODS_FOLDER}. If it reads files, no line arrives.")
+    settings.warnings += access_warnings(container)
+    if any(line.lstrip().startswith("remote.kubernetes.secret ") for line in lines):
+        settings.warnings.append(
+            "The config reads a Secret through the API (remote.kubernetes.secret), and the lab installs only the Secrets that the pod "
+            "refers to. If Alloy does not start, use sys.env for the test."
+        )
     return settings
 
 
-def mounts_pod_logs(container: Container) -> bool:
-    """Return whether the container can see the pods' log files."""
-    folders = (container.node_path(path) for path, _, _ in container.mounts())
-    return any(folder and f"{PODS_FOLDER}/".startswith(folder.rstrip("/") + "/") for folder in folders)
+def unset_addresses_of(container: Container, variables: ContainerVariables) -> list[AddressVariable]:
+    """Return the variables without a value that the container uses as a server's address."""
+    return unset_addresses(list(_written_lines(container, variables)), variables)
+
+
+def _written_lines(container: Container, variables: ContainerVariables) -> Iterator[Text]:
+    """Yield the container's files, arguments and variables. Alloy's calls of `sys.env` are written as `${NAME}`."""
+    words = [Text(word, "the container's arguments") for word in (*container.spec.get("command", ()), *container.spec.get("args", ()))]
+    values = variables.values(from_secrets=False) | variables.values(from_secrets=True)
+    in_files = (line for file in container.find("/**") for line in file.lines() if not line.lstrip().startswith("//"))
+    for line in (*in_files, *words, *(Text(value, f"the variable {name}") for name, value in values.items())):
+        yield Text(_ENV_CALL.sub(r"${\1}", line) if "env(" in line else line, line.where)
 
 
 def _lines(container: Container, variables: ContainerVariables) -> Iterator[Text]:
-    """Yield the container's files, arguments and variables. Variables from Secrets stay unexpanded, since the lab may replace them."""
-    plain, secret = variables.values(from_secrets=False), variables.values(from_secrets=True)
+    """Yield the written lines with their variables expanded. Those from Secrets stay, since the lab may replace them."""
+    plain = variables.values(from_secrets=False) | {name: choice.value for name, choice in variables.chosen.items()}
+    secret = variables.values(from_secrets=True)
 
     def expand(match: re.Match[str]) -> str:
-        name = match[1] or match[3] or match[4]
-        return plain.get(name, match[0] if name in secret or match[2] is None else match[2])
+        return plain.get(name := name_of(match), match[0] if name in secret or match[2] is None else match[2])
 
-    words = [Text(word, "the container's arguments") for word in (*container.spec.get("command", ()), *container.spec.get("args", ()))]
-    values = [Text(value, f"the variable {name}") for name, value in (plain | secret).items()]
-    for line in (*(line for file in container.find("/**") for line in file.lines()), *words, *values):
-        yield from (Text(part, line.where) for part in _VARIABLE.sub(expand, line).splitlines())
+    for line in _written_lines(container, variables):
+        yield from (Text(part, line.where) for part in VARIABLE.sub(expand, line).splitlines())
 
 
 def _find_urls(lines: Sequence[Text], settings: Settings) -> list[tuple[Text, Url]]:
@@ -92,7 +116,7 @@ def _find_urls(lines: Sequence[Text], settings: Settings) -> list[tuple[Text, Ur
     return list(found.values())
 
 
-def _add_option(reader: Reader, option: str, lines: Sequence[Text]) -> None:
+def _add_option(reader: Reader, option: str, lines: Sequence[Text]) -> tuple[Url, OutputKind]:
     named = re.fullmatch(r"(?s)\s*([\w-]+)=(.*)", option)
     text = Text(named[2] if named else option, "--destination")
     if named and named[1].lower() not in KINDS:
@@ -111,6 +135,7 @@ def _add_option(reader: Reader, option: str, lines: Sequence[Text]) -> None:
     else:
         broker = Text(f"{url.host}:{url.port or kafka.DEFAULT_PORT}", text.where)
         kafka.add_output(reader, kafka.KafkaOutput(text, broker, [Text(url.path.strip("/"), text.where)]))
+    return url, kind
 
 
 def _add_url(reader: Reader, text: Text, url: Url, kind: OutputKind, lines: Sequence[Text]) -> None:

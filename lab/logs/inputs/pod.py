@@ -10,7 +10,7 @@ from lab.logs.deployment import OWNER_LABEL, Object
 from lab.logs.formats.settings import Settings
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.credentials import CREDENTIAL_NAME
-from lab.logs.inputs.draft import NODE_STATE_FOLDER, Draft, containers, read_access, title
+from lab.logs.inputs.draft import NODE_STATE_FOLDER, Draft, containers, title
 from lab.logs.inputs.globs import is_within
 from lab.logs.inputs.selection import referenced_objects
 from lab.logs.inputs.variables import ContainerVariables, lab_password
@@ -95,10 +95,6 @@ def supply_missing_objects(container: Container) -> None:
             if kind == "Secret" and CREDENTIAL_NAME.search(key) and (kind, name, key) not in draft.supplied and "-----BEGIN" not in value:
                 entries[key] = lab_password()
                 draft.substitutions.append(f"The key {key} of the Secret {name} gets a password of the lab.")
-    account = pod.get("serviceAccountName") or pod.get("serviceAccount") or "default"
-    if account != "default" and draft.find("ServiceAccount", namespace, account) is None:
-        draft.objects += read_access(namespace, account, f"shipper-{draft.name}-lab")
-        draft.substitutions.append(f"The input has no ServiceAccount {account}, so the lab creates it, with permission to read pods.")
 
 
 def place_on_app_nodes(container: Container) -> None:

@@ -7,6 +7,9 @@ from dataclasses import dataclass
 from lab.logs.deployment import OTHER_PROGRAM
 from lab.logs.formats.table import FORMATS
 
+UNKNOWN_PROGRAM = "the program in"
+"""This and its image name a program that the lab does not recognise."""
+
 
 @dataclass(frozen=True, slots=True)
 class _Program:
@@ -29,7 +32,7 @@ _PROGRAMS = (
 
 def other_program_title(image: str, configs: Iterable[str] = ()) -> str:
     """Return the name of a well-known shipper whose config the lab does not read, or an empty text."""
-    by_image = (each.title for each in _PROGRAMS if re.search(each.image, image))
+    by_image = (each.title for each in _PROGRAMS if re.search(each.image, image) and "-operator" not in image.rpartition("/")[2])
     by_config = (each.title for text in configs for each in _PROGRAMS if re.search(each.config, text))
     return next(by_image, "") or next(by_config, "")
 

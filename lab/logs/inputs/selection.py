@@ -6,7 +6,7 @@ from collections import defaultdict
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.logs.deployment import OWNER_LABEL, Object
-from lab.logs.formats.text import sections
+from lab.logs.formats.text import section, sections
 from lab.logs.inputs.container import projections
 from lab.logs.inputs.draft import Draft, containers, identity, new_object, pod_spec, title
 from lab.logs.inputs.manifests import with_encoded_values
@@ -61,8 +61,7 @@ def assign_namespaces(draft: Draft, chosen: str) -> None:
     """Give each object a namespace, and move those from the lab's own namespace to another."""
     own = f"shipper-{draft.name}"
     subjects = [subject for item in draft.objects if item["kind"].endswith("RoleBinding") for subject in item.get("subjects", ())]
-    named = {holder["namespace"] for holder in [*(item["metadata"] for item in draft.objects), *subjects] if holder.get("namespace")}
-    default = chosen or (draft.namespace if draft.namespace != own else "") or (next(iter(named)) if len(named) == 1 else own)
+    default = chosen or (draft.namespace if draft.namespace != own else "") or _implied_namespace(draft, subjects) or own
     for item in draft.objects:
         if item["kind"] in _CLUSTER_KINDS:
             item["metadata"].pop("namespace", None)
@@ -119,6 +118,20 @@ def installable_objects(draft: Draft) -> tuple[Object, ...]:
             draft.objects.append(new_object("Namespace", "", namespace))
     objects = [_clean(draft, item) for item in draft.objects]
     return tuple(sorted(objects, key=lambda item: _INSTALLED_KINDS.index(item["kind"])))
+
+
+def _implied_namespace(draft: Draft, subjects: list[Object]) -> str:
+    """Return the namespace that the input expects for the objects without one: by a binding, an Application, or the other objects."""
+    pods = [pod_spec(item) for item in draft.objects if item["kind"] == "DaemonSet" and not item["metadata"].get("namespace")]
+    accounts = {pod.get("serviceAccountName") or pod.get("serviceAccount") or "default" for pod in pods}
+    applications = [item for item in draft.objects if item["apiVersion"].startswith("argoproj.io/")]
+    holders = (
+        [subject for subject in subjects if subject.get("kind") == "ServiceAccount" and subject["name"] in accounts],
+        [*(item["metadata"] for item in draft.objects if item not in applications), *subjects],
+        [section(item, "spec", "destination") for item in applications],
+    )
+    named = ({str(holder["namespace"]) for holder in group if holder.get("namespace")} for group in holders)
+    return next((names.pop() for names in named if len(names) == 1), "")
 
 
 def _is_cluster_own(item: Object) -> bool:

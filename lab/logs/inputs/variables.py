@@ -31,10 +31,11 @@ _VALUE_BY_ROLE: Mapping[Role, str] = {
     "logs": POD_LOGS,
     "log_folder": "/var/log/containers",
 }
+_ANY_TEXT, _ANY_FOLDER = "lab", "/tmp"
 _VALUE_BY_NAME = {
     "PORT$": "9092",
     "LEVEL$": "info",
-    "(DIR|PATH)$": "/tmp",
+    "(DIR|PATH)$": _ANY_FOLDER,
     "(URL|URI|ENDPOINT)$": "http://stand-in.test:9092",
     "HOSTS?$": "stand-in.test",
 }
@@ -120,6 +121,26 @@ class ContainerVariables:
         defined = self._defined().items()
         return {name: value for name, (value, key) in defined if value is not None and bool(key and key.kind == "Secret") == from_secrets}
 
+    def is_unset(self, name: str) -> bool:
+        """Return whether neither the input nor the container runtime gives a variable a value."""
+        return self._defined().get(name, (None, None))[0] is None and not _SET_BY_RUNTIME.fullmatch(name)
+
+    def missing(self) -> list[str]:
+        """Return the variables that come from a Secret or a ConfigMap, or a key of one, that the input lacks."""
+        return [name for name, (value, _) in self._defined().items() if value is None]
+
+    def guessed(self) -> set[str]:
+        """Return the variables whose chosen value fits no particular use."""
+        return {name for name, choice in self.chosen.items() if not choice.role and choice.value in (_ANY_TEXT, _ANY_FOLDER)}
+
+    def give(self, name: Text, value: str) -> None:
+        """Choose this value for an unset variable."""
+        self.chosen[name] = Choice(name, "url", value, self._defined().get(name, (None, None))[1])
+
+    def how_to_set(self, *names: str) -> str:
+        """Return the advice for giving these variables a value."""
+        return "set it in the chart's values" if self.container.draft.kind == "chart" else " ".join(f"--set {name}=VALUE" for name in names)
+
     def file_content(self, path: Text, role: Role) -> str:
         """Return the content of a file that a config uses like a variable, and choose one as for a variable."""
         if path not in self.chosen_files:
@@ -165,7 +186,7 @@ class ContainerVariables:
             return Choice(name, "password", lab_password(), key)
         if role == "tuning" or (not role and _TUNING_NAME.search(name)):
             cause = f"the variable {name} is not set, and its value may decide whether lines are lost"
-            raise mistake(name, cause, f"give it the value that it has in production: {self._how_to_set(name)}")
+            raise mistake(name, cause, f"give it the value that it has in production: {self.how_to_set(name)}")
         host = f"{dns_label(name)}.stand-in.test"  # Each variable gets its own host, so that its output is counted by itself.
         by_role = {
             **_VALUE_BY_ROLE,
@@ -182,10 +203,7 @@ class ContainerVariables:
             return Choice(name, role, by_role[role], key)
         if not key and (pod_field := next((path for part, path in _FIELD_BY_NAME.items() if re.search(part, upper)), "")):
             return Choice(name, role, KNOWN_AT_RUN_TIME, None, pod_field)
-        return Choice(name, role, next((value for part, value in _VALUE_BY_NAME.items() if re.search(part, upper)), "lab"), key)
-
-    def _how_to_set(self, name: str) -> str:
-        return "set it in the chart's values" if self.container.draft.kind == "chart" else f"--set {name}=VALUE"
+        return Choice(name, role, next((value for part, value in _VALUE_BY_NAME.items() if re.search(part, upper)), _ANY_TEXT), key)
 
     def _defined(self) -> dict[str, tuple[str | None, Key | None]]:
         """Return each variable's value and its origin, in the order in which Kubernetes defines them. A missing value is None."""

@@ -11,20 +11,23 @@ from lab.clusters.kind.config import main_config
 from lab.core.errors import Refused
 from lab.core.formatting import number, pluralize
 from lab.core.progress import Progress
+from lab.core.screen import LINES, wrap, wrap_command
 from lab.images.tools import ensure_helm, ensure_kubectl
-from lab.live.command_log import without_set_values
+from lab.live.command_log import log, without_set_values
 from lab.live.console import LabConsole
-from lab.logs.deployment import OWNER_LABEL, Deployment
+from lab.logs.deployment import OWNER_LABEL, Deployment, Object
 from lab.logs.destinations.servers import servers_of
 from lab.logs.install import require_compatible
 from lab.logs.load import load_deployment
-from lab.logs.plan import plan_lines
-from lab.logs.writer_pods import LAB_NAMESPACE
+from lab.logs.plan import LABEL_WIDTH, Row, plan_rows
+from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods
 from lab.shippers.advice.syslog_ng import applied_fixes
 from lab.shippers.late_lines import plan_wait
 from lab.shippers.planning.advice import plan_advice
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_selection import ScenarioSelection, select_scenarios
+from lab.shippers.planning.screen import fitted_rows, wrapped_rows
+from lab.shippers.planning.tried_pairs import untried_sentences
 from lab.shippers.results import Plan, PlannedAdvice, PlannedShipper
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.search import Search
@@ -32,6 +35,8 @@ from lab.shippers.scenarios.table import arrange_rounds
 
 FLUSH_S_MAX = 1200.0
 """A test waits for a flush up to ten times, and must end within hours."""
+_STEP_LINES, _ERROR_LINES = 2, 8
+"""The plan leaves this room on the screen for the downloads of helm and kubectl, and for an error."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,11 +62,22 @@ class PlannedTest:
         """Return a new search, if the request explores."""
         return Search(self.request.seed, _app_nodes(), self.selection.accepted) if self.request.explore_minutes else None
 
-    def lines(self) -> list[str]:
-        """Describe the deployments and the rounds."""
+    def lines(self, console: LabConsole, height: int = LINES, further: Sequence[Row] = ()) -> list[str]:
+        """Describe the deployments and the scenarios in at most `height` lines, or in full if the console is verbose."""
+        rows = [*self._rows(), *further]
+        if console.verbose:
+            return wrapped_rows(rows, console.columns)
+        log.info("%s", "\n".join(["the whole plan:", *wrapped_rows(rows, console.columns)]))
+        return fitted_rows(rows, console.columns, height)
+
+    def _rows(self) -> list[Row]:
         request, limits = self.request, self.request.limits()
         rows = [("Server", text) for text in dict.fromkeys(server.description for one in self.deployments for server in servers_of(one))]
         rows.append(("Writers", request.writers.describe()))
+        if self.rounds:
+            names = dict.fromkeys(one.copy_of or one.name for scenarios in self.rounds for one in scenarios)
+            total_s = sum(max(one.duration_s for one in scenarios) for scenarios in self.rounds)
+            rows.append(("Scenarios", f"{', '.join(names)} (about {total_s:.0f} s, without the start and the waits for late lines)"))
         rows += [(f"Round {place}", self._describe_round(scenarios)) for place, scenarios in enumerate(self.rounds, 1)]
         reasons: dict[str, list[str]] = {}
         for scenario in self.selection.not_applicable(self.deployments):
@@ -71,13 +87,17 @@ class PlannedTest:
             "Explore": request.explore_minutes and f"random sequences for up to {request.explore_minutes:g} minutes, seed {request.seed}",
             "Duplicates": request.max_duplicates is not None and f"at most {request.max_duplicates:,} in each scenario",
             "Memory": limits.memory_bytes and f"at most {number(limits.memory_bytes, 'B')}",
-            "Disk": limits.disk_bytes and f"at most {number(limits.disk_bytes, 'B')} on a node",
+            "Disk": limits.disk_bytes and f"at most {number(limits.disk_bytes, 'B')} on a node, without deleted logs that it holds open",
             "CPU burst": limits.burst and f"at most {limits.burst:g} times the use at rest",
             "Accepted": self.accepted and f"losses in {', '.join(self.accepted)}",
         }
         rows += [(label, text) for label, text in optional.items() if isinstance(text, str)]
-        shippers = [line for deployment in self.deployments for line in (*plan_lines(deployment, coverage=True), "")]
-        return [*shippers, *(f"{label:<13}{text}" for label, text in rows)]
+        shippers = [
+            row
+            for one in self.deployments
+            for row in (*plan_rows(one, coverage=True), *(Row("Untried", one.redact(text)) for text in untried_sentences(one)))
+        ]
+        return [*shippers, *(Row(*row) for row in rows)]
 
     def _describe_round(self, scenarios: Sequence[Scenario]) -> str:
         first, duration_s = scenarios[0], max(scenario.duration_s for scenario in scenarios)
@@ -121,11 +141,26 @@ def plan_shipper_test(request: ShipperRequest, console: LabConsole, *, dry_run: 
         Refused: an option or an input has a mistake, the inputs cannot run side by side, or an image cannot be had.
     """
     test = _plan(request, console)
-    console.line(*test.lines())
-    deployments, lines = shipper_input.with_checked_images(test.deployments, dry_run=dry_run)
-    for line in lines:
-        console.line(line)
+    try:
+        deployments, lines = shipper_input.with_checked_images(test.deployments, dry_run=dry_run)
+    except Refused:
+        console.line(*test.lines(console, LINES - _ERROR_LINES))
+        raise
+    images = [Row("Unchecked" if line.startswith("Unchecked") else "Image", line[LABEL_WIDTH:]) for line in lines]
+    ending = _next_command(test, console.columns) if dry_run else []
+    console.line(*test.lines(console, LINES - _STEP_LINES - len(ending), images), *ending)
     return replace(test, deployments=deployments)
+
+
+def _next_command(test: PlannedTest, columns: int) -> list[str]:
+    """Return the lines with the command that runs the test. It is not repeated if it has hidden values or reads standard input."""
+    command = test.request.command()
+    for deployment in test.deployments:
+        command = deployment.redact(command)
+    options = " ".join(dict.fromkeys(option for one in test.deployments for option in one.needed_options))
+    if "***" in command or "\n" in command or re.search(r" (?:-|/dev/fd/\d+)(?: |$)", command):
+        return ["", *wrap(f"Next: run the same command without --dry-run{options and f', and with {options}'}", columns=columns)]
+    return ["", "Next:", *wrap_command(f"{command} {options}".strip(), "  ", columns)]
 
 
 def _plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
@@ -149,22 +184,30 @@ def plan_deployments(request: ShipperRequest, deployments: Sequence[Deployment],
     require_compatible(deployments)
     _require_separate_topics(deployments)
     rounds = arrange_rounds(selection.to_run(deployments), _app_nodes())
-    return PlannedTest(request, _with_namespace(deployments, request.writers.namespace), rounds, selection)
+    return PlannedTest(request, _with_namespace(deployments, request.writers), rounds, selection)
 
 
 def _app_nodes() -> int:
     return list(main_config().roles.values()).count("app")
 
 
-def _with_namespace(deployments: Sequence[Deployment], name: str) -> list[Deployment]:
-    """Add the writers' namespace to the first deployment, so that it is created and removed with the installation."""
-    first, *others = deployments
-    defined = {item["metadata"]["name"] for one in deployments for item in one.objects if item["kind"] == "Namespace"}
-    if name in {LAB_NAMESPACE, *defined}:
+def _with_namespace(deployments: Sequence[Deployment], writers: WriterPods) -> list[Deployment]:
+    """Add the writers' namespace with its labels to the deployments, so that it is created and removed with the installation."""
+    if writers.namespace == LAB_NAMESPACE:
         return list(deployments)
-    labels = {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: first.name}
-    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
-    return [replace(first, objects=(namespace, *first.objects)), *others]
+
+    def is_theirs(item: Object) -> bool:
+        return bool(item["kind"] == "Namespace" and item["metadata"]["name"] == writers.namespace)
+
+    def labelled(item: Object) -> Object:
+        return item | {"metadata": item["metadata"] | {"labels": {**item["metadata"].get("labels", {}), **writers.namespace_labels}}}
+
+    first, *others = deployments
+    if not any(is_theirs(item) for one in deployments for item in one.objects):
+        labels = {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: first.name}
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": writers.namespace, "labels": labels}}
+        first = replace(first, objects=(namespace, *first.objects))
+    return [replace(one, objects=tuple(labelled(item) if is_theirs(item) else item for item in one.objects)) for one in (first, *others)]
 
 
 def _require_separate_topics(deployments: Sequence[Deployment]) -> None:

@@ -128,6 +128,7 @@ class ShipperRequest:
             "--max-disk": [] if self.max_disk is None else [str(self.max_disk)],
             "--max-burst": [] if self.max_burst is None else [f"{self.max_burst:g}"],
             "--writer-namespace": [] if writers.namespace == DEFAULT_WRITERS.namespace else [writers.namespace],
+            "--writer-namespace-label": [f"{key}={value}" for key, value in writers.namespace_labels.items()],
             "--writer-label": [f"{key}={value}" for key, value in writers.labels.items()],
             "--writer-annotation": [f"{key}={value}" for key, value in writers.annotations.items()],
         }

@@ -106,7 +106,7 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     wanted = wanted if failed is None else wanted & failed
     found = find_fixes(read_config(draft, source), request.choices(), writers=request.test.writers, empty_dir=request.empty_dir)
     fixes = [fix for fix in found if wanted & set(fix.scenarios)]
-    console.line(*test.lines(), *(original.redact(_describe(fix, request)) for fix in fixes))
+    console.line(*test.lines(console), *(original.redact(_describe(fix, request)) for fix in fixes))
     (original,), lines = shipper_input.with_checked_images([original], dry_run=dry_run)
     plan = FixPlan(request, draft, original, fixes, stored_name, helm, kubectl)
     if plan.candidates:

@@ -47,7 +47,7 @@ def test_scenarios_are_listed(lab):
 
 
 def test_dry_run_shows_the_shipper_and_the_chosen_rounds(lab):
-    answer = lab("shipper", "test", "one.conf", "--quick", "--scenario", "topic-recreated", "--dry-run")
+    answer = lab("shipper", "test", "one.conf", "--quick", "--scenario", "topic-recreated", "--dry-run", "--verbose")
     assert (answer.code, "kafka.example:9092" in answer.text) == (0, True)
     assert rounds(answer) == ["control, rolling-update", "update-in-outage, kill-in-outage", "topic-recreated"]
 
@@ -62,8 +62,8 @@ def test_without_a_registry_the_dry_run_passes_and_the_run_is_refused(lab, monke
 
 def test_config_with_a_filter_always_gets_the_control(lab, tmp_path):
     (tmp_path / "two.conf").write_text(CONFIG + FILTER)
-    assert rounds(lab("shipper", "test", "one.conf", "--scenario", "outage", "--dry-run")) == ["outage"]
-    assert rounds(lab("shipper", "test", "two.conf", "--scenario", "outage", "--dry-run")) == ["control", "outage"]
+    assert rounds(lab("shipper", "test", "one.conf", "--scenario", "outage", "--dry-run", "-v")) == ["outage"]
+    assert rounds(lab("shipper", "test", "two.conf", "--scenario", "outage", "--dry-run", "-v")) == ["control", "outage"]
 
 
 @pytest.mark.parametrize(
@@ -78,6 +78,8 @@ def test_config_with_a_filter_always_gets_the_control(lab, tmp_path):
         (["one.conf", "--max-duplicates", "-1"], "0 or more"),
         (["one.conf", "--writer-namespace", "Shop; ls"], "not a valid name"),
         (["one.conf", "--writer-label", "team"], "KEY=VALUE"),
+        (["one.conf", "--writer-namespace-label", "team=a b"], "value is not valid"),
+        (["one.conf", "--writer-namespace", "default", "--writer-namespace-label", "a=b"], "would outlast the test"),
         (["one.conf", "--writer-label", "team=a b"], "value is not valid"),
         (["one.conf", "--writer-annotation", "a b=c"], "not a valid key"),
         (["one.conf", "--writer-label", "app.kubernetes.io/name=shop"], "removes its pods by this label"),
@@ -86,6 +88,18 @@ def test_config_with_a_filter_always_gets_the_control(lab, tmp_path):
 def test_mistake_is_refused_before_the_lab_starts(lab, words, message):
     answer = lab("shipper", "test", *words)
     assert (answer.code, message in answer.text) == (2, True), answer.text
+
+
+@pytest.mark.parametrize(("options", "name"), [([], "writers"), (["--writer-namespace", "shipper-one"], "shipper-one")])
+def test_namespace_label_is_set_on_a_namespace_that_the_test_removes(lab, monkeypatch, options, name):
+    tests = []
+    monkeypatch.setattr(shipper_test, "run", lambda test, *_, **__: (tests.append(test), 0))
+    lab("shipper", "test", "one.conf", "--writer-namespace-label", "logs=on", *options)
+    labelled = [item for item in tests[0].deployments[0].objects if item["metadata"]["labels"].get("logs") == "on"]
+    assert ([(item["kind"], item["metadata"]["name"]) for item in labelled], tests[0].request.writers.namespace) == (
+        [("Namespace", name)],
+        name,
+    )
 
 
 def test_exit_code_is_that_of_the_scorecard_and_a_password_is_neither_stored_nor_logged(lab, monkeypatch, tmp_path):

@@ -207,7 +207,7 @@ def test_longest_pause_between_retries_is_read(load, config, pause_s):
     ],
 )
 def test_output_that_does_not_wait_for_all_replicas_gets_a_warning(load, config, acks):
-    assert {text.partition("acks=")[2][:1] for text in load(config).untested} == ({acks} if acks else set())
+    assert {text.partition("acks=")[2][:1] for text in load(config).untested if "disk cost" not in text} == ({acks} if acks else set())
 
 
 class RecordingKube:

@@ -474,3 +474,77 @@ def test_loader_never_crashes_on_a_wrong_field(load, monkeypatch, kind, index, v
     with contextlib.suppress(Refused):
         load({name: text})
     Path(name).unlink()
+
+
+def generating(name, *wrappers):
+    """Return a chart that has only these wrappers."""
+    return {f"{name}/Chart.yaml": f"apiVersion: v2\nname: {name}\nversion: 1.0.0\n", f"{name}/templates/all.yaml": list(wrappers)}
+
+
+def named(item, name):
+    return item | {"metadata": item["metadata"] | {"name": name}}
+
+
+APPS = generating(
+    "apps",
+    named(application(path="absent"), "backups"),
+    named(application(helm={"valuesObject": {"topic": "{{ .Values.topic | default `team-logs` }}"}}), "{{ .Release.Name }}-agent"),
+)
+
+
+@needs_kubectl
+@pytest.mark.parametrize(
+    "files",
+    [
+        {},
+        {"root.yaml": [named(application(path="apps"), "root")]},
+        {"kustomization.yaml": json.dumps({"helmGlobals": {"chartHome": "."}, "helmCharts": [{"name": "apps", "releaseName": "apps"}]})},
+    ],
+    ids=["chart", "application", "kustomization"],
+)
+def test_advice_for_generated_applications_selects_one(load, files):
+    path = next(iter(files), "apps")
+    with pytest.raises(Refused, match="several releases") as raised:
+        load(APPS | files, path)
+    name = "root-agent" if "root-agent" in str(raised.value) else "apps-agent"
+    assert load({}, path, release=name).topic_names == ("team-logs",)
+
+
+def test_values_apply_to_the_chart_that_generates_the_wrapper(load):
+    deployment = load(APPS, "apps", release="apps-agent", set_values=["topic=own"])
+    assert (deployment.topic_names, seen(deployment)) == (("own",), {"topic": "own"})
+    assert load(generating("flux", helm_release(values=TEAM)), "flux").topic_names == ("team-logs",)
+
+
+def test_application_that_generates_itself_is_followed_once(load):
+    files = {"apps/root.yaml": [named(application(path="apps"), "root")], "apps/agent.yaml": [application(helm={"valuesObject": TEAM})]}
+    assert load(files).topic_names == ("team-logs",)
+
+
+@needs_kubectl
+@pytest.mark.parametrize("is_inline", [False, True])
+def test_generator_of_kustomize_is_rendered_beside_other_generators(load, is_inline):
+    head = {"apiVersion": "builtin", "metadata": {"name": "more"}}
+    generator = head | {"kind": "HelmChartInflationGenerator", "name": "agent", "chartHome": "../charts", "valuesInline": TEAM}
+    both = [generator, head | {"kind": "ConfigMapGenerator", "literals": ["a=b"]}]
+    tree = {"generators": [*map(json.dumps, both)] if is_inline else ["chart.yaml"]}
+    deployment = load({"prod/kustomization.yaml": json.dumps(tree), "prod/chart.yaml": both})
+    assert (seen(deployment), any(item.get("data") == {"a": "b"} for item in deployment.objects)) == (TEAM, True)
+
+
+@pytest.mark.parametrize("way", [("fleet/fleet.yaml", []), ("fleet", []), ("charts/agent", ["fleet/fleet.yaml"])], ids=range(3))
+def test_bundle_of_fleet_is_refused_with_a_command_that_works(load, way):
+    helm = {"chart": "../charts/agent", "releaseName": "logs", "valuesFiles": ["prod.yaml"]}
+    files = {"fleet/fleet.yaml": yaml.safe_dump({"defaultNamespace": "logging", "helm": helm}), "fleet/prod.yaml": yaml.safe_dump(TEAM)}
+    with pytest.raises(Refused, match=r"Rancher Fleet") as raised:
+        load(files, way[0], values=way[1])
+    assert raised.value.next_step.endswith("lab shipper test charts/agent --release logs --namespace logging -f fleet/prod.yaml")
+    assert seen(load({}, "charts/agent", release="logs", namespace="logging", values=["fleet/prod.yaml"])) == TEAM
+
+
+@pytest.mark.parametrize(
+    ("text", "warning"), [("# nothing\n", "is empty"), ("agent: {topic: a}", "may have no effect"), ("topic: a\nother: b", None)]
+)
+def test_values_file_without_an_effect_gets_a_warning(load, text, warning):
+    warnings = load({"own.yaml": text}, "charts/agent", values=["own.yaml"]).warnings
+    assert [warning in one for one in warnings] == [True] * bool(warning)

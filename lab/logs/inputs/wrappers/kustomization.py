@@ -21,9 +21,12 @@ from lab.logs.inputs.manifests import RENDER_TIMEOUT_S, kustomization_file, read
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import Origin, Release, is_local
 from lab.logs.inputs.wrappers.fields import Fields
-from lab.logs.inputs.wrappers.renderer import GENERATED_NAME, Candidate, Renderer
+from lab.logs.inputs.wrappers.renderer import GENERATED_NAME, Candidate, Renderer, UnknownRelease
 
+GENERATOR_KIND = "HelmChartInflationGenerator"
 _HELM_FIELDS = ("helmCharts", "helmGlobals")
+_WRAPPER = re.compile(r"\bkind\W+(?:Application|HelmRelease)\b")
+"""If a chart generates one of these, --release may name it."""
 
 
 class _HelmChart(Fields):
@@ -36,6 +39,9 @@ class _HelmChart(Fields):
     additional_values_files: list[str] = []
     values_inline: dict[str, Any] = {}
     values_merge: Literal["override", "merge", "replace"] = "override"
+    chart_home: str = ""
+    generator: str = ""
+    """This is the name of the generator that has this entry, if it is in a file of its own."""
 
 
 class _HelmGlobals(Fields):
@@ -104,12 +110,24 @@ def _collect(folder: Path, trees: dict[Path, dict[str, Any]]) -> None:
     """Add the kustomization in a folder, and those of its local bases and components, by their files."""
     file = kustomization_file(folder)
     if file and file not in trees:
-        trees[file] = _read_tree(file)
+        trees[file] = _with_generators_as_charts(folder, _read_tree(file))
         for path in _referenced_paths(folder, trees[file]):
             overlay.record(path)
         bases = {key: trees[file].get(key) for key in ("resources", "bases", "components", "generators", "transformers")}
         for path in _referenced_paths(folder, bases):
             _collect(path.resolve(), trees)
+
+
+def _with_generators_as_charts(folder: Path, tree: dict[str, Any]) -> dict[str, Any]:
+    """Move each HelmChartInflationGenerator into `helmCharts`, which kustomize implements with it. The others stay."""
+    entries, others = [], []
+    for text in listed(tree.get("generators")):
+        path = folder / str(text)
+        file = read_text_file(path, shown_path(path)) if exists(path) and not path.is_dir() else TextFile("", "a generator", str(text))
+        items = [section(item) for item in yaml_documents(file)] if GENERATOR_KIND in file.text else []
+        entries += [item | {"generator": section(item, "metadata").get("name")} for item in items if item.get("kind") == GENERATOR_KIND]
+        others += [json.dumps(item) for item in items if item.get("kind") != GENERATOR_KIND] if items else [text]
+    return tree | {"generators": others, "helmCharts": [*listed(tree.get("helmCharts")), *entries]} if entries else tree
 
 
 def _referenced_paths(folder: Path, tree: dict[str, Any]) -> Iterator[Path]:
@@ -127,9 +145,11 @@ def _render_charts(trees: dict[Path, dict[str, Any]], renderer: Renderer) -> dic
         Candidate(entry.release_name or entry.name, entry.name, (file, entry)) for file in written for entry in written[file].helm_charts
     ]
     has_options = renderer.has_chart_options or bool(renderer.source.set_values)
-    tested = None
+    tested, unknown = None, None
     try:
         tested = None if renderer.tested else renderer.choose(candidates)
+    except UnknownRelease as error:
+        unknown = error
     except Refused:
         if has_options:
             raise
@@ -141,13 +161,15 @@ def _render_charts(trees: dict[Path, dict[str, Any]], renderer: Renderer) -> dic
         rendered.setdefault(file, []).append(objects)
         if each is tested and not has_options and "DaemonSet" not in objects.text:  # The shipper may be among the plain resources.
             renderer.tested, renderer.namespace = None, ""
+    if unknown and not any(_WRAPPER.search(objects.text) for files in rendered.values() for objects in files):
+        raise unknown
     return rendered
 
 
 def _release(file: Path, written: _Kustomization, entry: _HelmChart, renderer: Renderer, *, is_replaced: bool) -> Release:
     label, name = f"{entry.name} in {shown_path(file)}", entry.release_name or GENERATED_NAME
     release = Release(label, "", name, entry.namespace or written.namespace or "default", advice=renderer.chart_advice)
-    home = file.parent / written.helm_globals.chart_home
+    home = file.parent / (entry.chart_home or written.helm_globals.chart_home)
     local = home / (f"{entry.name}-{entry.version}" if entry.repo and entry.version else "") / entry.name
     if is_local(str(local)):
         release.chart = str(local)
@@ -163,7 +185,8 @@ def _release(file: Path, written: _Kustomization, entry: _HelmChart, renderer: R
             raise Refused(f"use the chart {label}", "one of its values files is a URL, which the lab does not read", advice)
         return read_text_file(file.parent / values_file, shown_path(file.parent / values_file))
 
-    inline = inline_values(entry.values_inline, label, Origin("kustomization", entry.release_name or entry.name, ("valuesInline",)))
+    holder = (GENERATOR_KIND, entry.generator) if entry.generator else ("kustomization", entry.release_name or entry.name)
+    inline = inline_values(entry.values_inline, label, Origin(*holder, ("valuesInline",)))
     files = [read(entry.values_file)] if entry.values_file else []
     if entry.values_inline and entry.values_merge == "merge":  # The file wins, and by default it is the chart's own.
         chart = renderer.with_chosen_chart(release) if is_replaced else release

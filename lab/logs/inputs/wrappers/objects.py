@@ -22,6 +22,12 @@ def wrappers_in(files: Sequence[TextFile]) -> list[Candidate[Object]]:
     ]
 
 
+def generated_wrappers(renderer: Renderer) -> list[str]:
+    """Return the names of the wrappers that a chart or another wrapper has generated, as in Argo CD's app of apps."""
+    is_generated = renderer.tested or renderer.unwrapped
+    return [each.name for each in wrappers_in(renderer.files) if is_generated and each.content not in renderer.unwrapped]
+
+
 def unwrap(files: Sequence[TextFile], renderer: Renderer, names: Collection[str] = ()) -> Sequence[TextFile]:
     """Return the objects of the shipper's release, and the other objects in its namespace. Plain manifests are returned as they are.
 
@@ -30,7 +36,7 @@ def unwrap(files: Sequence[TextFile], renderer: Renderer, names: Collection[str]
         renderer: has the user's options.
         names: the wrappers to choose from, if not all. A kustomization may have added a prefix or a suffix to them.
     """
-    candidates = wrappers_in(files)
+    candidates = [each for each in wrappers_in(files) if each.content not in renderer.unwrapped]
     if not candidates or renderer.tested:
         return files
     objects = [(file.label, item) for file in files for item in objects_in(file)]
@@ -38,7 +44,8 @@ def unwrap(files: Sequence[TextFile], renderer: Renderer, names: Collection[str]
         return files
     named = [each for each in candidates if each.name in names] or [each for each in candidates if any(name in each.name for name in names)]
     chosen = renderer.choose(named or candidates).content
-    repository = renderer.repository
+    repository, renderer.added = renderer.repository, []
+    renderer.unwrapped.append(chosen)
     repository.objects[:0] = objects
     rendered = [flux.render_helm_release(chosen, renderer)] if flux.is_helm_release(chosen) else argo.render_application(chosen, renderer)
     others = [

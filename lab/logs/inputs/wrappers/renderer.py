@@ -7,13 +7,13 @@ from typing import Generic, TypeVar
 
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
-from lab.logs.deployment import ShipperInput
+from lab.logs.deployment import Object, ShipperInput
 from lab.logs.formats.table import FORMATS, format_named
 from lab.logs.formats.text import TextFile
 from lab.logs.inputs import chart as charts
 from lab.logs.inputs.draft import Draft, dns_label
 from lab.logs.inputs.manifests import draft_of_files, shown_path
-from lab.logs.inputs.programs import is_other_program, other_program_title
+from lab.logs.inputs.programs import is_other_program, other_program_title, shipper_title
 from lab.logs.inputs.release import Release, is_local
 from lab.logs.inputs.wrappers.repository import Repository
 
@@ -23,6 +23,10 @@ GENERATED_NAME = "release-name"
 """Helm gives this name to a release that has none."""
 _NAMES_LISTED_MAX = 10
 T = TypeVar("T")
+
+
+class UnknownRelease(Refused):
+    """A wrapper does not have the release that the user names. One of its releases may still generate it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +54,10 @@ class Renderer:
         namespace: the namespace that the wrapper gives to objects without one.
         notes: the sentences for the plan.
         secrets: the values that came from Secrets.
+        added: the files with objects that the user gives with -f, unless a wrapper has taken them.
+        unwrapped: the HelmReleases and Applications that have been replaced by their objects.
+        files: the manifests of the draft.
+        warnings: a sentence for each of the user's values files that seems to have no effect.
     """
 
     source: ShipperInput
@@ -63,6 +71,10 @@ class Renderer:
     namespace: str = ""
     notes: list[str] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set)
+    added: list[TextFile] = field(default_factory=list)
+    unwrapped: list[Object] = field(default_factory=list)
+    files: list[TextFile] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
     @property
     def has_chart_options(self) -> bool:
@@ -78,7 +90,8 @@ class Renderer:
         if wanted := self.source.release:
             found = [each for each in candidates if each.name == wanted] or [each for each in candidates if _base(each.chart) == wanted]
             if not found:
-                raise Refused(f"find the release {wanted}", f"{self.wrapper} has only {listed}", f"--release {names[0]}")
+                likely = next(filter(shipper_title, names), names[0])
+                raise UnknownRelease(f"find the release {wanted}", f"{self.wrapper} has only {listed}", f"--release {likely}")
             candidates = found
         program = self.source.program
         formats = [format_named(program)] if program and not is_other_program(program) else FORMATS.values()
@@ -117,6 +130,7 @@ class Renderer:
         rendered = self.render(self.tested)
         if not rendered.text.strip():
             raise Refused(f"use {release.label}", "it has no objects with these values", "turn its DaemonSet on in the values")
+        self.warnings += charts.ineffective_values(self.tested, self.values, rendered, str(self.helm()))
         return rendered
 
     def render(self, release: Release) -> TextFile:
@@ -139,8 +153,10 @@ class Renderer:
 
     def draft(self, files: Sequence[TextFile], label: str) -> Draft:
         """Return the objects of the rendered files, with everything that was collected."""
-        draft = draft_of_files(files, label, "chart" if self.tested else "manifests")
-        draft.namespace = self.namespace
+        self.files = [*files, *self.added]
+        draft = draft_of_files(self.files, label, "chart" if self.tested else "manifests")
+        draft.namespace, draft.warnings = self.namespace, tuple(self.warnings)
+        draft.substitutions += [f"The objects in {file.label} are installed too." for file in self.added]
         draft.substitutions += self.notes
         draft.secrets |= self.secrets
         if release := self.tested:

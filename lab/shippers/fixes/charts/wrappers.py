@@ -19,7 +19,7 @@ from lab.shippers.fixes.charts.layers import Layer
 from lab.shippers.fixes.text.trees import value_at
 
 _RELEASE_LISTS = {"helmfile": "releases", "kustomization": "helmCharts"}
-_KUSTOMIZATION_FIELDS = ("resources", "bases", "configMapGenerator", "components", "patchesStrategicMerge", "patches")
+_KUSTOMIZATION_FIELDS = ("resources", "bases", "configMapGenerator", "generators", "components", "patchesStrategicMerge", "patches")
 """Kustomize applies these in this order."""
 
 

@@ -1,0 +1,43 @@
+"""Lists the pairs of program and destination that have run in the lab. docs/shippers/results.md has their results."""
+
+from collections.abc import Mapping
+from typing import Literal
+
+from lab.core.image_names import split_image_name
+from lab.logs.deployment import OTHER_PROGRAM, Deployment, OutputKind
+from lab.logs.formats.table import FORMATS
+from lab.logs.inputs.programs import UNKNOWN_PROGRAM
+from lab.logs.plan import PROTOCOLS
+
+TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without faults"]] = {
+    ("Fluent Bit", "kafka"): "with faults",
+    ("Fluent Bit", "opensearch"): "with faults",
+    ("Fluent Bit", "loki"): "with faults",
+    ("Fluent Bit", "splunk"): "without faults",
+    ("Fluent Bit", "json"): "without faults",
+    ("OpenTelemetry Collector", "kafka"): "with faults",
+    ("OpenTelemetry Collector", "otlp-grpc"): "with faults",
+    ("OpenTelemetry Collector", "otlp-http"): "with faults",
+    ("Filebeat", "kafka"): "with faults",
+    ("Filebeat", "opensearch"): "with faults",
+    ("syslog-ng", "kafka"): "with faults",
+}
+"""A program has its name in sentences, or else the last part of its image's name. Add a pair after a run on a cluster."""
+
+
+def untried_sentences(deployment: Deployment) -> list[str]:
+    """Return a sentence for each destination with which the deployment's program has not run, or has run only without faults."""
+    program, sentences = _program_name(deployment), []
+    for kind in dict.fromkeys(output.kind for output in deployment.outputs):
+        extent = TRIED_PAIRS.get((program, kind))
+        if extent != "with faults":
+            how = "has run in the lab only without faults" if extent else "has never run in the lab"
+            sentences.append(f"{program} {how} with this destination ({PROTOCOLS[kind]}), so a failure may be the lab's.")
+    return sentences
+
+
+def _program_name(deployment: Deployment) -> str:
+    if deployment.program != OTHER_PROGRAM:
+        return FORMATS[deployment.program].title
+    is_known = not deployment.program_title.startswith(UNKNOWN_PROGRAM)
+    return deployment.program_title if is_known else split_image_name(deployment.images[0])[1].rpartition("/")[2]
