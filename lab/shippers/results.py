@@ -15,6 +15,7 @@ PLAN_EVENT, LINES_EVENT, MARK_EVENT = "shipper_test", "lines", "mark"
 SCRAPE_EVENT, SCENARIO_EVENT, STAGE_EVENT = "scrape", "scenario", "stage"
 ROUND_EVENT, EXPLORATION_EVENT = "round", "exploration"
 Status = Literal["running", "completed", "aborted", "interrupted"]
+Harm = Literal["", "blocked output", "endless duplicates"]
 _LOGS_REMOVED = "The lab removes a deleted pod's log after 2 s, while the kubelet can leave it for up to a minute."
 _TRAITS_WITHOUT_STEPS: Mapping[str, dict[str, Any]] = {
     "short-lived-pods": {"worst_case": _LOGS_REMOVED, "needs_speed": True},
@@ -208,7 +209,7 @@ class Count(_Stored):
         filtered: lines that the config drops on purpose, estimated from a sampler's share in the control or from a limit on the rate.
         lost: missing lines that the shipper has passed: it delivered later ones, or their pod is gone.
         never_arrived: missing lines after the last one that arrived.
-        excused: lines that are too large for the destination, and are missing or cut. No shipper can deliver them whole.
+        excused: lines that the destination always rejects, and that are missing or cut. No shipper can deliver them whole.
         duplicates: additional copies, which are not part of the sum.
         stuck: the shipper has stopped sending, although the pod still writes.
         still_arriving: lines were still coming when the wait ended, so the missing ones may only be late.
@@ -259,10 +260,33 @@ class Cost(_Stored):
 
 
 class Proof(_Stored):
-    """Says in a sentence what the lab observed, and whether that shows that the scenario happened."""
+    """Says in a sentence what the lab observed, and whether that shows that the scenario happened.
+
+    Args:
+        happened: whether the scenario happened.
+        evidence: the sentence, or a clause with the reason why the scenario does not apply.
+        applies: is false if only the run could show that the scenario does not apply to the shipper.
+        harm: what the shipper did wrong, apart from losing lines.
+        repeats: how often the lines around a rejected one arrived again.
+    """
 
     happened: bool
     evidence: str
+    applies: bool = True
+    harm: Harm = ""
+    repeats: NonNegativeInt = 0
+
+    @classmethod
+    def of_steps(cls, proofs: Sequence["Proof"]) -> "Proof":
+        """Return the proof of a whole scenario. It has happened if each step that applies has."""
+        if not (applying := [proof for proof in proofs if proof.applies]) and proofs:
+            return proofs[0]
+        return cls(
+            happened=all(proof.happened for proof in applying),
+            evidence=" ".join(dict.fromkeys(proof.evidence for proof in applying)),
+            harm=next((proof.harm for proof in applying if proof.harm), ""),
+            repeats=max((proof.repeats for proof in applying), default=0),
+        )
 
 
 class ShipperOutcome(_Stored):

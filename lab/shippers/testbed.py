@@ -50,6 +50,7 @@ class Order:
         text_bytes: the bytes of the other lines' texts, in turn.
         crash_after: the number of the line after which it exits with an error, or 0.
         status: the value of a further field in each line.
+        texts: the texts of single lines, by their numbers.
     """
 
     lines_per_s: float = 0.0
@@ -59,6 +60,7 @@ class Order:
     text_bytes: Sequence[int] = ()
     crash_after: int = 0
     status: int | str | None = None
+    texts: Mapping[int, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

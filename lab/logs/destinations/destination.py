@@ -7,8 +7,8 @@ from lab.faults.fault import Fault
 from lab.logs.arrivals import LineArrivals
 from lab.logs.deployment import Output
 
-Rejection = Literal["429", "500", "503", "login", "bulk-items", "field-type", "batch-size"]
-"""These are the reasons for which a server turns lines away. The last two depend on the lines, and the others are injected."""
+Rejection = Literal["429", "500", "503", "login", "bulk-items", "field-type", "batch-size", "rejected-line"]
+"""These are the reasons for which a server turns lines away. The last three depend on the lines, and the others are injected."""
 
 
 class Destination(Protocol):
@@ -56,6 +56,9 @@ class Rejecting(Protocol):
 
     def reject(self, node: str, reason: Rejection) -> Fault:
         """Return the fault with which it rejects what one node sends. Other nodes are served as before."""
+
+    def ports(self, shipper: str, output: Output) -> list[int]:
+        """Return the ports of its pod that only this output of a shipper uses."""
 
     def rejections(self, node: str, reason: Rejection) -> Mapping[str, int]:
         """Return how many requests or items from a node it has rejected for this reason so far, by the name of the shipper."""

@@ -1,7 +1,7 @@
 """Counts the lines of one scenario and one output of a shipper, and decides how long to wait for late ones."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from lab.logs.arrivals import LineArrivals
@@ -34,6 +34,7 @@ class ScenarioCount:
         samples: whether the config may have a sampler. A filter by a condition excuses nothing, because all lines have the same text.
         rate_limit: the config's limit on the rate of lines.
         line_bytes_max: the longest line that the destination takes.
+        rejected: the numbers of the first pod's other lines that the destination never takes.
     """
 
     arrivals: LineArrivals
@@ -43,6 +44,7 @@ class ScenarioCount:
     samples: bool = False
     rate_limit: RateLimit | None = None
     line_bytes_max: int = LINE_BYTES_MAX
+    rejected: Collection[int] = ()
     _retry_pause_s: float = 0.0
     _writing_periods: list[tuple[int, float]] = field(default_factory=list)
     _duplicates: int = 0
@@ -75,8 +77,8 @@ class ScenarioCount:
         return now_s - self._duplicate_arrived_s < REPEATING_S
 
     @property
-    def _oversized(self) -> list[int]:
-        return [number for number, size in self.line_bytes.items() if size > self.line_bytes_max]
+    def _undeliverable(self) -> list[int]:
+        return [*self.rejected, *(number for number, size in self.line_bytes.items() if size > self.line_bytes_max)]
 
     @property
     def _heartbeat(self) -> str:
@@ -115,14 +117,14 @@ class ScenarioCount:
         whole = cut = absent = excused = 0
         for pod, written in self._written.items():
             seen, cut_lines = self.arrivals.seen.get(pod, bytearray(b"\1")), self.arrivals.cut[pod]
-            too_large = {number for number in self._oversized if pod == first and number <= written}
+            undeliverable = {number for number in self._undeliverable if pod == first and number <= written}
             arrived = seen.count(1, 1, written + 1)
             cut_here = {number for number in cut_lines if number <= written}
-            absent_too_large = sum(seen[number : number + 1] != b"\1" for number in too_large)
+            absent_undeliverable = sum(seen[number : number + 1] != b"\1" for number in undeliverable)
             whole += arrived - len(cut_here)
-            cut += len(cut_here - too_large)
-            absent += written - arrived - absent_too_large
-            excused += absent_too_large + len(cut_here & too_large)
+            cut += len(cut_here - undeliverable)
+            absent += written - arrived - absent_undeliverable
+            excused += absent_undeliverable + len(cut_here & undeliverable)
         stuck = now_s - self._anything_arrived_s >= min(wait_s, max(STUCK_S, self._retry_pause_s) + self.flush_s)
         filtered = self._filtered(baseline) if absent else 0
         never_arrived = min(absent - filtered, round(self._unpassed_lines() * (1 - filtered / max(1, self.written))))
@@ -168,10 +170,10 @@ class ScenarioCount:
         return [len(gap) for pod in self._written for gap in self._gaps_of(pod)]
 
     def _gaps_of(self, pod: str) -> list[range]:
-        """Return the numbers in each run of a pod's lines that have not arrived, without the lines that are too large."""
+        """Return the numbers in each run of a pod's lines that have not arrived, without those that the destination never takes."""
         written = self._written.get(pod, 0)
         seen = self.arrivals.seen.get(pod, bytearray(b"\1"))[: written + 1].ljust(written + 1, b"\0")
-        for number in (number for number in self._oversized if pod == self.pods[0] and number <= written):
+        for number in (number for number in self._undeliverable if pod == self.pods[0] and number <= written):
             seen[number] = 1
         return [range(*gap.span()) for gap in re.finditer(rb"\0+", seen)]
 
@@ -180,4 +182,4 @@ class ScenarioCount:
         if self.has_caught_up:
             return 0
         written, highest = self._written.get(self.pods[0], 0), self.arrivals.highest_number(self.pods[0])
-        return max(0, written - highest) - sum(highest < number <= written for number in self._oversized)
+        return max(0, written - highest) - sum(highest < number <= written for number in self._undeliverable)

@@ -53,7 +53,14 @@ class ScenarioRun:
         self.counts = {
             name: {
                 output: ScenarioCount(
-                    lines, pods, context.line_bytes, one.flush_s, one.samples, one.rate_limit, SERVERS[output.kind].line_bytes_max
+                    lines,
+                    pods,
+                    context.line_bytes,
+                    one.flush_s,
+                    one.samples,
+                    one.rate_limit,
+                    SERVERS[output.kind].line_bytes_max,
+                    context.rejected_lines,
                 )
                 for output, lines in testbed.arrivals[name].by_output.items()
             }
@@ -169,16 +176,22 @@ class ScenarioRun:
 
     def is_decided(self, counts: Counts) -> bool:
         """Return whether a longer wait would not change these counts."""
+        name = self.scenario.decided_by
+        if name and self._is_final(name, counts[name]) and not any(count.missing or count.stuck for count in counts[name].values()):
+            return True
+        return all(self._is_final(name, own) for name, own in counts.items())
+
+    def _is_final(self, name: str, by_output: Mapping[Output, Count]) -> bool:
         now_s = self.context.clock.now_s()
         waited_s = now_s - self._wait_began_s
 
-        def is_final(name: str, lines: ScenarioCount, count: Count) -> bool:
+        def is_final(lines: ScenarioCount, count: Count) -> bool:
             if count.still_arriving or lines.is_repeating(now_s):
                 return False
             wait = self.waits[name]
             return waited_s >= (wait.at_most_s if count.stuck else wait.retries_over_s if count.missing else WAIT_MIN_S)
 
-        return all(is_final(name, self.counts[name][output], count) for name, own in counts.items() for output, count in own.items())
+        return all(is_final(self.counts[name][output], count) for output, count in by_output.items())
 
     def is_overdue(self) -> bool:
         """Return whether the wait must end, although lines may still be coming."""
@@ -201,6 +214,12 @@ class ScenarioRun:
 
     def finish(self, counts: Counts, waited_s: float, saturation: str) -> ScenarioResult:
         """Record a last sample and scrape, and return the result with these counts."""
+        if self.scenario.decided_by and not self.is_overdue():
+            late = {"still_arriving": True, "stuck": False}
+            counts = {
+                name: own if self._is_final(name, own) else {output: count.model_copy(update=late) for output, count in own.items()}
+                for name, own in counts.items()
+            }
         self._sample()
         self.scrape()
         self._is_counted = True
@@ -230,9 +249,7 @@ class ScenarioRun:
         restarts = sum({pod.uid: pod.restarts for pod in seen}.values()) - before
         return ShipperOutcome(
             count=count,
-            proof=Proof(
-                happened=all(proof.happened for proof in proofs), evidence=" ".join(dict.fromkeys(proof.evidence for proof in proofs))
-            ),
+            proof=Proof.of_steps(proofs),
             restarts=max(0, restarts - self.context.restarts),
             oom_killed=any(pod.oom_killed and (pod.uid != seen[0].uid or pod.restarts > before) for pod in seen),
             log_tail=self._testbed.log_tail(name, seen[-1]) if seen and (count.missing or count.stuck) else "",

@@ -57,6 +57,7 @@ class ScenarioContext:
 
     Attributes:
         line_bytes: the sizes of the first pod's long lines, by their numbers.
+        rejected_lines: the numbers of the first pod's lines that a server may always reject.
         restarts: how often the scenario has restarted each shipper's container.
     """
 
@@ -66,6 +67,7 @@ class ScenarioContext:
     pods: list[str]
     observer: Observer
     line_bytes: dict[int, int] = field(default_factory=dict)
+    rejected_lines: set[int] = field(default_factory=set)
     restarts: int = 0
     _is_writing: bool = False
     _pods_taken: int = 1

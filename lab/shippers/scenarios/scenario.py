@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from lab.logs.deployment import Deployment
-from lab.logs.destinations.servers import servers_of
 from lab.shippers.results import PlannedScenario
 from lab.shippers.scenarios.context import ScenarioContext, Waiting
 from lab.shippers.scenarios.steps.outages import Reconnect
@@ -29,6 +28,7 @@ class Scenario:
         frozen: the destination is frozen for its whole length. Such scenarios share one outage, and the shorter ones start later.
         on_all_nodes: it runs on every node at once.
         copy_of: the name of the scenario that runs on all nodes, if this is one node's copy.
+        decided_by: the name of a shipper. Once that has delivered all lines, the lab does not wait for those of the others.
     """
 
     name: str
@@ -38,6 +38,7 @@ class Scenario:
     frozen: bool = False
     on_all_nodes: bool = False
     copy_of: str = ""
+    decided_by: str = ""
 
     @property
     def duration_s(self) -> float:
@@ -56,9 +57,7 @@ class Scenario:
 
     def why_not_applicable(self, deployment: Deployment) -> str:
         """Return a clause that says why it does not apply to this shipper, or an empty text."""
-        servers = servers_of(deployment)
-        lacking = (step.needs for step in self.steps if step.needs and not any(step.needs in server.features for server in servers))
-        return next((f"it needs a server with {feature}" for feature in lacking), "")
+        return next(filter(None, (step.why_not_applicable(deployment) for step in self.steps)), "")
 
     def copies(self, nodes: int) -> list["Scenario"]:
         """Return a copy for each node."""

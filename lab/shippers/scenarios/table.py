@@ -11,6 +11,7 @@ from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnec
 from lab.shippers.scenarios.steps.pods import CrashContainer, DeletePods, ReplacePod, RunShortLivedPods
 from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequests, WriteBurst
 from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
+from lab.shippers.scenarios.steps.side_effects import RefuseOneOutput, WriteFromManyPods, WriteRejectedLine
 from lab.shippers.scenarios.steps.topics import RecreateTopics
 from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
 
@@ -21,6 +22,10 @@ _UPDATE = [Write(seconds=5), UpdateShipper()]
 _KILL = [Write(seconds=15), KillShipper()]
 # librdkafka and the Collector give a line up after 300 s. At this rate, the log is not rotated.
 _OUTAGE = [Write(seconds=315, lines_per_s=20)]
+# Fluent Bit has 16,384 tasks, and 40 pods take 40 of them in each second of an outage.
+BUSY_NODE = Scenario(
+    "busy-node", "40 pods write while the destination refuses connections", [RefuseConnections(seconds=2), WriteFromManyPods(seconds=450)]
+)
 
 SCENARIOS = [
     CONTROL,
@@ -57,6 +62,9 @@ SCENARIOS = [
     Scenario("bulk-fails-in-part", "Half of each bulk request fails for 30 s", [RejectRequests(reason="bulk-items", seconds=30)]),
     Scenario("field-changes-type", "A field is a number at first, and later a text", [ChangeFieldType()]),
     Scenario("large-batch", "A burst of lines exceeds the server's limit for a request", [WriteBurst()]),
+    Scenario("rejected-line", "The server rejects one line every time", [WriteRejectedLine()]),
+    Scenario("dead-output", "One output's server refuses connections, and another is up", [RefuseOneOutput()]),
+    BUSY_NODE,
 ]
 
 

@@ -26,9 +26,8 @@ _WORDS = TEXT.replace(".", " ").replace(" ", ",") * 40
 _LETTERS = bytes(b"abcdefghijklmnopqrstuvwxyz"[byte % 26] for byte in range(256))
 
 
-def format_line(name: str, number: int, size: int | None = None, status: int | str | None = None) -> str:
-    """Return a line with a text of this many bytes, or the usual text. Its message has no long word or number, which a config may mask."""
-    text = TEXT
+def format_line(name: str, number: int, size: int | None = None, status: int | str | None = None, text: str = TEXT) -> str:
+    """Return a line with a text of this many bytes, or else this text. Its message has no long word or number, which a config may mask."""
     if size and size <= len(_WORDS):
         text = _WORDS[: size - 1] + "."
     elif size:  # A long line is random, because a server's limit may apply after compression.
@@ -66,8 +65,13 @@ class Stream:
         last = min(first + int(self._due) - 1, order.get("lines_max") or sys.maxsize)
         self._due %= 1
         sizes, usual, status = order.get("sizes") or {}, order.get("text_bytes") or [None], order.get("status")
-        numbers = range(first, last + 1)
-        sys.stdout.write("".join(format_line(self._name, n, sizes.get(str(n), usual[n % len(usual)]), status) for n in numbers))
+        texts = order.get("texts") or {}
+        sys.stdout.write(
+            "".join(
+                format_line(self._name, n, sizes.get(str(n), usual[n % len(usual)]), status, texts.get(str(n), TEXT))
+                for n in range(first, last + 1)
+            )
+        )
         sys.stdout.flush()
         self._tally[0] = max(last, first - 1)
 

@@ -8,7 +8,17 @@ from pydantic import Field
 
 from lab.checkers.result import VerdictPart
 from lab.core.formatting import pluralize
-from lab.shippers.results import Count, Exploration, PlannedScenario, PlannedShipper, ScenarioResult, ShipperOutcome, ShipperTest, Status
+from lab.shippers.results import (
+    Count,
+    Exploration,
+    Harm,
+    PlannedScenario,
+    PlannedShipper,
+    ScenarioResult,
+    ShipperOutcome,
+    ShipperTest,
+    Status,
+)
 from lab.shippers.scorecard.advice import Advice, advise
 from lab.shippers.scorecard.cost import CostVerdict, judge_cost
 from lab.shippers.scorecard.loss_extent import describe_extent
@@ -37,6 +47,8 @@ class ScenarioVerdict(VerdictPart):
     extent: str = Field("", description="the loss in terms that do not depend on the scenario's length")
     worst_case: bool = Field(False, description="the loss occurred in a worst case that the lab forces")
     copy_of: str = Field("", description="the scenario that ran on all nodes, if this is the result of one of them")
+    harm: Harm = Field("", description="what the shipper did wrong, apart from losing lines")
+    repeats: int = Field(0, description="how often the lines around a rejected one arrived again")
 
     @property
     def is_loss(self) -> bool:
@@ -117,18 +129,21 @@ def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict
 
 
 def _judge_scenario(test: ShipperTest, shipper: PlannedShipper, scenario: PlannedScenario) -> ScenarioVerdict:
-    if reason := shipper.not_applicable.get(scenario.name):
-        return ScenarioVerdict(scenario=scenario.name, outcome="skipped", notes=[f"It does not apply, because {reason}."])
     result = test.results.get(scenario.name)
-    if result is None or (measured := result.shippers.get(shipper.name)) is None:
+    measured = result.shippers.get(shipper.name) if result else None
+    if reason := shipper.not_applicable.get(scenario.name) or (measured and not measured.proof.applies and measured.proof.evidence):
+        return ScenarioVerdict(scenario=scenario.name, outcome="skipped", notes=[f"It does not apply, because {reason}."])
+    if result is None or measured is None:
         return ScenarioVerdict(scenario=scenario.name, outcome="unknown", notes=["Its lines were not counted."], copy_of=scenario.copy_of)
     count, is_accepted = measured.count, scenario.original in test.plan.accepted
     doubt = _doubt(scenario, result, measured)
     is_loss = not doubt and bool(count.missing or count.stuck)
     duplicates = max(one.duplicates for one in (count, *measured.outputs.values()))
     excess = 0 if test.plan.duplicates_max is None else max(0, duplicates - test.plan.duplicates_max)
-    outcome: Outcome = "unknown" if doubt else "passed" if not (is_loss or excess) else "accepted" if is_accepted else "failed"
-    notes = [*([doubt] if doubt else []), *_count_notes(shipper, measured)]
+    harm = measured.proof.harm
+    has_failed = harm or (not doubt and (is_loss or excess))
+    outcome: Outcome = ("accepted" if is_accepted else "failed") if has_failed else "unknown" if doubt else "passed"
+    notes = [*([measured.proof.evidence] if harm else []), *([doubt] if doubt else []), *_count_notes(shipper, measured)]
     if excess:
         notes.append(f"There were {pluralize(duplicates, 'duplicate')}, and the limit is {test.plan.duplicates_max:,}.")
     if is_loss and scenario.worst_case:
@@ -157,6 +172,8 @@ def _judge_scenario(test: ShipperTest, shipper: PlannedShipper, scenario: Planne
         silent_outputs=list(measured.silent_outputs),
         excess_duplicates=excess,
         extent=describe_extent(test, scenario, count) if is_loss else "",
+        harm=harm,
+        repeats=measured.proof.repeats,
         worst_case=is_loss and bool(scenario.worst_case),
         copy_of=scenario.copy_of,
     )

@@ -18,6 +18,7 @@ OUTCOME_TITLES = {
     "skipped": "Not run",
 }
 COST_TITLES = {"memory": "peak memory", "disk": "disk on the node", "duplicates": "duplicates at an update", "burst": "CPU burst"}
+_HARMS = {"blocked output": "blocked a healthy output", "endless duplicates": "sent duplicates without end"}
 SHORTEST_FILE = "shortest-loss.yaml"
 FIX_COMMAND_INTRO = "This command makes a patch for your files, and proves it beside the original:"
 
@@ -78,6 +79,7 @@ def describe_shipper(shipper: ShipperVerdict) -> str:
     repeating = [verdict.scenario for verdict in shipper.scenarios if verdict.excess_duplicates]
     silent = list(dict.fromkeys(title for verdict in shipper.scenarios for title in verdict.silent_outputs))
     others = [f"sent too many duplicates in {join_with_and(repeating)}"] if repeating else []
+    others += [f"{_HARMS[verdict.harm]} in {verdict.scenario}" for verdict in shipper.scenarios if verdict.harm]
     others += [f"wrote nothing to {join_with_and(silent)}"] if silent else []
     for outcome, verb in (("failed", "exceeded its limit on"), ("unknown", "has no figure for its limit on")):
         if titles := [COST_TITLES[cost.name] for cost in shipper.cost if cost.outcome == outcome]:
@@ -103,9 +105,12 @@ def short_result(verdict: ScenarioVerdict) -> str:
     if (duplicates := max(one.duplicates for one in counts)) and (verdict.outcome == "passed" or verdict.excess_duplicates):
         others.insert(0, pluralize(duplicates, "duplicate") + (" (too many)" if verdict.excess_duplicates else ""))
     prefix = "" if verdict.outcome in ("failed", "passed") else f"{verdict.outcome}: "
+    if verdict.harm and not count.missing and not count.stuck:
+        return prefix + ", ".join([verdict.harm, *others])
     if not count.missing and not count.stuck:
         return "unknown: not proven" if verdict.outcome == "unknown" else prefix + ", ".join(["no loss", *others])
     fate = "cut" if count.cut == count.missing else "lost" if verdict.is_loss and not count.stuck and not count.cut else "missing"
+    others = [verdict.harm, *others] if verdict.harm else others
     parts = [*(["stuck"] if count.stuck else []), *([f"{count.missing:,} {fate} ({missing_share(verdict)})"] if count.missing else [])]
     return prefix + ", ".join([", ".join(parts) + (f" in {verdict.output}" if verdict.output else ""), *others])
 
@@ -137,7 +142,7 @@ def describe_count(count: Count) -> str:
         "lost": count.lost,
         "never arrived": count.never_arrived,
         "filtered on purpose": count.filtered,
-        "too large for the destination": count.excused,
+        "never accepted by the destination": count.excused,
     }
     parts = [f"{count.whole:,} arrived whole", *(f"{lines:,} {fate}" for fate, lines in fates.items() if lines)]
     duplicates = f"; {pluralize(count.duplicates, 'duplicate')}" if count.duplicates else ""

@@ -85,9 +85,14 @@ class HttpDestination:
         """
         return RejectRequests.model_validate({"fault": "reject-requests", "node": node, "reason": reason})
 
+    def ports(self, shipper: str, output: Output) -> list[int]:
+        """Return the proxy's port for each address of an output."""
+        owners = [(deployment.name, own) for deployment, own in self._plan.outputs]
+        return [frontend.port for frontend in self._plan.frontends if owners[frontend.output] == (shipper, output)]
+
     @retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True)
     def rejections(self, node: str, reason: Rejection) -> dict[str, int]:
-        """Return the rejected items for `bulk-items` and `field-type`, and else the rejected requests, for each of its shippers."""
+        """Return the rejected items for a reason that concerns single items, and else the rejected requests, for each of its shippers."""
         counts = dict.fromkeys(self.arrivals, 0)
         for output, source, why, count in self._kube.get(proxy_path(self._plan.layout, "lab", "/rejections"))["rejections"]:
             if (source, why) == (node, reason):

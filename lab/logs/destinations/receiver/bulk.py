@@ -20,6 +20,9 @@ _SETUP_ANSWERS: dict[str, Any] = {
     "_xpack": {"features": {"ilm": {"available": True, "enabled": True}}},
 }
 _WITHHELD = {"status": 429, "error": {"type": "es_rejected_execution_exception", "reason": "rejected execution: the write queue is full"}}
+REJECTED_TEXT = "the server rejects this line every time."
+"""A document with this text fails like one with a mapping conflict, whichever fields the shipper makes of a line."""
+_REJECTED = {"status": 400, "error": {"type": "mapper_parsing_exception", "reason": "failed to parse a field of the document"}}
 _ACTIONS = ("index", "create", "update", "delete")
 _KEPT_PARAMETERS = ("_index", "_id")
 """The others name things that only the team's server has, such as a pipeline, or that only some versions take, such as a mapping type."""
@@ -53,13 +56,15 @@ class BulkApi:
         """Return the result of each item, and the number of rejected items by reason."""
         if not items:
             raise BadRequest("the request has no items")
-        withheld = [withhold and next(self._turns[node]) for _ in items]
-        stored = self._opensearch.write(self._output, [item for item, skip in zip(items, withheld, strict=True) if not skip])
+        marker = REJECTED_TEXT.encode()
+        failures = [_WITHHELD if withhold and next(self._turns[node]) else _REJECTED if marker in item.source else None for item in items]
+        stored = self._opensearch.write(self._output, [item for item, failure in zip(items, failures, strict=True) if not failure])
         errors = (str(result["error"]) for item in stored for result in item.values() if "error" in result)
-        rejected = Counter({"bulk-items": sum(withheld), "field-type": sum("mapper" in error for error in errors)})
+        rejected = Counter({"bulk-items": failures.count(_WITHHELD), "rejected-line": failures.count(_REJECTED)})
+        rejected["field-type"] = sum("mapper" in error for error in errors)
         rest = iter(stored)
-        pairs = zip(items, withheld, strict=True)
-        return [{item.action: item.parameters | _WITHHELD} if skip else next(rest) for item, skip in pairs], rejected
+        pairs = zip(items, failures, strict=True)
+        return [{item.action: item.parameters | failure} if failure else next(rest) for item, failure in pairs], rejected
 
 
 def _first_error(items: list[Item], results: list[dict[str, Any]]) -> str:

@@ -32,12 +32,12 @@ class RejectRequests(OutageStep):
         return "bulk requests" if self.reason == "bulk-items" else "HTTP statuses"
 
     def run(self, context: ScenarioContext) -> Running:
-        rejected, what = _count_from_now(context, self.reason), "items" if self.reason == "bulk-items" else "requests"
+        rejected, what = count_from_now(context, self.reason), "items" if self.reason == "bulk-items" else "requests"
 
         def prove() -> Proofs:
             return {name: Proof(happened=n > 0, evidence=f"The server rejected {n:,} of its {what}.") for name, n in rejected().items()}
 
-        faults = [server.reject(context.node, self.reason) for server in _servers(context)]
+        faults = [server.reject(context.node, self.reason) for server in rejecting_servers(context)]
         context.begin_outage(_LABELS.get(self.reason, f"Status {self.reason}"), faults, prove)
         context.keep_writing()
         yield from context.sleep(self.seconds)
@@ -55,7 +55,7 @@ class ChangeFieldType(Step):
         return "typed fields"
 
     def run(self, context: ScenarioContext) -> Running:
-        rejected = _count_from_now(context, "field-type")
+        rejected = count_from_now(context, "field-type")
         context.write(Order(LINES_PER_S, status=200))
         yield from context.sleep(FIELD_S)
         context.observer.mark("Type changed")
@@ -84,7 +84,7 @@ class WriteBurst(Step):
         return "a limit on batches"
 
     def run(self, context: ScenarioContext) -> Running:
-        rejected, last = _count_from_now(context, "batch-size"), context.written() + BURST_LINES
+        rejected, last = count_from_now(context, "batch-size"), context.written() + BURST_LINES
         context.observer.mark("Burst")
         thaw = context.observer.inject(FreezeNodeShippers(fault="freeze-node-shippers", node=context.node))
         context.write(Order(100 * BURST_LINES, lines_max=last, text_bytes=(BURST_TEXT_BYTES,)))
@@ -100,15 +100,16 @@ class WriteBurst(Step):
         }
 
 
-def _servers(context: ScenarioContext) -> list[Rejecting]:
+def rejecting_servers(context: ScenarioContext) -> list[Rejecting]:
+    """Return the destinations that answer with errors, which are all but Kafka."""
     return [one for one in context.testbed.destinations if isinstance(one, Rejecting)]
 
 
-def _count_from_now(context: ScenarioContext, reason: Rejection) -> Callable[[], Mapping[str, int]]:
+def count_from_now(context: ScenarioContext, reason: Rejection) -> Callable[[], Mapping[str, int]]:
     """Return a function that counts each shipper's rejections since this call."""
 
     def totals() -> dict[str, int]:
-        counts = [server.rejections(context.node, reason) for server in _servers(context)]
+        counts = [server.rejections(context.node, reason) for server in rejecting_servers(context)]
         return {name: sum(own.get(name, 0) for own in counts) for name in context.testbed.deployments}
 
     before = totals()

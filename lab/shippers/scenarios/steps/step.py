@@ -7,7 +7,8 @@ from typing import Annotated, ClassVar
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
 
 from lab.core.durations import parse_duration_s
-from lab.logs.destinations.servers import Feature
+from lab.logs.deployment import Deployment
+from lab.logs.destinations.servers import Feature, servers_of
 from lab.shippers.scenarios.context import Proofs, ScenarioContext
 
 Running = Generator[None, None, Proofs | None]
@@ -53,6 +54,11 @@ class Step(BaseModel, ABC):
     def duration_s(self) -> float:
         """Return its usual length."""
         return self.action_s + self.seconds
+
+    def why_not_applicable(self, deployment: Deployment) -> str:
+        """Return a clause that says why it does not apply to this shipper, or an empty text."""
+        is_lacking = self.needs and not any(self.needs in server.features for server in servers_of(deployment))
+        return f"it needs a server with {self.needs}" if is_lacking else ""
 
     def is_outage_after(self, *, before: bool) -> bool:
         """Return whether the node has an outage after this step."""

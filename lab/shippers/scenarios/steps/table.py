@@ -7,6 +7,7 @@ from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnec
 from lab.shippers.scenarios.steps.pods import CrashContainer, DeletePods, ReplacePod, RunShortLivedPods
 from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequests, WriteBurst
 from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
+from lab.shippers.scenarios.steps.side_effects import RefuseOneOutput, WriteFromManyPods, WriteRejectedLine
 from lab.shippers.scenarios.steps.step import Step
 from lab.shippers.scenarios.steps.topics import RecreateTopics
 from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
@@ -14,6 +15,7 @@ from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, Writ
 _ALL: tuple[type[Step], ...] = (
     Write,
     WriteBacklog,
+    WriteFromManyPods,
     WriteLongLines,
     WriteOversizedLine,
     FillLog,
@@ -26,10 +28,12 @@ _ALL: tuple[type[Step], ...] = (
     ReplacePod,
     CutOff,
     RefuseConnections,
+    RefuseOneOutput,
     RejectRequests,
     Reconnect,
     RecreateTopics,
     ChangeFieldType,
     WriteBurst,
+    WriteRejectedLine,
 )
 STEPS: Mapping[str, type[Step]] = {step.name: step for step in _ALL}

@@ -11,7 +11,13 @@ from lab.logs.deployment import RateLimit
 from lab.shippers.scenarios.table import SCENARIOS
 from lab.shippers.scorecard.wording import remarks
 
-NEW = [scenario.name for scenario in SCENARIOS if scenario.selection == "thorough" and not any(step.needs for step in scenario.steps)]
+SIDE_EFFECTS = ("dead-output", "busy-node")
+"""These are in test_side_effects.py."""
+NEW = [
+    scenario.name
+    for scenario in SCENARIOS
+    if scenario.selection == "thorough" and not any(step.needs for step in scenario.steps) and scenario.name not in SIDE_EFFECTS
+]
 
 
 @pytest.fixture(scope="module")
