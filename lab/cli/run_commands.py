@@ -156,7 +156,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     raise typer.Exit(exit_code_of(*verdicts.values()))
 
 
-@register_command("lab judge runs/20260101T120000Z-cascade", exits=VERDICT_EXIT_CODES, see=("lab why", "lab report"))
+@register_command("lab judge runs/20260101T120000Z-cascade", exits=VERDICT_EXIT_CODES, see=("lab why", "lab report"), verbose=True)
 def judge(run: RunFolderArgument) -> None:
     """Judge a stored run again and write verdict.json.
 

@@ -55,7 +55,10 @@ def fix_shipper(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per opti
 
     The lab edits the config of Fluent Bit, the Collector or Filebeat where you keep it: in the values, the wrapper, the manifests or the
     config file. It runs the original, the patched deployment, and one version without each fix side by side. A fix stays in the patch only
-    if more lines were lost without it, and no patch is offered if a scenario gets worse. This takes one or two shipper tests.
+    if more lines were lost without it, and no patch is offered if a scenario gets worse.
+
+    It also tries to break the patch: with refused connections, status 503, a rejected line, a dead output, and a node with 40 busy pods.
+    `--quick` and `--scenario` leave out the busy node, which takes about ten minutes. `--dry-run` shows the unproven diff.
 
     The result's folder has fix.patch for `git apply`, report.html and summary.md. Your files change only with `--write`.
     """

@@ -16,13 +16,15 @@ class _Stored(BaseModel):
 class Pair(_Stored):
     """Holds the missing lines in one scenario of two deployments that ran side by side, and differ in one fix alone.
 
-    `saturated` says that the machine had no CPU to spare for a while, so that a faster one might have lost less.
+    `saturated` says that the machine had no CPU to spare for a while, so that a faster one might have lost less. `harm_without` names
+    the harm that only the deployment without the fix did.
     """
 
     scenario: str
     missing_with: int
     missing_without: int
     stuck_without: bool = False
+    harm_without: str = ""
     saturated: bool = False
     test: str = ""
 
@@ -62,14 +64,21 @@ class FixResult(_Stored):
         name: the deployment's name.
         command: the command that repeats the fix.
         test: the subfolder with the test in which the original and the patched deployment ran side by side.
+        busy_test: the subfolder with the test in which these two met a busy node, if that is another one.
         original: the original deployment's name in that test.
         patched: the patched deployment's name in that test, or empty if none ran.
         diff: the text of the patch without secrets, or empty if none is offered.
         notes: sentences about the patch, such as that it is a kustomize patch, and why.
         fixes: the fixes that the lab has considered.
-        worse: the scenarios in which the patched deployment lost more than the original.
+        worse: the scenarios in which the patched deployment lost more than the original, or did harm.
         buffer_bytes: the smallest limit of a buffer that the patch adds, or 0.
         rate_bytes_per_s: the rate of records on one node for which the result states the longest outage.
+        outage_s: the longest outage through which the patched deployment keeps its lines at that rate, if there is a known limit.
+        outage_limit: a clause that says what happens after that time.
+        version_note: a sentence that names the version that the patch needs, unless the image's tag and the test show that it fits.
+        untested: the edits that the lab has left out of the patch, because no test line passes them.
+        has_cpu_limit: whether the shipper's container has a CPU limit, or None if the input does not say.
+        edge_command: the command that tests the return in the cascade, unless the container has a CPU limit.
         written: whether the user's files were changed.
     """
 
@@ -79,6 +88,7 @@ class FixResult(_Stored):
     name: str
     command: str
     test: str
+    busy_test: str = ""
     original: str
     patched: str = ""
     diff: str = ""
@@ -87,4 +97,10 @@ class FixResult(_Stored):
     worse: tuple[str, ...] = ()
     buffer_bytes: int = 0
     rate_bytes_per_s: int = 100_000
+    outage_s: float | None = None
+    outage_limit: str = ""
+    version_note: str = ""
+    untested: tuple[str, ...] = ()
+    has_cpu_limit: bool | None = None
+    edge_command: str = ""
     written: bool = False

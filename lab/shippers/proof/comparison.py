@@ -8,6 +8,7 @@ from pydantic import ValidationError
 from lab.core.errors import Refused
 from lab.core.stored import open_stored
 from lab.shippers.fixes.results import RESULT_FILE, FixResult
+from lab.shippers.proof.pairs import with_busy_node
 from lab.shippers.results import ShipperTest
 from lab.shippers.scorecard.history import read_shipper_test
 from lab.shippers.scorecard.judge import ShipperVerdict, judge_shipper_test
@@ -24,12 +25,14 @@ class Comparison:
         result: the content of that file.
         test: the deciding test, or None if the result names none.
         sides: the verdict on the original deployment and, if it ran, on the patched one. They are named `original` and `patched`.
+        busy_test: the test on a busy node, if it is another one. The verdicts include it.
     """
 
     folder: Path
     result: FixResult
     test: ShipperTest | None = None
     sides: tuple[ShipperVerdict, ...] = ()
+    busy_test: ShipperTest | None = None
 
     @property
     def has_patch(self) -> bool:
@@ -70,9 +73,17 @@ def read_comparison(folder: Path) -> Comparison:
     result = read_result(folder)
     if not result.test:
         return Comparison(folder, result)
-    test = read_shipper_test(folder / result.test)
+    test, sides = _read_sides(folder, result, result.test)
+    if not result.busy_test:
+        return Comparison(folder, result, test, sides)
+    busy_test, busy_sides = _read_sides(folder, result, result.busy_test)
+    return Comparison(folder, result, test, tuple(map(with_busy_node, sides, busy_sides)), busy_test)
+
+
+def _read_sides(folder: Path, result: FixResult, subfolder: str) -> tuple[ShipperTest, tuple[ShipperVerdict, ...]]:
+    test = read_shipper_test(folder / subfolder)
     verdicts = {shipper.name: shipper for shipper in judge_shipper_test(test).shippers}
     names = {"original": result.original, **({"patched": result.patched} if result.patched else {})}
     if missing := [name for name in names.values() if name not in verdicts]:
-        raise Refused(f"read {folder / RESULT_FILE}", f"its test {result.test} has no shipper {missing[0]}", _NEXT_STEP)
-    return Comparison(folder, result, test, tuple(verdicts[name].model_copy(update={"name": side}) for side, name in names.items()))
+        raise Refused(f"read {folder / RESULT_FILE}", f"its test {subfolder} has no shipper {missing[0]}", _NEXT_STEP)
+    return test, tuple(verdicts[name].model_copy(update={"name": side}) for side, name in names.items())

@@ -12,9 +12,9 @@ def render_fix_markdown(comparison: Comparison) -> str:
     lines = [f"## Shipper fix: {wording.OUTCOME_TITLES[result.outcome].lower()}", "", f"Result: {with_code(wording.summarize(comparison))}"]
     if comparison.has_patch:
         lines += ["", "### The patch", "", *code_block("\n".join(line for _, line in diff_lines(result.diff)), "diff")]
-        lines += ["", f"About this patch: {' '.join(map(with_code, wording.patch_sentences(comparison)))}"]
-    if command := wording.apply_command(comparison):
-        lines += ["", *code_block(command, "sh")]
+        lines += ["", *(f"- **Note:** {with_code(sentence)}" for sentence in wording.patch_sentences(comparison))]
+    if commands := wording.next_commands(comparison):
+        lines += ["", *code_block("\n".join(commands), "sh")]
     if comparison.sides:
         lines += ["", "### Scorecard", "", *scenario_rows(comparison.sides), *cost_rows(comparison.sides)]
     for heading, entries in wording.sections(comparison).items():

@@ -1,5 +1,7 @@
 """Renders the page that compares a patched deployment with its original."""
 
+from collections.abc import Mapping
+from typing import Any
 from urllib.parse import quote
 
 from lab.report.template import render_template
@@ -13,8 +15,8 @@ from lab.shippers.scorecard.wording import COST_TITLES
 
 def render_fix_page(comparison: Comparison) -> str:
     """Render the page deterministically. It links to the report of each test that the result names."""
-    result, test = comparison.result, comparison.test
-    tests = dict.fromkeys([result.test, *(pair.test for fix in result.fixes for pair in fix.pairs)])
+    result = comparison.result
+    tests = dict.fromkeys([result.test, result.busy_test, *(pair.test for fix in result.fixes for pair in fix.pairs)])
     reports = {name: f"./{quote(name)}/report.html" for name in tests if name}
     return render_template(
         "fix.html.j2",
@@ -23,7 +25,21 @@ def render_fix_page(comparison: Comparison) -> str:
         wording=wording,
         exit_code=EXIT_CODES[result.outcome],
         diff=list(diff_lines(result.diff)),
-        rows=scorecard_rows(test, comparison.sides, charts_page=reports[result.test]) if test else [],
+        rows=_rows(comparison, reports),
         cost_titles=COST_TITLES,
         reports=reports,
     )
+
+
+def _rows(comparison: Comparison, reports: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Return the rows of both tests, each with a link to its own charts."""
+    rows: dict[str, dict[str, Any]] = {}
+    for name, test in ((comparison.result.test, comparison.test), (comparison.result.busy_test, comparison.busy_test)):
+        if test is None:
+            continue
+        by_name = [{one.scenario: one for one in side.scenarios} for side in comparison.sides]
+        own = [[verdicts[one.name] for one in test.plan.scenarios] for verdicts in by_name]
+        sides = [side.model_copy(update={"scenarios": verdicts}) for side, verdicts in zip(comparison.sides, own, strict=True)]
+        for row in scorecard_rows(test, sides, charts_page=reports[name]):
+            rows.setdefault(row["scenario"].name, row)
+    return list(rows.values())

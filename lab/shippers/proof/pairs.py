@@ -5,10 +5,17 @@ from dataclasses import dataclass, field
 
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.results import FixOutcome, Pair
-from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict
+from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict, worst_outcome
 
 LOSS_RATIO_MIN, LOSS_LINES_MIN = 1.25, 25
 """If both versions lose lines, one has lost more only above this ratio and by this many lines. The time that a restart takes varies."""
+REPEATS_MIN = 3
+"""A patch does harm if the lines around a rejected one arrive again this often, and at most once from the original.
+
+Pauses that double allow no more in a minute, even if the retries never end.
+"""
+COMPARED_SCENARIO = "field-changes-type"
+"""No setting saves the lines that the server rejects here. The proof accepts their loss, but not that a patch loses more."""
 ORIGINAL, PATCHED = "original", "patched"
 
 Versions = Mapping[str, frozenset[str]]
@@ -20,7 +27,7 @@ class Evidence:
     """Collects what the tests have shown about each fix, by its name.
 
     Args:
-        pairs: the scenarios that lost more without it.
+        pairs: the scenarios that lost more without it, or in which it ended a harm.
         harm: the scenarios that are worse than the original in every version with it, and not in one that lacks it alone.
     """
 
@@ -71,12 +78,26 @@ def best_version(card: Scorecard, versions: Versions, evidence: Evidence) -> str
 
 
 def worse_scenarios(patched: ShipperVerdict, original: ShipperVerdict) -> list[str]:
-    """Return the scenarios in which the patched version loses more than the original, or fails although the original passes."""
-    return [
-        new.scenario
-        for new, old in zip(patched.scenarios, original.scenarios, strict=True)
-        if new.outcome == "failed" and (old.outcome == "passed" or _loses_more(new, old))
-    ]
+    """Return the scenarios in which the patched version loses more than the original, does new harm, or fails where that passes."""
+    return [new.scenario for new, old in zip(patched.scenarios, original.scenarios, strict=True) if _is_worse(new, old)]
+
+
+def _is_worse(new: ScenarioVerdict, old: ScenarioVerdict) -> bool:
+    if new.outcome == "accepted":
+        return new.scenario == COMPARED_SCENARIO and _loses_more(new, old)
+    if old.happened and old.repeats <= 1 and new.repeats >= REPEATS_MIN:
+        return True
+    return new.outcome == "failed" and (old.outcome == "passed" or _loses_more(new, old) or _only_harms(new, old))
+
+
+def with_busy_node(verdict: ShipperVerdict, busy: ShipperVerdict) -> ShipperVerdict:
+    """Return a version's verdict with the scenarios that only its test on a busy node has, and with the higher cost of the two tests."""
+    known = {one.scenario for one in verdict.scenarios}
+    added = [one for one in busy.scenarios if one.scenario not in known]
+    peaks = {one.name: one for one in busy.cost if one.value is not None}
+    cost = [peak if (peak := peaks.get(one.name)) and (peak.value or 0) > (one.value or 0) else one for one in verdict.cost]
+    outcomes = [verdict.outcome, *(one.outcome for one in added), *(one.outcome for one in cost if one.outcome != "passed")]
+    return verdict.model_copy(update={"scenarios": [*verdict.scenarios, *added], "cost": cost, "outcome": worst_outcome(outcomes)})
 
 
 def judge_patch(patched: ShipperVerdict, original: ShipperVerdict) -> tuple[FixOutcome, str]:
@@ -110,9 +131,21 @@ def _differing_in(fix: str, versions: Versions) -> Iterator[tuple[str, str]]:
 def _pairs(test: str, fix: Fix, with_it: ShipperVerdict, without: ShipperVerdict) -> Iterator[Pair]:
     for better, worse in zip(with_it.scenarios, without.scenarios, strict=True):
         is_claimed = (worse.copy_of or worse.scenario) in fix.scenarios
-        if is_claimed and better.count and worse.count and better.happened and worse.happened and _loses_more(worse, better):
-            missing = {"missing_with": better.count.missing, "missing_without": worse.count.missing}
-            yield Pair(scenario=worse.scenario, stuck_without=worse.count.stuck, saturated=worse.outcome == "unknown", test=test, **missing)
+        is_better = _loses_more(worse, better) or _only_harms(worse, better)
+        if is_claimed and is_better and better.count and worse.count and better.happened and worse.happened:
+            yield Pair(
+                scenario=worse.scenario,
+                missing_with=better.count.missing,
+                missing_without=worse.count.missing,
+                stuck_without=worse.count.stuck,
+                harm_without="" if better.harm else worse.harm,
+                saturated=worse.outcome == "unknown",
+                test=test,
+            )
+
+
+def _only_harms(one: ScenarioVerdict, other: ScenarioVerdict) -> bool:
+    return bool(one.harm) and not other.harm
 
 
 def _loses_more(one: ScenarioVerdict, other: ScenarioVerdict) -> bool:

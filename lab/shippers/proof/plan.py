@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from lab.backends import shipper_input
+from lab.core import screen
 from lab.core.errors import Refused
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import LabConsole
@@ -16,16 +17,21 @@ from lab.logs.load import adapt_draft
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.fixes.config import copy_draft, read_config
 from lab.shippers.fixes.copies import separate_copy
-from lab.shippers.fixes.edits import Fix, edits_of
+from lab.shippers.fixes.edits import Fix, edits_of, untested_of
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.patch import Patch, make_patch
 from lab.shippers.fixes.rules.table import find_fixes
+from lab.shippers.fixes.versions import version_note
 from lab.shippers.planning.plan import PlannedTest, plan_deployments
-from lab.shippers.planning.scenario_selection import select_scenarios
-from lab.shippers.proof.pairs import Versions, first_versions
+from lab.shippers.planning.scenario_selection import ScenarioSelection, select_scenarios
+from lab.shippers.proof.pairs import COMPARED_SCENARIO, ORIGINAL, Versions, first_versions
 from lab.shippers.proof.request import FixRequest
-from lab.shippers.scenarios.table import SCENARIOS
+from lab.shippers.proof.terminal import diff_text
+from lab.shippers.scenarios.table import BUSY_NODE, HARM_SCENARIOS, SCENARIOS, find_scenarios
 from lab.shippers.scorecard.stored import judge_folder
+
+PLAN_LINES = 24
+"""The rest of the screen is for the fixes to try."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +43,7 @@ class FixPlan:
         draft: the input as the user wrote it.
         original: the input as `lab shipper test` would install it.
         fixes: the fixes against losses in the chosen scenarios, or in those that the stored test has failed.
+        selection: the scenarios in which all versions run.
         stored_name: the deployment's name in the stored test.
         helm: returns the path of helm.
         kubectl: returns the path of kubectl.
@@ -46,6 +53,7 @@ class FixPlan:
     draft: Draft
     original: Deployment
     fixes: Sequence[Fix]
+    selection: ScenarioSelection
     stored_name: str
     helm: FindProgram
     kubectl: FindProgram
@@ -60,6 +68,24 @@ class FixPlan:
         """Return the command that repeats the fix, without secrets."""
         return self.original.redact(self.request.command())
 
+    @property
+    def has_busy_test(self) -> bool:
+        """Return whether a patch meets a busy node in a test of its own. Many versions there would use up a small machine."""
+        test = self.request.test
+        is_short = test.quick or (test.scenarios and not test.thorough and not self.request.stored)
+        return not is_short and BUSY_NODE not in self.selection.scenarios
+
+    def has_cpu_limit(self) -> bool | None:
+        """Return whether the shipper's container has a CPU limit, or None if the input has no pod."""
+        resources = read_config(self.draft, self.request.source).container.spec.get("resources") or {}
+        return None if self.draft.kind == "config" else bool((resources.get("limits") or {}).get("cpu"))
+
+    def version_note(self, fixes: Sequence[Fix]) -> str:
+        """Return a sentence with the version that these fixes need, unless the lab runs the version that the user deploys."""
+        config = read_config(self.draft, self.request.source)
+        image = self.request.source.image or config.image or self.original.images[0]
+        return version_note(config, fixes, self.original.stand_in_images.get(image, image))
+
     def patch(self, fixes: Sequence[Fix]) -> Patch:
         """Return the patch with these fixes.
 
@@ -71,6 +97,11 @@ class FixPlan:
             raise Refused(f"patch {self.draft.label}", "it has changed since the tests began", "run the command again")
         return make_patch(source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl)
 
+    def busy_test_of(self, name: str, fixes: frozenset[str]) -> PlannedTest:
+        """Return the test in which the original and the version with these fixes meet a busy node."""
+        selection = replace(self.selection, scenarios=[replace(BUSY_NODE, decided_by=name)], named=())
+        return replace(self, selection=selection).test_of({ORIGINAL: frozenset(), name: fixes})
+
     def test_of(self, versions: Versions) -> PlannedTest:
         """Return the test that runs these versions side by side."""
         source, stand_ins, deployments = self.request.source, self.original.stand_in_images, []
@@ -80,7 +111,7 @@ class FixPlan:
             copy = self._adapt(separate_copy(edited, source, name))
             deployments.append(replace(copy, substitutions=tuple(dict.fromkeys([*copy.substitutions, *notes])), stand_in_images=stand_ins))
         request = replace(self.request.test, inputs=[source] * len(versions))
-        return replace(plan_deployments(request, deployments, select_scenarios(request)), command=self.command)
+        return replace(plan_deployments(request, deployments, self.selection), command=self.command)
 
     def _adapt(self, draft: Draft) -> Deployment:
         return adapt_draft(copy_draft(draft), self.request.source, writers=self.request.test.writers)
@@ -101,20 +132,53 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     stored_name, failed = "", None
     if request.stored:
         request, stored_name, failed = _reuse(request, original)
-    test = plan_deployments(request.test, [original], select_scenarios(request.test))
+    found = find_fixes(read_config(draft, source), request.choices(), writers=request.test.writers, empty_dir=request.empty_dir)
+    selection = _select(request, original, found) if failed is None or failed else select_scenarios(request.test)
+    test = plan_deployments(request.test, [original], selection)
     wanted = {one.copy_of or one.name for scenarios in test.rounds for one in scenarios} - set(test.accepted)
     wanted = wanted if failed is None else wanted & failed
-    found = find_fixes(read_config(draft, source), request.choices(), writers=request.test.writers, empty_dir=request.empty_dir)
     fixes = [fix for fix in found if wanted & set(fix.scenarios)]
-    console.line(*test.lines(console), *(original.redact(_describe(fix, request)) for fix in fixes))
+    console.line(*test.lines(console, PLAN_LINES))
+    console.text(*(original.redact(_describe(fix, request)) for fix in fixes), hang=13)
     (original,), lines = shipper_input.with_checked_images([original], dry_run=dry_run)
-    plan = FixPlan(request, draft, original, fixes, stored_name, helm, kubectl)
-    if plan.candidates:
-        lines += [f"{'Patch':<13}{original.redact(note)}" for note in plan.patch(plan.candidates).notes]
+    plan = FixPlan(request, draft, original, fixes, selection, stored_name, helm, kubectl)
+    patch = plan.patch(plan.candidates) if plan.candidates else None
+    if patch and plan.has_busy_test:
+        lines.append(f"{'Last test':<13}{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s), with the original and the patch")
+    lines += [f"{'Patch':<13}{original.redact(note)}" for note in (patch.notes if patch else ())]
     plan.test_of(first_versions(plan.candidates))
-    for line in lines:
-        console.line(line)
+    console.text(*lines, hang=13)
+    if dry_run:
+        _print_unproven(plan, patch, console)
     return plan
+
+
+def _select(request: FixRequest, original: Deployment, fixes: Sequence[Fix]) -> ScenarioSelection:
+    """Return the chosen scenarios together with those in which a patch can do harm."""
+    chosen, added = select_scenarios(request.test), find_scenarios(HARM_SCENARIOS)
+    accepted = [*chosen.accepted, *find_scenarios(["dead-output"] if "block-outputs" in request.choices() else [])]
+    (compared,) = find_scenarios([COMPARED_SCENARIO])
+    has_retries = any(fix.name == "endless-retries" and fix.edits for fix in fixes)
+    if has_retries and compared not in chosen.scenarios and not compared.why_not_applicable(original):
+        added.append(compared)
+        accepted.append(compared)
+    scenarios = [one for one in chosen.scenarios if one != BUSY_NODE or one in chosen.named]
+    return replace(chosen, scenarios=[*scenarios, *(one for one in added if one not in scenarios)], accepted=accepted)
+
+
+def _print_unproven(plan: FixPlan, patch: Patch | None, console: LabConsole) -> None:
+    """Print the diff with all fixes that the tests would try."""
+    if patch is None:
+        console.text("", "There is no patch to try: the lab knows no allowed setting that this config lacks for these scenarios.")
+        return
+    console.line("", "Unproven patch, with all fixes to try:")
+    for pieces in diff_text(patch.shown_diff(plan.original.secrets)):
+        console.styled_line(pieces)
+    if untested := untested_of(plan.candidates):
+        console.text("", "Untested edits, which are not in the patch:", *(f"  {plan.original.redact(edit)}" for edit in untested))
+    console.text("", *filter(None, [plan.version_note(plan.candidates)]))
+    console.text("This patch is unproven. The tests keep only the fixes that prevent a loss and do no harm.")
+    console.line("Next:", *screen.wrap_command(plan.command, "  ", console.columns))
 
 
 def _describe(fix: Fix, request: FixRequest) -> str:
@@ -126,7 +190,10 @@ def _describe(fix: Fix, request: FixRequest) -> str:
 
 
 def _reuse(request: FixRequest, original: Deployment) -> tuple[FixRequest, str, set[str]]:
-    """Return the request with the stored test's scenarios, the deployment's name there, and the scenarios that it has not passed."""
+    """Return the request with the stored test's scenarios, the deployment's name there, and the scenarios that it has not passed.
+
+    There are none of these if it has passed all that it ran, and the request asks for no others.
+    """
     assert request.stored is not None
     _, test, card = judge_folder(request.stored)
     name = next((shipper.name for shipper in test.plan.shippers if shipper.digest == original.digest), None)
@@ -135,12 +202,12 @@ def _reuse(request: FixRequest, original: Deployment) -> tuple[FixRequest, str, 
         raise Refused(f"reuse {request.stored}", cause, "give the same input as then, or leave --from out")
     own = request.test
     if not (own.scenarios or own.quick or own.thorough):
-        built_in = {scenario.name for scenario in SCENARIOS}
+        built_in = {scenario.name for scenario in SCENARIOS if scenario != BUSY_NODE}
         names = list(dict.fromkeys(one.original for one in test.plan.scenarios if one.round and one.original in built_in))
         accept = own.accept or [one for one in test.plan.accepted if one in built_in]
         request = replace(request, test=replace(own, scenarios=names, accept=accept))
     verdicts = next(shipper.scenarios for shipper in card.shippers if shipper.name == name)
-    passed = {one.copy_of or one.scenario for one in verdicts} - {
-        one.copy_of or one.scenario for one in verdicts if one.outcome in ("failed", "unknown")
-    }
-    return request, name, {scenario.name for scenario in SCENARIOS} - passed
+    failed = {one.copy_of or one.scenario for one in verdicts if one.outcome in ("failed", "unknown")}
+    passed = {one.copy_of or one.scenario for one in verdicts} - failed
+    has_others = bool(own.scenarios or own.quick or own.thorough)
+    return request, name, {scenario.name for scenario in SCENARIOS} - passed if failed or has_others else set()

@@ -11,26 +11,30 @@ from lab.core.files import write_atomically
 from lab.core.formatting import pluralize
 from lab.live.console import LabConsole
 from lab.runner.folder import run_folder
-from lab.shippers.fixes.edits import Fix
+from lab.shippers.fixes.edits import Fix, longest_outage, untested_of
 from lab.shippers.fixes.patches.patch import Patch, write_patch
 from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult, TriedFix
+from lab.shippers.planning.plan import PlannedTest
+from lab.shippers.proof.edge_command import edge_command
 from lab.shippers.proof.pairs import (
     ORIGINAL,
     Evidence,
-    Versions,
     best_version,
     first_versions,
     judge_patch,
     second_versions,
+    with_busy_node,
     worse_scenarios,
 )
 from lab.shippers.proof.plan import FixPlan
 from lab.shippers.run import on_kind as shipper_test
-from lab.shippers.scorecard.judge import Scorecard
+from lab.shippers.scenarios.table import BUSY_NODE
+from lab.shippers.scorecard.judge import Scorecard, ShipperVerdict
 from lab.shippers.scorecard.stored import judge_folder
 
 FOLDER_NAME = "shipper-fix"
-FIRST_TEST, SECOND_TEST = "test-1", "test-2"
+FIRST_TEST, SECOND_TEST, BUSY_TEST = "test-1", "test-2", "test-busy"
+_WITH_PATCH = ("fixed", "partly fixed")
 
 
 def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
@@ -43,7 +47,7 @@ def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
         if plan.request.stored and not plan.candidates:
             shutil.copytree(plan.request.stored, folder / FIRST_TEST)
             card = judge_folder(folder / FIRST_TEST).scorecard
-            result = _result(plan, FIRST_TEST, card, (plan.stored_name, plan.stored_name), _tried(plan, frozenset(), Evidence()))
+            result = _result(plan, FIRST_TEST, _sides(card, plan.stored_name, plan.stored_name), _tried(plan, frozenset(), Evidence()))
         else:
             result = _prove(plan, folder, console)
         write_atomically(folder / RESULT_FILE, result.model_dump_json(indent=2) + "\n")
@@ -52,9 +56,9 @@ def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
 
 def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     evidence, test, versions = Evidence(), FIRST_TEST, first_versions(plan.candidates)
-    card = _run_test(plan, versions, folder / test, console)
+    card = _run_test(plan.test_of(versions), folder / test, console)
     evidence.add(test, card, versions, plan.candidates)
-    original, first = card.shippers[0], next(one for one in card.shippers if one.name == best_version(card, versions, evidence))
+    original, first = _sides(card, ORIGINAL, best_version(card, versions, evidence))
     unexplained = worse_scenarios(first, original)
     uncertain = [one.scenario for one in first.scenarios if one.outcome == "unknown"]
     # The patch must itself have run beside the original. A fix can also look needless because another one has the same effect.
@@ -63,11 +67,17 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     if (is_doubtful or has_unproven) and len(second := second_versions(plan.candidates, evidence)) > 1:
         console.line("", "The first test has not proven a patch, so a second one runs the fixes that helped.")
         test, versions = SECOND_TEST, second
-        card = _run_test(plan, versions, folder / test, console)
+        card = _run_test(plan.test_of(versions), folder / test, console)
         evidence.add(test, card, versions, plan.candidates)
     best = best_version(card, versions, evidence)
-    result = _result(plan, test, card, (ORIGINAL, best), _tried(plan, versions[best], evidence))
-    if result.outcome not in ("fixed", "partly fixed"):
+    sides, tried = _sides(card, ORIGINAL, best), _tried(plan, versions[best], evidence)
+    result = _result(plan, test, sides, tried)
+    if result.outcome in _WITH_PATCH and plan.has_busy_test:
+        console.line("", "The patch has prevented losses. A last test checks that it does not hang a busy node.")
+        busy = _run_test(plan.busy_test_of(best, versions[best]), folder / BUSY_TEST, console)
+        sides = tuple(map(with_busy_node, sides, _sides(busy, ORIGINAL, best)))
+        result = _result(plan, test, sides, tried).model_copy(update={"busy_test": BUSY_TEST})
+    if result.outcome not in _WITH_PATCH:
         return result
     fixes = [fix for fix in plan.candidates if fix.name in versions[best]]
     patch = plan.patch(fixes)
@@ -77,20 +87,28 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
         f"In {FIRST_TEST}, {name} was worse with these fixes. That did not repeat, so it may be a matter of timing." for name in unexplained
     ]
     notes += [f"In {FIRST_TEST}, the result of {name} was unknown with these fixes; its report says why." for name in uncertain]
-    if card.untried:
-        notes.append(f"The patch is not tested in {pluralize(len(card.untried), 'scenario')} that `--thorough` also runs.")
+    if untried := [one for one in plan.selection.untried([plan.original]) if one != BUSY_NODE or not result.busy_test]:
+        busy_node = f", among them {BUSY_NODE.name}" if BUSY_NODE in untried else ""
+        notes.append(f"The patch is not tested in {pluralize(len(untried), 'scenario')} that `--thorough` also runs{busy_node}.")
+    has_cpu_limit, outage = plan.has_cpu_limit(), longest_outage(fixes, result.rate_bytes_per_s)
     update = {
         "diff": patch.shown_diff(plan.original.secrets),
         "buffer_bytes": min((fix.buffer_bytes for fix in fixes if fix.buffer_bytes), default=0),
+        "outage_s": outage.seconds if outage else None,
+        "outage_limit": outage.reason if outage else "",
+        "version_note": plan.version_note(fixes),
+        "untested": tuple(map(plan.original.redact, untested_of(fixes))),
+        "has_cpu_limit": has_cpu_limit,
+        "edge_command": "" if has_cpu_limit else edge_command(plan.request.source, plan.original, patch),
         "written": plan.request.write and _write(patch, console),
         "notes": tuple(map(plan.original.redact, notes)),
     }
     return result.model_copy(update=update)
 
 
-def _run_test(plan: FixPlan, versions: Versions, folder: Path, console: LabConsole) -> Scorecard:
-    console.line(f"{'Versions':<13}{', '.join(versions)}")
-    outcome = shipper_test.execute(plan.test_of(versions), folder, console, live_page=True)
+def _run_test(test: PlannedTest, folder: Path, console: LabConsole) -> Scorecard:
+    console.text(f"{'Versions':<13}{', '.join(one.name for one in test.deployments)}", hang=13)
+    outcome = shipper_test.execute(test, folder, console, live_page=True)
     if outcome.error:
         raise outcome.error
     judged = judge_folder(folder)
@@ -98,8 +116,12 @@ def _run_test(plan: FixPlan, versions: Versions, folder: Path, console: LabConso
     return judged.scorecard
 
 
-def _result(plan: FixPlan, test: str, card: Scorecard, names: tuple[str, str], tried: Sequence[TriedFix]) -> FixResult:
-    original, patched = (next(shipper for shipper in card.shippers if shipper.name == name) for name in names)
+def _sides(card: Scorecard, *names: str) -> tuple[ShipperVerdict, ...]:
+    return tuple(next(shipper for shipper in card.shippers if shipper.name == name) for name in names)
+
+
+def _result(plan: FixPlan, test: str, sides: Sequence[ShipperVerdict], tried: Sequence[TriedFix]) -> FixResult:
+    original, patched = sides
     outcome, reason = judge_patch(patched, original)
     return FixResult(
         outcome=outcome,

@@ -50,7 +50,7 @@ class JudgedFix(StoredResult):
         yield "summary.md", render_fix_markdown(self.comparison)
 
     def print_result(self, console: LabConsole) -> None:
-        for pieces in fix_lines(self.comparison):
+        for pieces in fix_lines(self.comparison, console.columns, verbose=console.verbose):
             console.styled_line(pieces)
 
     def print_paths(self, console: LabConsole) -> None:

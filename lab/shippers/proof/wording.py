@@ -1,5 +1,6 @@
 """Words the result of `lab shipper fix`, so that the terminal, the summary and the page say the same. Code stands between backticks."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -7,6 +8,7 @@ from lab.core.formatting import NBSP, join_with_and, number, pluralize
 from lab.shippers.fixes.edits import describe_choices
 from lab.shippers.fixes.results import PATCH_FILE, FixOutcome, Pair, TriedFix
 from lab.shippers.proof.comparison import Comparison
+from lab.shippers.proof.return_cost import ReturnCost, measure_return
 from lab.shippers.scorecard.judge import Outcome, ScenarioVerdict, ShipperVerdict
 from lab.shippers.scorecard.wording import describe_loss, describe_shipper, shell_path, short_result
 
@@ -49,24 +51,78 @@ def summarize(comparison: Comparison) -> str:
     return f"{sentence} {result.reason}".rstrip()
 
 
-def apply_command(comparison: Comparison) -> str:
-    """Return the command that applies the patch, or an empty text if there is nothing to apply."""
-    return f"git apply {shell_path(comparison.folder / PATCH_FILE)}" if comparison.has_patch and not comparison.result.written else ""
+def next_commands(comparison: Comparison) -> list[str]:
+    """Return the commands that apply the patch, test its return in the cascade, and try the fixes that need the user's consent."""
+    result, commands = comparison.result, []
+    if comparison.has_patch:
+        commands += [] if result.written else [f"git apply {shell_path(comparison.folder / PATCH_FILE)}"]
+        commands += [result.edge_command] if result.edge_command else []
+    if choices := dict.fromkeys(choice for fix in _needing_consent(comparison) for choice in fix.choices):
+        commands.append(f"{result.command} --allow {shlex.quote(','.join(choices))}")
+    return commands
 
 
 def patch_sentences(comparison: Comparison) -> Iterator[str]:
-    """Yield what to know about an offered patch. The last sentence leads to `apply_command`, if there is one."""
+    """Yield what to know about an offered patch, with the most important first."""
+    if not comparison.has_patch:
+        return
     result = comparison.result
+    if result.written:
+        yield "The lab has written the patch to your files."
+    yield from filter(None, [result.version_note])
+    yield from _return_sentences(comparison)
+    if result.outage_s is not None:
+        yield f"It keeps the lines of an outage of about {_duration(result.outage_s)}. Then {result.outage_limit}."
+    elif result.buffer_bytes > 0 and result.rate_bytes_per_s > 0:
+        rate = f"at {number(result.rate_bytes_per_s, 'B/s')} on one node"
+        full_s = result.buffer_bytes / result.rate_bytes_per_s
+        yield f"Its buffer of {number(result.buffer_bytes, 'B')} is full after an outage of about {_duration(full_s)}, {rate}."
+    if result.untested:
+        yield f"The patch leaves out {pluralize(len(result.untested), 'untested edit')}, which the report lists."
     yield from result.notes
-    if result.buffer_bytes > 0 and result.rate_bytes_per_s > 0:
-        yield (
-            f"A buffer of {number(result.buffer_bytes, 'B')} holds an outage of about "
-            f"{_duration(result.buffer_bytes / result.rate_bytes_per_s)}, "
-            f"at {number(result.rate_bytes_per_s, 'B')} of records a second on one node."
-        )
+    yield from obstacles(comparison)
     if "***" in result.diff:
         yield f"The diff here has `***` in place of secrets, and {PATCH_FILE} has the real text."
-    yield "The lab has written the patch to your files." if result.written else "Your files are unchanged. To apply the patch, run:"
+
+
+def obstacles(comparison: Comparison) -> Iterator[str]:
+    """Yield why the patch lacks a fix that could help."""
+    yield from (_describe_harm(fix) for fix in comparison.result.fixes if fix.state == "harmful")
+    for fix in _needing_consent(comparison):
+        yield " ".join([_describe_consent(fix), *describe_choices(fix.choices)])
+
+
+def _needing_consent(comparison: Comparison) -> list[TriedFix]:
+    failed = {one.copy_of or one.scenario for one in comparison.kept.scenarios if one.outcome == "failed"} if comparison.kept else set()
+    return [fix for fix in comparison.result.fixes if fix.state == "not allowed" and failed & set(fix.scenarios)]
+
+
+def _describe_consent(fix: TriedFix) -> str:
+    return f"The fix {fix.name} needs `{' '.join(f'--allow {choice}' for choice in fix.choices)}`."
+
+
+def _return_sentences(comparison: Comparison) -> Iterator[str]:
+    result = comparison.result
+    if comparison.test and (cost := measure_return(comparison.test, result.original, result.patched)):
+        burst = f"{number(cost.patched_cores, 'cores')} with the patch, and {number(cost.original_cores)} without it"
+        yield f"When the destination returned in {cost.scenario}, the CPU burst was {burst}. {_burst_length(cost, result.rate_bytes_per_s)}"
+    else:
+        yield "The CPU burst at the destination's return was not measured."
+    if result.edge_command:
+        limit = "A config file sets no CPU limit" if result.has_cpu_limit is None else "The container has no CPU limit"
+        is_own = bool(comparison.test and comparison.test.plan.shippers[0].topics)
+        tested = "that" if is_own else "that only with Kafka, so its command below runs a hardened stock config"
+        yield f"{limit}, so the burst can starve its node. `lab edge` tests {tested}."
+
+
+def _burst_length(cost: ReturnCost, rate_bytes_per_s: int) -> str:
+    if cost.lines_per_s is None:
+        return "To estimate its length, the lab needs the scenario backlog."
+    outage = f"After an hour's outage at {number(rate_bytes_per_s, 'B/s')}"
+    speed = f"at the {float(f'{cost.lines_per_s:.2g}'):,.0f} lines a second measured here"
+    if (burst_s := cost.burst_s(rate_bytes_per_s)) is None:
+        return f"{outage}, it would never catch up {speed}."
+    return f"{outage}, it would last about {_duration(burst_s)}, {speed}."
 
 
 def _duration(time_s: float) -> str:
@@ -86,6 +142,7 @@ def sections(comparison: Comparison) -> dict[str, list[Entry]]:
             for fix in fixes
             if fix.state == "offered"
         ],
+        "Untested edits, which are not in the patch": [Entry(edit, []) for edit in comparison.result.untested],
         "Fixes that did harm": [Entry(fix.name, [fix.cause, _describe_harm(fix)]) for fix in fixes if fix.state == "harmful"],
         "Fixes that were not needed": [
             Entry(fix.name, [fix.cause, "No scenario lost more without this fix."]) for fix in fixes if fix.state == "not needed"
@@ -101,14 +158,15 @@ def _verdicts_of(scenario: str, side: ShipperVerdict) -> list[ScenarioVerdict]:
 
 def _worse(scenario: str, sides: Sequence[ShipperVerdict]) -> Entry:
     results = {side.name.capitalize(): "; ".join(map(short_result, _verdicts_of(scenario, side))) for side in sides}
-    return Entry(scenario, [f"{name}: {text}." for name, text in results.items() if text])
+    observed = [verdict.evidence for side in sides[1:] for verdict in _verdicts_of(scenario, side) if verdict.harm or verdict.repeats]
+    return Entry(scenario, [*(f"{name}: {text}." for name, text in results.items() if text), *observed])
 
 
 def _remaining_losses(comparison: Comparison) -> Iterator[Entry]:
     if (kept := comparison.kept) is None:
         return
-    for scenario in dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in kept.scenarios if verdict.is_loss):
-        losses = [verdict for verdict in _verdicts_of(scenario, kept) if verdict.is_loss]
+    for scenario in dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in kept.scenarios if verdict.is_loss or verdict.harm):
+        losses = [verdict for verdict in _verdicts_of(scenario, kept) if verdict.is_loss or verdict.harm]
         worst = max(losses, key=lambda verdict: verdict.count.missing if verdict.count else 0)
         title = ", ".join(filter(None, [f"{scenario}: {short_result(worst)}", describe_loss(worst)]))
         fixes = [fix for fix in comparison.result.fixes if scenario in fix.scenarios]
@@ -120,8 +178,7 @@ def _remedies(fixes: Sequence[TriedFix], comparison: Comparison) -> Iterator[str
     open_fixes = [fix for fix in fixes if fix.state in ("not allowed", "no setting")]
     for fix in open_fixes:
         if fix.state == "not allowed":
-            options = " ".join(f"--allow {choice}" for choice in fix.choices)
-            yield " ".join([fix.cause, f"The fix {fix.name} needs `{options}`.", *describe_choices(fix.choices), fix.note]).rstrip()
+            yield " ".join([fix.cause, _describe_consent(fix), *describe_choices(fix.choices), fix.note]).rstrip()
         else:
             yield " ".join(["No setting that the lab can change prevents this.", *_explain(fix)])
     yield from (_describe_harm(fix) for fix in fixes if fix.state == "harmful")
@@ -141,6 +198,7 @@ def _describe_harm(fix: TriedFix) -> str:
 
 def _describe_pair(pair: Pair) -> str:
     stuck = ", where the shipper was stuck" if pair.stuck_without else ""
+    stuck += f", where it also found {pair.harm_without}" if pair.harm_without else ""
     counts = f"{pluralize(pair.missing_with, 'missing line')} with this fix, and {pair.missing_without:,} without it{stuck}"
     busy = " Both ran on a machine that had no CPU to spare for a while." if pair.saturated else ""
     return f"In {pair.scenario}{f' ({pair.test})' if pair.test else ''}, the lab counted {counts}.{busy}"

@@ -67,6 +67,9 @@ SCENARIOS = [
     BUSY_NODE,
 ]
 
+HARM_SCENARIOS = ("refused", "status-503", "rejected-line", "dead-output")
+"""Every version of a fix meets these, and the patch then meets `BUSY_NODE`."""
+
 
 def find_scenarios(names: Iterable[str], own: Sequence[Scenario] = ()) -> list[Scenario]:
     """Return the built-in or own scenarios that these texts name, each one or several with commas.

@@ -10,6 +10,7 @@ import pytest
 from lab.adapters import registry
 from lab.images import deployment_images
 from lab.runner.life_cycle import RunOutcome
+from lab.shippers.results import Proof, ShipperOutcome
 from lab.shippers.run import on_kind as shipper_test
 from tests.support.shipper_tests import outcome, store
 
@@ -43,6 +44,8 @@ class MadeUpLab:
 
     def outcome(self, scenario, config):
         lost = self.lost(scenario, config)
+        if isinstance(lost, ShipperOutcome):
+            return lost
         return outcome(never_arrived=5, still_arriving=True) if lost is None else outcome(lost=lost)
 
     def execute(self, test, out, *_, **__):
@@ -50,7 +53,7 @@ class MadeUpLab:
         configs = [json.dumps([item for item in one.objects if item["kind"] == "ConfigMap"]).lower() for one in test.deployments]
         names = [one.name for scenarios in test.rounds for one in scenarios]
         outcomes = {name: [self.outcome(name, config) for config in configs] for name in names}
-        return RunOutcome(store(out, outcomes, shippers=test.stored_plan().shippers), "completed", "", None)
+        return RunOutcome(store(out, outcomes, shippers=test.stored_plan().shippers, accepted=test.accepted), "completed", "", None)
 
 
 @pytest.fixture(autouse=True)
@@ -64,6 +67,10 @@ def made_up(monkeypatch, tmp_path):
 
 def result(folder="out"):
     return json.loads(Path(folder, "fix.json").read_text())
+
+
+def scenario_names(test):
+    return {one.name for scenarios in test.rounds for one in scenarios}
 
 
 def test_the_patch_applies_and_a_second_fix_changes_nothing(lab):
@@ -96,7 +103,7 @@ def test_no_patch_is_offered_or_written_if_a_scenario_gets_worse(lab, made_up):
     made_up.lost = lambda scenario, config: 300 * (("refresh_interval" in config) == (scenario == "control"))
     assert lab("shipper", "fix", "team.conf", "--scenario", "control,short-lived-pods", "--write", "--out", "out").code == 6
     assert (Path("out/fix.patch").exists(), result()["diff"], Path("team.conf").read_text()) == (False, "", CONFIG)
-    assert [(fix["state"], fix["worse"]) for fix in result()["fixes"]] == [("harmful", ["control"])]
+    assert [(fix["state"], fix["worse"]) for fix in result()["fixes"] if fix["state"] != "not needed"] == [("harmful", ["control"])]
 
 
 @pytest.mark.parametrize(("tests_with_the_loss", "code"), [(1, 0), (2, 6)])
@@ -125,9 +132,9 @@ def test_a_stored_test_gives_the_scenarios_and_narrows_the_fixes(lab, made_up):
     made_up.lost = lambda scenario, config: 0 if scenario == "outage" else needs_its_setting(scenario, config)
     assert lab("shipper", "test", "team.conf", *BOTH, "--out", "before").code == 1
     assert lab("shipper", "fix", "team.conf", "--from", "before", "--out", "out").code == 0
-    test = made_up.tests[-1]
-    assert [one.name for one in test.deployments] == ["original", "patched"]
-    assert {one.name for scenarios in test.rounds for one in scenarios} == set(SETTINGS)
+    states = {fix["name"]: fix["state"] for fix in result()["fixes"]}
+    assert (states["frequent-scan"], "disk-buffer" in states) == ("offered", False)
+    assert scenario_names(made_up.tests[1]) == {*SETTINGS, "refused"}
     Path("team.conf").write_text(f"{CONFIG}# An edit.\n")
     answer = lab("shipper", "fix", "team.conf", "--from", "before")
     assert (answer.code, "other files or options" in answer.text) == (2, True)
@@ -191,6 +198,87 @@ def test_mistakes_are_refused_before_a_test(lab, made_up, arguments, cause):
     assert (answer.code, cause in answer.text, made_up.tests) == (2, True, []), answer.text
 
 
-def test_a_dry_run_lists_the_fixes_and_shows_no_patch(lab, made_up):
+def test_a_dry_run_shows_the_diff_as_unproven_and_without_the_password(lab, made_up):
     answer = lab("shipper", "fix", "team.conf", "--dry-run")
-    assert (answer.code, "To try" in answer.text, "@@" in answer.text, made_up.tests) == (0, True, False, []), answer.text
+    assert (answer.code, made_up.tests, Path("team.conf").read_text(), "hunter2" in answer.text) == (0, [], CONFIG, False), answer.text
+    assert re.search(r"(?is)To try.*Unproven patch.*@@.*\+ *refresh_interval.*This patch is unproven", answer.text)
+
+
+def test_a_patch_that_hangs_a_busy_node_is_not_offered(lab, made_up):
+    def lost(scenario, config):
+        hangs = scenario == "busy-node" and "refresh_interval" in config
+        return outcome(never_arrived=900, stuck=True) if hangs else needs_its_setting(scenario, config)
+
+    made_up.lost = lost
+    answer = lab("shipper", "fix", "team.conf", "--write", "--out", "out")
+    assert (answer.code, result()["worse"], Path("out/fix.patch").exists()) == (6, ["busy-node"], False), answer.text
+    assert (len(made_up.tests[-1].deployments), scenario_names(made_up.tests[-1])) == (2, {"busy-node"})
+    assert re.search("busy-node +no loss +stuck", answer.text)
+    assert "test-busy/report.html#panel-scenario-0" in Path("out/report.html").read_text()
+
+
+def test_result_names_the_version_the_longest_outage_and_the_untested_edits(lab, made_up):
+    made_up.lost = lambda scenario, config: 300 * (scenario == "backlog" and "no_limits" not in config.partition("s3")[0])
+    config = Path(__file__).parents[2] / "inputs" / "census" / "fix-untested.conf"
+    Path("own.conf").write_text(config.read_text())
+    answer = lab("shipper", "fix", "own.conf", "--scenario", "backlog", "--allow", "all", "--out", "out")
+    stored, summary = result(), Path("out/summary.md").read_text()
+    assert (answer.code, 0 < stored["outage_s"] <= 3600, bool(stored["untested"])) == (0, True, True), answer.text
+    assert ("These settings need Fluent Bit" in summary, "Untested edits" in summary) == (True, True)
+
+
+@pytest.mark.parametrize(("lost_with_retries", "code"), [(250, 0), (900, 6)])
+def test_lines_with_a_changed_type_count_only_if_retries_lose_more_of_them(lab, made_up, lost_with_retries, code):
+    def lost(scenario, config):
+        without, with_retries = {"refused": (300, 0), "field-changes-type": (250, lost_with_retries)}.get(scenario, (0, 0))
+        return with_retries if "generate_id" in config else without
+
+    made_up.lost = lost
+    Path("team.conf").write_text(f"{CONFIG.partition('[OUTPUT]')[0]}[OUTPUT]\n    Name opensearch\n    Match *\n    Host search.example\n")
+    answer = lab("shipper", "fix", "team.conf", "--scenario", "refused", "--out", "out")
+    assert (answer.code, "field-changes-type" in answer.text) == (code, True), answer.text
+
+
+def test_quick_fix_says_that_it_has_left_out_the_busy_node(lab, made_up):
+    assert lab("shipper", "fix", "team.conf", "--quick", *BOTH, "--out", "out").code == 0
+    assert not any("busy-node" in scenario_names(test) for test in made_up.tests)
+    assert "among them busy-node" in " ".join(result()["notes"])
+
+
+@pytest.mark.parametrize(
+    ("scenario", "before", "after", "code"),
+    [
+        ("dead-output", {}, {"harm": "blocked output"}, 6),
+        ("dead-output", {"harm": "blocked output"}, {"harm": "blocked output"}, 1),
+        ("rejected-line", {"repeats": 4}, {"harm": "endless duplicates", "repeats": 12}, 6),
+        ("rejected-line", {"repeats": 1}, {"repeats": 4}, 6),
+        ("rejected-line", {"repeats": 2}, {"repeats": 4}, 0),
+    ],
+)
+def test_harm_without_a_loss_counts_against_a_fix_unless_the_original_does_it_too(lab, made_up, scenario, before, after, code):
+    def lost(name, config):
+        proof = Proof(happened=True, evidence="It ran.", **(after if "refresh_interval" in config else before))
+        return outcome().model_copy(update={"proof": proof}) if name == scenario else needs_its_setting(name, config)
+
+    made_up.lost = lost
+    Path("team.conf").write_text(f"{CONFIG}[OUTPUT]\n    Name opensearch\n    Match *\n    Host search.example\n")
+    answer = lab("shipper", "fix", "team.conf", "--scenario", "short-lived-pods", "--out", "out")
+    assert answer.code == code, answer.text
+    assert {"refused", "status-503", "rejected-line", "dead-output"} <= scenario_names(made_up.tests[0])
+
+
+@pytest.mark.parametrize("limits", [{}, {"memory": "100Mi"}, {"cpu": "200m"}])
+def test_a_container_without_a_cpu_limit_gets_the_command_for_the_cascade(lab, limits):
+    mounts = [{"name": "c", "mountPath": "/fluent-bit/etc"}, {"name": "l", "mountPath": "/var/log"}]
+    container = {"name": "agent", "image": "fluent/fluent-bit:5.1.1", "volumeMounts": mounts, "resources": {"limits": limits}}
+    volumes = [{"name": "c", "configMap": {"name": "agent"}}, {"name": "l", "hostPath": {"path": "/var/log"}}]
+    template = {"metadata": {"labels": {"app": "agent"}}, "spec": {"containers": [container], "volumes": volumes}}
+    spec = {"selector": {"matchLabels": {"app": "agent"}}, "template": template}
+    objects = [
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "agent"}, "data": {"fluent-bit.conf": CONFIG}},
+        {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "agent"}, "spec": spec},
+    ]
+    Path("my agent.yaml").write_text("\n---\n".join(map(json.dumps, objects)))
+    answer = lab("shipper", "fix", "my agent.yaml", *BOTH, "--namespace", "logs", "--out", "out")
+    command = """lab edge cascade --shipper 'my agent.yaml' --set 'workload.deployment.namespace="logs"'"""
+    assert [text in answer.text for text in ("has no CPU limit", command)] == ["cpu" not in limits] * 2, answer.text

@@ -2,6 +2,7 @@
 
 import html
 import re
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -14,6 +15,8 @@ from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
 from lab.shippers.fixes.edits import CHOICES
 from lab.shippers.proof.diff import diff_lines
+from lab.shippers.proof.return_cost import LINE_BYTES, ReturnCost, measure_return
+from lab.shippers.results import Cost, LinesSample, Mark, ScenarioResult
 from lab.shippers.scorecard.markdown import with_code
 from tests.support.fakes import FakeClock
 from tests.support.shipper_fixes import DIFF, FIXES, OUTCOMES, store_fix
@@ -28,7 +31,7 @@ def lab(*arguments):
 
 def judge(folder):
     """Return the exit code, and the visible text of the terminal, the summary and the page."""
-    answer = lab("judge", folder)
+    answer = lab("judge", folder, "--verbose")
     pages = [MARKDOWN.render((folder / "summary.md").read_text()), (folder / "report.html").read_text().partition("<body>")[2]]
     texts = [answer.output, *(html.unescape(re.sub("<[^>]*>", " ", re.sub("</?code>", "", page))) for page in pages)]
     return answer.exit_code, [" ".join(text.replace("`", "").split()) for text in texts]
@@ -51,7 +54,7 @@ def test_partial_fix_shows_the_same_facts_everywhere(tmp_path):
         "0 missing lines with this fix, and 190 without it",
         "Fixes that were not needed frequent-scan",
         "does not offer small-queue, because it made outage worse",
-        "A buffer of 1 GB holds an outage of about 2.8 hours, at 100 kB of records a second",
+        "Its buffer of 1 GB is full after an outage of about 2.8 hours, at 100 kB/s on one node",
     ]
     assert code == 1
     for text in texts:
@@ -67,7 +70,7 @@ def test_patch_that_made_a_scenario_worse_is_not_shown(tmp_path):
     for text in texts:
         assert re.search(r"Scenarios that got worse backlog:? Original: no loss\. Patched: 9 lost", text)
         assert ("because it made backlog worse" in text, "outage: 200 lost" in text) == (True, True)
-        assert [part for part in ("Retry_Limit", "git apply", "A buffer", "Fixes in the patch", "backlog: 9") if part in text] == []
+        assert [part for part in ("Retry_Limit", "git apply", "Its buffer", "Fixes in the patch", "backlog: 9") if part in text] == []
 
 
 @pytest.mark.parametrize(
@@ -98,6 +101,41 @@ def test_generated_sentence_has_no_markup_but_code():
     chance, pieces = np.random.default_rng(88), ["`", "`", "``", "\\", "<i>", "*a*", "[a](b)", "\n", " "]
     for text in ("".join(chance.choice(pieces, 8)) for _ in range(500)):
         assert set(re.findall(r"<(\w+)", MARKDOWN.render(f"x {with_code(text)}"))) <= {"p", "code"}, text
+
+
+def test_result_with_many_losses_and_long_notes_fits_on_one_screen(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    outcomes = {f"scenario-{number}": [outcome(), outcome(lost=200, duplicates=9), outcome()] for number in range(30)} | OUTCOMES
+    notes = ("This sentence is long. " * 9,) * 9
+    store_fix(tmp_path / "fix", outcomes, notes=notes, version_note="It needs 4.0.", edge_command="lab edge cascade --shipper ./chart")
+    lines = lab("judge", "fix").output.splitlines()
+    assert (len(lines) <= 40, max(map(len, lines)) <= 100, lines[1].startswith("Partly fixed: ")) == (True, True, True), lines
+    expected = ["rolling-update", "It needs 4.0.", "git apply fix/fix.patch", "lab edge cascade", "fix ./chart --allow root"]
+    assert [part for part in expected if part not in "\n".join(lines)] == []
+
+
+def test_version_outage_and_untested_edits_are_shown_everywhere(tmp_path):
+    fields = {"version_note": "It needs 4.0.", "outage_s": 3600, "outage_limit": "Loki rejects them", "untested": ("output s3: x 1",)}
+    for text in judge(store_fix(tmp_path, **fields))[1]:
+        expected = ["It needs 4.0.", "outage of about 60 minutes. Then Loki rejects them.", "output s3: x 1"]
+        assert ([part for part in expected if part not in text], "2.8 hours" in text) == ([], False)
+
+
+@pytest.mark.parametrize(("lines_per_s", "burst_s"), [(5000, 900), (1000, None), (100, None)])
+def test_length_of_the_burst_follows_from_the_speed_after_the_largest_backlog(lines_per_s, burst_s):
+    def scenario(name, speed, cores):
+        samples = [
+            LinesSample(at_s=at_s, scenario=name, written=0, arrived={"new": speed * min(30, max(0, at_s - 50))}) for at_s in range(99)
+        ]
+        shippers = {one: outcome().model_copy(update={"cost": Cost(burst_cores=each)}) for one, each in (("old", 0.1), ("new", cores))}
+        return samples, Mark(at_s=0, until_s=45, label="", scenarios=(name,)), ScenarioResult(at_s=99, scenario=name, shippers=shippers)
+
+    samples, marks, results = zip(scenario("refused", 10, 0.9), scenario("backlog", lines_per_s, 0.4), strict=True)
+    names = ("refused", "backlog")
+    test = SimpleNamespace(lines=dict(zip(names, samples, strict=True)), marks=marks, results=dict(zip(names, results, strict=True)))
+    cost = measure_return(test, "old", "new")
+    assert cost == ReturnCost("backlog", 0.1, 0.4, lines_per_s if lines_per_s > 100 else None)
+    assert cost.burst_s(1000 * LINE_BYTES) == burst_s
 
 
 def test_removed_line_is_not_taken_for_a_header():
