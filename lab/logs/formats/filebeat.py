@@ -99,7 +99,7 @@ def _discovered_inputs(reader: Reader, provider: Setting) -> Iterator[Setting]:
         if is_on or not templates:  # A pod's annotation turns this input on, even if it is off by default.
             built_in = Setting(default.syntax, default.file, is_written=False)
             built_in.load(located(DEFAULT_HINTS_INPUT, where(hints.plain())), default.file, default.path)
-            yield replace(default, children={key: built_in[key] for key in ("type", "paths")} | own) if own else built_in
+            yield replace(default, children={"type": built_in["type"], "paths": built_in["paths"], **own}) if own else built_in
         if is_on:
             return
         if not templates:
