@@ -27,7 +27,7 @@ SCRAPE_INTERVAL_S = 30.0
 WAIT_MIN_S = 2.0
 """The writers read their orders five times a second, so their tallies are final after this time."""
 WAIT_EXTENSION_S = 180.0
-"""The wait is extended by up to this time while lines are still coming."""
+"""The wait is extended by up to this time while lines are still coming, or by the length of the node's own outage if that is more."""
 Baselines = Mapping[tuple[str, Output], Baseline]
 """This has the share that a sampler leaves out, by shipper and output."""
 Counts = Mapping[str, Mapping[Output, Count]]
@@ -195,7 +195,8 @@ class ScenarioRun:
 
     def is_overdue(self) -> bool:
         """Return whether the wait must end, although lines may still be coming."""
-        return self.context.clock.now_s() - self._wait_began_s >= max(wait.at_most_s for wait in self.waits.values()) + WAIT_EXTENSION_S
+        extension_s = max(WAIT_EXTENSION_S, 0.0 if self.scenario.frozen else self.scenario.outage_s)
+        return self.context.clock.now_s() - self._wait_began_s >= max(wait.at_most_s for wait in self.waits.values()) + extension_s
 
     def baselines(self) -> Baselines:
         """Return what the samplers have left out in this scenario."""
