@@ -11,9 +11,9 @@ import pytest
 
 from lab import api
 from lab.adapters.child_process import ChildProcess
-from lab.backends import judging
 from lab.checkers.links.table import LINKS
 from lab.core.errors import LabError, Refused
+from lab.report.run.terminal import link_lines
 from lab.shippers.planning.request import ShipperRequest
 from lab.studies.single_run import RunRequest
 
@@ -66,7 +66,7 @@ class CascadeLabFixture:
         except LabError as error:
             raise error.with_traceback(None) from None  # the message is complete, so pytest need not print the lab's code
         if not run.verdict.as_expected:
-            chain = judging.link_lines(run.verdict, run.steady_start_s)
+            chain = link_lines(run.verdict, run.steady_start_s)
             pytest.fail("\n".join([*_failure_reasons(run, quiet), *chain, f"report: {run.report.absolute()}"]), pytrace=False)
         return run
 

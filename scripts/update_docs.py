@@ -220,9 +220,9 @@ def _field_table(described: Iterable[FieldDoc]) -> str:
 
 def _verdict_quotation() -> str:
     """Return the summary and the verdict of the recorded run, as a quotation that wraps on a narrow screen."""
-    _, summary, *rest = command_output_block("lab judge runs/example").splitlines()
-    verdict = next(line for line in rest if line.startswith("verdict "))
-    return f"> {summary}\n>\n> `{verdict}`"
+    opening, *rest = command_output_block("lab judge runs/example").removeprefix("```text").strip().split("\n\n")
+    verdict = next(line for part in rest for line in part.splitlines() if line.startswith("verdict "))
+    return f"> {' '.join(opening.splitlines())}\n>\n> `{verdict}`"
 
 
 def _timer_table() -> str:

@@ -85,8 +85,7 @@ def print_plan(experiment: Experiment, console: LabConsole, target: "RemoteTarge
     if target:
         remote.print_plan(target, [experiment], console)
         return
-    for line in dry_run.plan_lines(experiment):
-        console.line(line)
+    dry_run.print_plan(experiment, console)
 
 
 def refuse_unsupported(experiment: Experiment, world: str, *, existing_cluster: bool = False) -> None:

@@ -1,6 +1,6 @@
 """Judges stored runs, writes verdicts and reports, and sums them up."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
@@ -11,22 +11,28 @@ from typing import Self
 from lab.backends.gc_control import gc_disabled
 from lab.backends.stored_result import Files, Listing, StoredResult
 from lab.checkers.verdict import Verdict
+from lab.core import screen
 from lab.core.errors import Refused
 from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole
 from lab.report.diff.page import format_diff_text, render_diff_page
-from lab.report.diff.sides import align_run
+from lab.report.diff.sides import AlignedRun, align_run
+from lab.report.diff.terminal import screen_lines as diff_screen_lines
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
+from lab.report.fix_effect import FIX_FILE, FixEffect, conclusion_lines
 from lab.report.folder import read_and_judge, read_header
-from lab.report.run import shippers
 from lab.report.run.control import find_control_run
+from lab.report.run.outcome import headline
 from lab.report.run.page import render_report
-from lab.report.run.response import RUNBOOK_FILE, recovery_lines, runbook_yaml
-from lab.report.run.sentence import extra_sentences, summarize_run
+from lab.report.run.response import RUNBOOK_FILE, runbook_yaml
+from lab.report.run.sentence import is_simulated
+from lab.report.run.terminal import result_lines, screen_lines
 
 NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE = 1, 3
+LINES_KEPT_FREE = 5
+"""The screen also has the headline and empty lines, and `lab example` adds two commands."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -68,7 +74,19 @@ class JudgedRun(StoredResult):
         return "\n".join(result_lines(self.history, self.verdict))
 
     def page(self) -> str:
-        return render_report(self.history, self.verdict, find_control_run(self.folder, self.history))
+        return render_report(self.history, self.verdict, find_control_run(self.folder, self.history), self.fix_effect())
+
+    def fix_effect(self) -> FixEffect | None:
+        """Return what a run with `--fix` is compared with, or None if the folder has no such file or it is damaged."""
+        try:
+            return FixEffect.model_validate_json((self.folder / FIX_FILE).read_bytes())
+        except (OSError, ValueError):
+            return None
+
+    def add_fix_effect(self, effect: FixEffect) -> None:
+        """Store what the run is compared with, and write the report again. Raise `Refused` if a file cannot be written."""
+        self._write([(FIX_FILE, effect.model_dump_json() + "\n")])
+        self._write([(self.report.name, self.page())])
 
     def files(self) -> Files:
         yield "verdict.json", self.verdict.to_json()
@@ -81,8 +99,25 @@ class JudgedRun(StoredResult):
         return {form: partial(export, run) for form, export in EXPORTERS_BY_FORMAT.items()}
 
     def compare(self, second: Self) -> tuple[Iterable[str], str]:
-        sides = [align_run(letter, run.name, run.history, run.verdict) for letter, run in (("A", self), ("B", second))]
+        sides = self._sides(second)
         return format_diff_text(*sides), render_diff_page(*sides)
+
+    def compare_briefly(self, second: Self, room: int, columns: int) -> list[str]:
+        return diff_screen_lines(*self._sides(second), room, columns)
+
+    def print_result(self, console: LabConsole) -> None:
+        columns, effect = console.columns, self.fix_effect()
+        opening = conclusion_lines(effect, [self.verdict], simulated=is_simulated(self.history), columns=columns) if effect else []
+        console.line("", *opening, *([""] if opening else []))
+        console.styled_line([(headline(self.verdict), "bold")])
+        if console.verbose:
+            console.text(*result_lines(self.history, self.verdict))
+            return
+        room = screen.LINES - LINES_KEPT_FREE - len(opening) - len(self._closing_lines(columns))
+        console.line(*screen_lines(self.history, self.verdict, room, columns))
+
+    def print_paths(self, console: LabConsole) -> None:
+        console.line(*self._closing_lines(console.columns))
 
     def finish(self, console: LabConsole) -> int:
         """Write only verdict.json, because the page of a long run takes many seconds."""
@@ -94,12 +129,24 @@ class JudgedRun(StoredResult):
             print_summary(self, console)
         return self.exit_code
 
+    def _closing_lines(self, columns: int) -> list[str]:
+        folder, runbook = quote(str(self.folder)), self.folder / RUNBOOK_FILE
+        notes = [f"report: {self.report}" if self.report.is_file() else f"report: lab report {folder}"]
+        notes += [f"to repeat the actions: --runbook {quote(str(runbook))}"] if runbook.is_file() else []
+        steps = [(f"lab report {folder} --open", "see the charts")]
+        steps += [(f"lab why {folder}", "see what caused each link")] if any(link.status == "fired" for link in self.verdict.links) else []
+        return [*screen.wrap("\n".join(notes), 2, columns), *screen.next_steps(*steps, columns=columns)]
+
+    def _sides(self, second: Self) -> tuple[AlignedRun, AlignedRun]:
+        a, b = (align_run(letter, run.name, run.history, run.verdict) for letter, run in (("A", self), ("B", second)))
+        return a, b
+
     def _write(self, files: Files) -> None:
         """Put the summary into the error, so that a full disk does not hide the result."""
         try:
             super()._write(files)
         except Refused as error:
-            error.add_note("\n".join(summary_lines(self)))
+            error.add_note(self.summary())
             raise
 
 
@@ -122,41 +169,5 @@ def judge_and_report(folder: Path) -> JudgedRun:
 
 def print_summary(run: JudgedRun, console: LabConsole) -> None:
     """Print the summary of a run on the terminal."""
-    for line in summary_lines(run):
-        console.line(line)
-
-
-def summary_lines(run: JudgedRun) -> Iterator[str]:
-    """Yield the terminal's summary of a run: the result with all links, and where to read more."""
-    yield from result_lines(run.history, run.verdict)
-    yield f"report: {run.report}" if run.report.is_file() else f"report: lab report {quote(str(run.folder))}"
-    if (run.folder / RUNBOOK_FILE).is_file():
-        yield f"to repeat the actions: --runbook {quote(str(run.folder / RUNBOOK_FILE))}"
-    yield f"causes: lab why {quote(str(run.folder))}; all runs in the browser: lab serve"
-
-
-def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
-    """Yield the result of a run, without the pointers to other commands."""
-    yield summarize_run(history, verdict)
-    yield from extra_sentences(verdict)
-    yield from shippers.shipper_text_table(verdict.shippers)
-    yield from link_lines(verdict, history.origin_s)
-    yield from recovery_lines(verdict.recovery)
-    for limit in verdict.limits:
-        why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below.
-        yield f"  limit {limit.name}: {limit.status}{why}"
-    outcome = ("as expected" if verdict.as_expected else "NOT as expected") + (
-        "; LOG LINES ARE MISSING" if verdict.has_missing_lines else ""
-    )
-    yield f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {outcome}"
-    told = {f"link {link.link} ({link.title}) fired: {link.reason}" for link in verdict.links}
-    yield from (f"  {reason}" for reason in verdict.reasons if reason not in told)
-    for warning in verdict.warnings:
-        yield f"  warning: {warning}"
-
-
-def link_lines(verdict: Verdict, origin_s: float) -> Iterator[str]:
-    """Yield one line for each link. Times count from `origin_s` on the run clock."""
-    for link in verdict.links:
-        when = f"fired at {link.fired_at_s - origin_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status
-        yield f"  link {link.link:<3}{link.title:<34}{when}"
+    run.print_result(console)
+    run.print_paths(console)

@@ -35,7 +35,7 @@ from lab.history.causes import CauseTracker
 from lab.history.history import HISTORY_FILE, HistoryWriter
 from lab.live.console import LabConsole
 from lab.report.sweep.link_table import shift_link_times
-from lab.report.sweep.repeats import summarize_repeats
+from lab.report.sweep.repeats import count_outcomes, summarize_repeats
 from lab.report.sweep.tables import SimulatedRun
 from lab.runner.folder import make_folder, run_folder, write_experiment
 from lab.sim import COMPILE_TIME_TEXT, compiled
@@ -101,7 +101,8 @@ def run_seeds(experiment: Experiment, out: Path | None, command: str, console: L
         verdicts = run_on_all_cores(calls, console, f"Simulating {experiment.name} {repeat} times", RUN_TIMEOUT_S, FEWER_AGENTS_HINT)
         shifted = [shift_link_times(verdict, STEADY_START_S) for verdict in verdicts.values()]
         warnings = [f"  warning: {warning}" for verdict in shifted for warning in simulated_order_warnings(verdict.links)]
-        console.line(SIMULATED_NOTICE, *summarize_repeats(shifted), *warnings[:1], f"runs: {folder}/seed-*/report.html")
+        console.text(SIMULATED_NOTICE, "", count_outcomes(shifted), *summarize_repeats(shifted), *warnings[:1])
+        console.line(f"runs: {folder}/seed-*/report.html")
         return verdicts
 
 

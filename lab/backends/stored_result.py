@@ -8,6 +8,7 @@ from shlex import quote
 from typing import ClassVar, Self
 
 from lab.backends.gc_control import gc_disabled
+from lab.core import screen
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.history.history import HISTORY_FILE
@@ -99,6 +100,10 @@ class StoredResult(ABC):
     def compare(self, second: Self) -> tuple[Iterable[str], str]:
         """Return the lines and the page of `lab diff`."""
         raise Refused(f"compare {self.folder} with {second.folder}", f"a {self.title} has no comparison", self.next_step(self.folder))
+
+    def compare_briefly(self, second: Self, room: int, columns: int) -> list[str]:
+        """Return the lines of `lab diff` for one screen."""
+        return screen.first_lines([screen.shorten(line, columns) for line in self.compare(second)[0]], room)
 
     def print_result(self, console: LabConsole) -> None:
         """Print the result for a terminal."""

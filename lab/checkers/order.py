@@ -68,7 +68,8 @@ def _with_cause_and_lag(result: LinkResult, fired: dict[int, float], floods: dic
         return result
     at_s = result.fired_at_s
     fired = fired | {link: flood_s for link, flood_s in floods.items() if flood_s <= at_s}
-    earlier = [(fired[cause], cause) for cause in LINKS[result.link].causes if cause in fired and fired[cause] <= at_s]
+    causes = set(LINKS[result.link].causes).difference(LINKS[result.link].ruled_out(result))
+    earlier = [(fired[cause], cause) for cause in causes if cause in fired and fired[cause] <= at_s]
     if not earlier:
         return result
     cause_s, cause = max(earlier)

@@ -57,6 +57,7 @@ class Link:
         short: in the live view, at most 10 characters.
         measure, unit: of the steady range and the peak.
         causes: numbers of the links that can cause it.
+        ruled_out: returns those of the causes that the evidence of a result excludes.
         series: without any sample of it, the run did not measure the link, which does not affect the verdict; "" if every run measures it.
         shown_by: kinds of events, or series, that show that it fired.
         shown_if: the same by series, if only some of the samples show it.
@@ -70,6 +71,7 @@ class Link:
     measure: str
     unit: str
     causes: Collection[int]
+    ruled_out: Callable[[LinkResult], Collection[int]] = lambda _: ()
     series: str = ""
     shown_by: Collection[str] = ()
     shown_if: Mapping[str, Callable[[Event, LinkResult], bool]] = field(default_factory=dict)

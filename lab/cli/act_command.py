@@ -54,7 +54,7 @@ def act(
     if open_page:
         _open_unlocked_page()
     if command:
-        terminal().line(send_command(command, paths.STATE, SystemClock()))
+        terminal().text(send_command(command, paths.STATE, SystemClock()))
     elif not open_page:
         _list_actions()
 
@@ -78,13 +78,13 @@ def _list_actions() -> None:
     try:
         buttons = buttons_context(History.read(find_held_run(paths.STATE) / HISTORY_FILE))
     except Refused as error:
-        console.line(*(f"{name:<16}{kind.__doc__}" for name, kind in OPERATOR_ACTIONS.items()))
-        console.line(f"You cannot act now, because {error.cause}. Try: {error.next_step}")
+        console.text(*(f"{name:<16}{kind.__doc__}" for name, kind in OPERATOR_ACTIONS.items()))
+        console.text(f"You cannot act now, because {error.cause}. Try: {error.next_step}")
         return
     for row in buttons["rows"] if buttons else ():
-        console.line(f"{row['action']:<16}{row['title']:<30}{row['state']}")
+        console.text(f"{row['action']:<16}{row['title']:<30}{row['state']}")
     if buttons and buttons["is_recovered"]:
-        console.line("The platform has recovered. To end the run: lab act end")
+        console.text("The platform has recovered. To end the run: lab act end")
 
 
 def _open_unlocked_page() -> None:

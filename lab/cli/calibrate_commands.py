@@ -1,5 +1,6 @@
-"""`lab calibrate` measures the nodes, or with `--sim` fits the simulator to real runs; `lab compare-worlds` checks that fit."""
+"""`lab calibrate` measures the nodes, or with `--sim` fits the simulator to real runs; `lab sim compare` checks that fit."""
 
+import shlex
 import tempfile
 from functools import partial
 from importlib.metadata import version
@@ -14,7 +15,7 @@ from lab.backends.simulator import ensure_compiled, history_sha256
 from lab.checkers.judge import judge
 from lab.cli.help import ABORT_EXIT_CODES, register_command
 from lab.cli.output import path_option, write_output
-from lab.core import paths
+from lab.core import paths, screen
 from lab.core.errors import Refused
 from lab.core.requests import parse_requests
 from lab.experiments.experiment import Experiment
@@ -43,7 +44,8 @@ READ_TIMEOUT_S, SOLVE_TIMEOUT_S, SIMULATE_TIMEOUT_S = 300.0, 120.0, 3600.0
     "lab calibrate --pods 50",
     "lab calibrate --sim runs/20260101T120000Z-cascade runs/20260101T130000Z-baseline",
     exits=ABORT_EXIT_CODES,
-    see=("lab up", "lab run", "lab compare-worlds"),
+    see=("lab up", "lab run", "lab sim compare"),
+    verbose=True,
 )
 def calibrate(
     runs: Annotated[
@@ -81,7 +83,7 @@ def _measure_node_cpu(pods: int, requests_per_s: float) -> None:
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
         settings = stored_settings(runner.run(experiment, Path(folder), "lab calibrate", console).folder)
     found, workload = settings["sizing"], settings["workload"]
-    console.line(
+    console.text(
         f"An app node uses {found['app_use_cores']:.3f} cores without faults, and the core node {found['core_use_cores']:.3f} "
         f"({workload['pods']} pods, {workload['requests_per_s']:g} requests/s)."
     )
@@ -117,10 +119,12 @@ def _fit_simulator(folders: list[Path], out: Path, seeds: int) -> None:
     estimates |= _fit_dynamics(console, folders, estimates, seeds)
     made = {name: version(name) for name in ("cascade-lab", "scipy", "numpy", "numba")}
     write_output(out, Calibration(estimates, sources, made).to_json())
-    console.line("parameter | value | 95 % interval | based on")
+    rows = [("parameter", "value", "95 % interval", "based on")]
     for name, estimate in sorted(estimates.items()):
-        how = f"{estimate.n:,} observations" if estimate.seen else "mostly its default: these runs have little evidence"
-        console.line(f"{name} | {estimate.value:.4g} | {estimate.low:.4g} .. {estimate.high:.4g} | {how}")
+        how = f"{estimate.n:,} observations" if estimate.seen else "mostly its default: little evidence"
+        rows.append((name, f"{estimate.value:.4g}", f"{estimate.low:.4g} .. {estimate.high:.4g}", how))
+    table = screen.table(rows, "", console.columns)
+    console.line(*(table if console.verbose else screen.first_lines(table, screen.LINES - 2)))
     console.line(f"saved in {out}; simulated runs now use it" if out.name == USER_CALIBRATION_FILE else f"saved in {out}")
 
 
@@ -129,7 +133,7 @@ def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str,
     ensure_compiled(console)
     with_faults = [(folder, experiment) for folder in folders if (experiment := read_experiment_without_seed(folder)).faults]
     if not with_faults:
-        console.line("no run has a fault, so the cost of replacements and the waiting time of agents keep their defaults")
+        console.text("no run has a fault, so the cost of replacements and the waiting time of agents keep their defaults")
         return {}
     first = with_faults[0][1]
     alike = [folder for folder, experiment in with_faults if experiment == first]
@@ -138,7 +142,6 @@ def _fit_dynamics(console: LabConsole, folders: list[Path], estimates: dict[str,
         return fit_dynamics(real, first, estimates, range(seeds), step.set_detail)
 
 
-@register_command("lab compare-worlds runs/20260101T120000Z-cascade --out worlds.html", see=("lab calibrate", "lab validate", "lab run"))
 def compare_worlds(
     runs: Annotated[
         list[Path], typer.Argument(metavar="RUN", help="folders of runs on containers, all of the same experiment", show_default=False)
@@ -164,10 +167,15 @@ def compare_worlds(
     sim = run_on_all_cores(jobs, console, f"Simulating {experiment.name} with {seeds} seeds", SIMULATE_TIMEOUT_S, "fewer seeds: --seeds 5")
     comparison = worlds.compare_lab_with_simulator(lab, list(sim.values()))
     facts = _describe_comparison_inputs(runs, calibration, place, seeds)
-    console.line(*facts, *worlds.format_comparison(comparison))
+    if console.verbose:
+        console.line(*facts, *worlds.format_comparison(comparison))
+    else:
+        console.text(worlds.summarize_comparison(comparison), *facts, hang=0)
+        console.line("", *screen.table(worlds.key_rows(comparison), "  ", console.columns), "")
     if out is not None:
         write_output(out, render_page(comparison, facts))
         console.line(f"page: {out}")
+    console.next_steps(("lab calibrate --sim " + shlex.join(map(str, runs)), "fit the simulator to these runs"))
 
 
 def _conclusive_runs(console: LabConsole, folders: list[Path]) -> dict[Path, worlds.ComparedRun]:
@@ -179,7 +187,7 @@ def _conclusive_runs(console: LabConsole, folders: list[Path]) -> dict[Path, wor
     runs = {}
     for folder in folders:
         if (run := _read_container_run(folder)).verdict.verdict == "unknown":
-            console.line(f"left out {folder}, because its verdict is unknown: {run.verdict.reasons[0]}")
+            console.text(f"left out {folder}, because its verdict is unknown: {run.verdict.reasons[0]}")
         else:
             runs[folder] = run
     if not runs:

@@ -16,8 +16,9 @@ from lab.cli.image_commands import RegistryOption
 from lab.cli.output import JsonOption
 from lab.clusters.kind import bring_up, doctor, engine
 from lab.clusters.kind.cluster import open_all
-from lab.core import paths
+from lab.core import paths, screen
 from lab.core.errors import Refused
+from lab.core.formatting import join_with_and
 from lab.core.ledger import Ledger
 from lab.experiments.runtime import Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER
@@ -29,7 +30,8 @@ from lab.live.console import LabConsole, terminal
 from lab.runner import heal as healing
 from lab.runner.lock import run_lock
 
-FINDING_LEVEL_LABELS = {"ok": "[green]ok[/]       ", "warn": "[yellow]note[/]     ", "missing": "[red]missing[/]  "}
+FINDING_LEVEL_LABELS = {"ok": ("ok", "green"), "warn": ("note", "yellow"), "missing": ("missing", "red")}
+FINDING_INDENT = 23
 RUNTIME_HELP = (
     "container runtime of the app nodes: containerd or dockerd; a running lab with the other one is recreated; "
     "default: keep the current one"
@@ -50,9 +52,7 @@ def doctor_command(as_json: JsonOption = False) -> None:
     if as_json:
         console.rich.print_json(data=[asdict(finding) for finding in findings])
     else:
-        for finding in findings:
-            fix = f"\n{'':22}{finding.fix}" if finding.fix else ""
-            console.rich.print(f"{FINDING_LEVEL_LABELS[finding.level]} {finding.subject:<13}{finding.saw}{fix}")
+        _print_findings(findings, console)
     if any(finding.level == "missing" for finding in findings):
         raise typer.Exit(Refused.exit_code)
 
@@ -84,13 +84,13 @@ def up(  # one parameter an option; Typer reads them from the signature
             raise Refused("use --runtime or --images with --context", "they are for the lab's own nodes", "leave them out")
         with remote.deployed(target, [], console):
             options = target.context.options
-            console.line(f"The lab is running. Next: lab run baseline {options}. To remove it: lab down {options}")
+            console.text(f"The lab is running. Next: lab run baseline {options}. To remove it: lab down {options}")
         return
     made = local_lab.bring_lab_up(console, images, registry, runtime_for(runtime, DEFAULT_SHIPPER) if runtime else None)
-    console.line("The lab is running." if made else "The lab was already running.")
+    console.text("The lab is running." if made else "The lab was already running.")
     for name, place in bring_up.ENDPOINTS.items():
-        console.line(f"  {name:<22}{place}")
-    console.line("Next: lab run cascade (about 7 minutes) or lab run baseline. To remove it: lab down")
+        console.text(f"  {name:<22}{place}")
+    console.text("Next: lab run cascade (about 7 minutes) or lab run baseline. To remove it: lab down")
 
 
 @register_command("lab down", "lab down --all", "lab down --context staging", exits=ABORT_EXIT_CODES, see=("lab status", "lab heal"))
@@ -110,13 +110,13 @@ def down(
         if everything:
             raise Refused("use --all with --context", "images and cache are on this machine", "run one after the other")
         remote.down(there, console)
-        console.line("The lab is removed from that cluster.")
+        console.text("The lab is removed from that cluster.")
         return
     local_lab.take_lab_down(console, engine_too=not everything)
     if everything:
         _remove_images_and_cache(console)
     kept = "your runs" if everything else f"the images, {paths.cache()} (lab down --all removes both) and your runs"
-    console.line(f"The lab is removed from this machine. Kept: {kept}.")
+    console.text(f"The lab is removed from this machine. Kept: {kept}.")
 
 
 def _remove_images_and_cache(console: LabConsole) -> None:
@@ -140,7 +140,7 @@ def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> 
     """
     console = terminal()
     if there := resolve_context_options(context, kubeconfig):
-        console.line(f"healed: {', '.join(healed)}" if (healed := remote.heal(there, console)) else "nothing to heal")
+        console.text(f"healed: {', '.join(healed)}" if (healed := remote.heal(there, console)) else "nothing to heal")
         return
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_all()
@@ -148,7 +148,20 @@ def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> 
         healed = healing.claim_and_heal(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
         removed = deployments.uninstall_after_run(console, clusters[0])
         alone = not prepare.remove_temporary_clusters(console, clusters) and not removed
-    console.line(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
+    console.text(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
+
+
+def _print_findings(findings: list[doctor.Finding], console: LabConsole) -> None:
+    for finding in findings:
+        label, style = FINDING_LEVEL_LABELS[finding.level]
+        first, *more = screen.wrap("\n".join(filter(None, [finding.saw, finding.fix])), 0, console.columns - FINDING_INDENT)
+        console.styled_line([(f"{label:<10}", style), (f"{finding.subject:<13}{first}", "")])
+        console.line(*(" " * FINDING_INDENT + line for line in more))
+    if missing := [finding.subject for finding in findings if finding.level == "missing"]:
+        console.text(f"This machine is not ready: fix {join_with_and(missing)} as shown above, then run lab doctor again.")
+    else:
+        console.line("This machine is ready.")
+        console.next_steps(("lab up", "start the lab"))
 
 
 def _check_registry(*, light: bool) -> list[doctor.Finding]:

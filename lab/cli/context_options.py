@@ -32,6 +32,7 @@ YesOption = Annotated[bool, typer.Option("--yes", help="with --context: accept t
 AllowEgressOption = Annotated[
     bool, typer.Option("--allow-egress", help="with --context: run your shipper even if the cluster lets it reach real brokers")
 ]
+CONTEXT_OPTION_GROUP = {"An existing cluster": "--context --kubeconfig --images-from --pull-secret --yes --allow-egress"}
 
 
 def resolve_context_options(name: str | None, kubeconfig: Path | None) -> "Context | None":

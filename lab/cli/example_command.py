@@ -12,6 +12,7 @@ from lab.cli.help import register_command
 from lab.cli.output import path_option
 from lab.cli.reading_commands import serve
 from lab.cli.run_commands import OpenBrowserOption
+from lab.core import screen
 from lab.live.console import terminal
 from lab.runner.folder import choose_folder, make_folder
 from lab.shippers.scorecard.stored import judge_folder
@@ -22,7 +23,9 @@ RECORDED_SHIPPER_TEST_FOLDER = Path(__file__).parents[1] / "example-shippers"
 """This folder has the history of a shipper test, whose command is in docs/shippers/results.md."""
 
 
-@register_command("lab example", "lab example --open", "lab example --shippers", see=("lab why", "lab watch", "lab diff", "lab serve"))
+@register_command(
+    "lab example", "lab example --open", "lab example --shippers", see=("lab why", "lab watch", "lab diff", "lab serve"), verbose=True
+)
 def example(
     out: Annotated[Path | None, path_option("folder of the run; default: runs/example, or runs/example-shippers")] = None,
     open_page: OpenBrowserOption = False,
@@ -44,9 +47,11 @@ def example(
     console = terminal()
     if shippers:
         judge_folder(out).finish(console)
+        step = ("lab shipper test fluent-bit --quick", "run such a test on containers")
     else:
         print_summary(judge_and_report(out), console)
-        console.line(f"replay it in the terminal: lab watch {quote(str(out))} --speed 5")
-    console.line(f"replay it in the browser: lab serve --replay {quote(str(out))} --open")
+        step = (f"lab watch {quote(str(out))} --speed 5", "replay it in the terminal")
+    replay = (f"lab serve --replay {quote(str(out))} --open", "replay it in the browser")
+    console.line(*screen.next_steps(replay, step, columns=console.columns)[1:])
     if open_page:
         serve(replay=out, port=0, open_page=True)

@@ -13,6 +13,7 @@ from rich.table import Table
 from lab.cli import completion
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.output import JsonOption
+from lab.core import screen
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.experiments.dump import copy_with_overrides, write_new_file, yaml_with_defaults
@@ -69,11 +70,13 @@ def list_if_no_subcommand(context: typer.Context) -> None:
         list_command()
 
 
-@register_subcommand("lab experiments list", "lab experiments list --json", see=("lab experiments show", "lab run"), name="list")
+@register_subcommand(
+    "lab experiments list", "lab experiments list --json", see=("lab experiments show", "lab run"), name="list", verbose=True
+)
 def list_command(as_json: JsonOption = False) -> None:
     """List the experiments that come with the lab.
 
-    Shows the expected result of each, its duration after the pods are ready, and whether `--world sim` can run it.
+    Shows the duration of each after the pods are ready, and whether `--world sim` can run it. `--verbose` adds the expected links.
     """
     builtins = {name: load_experiment(name) for name in EXPERIMENTS}
     console = terminal()
@@ -90,12 +93,14 @@ def list_command(as_json: JsonOption = False) -> None:
         ]
         console.rich.print_json(data=rows)
         return
-    width = max(map(len, builtins))
+    cells = [("EXPERIMENT", "WORLD", "SECONDS", "WHAT HAPPENS")]
     for name, entry in builtins.items():
-        worlds = "kind or sim" if _can_be_simulated(entry) else "kind only"
-        console.line(
-            f"{name:<{width}}  {worlds:<11}  {entry.title}; links that fire: {_format_expected_links(entry)}; {_duration_s(entry):.0f} s"
-        )
+        links = f"; links that fire: {_format_expected_links(entry)}" if console.verbose else ""
+        cells.append((name, "kind or sim" if _can_be_simulated(entry) else "kind only", f"{_duration_s(entry):.0f}", entry.title + links))
+    console.line(*screen.table(cells, "", console.columns))
+    console.next_steps(
+        ("lab run cascade --world sim", "run one, here in the simulator"), ("lab experiments new mine.yaml", "write your own")
+    )
 
 
 @register_subcommand(
@@ -140,7 +145,7 @@ def new_command(
             f"write the experiment {file}", "the name does not end in .yaml", f"lab experiments new {shlex.quote(f'{file}.yaml')}"
         )
     write_new_file(file, copy_with_overrides(file, base, changes or []))
-    terminal().line(f"wrote {file}; run it with: lab run {shlex.quote(str(file) if file.is_absolute() else f'./{file}')}")
+    terminal().text(f"wrote {file}; run it with: lab run {shlex.quote(str(file) if file.is_absolute() else f'./{file}')}")
 
 
 @register_subcommand(
@@ -168,20 +173,31 @@ def validate_command(
             continue
         links = _format_expected_links(chosen)
         faults = pluralize(len(chosen.faults), "fault")
-        console.line(f"{name}: valid ({chosen.name}, {faults}, {_duration_s(chosen):.0f} s, links that fire: {links})")
+        console.text(f"{name}: valid ({chosen.name}, {faults}, {_duration_s(chosen):.0f} s, links that fire: {links})")
     if wrong:
         raise typer.Exit(Refused.exit_code)
 
 
-@register_subcommand("lab experiments fields", "lab experiments fields --json", see=("lab experiments schema",), name="fields")
+@register_subcommand(
+    "lab experiments fields",
+    "lab experiments fields --verbose",
+    "lab experiments fields --json",
+    see=("lab experiments schema",),
+    name="fields",
+    verbose=True,
+)
 def fields_command(as_json: JsonOption = False) -> None:
     """List every field of an experiment, for files and --set.
 
-    Shows the allowed values, the default and a description.
+    `--verbose` adds the allowed values, the default and a description of each, in a pipe on one line for grep.
     """
     console = terminal()
     if as_json:
         console.rich.print_json(data=[_field_as_json(field) for _, part in _field_sections() for field in part])
+        return
+    if not console.verbose:
+        console.text(*_field_overview_lines())
+        console.next_steps(("lab experiments fields --verbose | grep pods", "read the allowed values, defaults and descriptions"))
         return
     table = Table("field", "allowed", "default", "description", box=None, pad_edge=False)
     table.columns[0].no_wrap = True
@@ -198,6 +214,18 @@ def fields_command(as_json: JsonOption = False) -> None:
         return
     for line in console.rich.render_lines(table, console.rich.options.update(width=PIPED_OUTPUT_COLUMNS), pad=False):
         console.line("".join(segment.text for segment in line).rstrip())
+
+
+def _field_overview_lines() -> Iterator[str]:
+    """Yield the names of the fields by group, and those of the faults, remedies and actions, which have further fields."""
+    groups: dict[str, list[str]] = {}
+    for field in all_fields():
+        group, _, name = field.path.rpartition(".")
+        groups.setdefault(group, []).append(name)
+    yield from (f"{f'{group}.*' if group else 'fields'}: {', '.join(names)}" for group, names in groups.items())
+    yield from (
+        f"{kind}: {', '.join(names)}" for kind, names in (("faults", FAULTS), ("remedies", REMEDIES), ("actions", OPERATOR_ACTIONS))
+    )
 
 
 def _field_sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:

@@ -1,13 +1,14 @@
 """Implements `lab images`, which gets and lists the images."""
 
+import sys
 from functools import partial
 from typing import Annotated
 
 import typer
-from rich.table import Table
 
 from lab.cli.help import ABORT_EXIT_CODES, LOADED_COMMANDS, help_epilog, register_command
 from lab.clusters.kind import engine
+from lab.core import screen
 from lab.core.errors import Refused
 from lab.experiments.consul import ConsulVersion
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
@@ -118,22 +119,24 @@ def push_command(
     console.line("Next: lab run cascade --context NAME; add --pull-secret FILE if its nodes need a login")
 
 
-@register_subcommand("lab images list", see=("lab images ensure",), name="list")
+@register_subcommand("lab images list", see=("lab images ensure",), name="list", verbose=True)
 def list_command() -> None:
     """List all images, with their state and origin."""
     if engine.find_running_engine() is None:
         raise Refused("list the images", "no container engine is running", "lab images ensure")
     console = terminal()
-    table = Table("image", "exists", "source", "built from", box=None)
-    for row in state.image_states():
-        table.add_row(row.image.tag, "yes" if row.present else "no", row.source, row.image.built_from)
-    console.rich.print(table)
+    rows = [(row.image.tag, "yes" if row.present else "no", row.source, row.image.built_from) for row in state.image_states()]
+    rows.insert(0, ("image", "exists", "source", "built from"))
+    if console.verbose:
+        console.line(*screen.table(rows, "", console.columns))
+    else:
+        lines = screen.table(rows, "", sys.maxsize)
+        console.line(*screen.first_lines([screen.shorten(line, console.columns) for line in lines], screen.LINES, ""))
 
 
-@register_subcommand("lab images times", see=("lab images list",), name="times")
+@register_subcommand("lab images times", see=("lab images list",), name="times", verbose=True)
 def times_command() -> None:
     """Show how long each part took when it was last made."""
-    table = Table("part", "seconds", box=None)
-    for name, took_s in sorted(build.read_build_times_s().items(), key=lambda part: -part[1]):
-        table.add_row(name, f"{took_s:.0f}")
-    terminal().rich.print(table)
+    console, times_s = terminal(), sorted(build.read_build_times_s().items(), key=lambda part: -part[1])
+    lines = screen.table([("part", "seconds"), *((name, f"{took_s:.0f}") for name, took_s in times_s)], "", console.columns)
+    console.line(*(lines if console.verbose else screen.first_lines(lines, screen.LINES, "")))

@@ -12,7 +12,7 @@ from lab.cli import streams
 from lab.cli.help import help_epilog
 from lab.cli.on_demand import LazyCommandGroup
 from lab.core.errors import Aborted, LabError, Refused
-from lab.core.paths import STATE
+from lab.core.screen import COLUMNS
 from lab.live import command_log
 from lab.live.command_log import log
 from lab.live.console import terminal
@@ -23,17 +23,6 @@ EXIT_CODES_HELP = (
     "0 as expected, 1 not as expected, 2 usage or refused, 3 verdict unknown, 4 aborted or interrupted, 5 not healed, "
     f"6 no fix found, {INTERNAL_ERROR_EXIT_CODE} a bug in the lab"
 )
-FILES_AND_ENVIRONMENT_HELP = (
-    (
-        f"Files: runs/UTC-NAME has the files of a run, ~/.cache/cascade-lab downloads, builds and calibrations, "
-        f"{STATE} the state of the running cluster."
-    ),
-    (
-        "Environment: CASCADE_LAB_CACHE sets the cache folder, CASCADE_LAB_REGISTRY a registry with the official images, "
-        "DOCKER_HOST the container engine, NO_COLOR disables colours."
-    ),
-    "Documentation: run make docs in a checkout.",
-)
 
 app = typer.Typer(
     name="lab",
@@ -42,19 +31,9 @@ app = typer.Typer(
     add_completion=True,
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
-    context_settings={"help_option_names": ["-h", "--help"]},
-    help="Reproduces a cascading failure on real containers, and tests whether your log shipper loses lines.\n\n"
-    "lab run cascade repeats Target's incident of January 2019: Kafka fails and returns, log shippers starve the nodes, pods move, and "
-    "Consul slows down. lab example shows a recorded run of it, without Docker.\n\n"
-    "lab shipper test takes your Helm chart, manifests or config file, and counts its lost lines in outages, restarts and backlogs. "
-    "The shipper may write to Kafka, Elasticsearch, OpenSearch, Loki, Splunk HEC, OTLP or HTTP. "
-    "lab run log-loss compares the stock shippers in one long outage.",
-    epilog="\n\n".join(
-        [
-            *FILES_AND_ENVIRONMENT_HELP,
-            help_epilog("lab doctor", "lab run cascade", "lab shipper test ./chart -f values.yaml", "lab down", exits=EXIT_CODES_HELP),
-        ]
-    ),
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": COLUMNS},
+    help="Reproduces Target's Kubernetes cascade of 2019 on real containers, and tests whether your log shipper loses lines.",
+    epilog=help_epilog("lab example", "lab run cascade", "lab shipper test ./chart -f values.yaml", exits=EXIT_CODES_HELP),
 )
 
 

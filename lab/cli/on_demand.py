@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from importlib import import_module
-from typing import Any
+from typing import Any, NamedTuple
 
 from typer import BadParameter
 from typer.core import TyperCommand, TyperGroup
@@ -10,66 +10,104 @@ from typer.main import get_group
 
 from lab.cli.help import LOADED_COMMANDS
 
-COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, tuple[str, str]]] = {
-    "First steps": {
-        "example": ("example_command", "Copy a recorded cascade or shipper test into runs/."),
-        "doctor": ("cluster_commands", "Check this machine and show how to fix it."),
-        "up": ("cluster_commands", "Start the lab: engine, images, cluster, platform."),
-        "run": ("run_commands", "Run an experiment, judge it, and write its report."),
-        "shipper": ("shipper_commands", "Find out when a log shipper loses lines, and fix it."),
-        "down": ("cluster_commands", "Heal all faults, then remove the lab."),
+
+class Command(NamedTuple):
+    """Describes a command without importing it.
+
+    Args:
+        module: its module in `lab.cli`.
+        summary: the first sentence of its own help.
+        is_main: whether `lab --help` lists it. `lab help` lists all.
+    """
+
+    module: str
+    summary: str
+    is_main: bool = False
+
+
+COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, Command]] = {
+    "Get started": {
+        "example": Command("example_command", "Copy a recorded cascade or shipper test into runs/.", is_main=True),
+        "doctor": Command("cluster_commands", "Check this machine and show how to fix it.", is_main=True),
+        "help": Command("help_command", "List all commands, or show the help of one."),
     },
-    "Runs": {
-        "watch": ("watch_command", "Show a run live, or replay a stored one."),
-        "act": ("act_command", "Take an operator's action in a run that is held."),
-        "why": ("reading_commands", "Explain what caused an event of a stored run."),
-        "diff": ("reading_commands", "Compare two stored runs."),
-        "sweep": ("sweep_commands", "Run an experiment with several settings and compare them."),
-        "compare-runbooks": ("runbook_commands", "Compare runbooks by the time until the platform recovers."),
-        "edge": ("edge_commands", "Find how long Kafka may be away until nodes are lost."),
-        "judge": ("run_commands", "Judge a stored run again and write verdict.json."),
-        "report": ("run_commands", "Write report.html of a stored run again."),
-        "export": ("reading_commands", "Export a stored run to another format."),
-        "serve": ("reading_commands", "Show stored, live or replayed runs in the browser."),
-        "experiments": ("experiment_commands", "List, show, create and check experiments."),
+    "Start and stop the lab": {
+        "up": Command("cluster_commands", "Start the lab: engine, images, cluster, platform.", is_main=True),
+        "down": Command("cluster_commands", "Heal all faults, then remove the lab.", is_main=True),
+        "status": Command("status_command", "Show what the lab has on this machine."),
+        "heal": Command("cluster_commands", "Heal the faults that a killed run left, and confirm it."),
+        "calibrate": Command("calibrate_commands", "Measure the CPU use of an app node without faults."),
+        "images": Command("image_commands", "Get and list the lab's images."),
     },
-    "Cluster": {
-        "status": ("status_command", "Show what the lab has on this machine."),
-        "heal": ("cluster_commands", "Heal the faults that a killed run left, and confirm it."),
-        "calibrate": ("calibrate_commands", "Measure the CPU use of an app node without faults."),
-        "images": ("image_commands", "Get and list the lab's images."),
+    "Reproduce the cascade": {
+        "run": Command("run_commands", "Run an experiment, judge it, and write its report.", is_main=True),
+        "experiments": Command("experiment_commands", "List, show, create and check experiments.", is_main=True),
+        "sweep": Command("sweep_commands", "Run an experiment with several settings and compare them.", is_main=True),
+        "watch": Command("watch_command", "Show a run live, or replay a stored one."),
+        "act": Command("act_command", "Take an operator's action in a run that is held."),
+        "sim": Command("sim_commands", "Check the simulator, or simulate a large gossip pool."),
     },
-    "Simulator": {
-        "pool": ("pool_commands", "Simulate a gossip pool during a cascade."),
-        "compare-worlds": ("calibrate_commands", "Compare the simulator with runs on containers."),
-        "validate": ("pool_commands", "Compare the simulated gossip pool with published results."),
+    "Test your log shipper": {
+        "shipper": Command("shipper_commands", "Find out when a log shipper loses lines, and fix it.", is_main=True),
+        "edge": Command("edge_commands", "Find how long Kafka may be away until nodes are lost.", is_main=True),
+    },
+    "Read the results": {
+        "report": Command("run_commands", "Show the result of a stored run, and write its report.", is_main=True),
+        "serve": Command("reading_commands", "Show stored, live or replayed runs in the browser.", is_main=True),
+        "why": Command("reading_commands", "Explain what caused an event of a stored run."),
+        "diff": Command("reading_commands", "Compare two stored runs."),
+        "export": Command("reading_commands", "Export a stored run to another format."),
     },
 }
-"""This table has the module and the summary of each command, grouped and ordered as in the help. The summary is also the first sentence of
-the command's own help. To add a command, add a line here."""
+"""This table has the commands, grouped and ordered as in the help. To add a command, add a line here."""
+OLDER_NAMES = {
+    "judge": ("run_commands", "report"),
+    "compare-runbooks": ("runbook_commands", "sweep --runbook"),
+    "pool": ("sim_commands", "sim pool"),
+    "compare-worlds": ("sim_commands", "sim compare"),
+    "validate": ("sim_commands", "sim validate"),
+}
+"""These commands keep working. Each has its module, and the command that does the same."""
 COMMANDS = {name: command for group in COMMANDS_BY_HELP_SECTION.values() for name, command in group.items()}
-COMMAND_NAME_WIDTH = max(map(len, COMMANDS))
+MODULES = {name: command.module for name, command in COMMANDS.items()} | {name: module for name, (module, _) in OLDER_NAMES.items()}
+
+
+def write_command_list(formatter: Any, *, only_main: bool) -> None:
+    """Write the commands, grouped by task, into Typer's help formatter."""
+    shown = {name: command for name, command in COMMANDS.items() if command.is_main or not only_main}
+    width = max(map(len, shown))
+    for title, group in COMMANDS_BY_HELP_SECTION.items():
+        if rows := [(f"{name:<{width}}", command.summary) for name, command in group.items() if name in shown]:
+            with formatter.section(title):
+                formatter.write_dl(rows)
 
 
 class LazyCommandGroup(TyperGroup):
-    """Offers the commands of `COMMANDS` and imports only the one that is called, because importing all takes seconds."""
+    """Offers the commands of `MODULES` and imports only the one that is called, because importing all takes seconds."""
 
     def list_commands(self, ctx: Any) -> list[str]:  # noqa: ARG002  # signature of the base class
         """Return the names of all commands."""
-        return list(COMMANDS)
+        return list(MODULES)
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Import and return a command, or return None if it does not exist."""
-        if cmd_name in COMMANDS and cmd_name not in self.commands:
-            import_module(f"lab.cli.{COMMANDS[cmd_name][0]}")
+        if cmd_name in MODULES and cmd_name not in self.commands:
+            import_module(f"lab.cli.{MODULES[cmd_name]}")
             self.commands.update(get_group(LOADED_COMMANDS).commands)
         return super().get_command(ctx, cmd_name)
 
-    def format_commands(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002  # signature of the base class
-        """Write the list of commands in the help."""
-        for title, group in COMMANDS_BY_HELP_SECTION.items():
-            with formatter.section(title):
-                formatter.write_dl([(f"{name:<{COMMAND_NAME_WIDTH}}", sentence) for name, (_, sentence) in group.items()])
+    def format_options(self, ctx: Any, formatter: Any) -> None:
+        """Write the main commands, and then the options in one line."""
+        write_command_list(formatter, only_main=True)
+        formatter.write_paragraph()
+        formatter.write_text("lab help lists all commands, and lab help COMMAND explains one.")
+        formatter.write_text(f"Options: {', '.join(max(option.opts, key=len) for option in self.get_params(ctx))}.")
+
+    def format_epilog(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002  # signature of the base class
+        """Write the examples and the exit codes without empty lines, so that the help fits on one screen."""
+        formatter.write_paragraph()
+        for paragraph in (self.epilog or "").split("\n\n"):
+            formatter.write_text(paragraph)
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command. A wrong value gets a plainer message, and a missing experiment gets a hint."""
@@ -82,6 +120,6 @@ class LazyCommandGroup(TyperGroup):
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Find the command. For an unknown name, register all names first, so that Typer can suggest one."""
-        if args and args[0] not in COMMANDS:
-            self.commands.update({name: TyperCommand(name) for name in COMMANDS if name not in self.commands})
+        if args and args[0] not in MODULES:
+            self.commands.update({name: TyperCommand(name) for name in MODULES if name not in self.commands})
         return super().resolve_command(ctx, args)

@@ -2,6 +2,7 @@
 
 import os
 from pathlib import Path
+from shlex import quote
 from typing import Annotated
 
 import typer
@@ -13,6 +14,7 @@ from lab.cli.help import register_command
 from lab.cli.output import path_option, write_output
 from lab.cli.run_commands import OpenBrowserOption, RunFolderArgument
 from lab.cli.watch_command import active_run_folders
+from lab.core import screen
 from lab.core.errors import Refused
 from lab.live.console import terminal
 from lab.report.exports.table import ExportFormat
@@ -21,7 +23,7 @@ from lab.report.run import why as causes
 from lab.report.run.sentence import is_simulated
 from lab.results.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
 from lab.results.run_index import ListedRun, RunIndex
-from lab.results.table import compare_results, kind_of, open_result, require_run
+from lab.results.table import kind_of, open_pair, open_result, require_run
 
 DEFAULT_SERVE_PORT = 8321
 """This port is unassigned, and the lab's cluster does not use it."""
@@ -36,35 +38,42 @@ EVENT_HELP = "number of an event (4420), a link (link3), or the name of a node, 
     f"lab why {EXAMPLE_RUN_FOLDER} link4",
     f"lab why {EXAMPLE_RUN_FOLDER} worker3",
     f"lab why {EXAMPLE_RUN_FOLDER} 4420",
-    see=("lab judge", "lab report"),
+    see=("lab report", "lab diff"),
+    verbose=True,
 )
 def why(
     run: RunFolderArgument, event: Annotated[str | None, typer.Argument(metavar="EVENT", help=EVENT_HELP, show_default=False)] = None
 ) -> None:
     """Explain what caused an event of a stored run.
 
-    Shows the chain of causes back to the step of the timeline that started it. The report shows the same for each link. If nodes
+    Shows the chain of causes back to the step of the timeline that started it. Without EVENT, it shows the first evidence of each link, and
+    `--verbose` all their chains. If nodes
     were lost, it also tells where their pods moved. Seconds count from the start of the steady phase.
     """
     require_run(run)
     history, verdict = read_and_judge(run)
-    say = terminal().line
+    console = terminal()
+    fired = [result.link for result in verdict.links if result.status == "fired"]
+    notice = ["simulated: figures from a model"] if is_simulated(history) else []
+    if event is None and fired and not console.verbose:
+        console.line(*notice, *screen.first_lines(list(causes.overview_lines(history, verdict, console.columns)), screen.LINES - 5))
+        console.next_steps((f"lab why {quote(str(run))} link{fired[len(fired) // 2]}", "follow one link back to its first cause"))
+        return
     if event is not None:
         answers = [causes.answer_question(history, verdict, event)]
     else:
-        answers = [causes.explain_link(history, verdict, result.link) for result in verdict.links if result.status == "fired"]
-    if is_simulated(history):
-        say("simulated: figures from a model")
-    for answer in answers:
-        say(*causes.explanation_lines(answer, history.origin_s))
-    say(causes.CAUSE_CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number")
-    say(*causes.pod_move_lines(history, event))
+        answers = [causes.explain_link(history, verdict, link) for link in fired]
+    caveat = causes.CAUSE_CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number"
+    chains = [line for answer in answers for line in causes.explanation_lines(answer, history.origin_s)]
+    lines = screen.wrap("\n".join([*notice, *chains, caveat, *causes.pod_move_lines(history, event)]), 2, console.columns)
+    console.line(*(lines if console.verbose else screen.first_lines(lines, screen.LINES)))
 
 
 @register_command(
     f"lab diff {EXAMPLE_RUN_FOLDER} runs/20260102T120000Z-baseline",
     f"lab diff {EXAMPLE_RUN_FOLDER} runs/20260102T120000Z-cascade --page both.html",
     see=("lab sweep", "lab serve"),
+    verbose=True,
 )
 def diff(
     first: RunFolderArgument,
@@ -77,9 +86,10 @@ def diff(
     the table and the page have both scorecards.
     """
     target = page or second / f"diff-{first.resolve().name}.html"
-    lines, html = compare_results(first, second)
+    console, (one, other) = terminal(), open_pair(first, second)
+    lines, html = one.compare(other)
     write_output(target, html)
-    terminal().line(*lines, f"page: {target}")
+    console.line(*(lines if console.verbose else one.compare_briefly(other, screen.LINES - 3, console.columns)), f"page: {target}")
 
 
 @register_command(
@@ -140,7 +150,7 @@ def serve(
     site = LocalSite(
         ReportSite(RunIndex(runs, SystemClock(), active_run_folders)).answer, listen(port), [host_name(host) for host in hosts or ()]
     )
-    terminal().line(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
+    terminal().text(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
     address = f"{site.address}runs/{ListedRun(replay.name).url_segment}/replay?speed={speed:g}" if replay else site.address
     if replay:
         terminal().line(f"replay: {address}")

@@ -1,6 +1,5 @@
 """Defines `lab run`, `lab judge` and `lab report`."""
 
-import json
 import shlex
 import sys
 from collections.abc import Iterator
@@ -13,10 +12,10 @@ import typer
 
 from lab.backends.judging import exit_code_of
 from lab.cli import completion
-from lab.cli.context_options import OptionalRemoteTarget, with_context_options
+from lab.cli.context_options import CONTEXT_OPTION_GROUP, OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import VERDICT_EXIT_CODES, register_command
-from lab.cli.output import path_option
+from lab.cli.output import path_option, print_json_result
 from lab.core.errors import Refused
 from lab.experiments.fixes import FIXES
 from lab.experiments.runbook_files import RUNBOOKS, load_runbook, runbook_names, runbook_override
@@ -95,6 +94,13 @@ WorldOption = Annotated[
     "lab run cascade --context staging",
     exits=f"{VERDICT_EXIT_CODES}, 4 aborted or interrupted, 5 not healed",
     see=("lab experiments", "lab shipper test", "lab watch", "lab why", "lab sweep", "lab heal"),
+    verbose=True,
+    option_groups={
+        "What to run": "--set --fix --world --seed --repeat --stop-early",
+        "An operator's actions": "--runbook --hold",
+        "Output": "--out --dry-run --json --open --verbose",
+        **CONTEXT_OPTION_GROUP,
+    },
 )
 @with_context_options
 def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
@@ -145,14 +151,13 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     else:
         with serve_and_announce_live_page(console, open_page=open_page) if world == "kind" else nullcontext():
             if request.experiment.hold:
-                console.line("This run is held. In another terminal: lab act ACTION, lab act --open for buttons, lab act end")
+                console.text("This run is held. In another terminal: lab act ACTION, lab act --open for buttons, lab act end")
             done = request.execute(out, console)
         verdicts = {done.folder: done.verdict}
     if open_page and world == "sim":
         typer.launch((next(iter(verdicts)) / "report.html").absolute().as_uri())
     for folder, verdict in verdicts.items() if as_json else ():
-        result = {"run": str(folder), "report": str(folder / "report.html"), "verdict": verdict.model_dump(mode="json")}
-        typer.echo(json.dumps(result, ensure_ascii=False))
+        print_json_result(folder, verdict)
     raise typer.Exit(exit_code_of(*verdicts.values()))
 
 
@@ -166,15 +171,21 @@ def judge(run: RunFolderArgument) -> None:
     raise typer.Exit(open_result(run).finish(terminal()))
 
 
-@register_command("lab report runs/20260101T120000Z-cascade", see=("lab serve", "lab diff", "lab export"))
-def report(run: RunFolderArgument) -> None:
-    """Write report.html of a stored run again.
+@register_command(
+    "lab report runs/20260101T120000Z-cascade", "lab report runs/example --open", see=("lab serve", "lab diff", "lab export"), verbose=True
+)
+def report(run: RunFolderArgument, open_page: OpenBrowserOption = False) -> None:
+    """Show the result of a stored run, and write its report.
 
-    Only uses its history. The page is a single file and works offline.
+    Takes the folder of a run, a shipper test or a shipper fix, and judges it again. The page is a single file and works offline.
+    Standard output has only the page's path, unless `--verbose` is given. `lab judge` exits with the verdict's code instead of 0.
     """
-    result = open_result(run)
+    result, console = open_result(run), terminal()
     result.write_files()
-    terminal().line(str(result.report))
+    result.print_result(console if console.verbose else terminal(on_stderr=True))
+    console.line(str(result.report))
+    if open_page:
+        typer.launch(result.report.absolute().as_uri())
 
 
 @contextmanager

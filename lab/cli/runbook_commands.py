@@ -22,6 +22,7 @@ from lab.studies.runbooks import PAGE_FILE, plan_comparison
     exits="0 all runs are finished, 2 usage or refused, 3 some verdicts stay unknown, 4 some runs failed or interrupted, 5 not healed",
     see=("lab run", "lab act", "lab sweep"),
     name="compare-runbooks",
+    verbose=True,
 )
 def compare_runbooks(  # Typer reads one option from each parameter.
     runbooks: Annotated[

@@ -1,6 +1,7 @@
 """Defines `lab shipper test` and `lab shipper scenarios`."""
 
 import inspect
+import sys
 from dataclasses import replace
 from functools import partial
 from typing import Annotated
@@ -10,15 +11,26 @@ import typer
 from lab.cli import shipper_fix_command
 from lab.cli import shipper_options as options
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
+from lab.cli.output import print_json_result
 from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
+from lab.core import screen
 from lab.live.console import terminal
 from lab.shippers.scenarios.steps.table import STEPS
 from lab.shippers.scenarios.table import SCENARIOS, find_scenarios
+from lab.shippers.scorecard.stored import judge_folder
 
 EXIT_CODES = (
     "0 no line is lost, 1 lines are lost, the shipper is stuck or a limit is exceeded, 2 usage or refused, 3 verdict unknown, "
     "4 aborted or interrupted, 5 not healed"
 )
+OPTION_GROUPS = {
+    "Your input": "--values --set --variant --version --namespace --release --program --destination --image --skip-init-container",
+    "The patch": "--allow --empty-dir --from --write --rate",
+    "Scenarios": "--scenario --quick --thorough --all-nodes --explore --seed --wait",
+    "When it fails": "--accept --max-duplicates --max-memory --max-disk --max-burst",
+    "The pods that write lines": "--writer-namespace --writer-namespace-label --writer-label --writer-annotation",
+    "Output": "--out --dry-run --json --open --verbose",
+}
 
 shipper_app = typer.Typer(
     no_args_is_help=True,
@@ -42,6 +54,7 @@ register_subcommand = partial(register_command, group=shipper_app)
     see=("lab shipper fix", "lab shipper scenarios", "lab report", "lab down"),
     name="test",
     verbose=True,
+    option_groups=OPTION_GROUPS,
 )
 @options.with_shared_options
 def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
@@ -55,6 +68,7 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     out: options.Out = None,
     dry_run: options.DryRun = False,
     open_page: OpenBrowserOption = False,
+    as_json: options.Json = False,
 ) -> None:
     """Count the lines that a deployed log shipper loses.
 
@@ -70,19 +84,26 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     from lab.shippers.planning.plan import plan_shipper_test  # noqa: PLC0415
     from lab.shippers.run import on_kind as shipper_test  # noqa: PLC0415  # The clients take seconds to import, and the help needs none.
 
-    console = terminal()
+    console = terminal(on_stderr=as_json)
     request = shared.request(inputs, destination or ())
     request = replace(request, variants=variants or (), all_nodes=all_nodes, explore_minutes=explore_minutes, seed=seed)
     test = plan_shipper_test(request, console, dry_run=dry_run)
     if dry_run:
         return
     with serve_and_announce_live_page(console, open_page=open_page):
-        _, exit_code = shipper_test.run(test, out, console, live_page=True)
+        folder, exit_code = shipper_test.run(test, out, console, live_page=True)
+    if as_json:
+        print_json_result(folder, judge_folder(folder).scorecard)
     raise typer.Exit(exit_code)
 
 
 register_subcommand(
-    *shipper_fix_command.EXAMPLES, exits=shipper_fix_command.EXIT_CODES, see=("lab shipper test",), name="fix", verbose=True
+    *shipper_fix_command.EXAMPLES,
+    exits=shipper_fix_command.EXIT_CODES,
+    see=("lab shipper test",),
+    name="fix",
+    verbose=True,
+    option_groups=OPTION_GROUPS,
 )(shipper_fix_command.fix_shipper)
 
 
@@ -92,6 +113,7 @@ register_subcommand(
     "lab shipper scenarios --steps",
     see=("lab shipper test",),
     name="scenarios",
+    verbose=True,
 )
 def list_scenarios(
     name: Annotated[
@@ -108,13 +130,18 @@ def list_scenarios(
     if name:
         scenario = find_scenarios([name])[0]
         typer.echo(replace(scenario, name=f"my-{scenario.name}").to_yaml(), nl=False)
-    elif steps:
+        return
+    console = terminal()
+    if steps:
         for step in STEPS.values():
             defaults = ", ".join(f"{key}: {field.default}".removesuffix(".0") for key, field in step.model_fields.items())
-            terminal().line(f"{step.name} ({defaults})", f"    {inspect.getdoc(step)}")
-    else:
-        width = max(len(scenario.name) for scenario in SCENARIOS)
-        terminal().line(
-            f"{'SCENARIO':<{width}}  SECONDS  RUNS FROM  WHAT HAPPENS",
-            *(f"{one.name:<{width}}  {one.duration_s:>7.0f}  {one.selection:<9}  {one.title}." for one in SCENARIOS),
-        )
+            if console.verbose:
+                console.text(f"{step.name} ({defaults})", f"    {inspect.getdoc(step)}", hang=0)
+            else:
+                console.line(screen.shorten(f"{step.name} ({defaults}): {inspect.getdoc(step)}", console.columns))
+        console.next_steps(("lab shipper scenarios flapping > my-steps.yaml", "start your own scenario from a built-in one"))
+        return
+    rows = [(one.name, f"{one.duration_s:>7.0f}", one.selection, f"{one.title}.") for one in SCENARIOS]
+    lines = screen.table([("SCENARIO", "SECONDS", "RUNS FROM", "WHAT HAPPENS"), *rows], "", sys.maxsize)
+    console.line(*(line if console.verbose else screen.shorten(line, console.columns) for line in lines))
+    console.next_steps(("lab shipper test fluent-bit --scenario outage", "run one of them"))

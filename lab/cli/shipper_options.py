@@ -84,6 +84,7 @@ WriterNamespaceLabels = Annotated[
 WriterLabels = Annotated[list[str] | None, _writer_option("label")]
 WriterAnnotations = Annotated[list[str] | None, _writer_option("annotation")]
 Out = Annotated[Path | None, path_option("folder of the run; default: runs/UTC-shipper-test")]
+Json = Annotated[bool, typer.Option("--json", help="print only the result, as one line of JSON; everything else goes to standard error")]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="check the input and print the plan; needs no cluster and no registry")]
 
 

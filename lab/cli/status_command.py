@@ -35,4 +35,4 @@ def status(
         console.rich.print_json(data=asdict(present))
         return
     for name, items in asdict(present).items():
-        console.line(f"{name.replace('_', ' '):<13}{', '.join(items) or 'none'}")
+        console.text(f"{name.replace('_', ' '):<13}{', '.join(items) or 'none'}")

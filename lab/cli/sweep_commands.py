@@ -9,7 +9,7 @@ import typer
 from lab.backends.dispatch import refuse_unsupported
 from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.backends.judging import UNKNOWN_VERDICT_EXIT_CODE
-from lab.cli.context_options import OptionalRemoteTarget, with_context_options
+from lab.cli.context_options import CONTEXT_OPTION_GROUP, OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
 from lab.cli.help import register_command
 from lab.cli.output import path_option
@@ -17,6 +17,7 @@ from lab.cli.run_commands import ArmOption, FixArmOption, WorldOption
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.experiments.load import parse_location, read_source
+from lab.experiments.runbook_files import runbook_names
 from lab.live.console import LabConsole, terminal
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
@@ -26,12 +27,23 @@ from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, parse_variants
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
 
+DEFAULT_SEED = 20190115
 StopEarlyOption = Annotated[
     bool,
     typer.Option(
         "--stop-early",
         help="stop before --repeat once one variant wins, or all differ from the first in how often they hold; "
         "to end each run early, as lab run --stop-early does, use --set stop_early=true",
+    ),
+]
+RunbooksOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--runbook",
+        metavar="NAME",
+        help="a variant with this runbook or action, or a stored run; compared with doing nothing by the time until the platform recovers, "
+        "in recovery.html; can be repeated",
+        autocompletion=runbook_names,
     ),
 ]
 SeedOption = Annotated[
@@ -51,10 +63,17 @@ SchedulerOption = Annotated[
     "lab sweep cascade --fix sidecar-limit --fix rsyslog --repeat 10 --stop-early --out fixes",
     "lab sweep gossip-poison --vary consul.version=1.2.2,1.2.3 --vary consul.encryption=off,on --out versions",
     "lab sweep gossip-cure --arm 'nothing: remedies=[]' --arm 'no key: remedies.0.key=unchanged' --arm 'new key' --out cure",
+    "lab sweep rehearsal --runbook add-app-cpu --runbook ./mine.yaml --repeat 3 --out ways-out",
     "lab sweep cascade --world sim --vary workload.pods=30,50 --repeat 100 --out seeds",
     "lab sweep cascade --vary outage_s=60,300 --context staging --out outages",
     exits="0 all runs are finished, 2 usage or refused, 3 some verdicts stay unknown, 4 some runs failed or interrupted, 5 not healed",
     see=("lab run", "lab experiments fields", "lab diff"),
+    verbose=True,
+    option_groups={
+        "What to compare": "--vary --arm --fix --runbook --set",
+        "How to run": "--world --repeat --stop-early --seed --scheduler --dry-run",
+        **CONTEXT_OPTION_GROUP,
+    },
 )
 @with_context_options
 def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
@@ -66,11 +85,12 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     *,
     arms: ArmOption = None,
     fixes: FixArmOption = None,
+    runbooks: RunbooksOption = None,
     changes: SetOption = None,
     world: WorldOption = "kind",
     repeat: Annotated[int, typer.Option(min=1, max=1000, help="runs of each combination; use at least five for a reliable result")] = 5,
     stop_early: StopEarlyOption = False,
-    seed: SeedOption = 20190115,
+    seed: SeedOption = DEFAULT_SEED,
     scheduler: SchedulerOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="check the arguments and print the plan; changes nothing")] = False,
     target: OptionalRemoteTarget,
@@ -82,6 +102,13 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     nodes could not be sized, does not count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C heals all
     faults, then stops. `--world sim` uses all cores, or a Dask cluster.
     """
+    if runbooks:
+        if varied or arms or fixes or stop_early or scheduler or target or world == "sim" or seed != DEFAULT_SEED:
+            raise Refused("compare runbooks", "--runbook only works with --set, --repeat, --out and --dry-run", "remove the other options")
+        from lab.cli.runbook_commands import compare_runbooks  # noqa: PLC0415  # Other sweeps start faster without it.
+
+        compare_runbooks(runbooks, out, experiment=experiment, changes=changes, repeat=repeat, dry_run=dry_run)
+        return
     source = read_source(experiment)
     all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
     plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, all_arms)
@@ -103,7 +130,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     runner = container_runner(study, loader, console, target)
     study.check_folder(console, dry_run=dry_run)
     if dry_run:
-        console.line(f"This would run {pluralize(repeat, 'round')} of {pluralize(len(variants), 'variant')} in {out}.")
+        console.text(f"This would run {pluralize(repeat, 'round')} of {pluralize(len(variants), 'variant')} in {out}.")
         if runner:
             runner.print_plan(list(study.experiments.values()), repeat)
         return
@@ -118,7 +145,7 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
 
         unknown = in_simulator.run_sweep(study, repeat, console, scheduler, stop_early=stop_early)
     if unknown:
-        console.line(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {RUN_ATTEMPTS_MAX} attempts.")
+        console.text(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {RUN_ATTEMPTS_MAX} attempts.")
         raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
 
 

@@ -28,6 +28,7 @@ NICENESS = 10
     "lab watch runs/20260101T120000Z-cascade --speed 20",
     "lab watch runs/20260101T120000Z-cascade --second 120",
     see=("lab run", "lab serve"),
+    verbose=True,
 )
 def watch(
     run: Annotated[
@@ -47,7 +48,7 @@ def watch(
     """Show a run live, or replay a stored one.
 
     Shows nodes, pods, Consul, log backlog, active faults, fired links and the time left. Only reads the run's history, so it can be started
-    and stopped at any time. In a pipe it prints plain lines.
+    and stopped at any time. In a pipe it prints one line for each change.
     Keys: p pauses the view (not the run), ? explains the symbols, q quits. In the terminal of `lab run`, a aborts the run.
     """
     folder = run or _active_or_latest_run()
@@ -66,7 +67,7 @@ def watch(
             message = watching.follow_run(folder, console.rich, SystemClock(), lambda: folder.absolute() in active_run_folders())
     except KeyboardInterrupt:
         message = f"no longer watching {folder}"
-    console.line(message)
+    console.text(message)
 
 
 def active_run_folders() -> list[Path]:

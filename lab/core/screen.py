@@ -7,6 +7,8 @@ from collections.abc import Sequence
 COLUMNS = 100
 LINES = 40
 """These sizes are chosen so that a result fits into a laptop's terminal without scrolling."""
+COMMAND_COLUMNS = 48
+"""The purposes of suggested commands are aligned after this many columns."""
 
 _TRAILING_COMMAND = re.compile(r"(?:^|(?<=[:;,] ))(?:lab|make|git|helm|kubectl|docker|sudo|cp|rm|pip|uv|export|systemctl) (?!.*[;,.] ).*$")
 _QUOTED_OR_PLAIN_WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\S)+""")
@@ -51,17 +53,18 @@ def shorten(text: str, columns: int = COLUMNS) -> str:
 
 
 def table(rows: Sequence[Sequence[str]], indent: str = "", columns: int = COLUMNS) -> list[str]:
-    """Align the cells in columns. If the table is too wide, the widest columns get narrower and their cells wrap."""
+    """Align the cells in columns. If the table is too wide, the widest columns get narrower and their cells wrap, if possible at spaces."""
     if not rows:
         return []
     count = max(map(len, rows))
     cells = [[*row, *[""] * (count - len(row))] for row in rows]
     widths = [max(len(row[column]) for row in cells) or 1 for column in range(count)]
+    words = [max((len(word) for row in cells for word in row[column].split(" ")), default=1) for column in range(count)]
     while sum(widths) > max(columns - len(indent) - 2 * (count - 1), count):
-        widths[widths.index(max(widths))] -= 1
+        widths[max(range(count), key=lambda column: (widths[column] > max(words[column], 1), widths[column]))] -= 1
     lines = []
     for row in cells:
-        parts = [textwrap.wrap(cell, width, break_on_hyphens=False) or [""] for cell, width in zip(row, widths, strict=True)]
+        parts = [_wrap_cell(cell, width) for cell, width in zip(row, widths, strict=True)]
         for place in range(max(map(len, parts))):
             padded = ((part[place] if place < len(part) else "").ljust(width) for part, width in zip(parts, widths, strict=True))
             lines.append((indent + "  ".join(padded)).rstrip())
@@ -74,6 +77,20 @@ def first_lines(lines: Sequence[str], count: int, indent: str = "  ") -> list[st
         return list(lines)
     kept = max(count - 1, 0)
     return [*lines[:kept], f"{indent}… {len(lines) - kept} more lines; --verbose prints them"]
+
+
+def next_steps(*steps: tuple[str, str], columns: int = COLUMNS) -> list[str]:
+    """Return the last lines of a screen. Each step is a command and its purpose, which is shown as a shell comment."""
+    lines = ["Next:"] if steps else []
+    for command, purpose in steps:
+        candidates = (f"  {command:<{COMMAND_COLUMNS}}  # {purpose}", f"  {command}  # {purpose}")
+        fitting = [line for line in candidates if len(line) <= columns]
+        lines += fitting[:1] or [shorten(f"  # {purpose}", columns), *wrap_command(command, "  ", columns)]
+    return lines
+
+
+def _wrap_cell(cell: str, width: int) -> list[str]:
+    return [cell] if len(cell) <= width and "\n" not in cell else textwrap.wrap(cell, width, break_on_hyphens=False)
 
 
 def _wrap_line(line: str, hang: int, columns: int) -> list[str]:

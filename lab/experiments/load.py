@@ -21,7 +21,15 @@ from lab.experiments.explain import explain_errors
 from lab.experiments.fields import Location, allowed_values_at, is_text_field
 from lab.experiments.links import LINK_MODULES
 from lab.experiments.shipper_files import locate_shipper_files
-from lab.experiments.yaml_source import PARSER_ERRORS, decode_text, parse_fields, scalars_as_text_parser, to_plain_data
+from lab.experiments.yaml_source import (
+    FILE_BYTES_MAX,
+    PARSER_ERRORS,
+    decode_text,
+    parse_fields,
+    refuse_excessive_aliases,
+    scalars_as_text_parser,
+    to_plain_data,
+)
 
 PACKAGE_FOLDER = Path(__file__).resolve().parent
 EXPERIMENTS = {path.stem: path for path in sorted((PACKAGE_FOLDER / "builtin").glob("*.yaml"))}
@@ -128,7 +136,7 @@ def read_source(name_or_path: str) -> ExperimentSource:
         return ExperimentSource(name_or_path, text.replace(f"\nname: {name}\n", f"\nname: {name_or_path}\n", 1))
     if name_or_path == "-":
         name, what = "from standard input", "read the experiment from standard input"
-        return ExperimentSource(name, decode_text(sys.stdin.buffer.read(), what))
+        return ExperimentSource(name, decode_text(sys.stdin.buffer.read(FILE_BYTES_MAX + 1), what))
     if not name_or_path.strip():
         raise Refused("find the experiment", "its name is empty", "lab experiments list")
     path, what = expand_user(name_or_path), f"read the experiment {name_or_path}"
@@ -136,7 +144,8 @@ def read_source(name_or_path: str) -> ExperimentSource:
         if path.is_dir():
             files = [str(path / name) for name in _experiment_files(path)]
             raise Refused(what, "it is a folder", f"choose a file: {_abbreviate_list(files) or 'lab experiments new mine.yaml writes one'}")
-        return ExperimentSource(name_or_path, decode_text(path.read_bytes(), what))
+        with path.open("rb") as file:
+            return ExperimentSource(name_or_path, decode_text(file.read(FILE_BYTES_MAX + 1), what))
     except FileNotFoundError as error:
         raise _unknown_name_error(name_or_path, path) from error
     except (OSError, ValueError) as error:
@@ -226,6 +235,7 @@ def _parse_value(text: str, keys: Location, override: str) -> Any:
     wrong = f"{text:.60} is not YAML" if text.strip() else "the value is missing"
     try:
         if text.strip():
+            refuse_excessive_aliases(text, f"use --set {override:.60}")
             return scalars_as_text_parser().load(text)
     except PARSER_ERRORS:
         if is_text_field(keys):  # Only the first word of the text is in quotes.

@@ -5,6 +5,7 @@ a number.
 """
 
 import json
+import math
 import re
 from collections.abc import Mapping
 from typing import Any
@@ -12,6 +13,7 @@ from typing import Any
 from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedMap, TaggedScalar
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
+from ruamel.yaml.events import AliasEvent, CollectionEndEvent, CollectionStartEvent, ScalarEvent
 from ruamel.yaml.resolver import VersionedResolver
 
 from lab.core.errors import Refused
@@ -21,6 +23,10 @@ EXAMPLE_HINT = "for an example: lab experiments show cascade"
 _TEMPLATE_PLACEHOLDER = re.compile(r"(?m)^ *(?:- +)?(?:[\w.-]+: +)?(?P<template>\{\{.*?\}\}|\{%.*?%\}|<%.*?%>)")
 PARSER_ERRORS = (YAMLError, ValueError, TypeError, LookupError, AttributeError, RuntimeError)
 """ruamel.yaml raises these for invalid YAML, some of them because of its own bugs."""
+FILE_BYTES_MAX = 200_000
+"""An experiment may have this size. The built-in ones have a few kB, and the parser needs seconds for more."""
+ALIAS_VALUES_MAX = 50_000
+"""YAML aliases may add this many values to a file, because a few nested ones can expand to billions."""
 _RESOLVED_TAGS = ("map", "seq", "null", "merge")
 
 
@@ -48,8 +54,10 @@ def decode_text(raw: bytes, what: str) -> str:
         what: the action, for messages.
 
     Raises:
-        Refused: it is not Unicode text.
+        Refused: it is too large, or not Unicode text.
     """
+    if len(raw) > FILE_BYTES_MAX:
+        raise Refused(what, f"it has more than {FILE_BYTES_MAX:,} bytes", f"check that it is the right file; {EXAMPLE_HINT}")
     text = decode_unicode(raw, what, "save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8 OLD.yaml > NEW.yaml")
     text = text.replace("\u00a0", " ")
     if text.lstrip().startswith("```"):  # The text was copied from Markdown with its code fence.
@@ -73,6 +81,7 @@ def parse_fields(text: str, what: str) -> CommentedMap:
         cause = f"line {line}: {match['template']} is a template that was not filled in"
         raise Refused(what, cause, "replace it by a value, or pass one: --set workload.pods=40")
     try:
+        refuse_excessive_aliases(text, what)
         trees = [tree for tree in scalars_as_text_parser().load_all(text) if tree is not None]
     except MarkedYAMLError as error:
         raise _syntax_error(error, text, what) from error
@@ -85,6 +94,35 @@ def parse_fields(text: str, what: str) -> CommentedMap:
     if not trees or not isinstance(trees[0], CommentedMap):
         raise Refused(what, "line 1: the file must have fields (name: ..., title: ...)", EXAMPLE_HINT)
     return trees[0]
+
+
+def refuse_excessive_aliases(text: str, what: str) -> None:
+    """Count the values that the aliases of a YAML text add, without expanding them.
+
+    Raises:
+        Refused: they are more than `ALIAS_VALUES_MAX`, or an alias is part of its own value.
+        YAMLError: the text is not YAML.
+    """
+    sizes: dict[str | None, float] = {}
+    opened: list[tuple[str | None, float]] = []
+    values = added = 0.0
+    for event in YAML().parse(text) if "*" in text else ():
+        if isinstance(event, AliasEvent):
+            size = sizes.get(event.anchor, 1)
+            values, added = values + size, added + size
+            if added > ALIAS_VALUES_MAX:
+                cause = f"line {event.start_mark.line + 1}: its YAML aliases refer to themselves or expand to too many values"
+                raise Refused(what, cause, "use fewer aliases")
+        elif isinstance(event, ScalarEvent):
+            sizes[event.anchor] = 1
+            values += 1
+        elif isinstance(event, CollectionStartEvent):
+            sizes[event.anchor] = math.inf
+            opened.append((event.anchor, values))
+            values += 1
+        elif isinstance(event, CollectionEndEvent):
+            anchor, before = opened.pop()
+            sizes[anchor] = values - before
 
 
 def to_plain_data(node: Any) -> Any:

@@ -23,7 +23,9 @@ from lab.live.command_log import log
 from lab.live.printable import escape_control_characters
 
 PLAIN_PROGRESS_INTERVAL_S = 30.0
-"""Without a terminal, progress is printed at this interval, which keeps a CI log alive but short."""
+"""Without a terminal, a step is printed at this interval if its detail has changed."""
+SILENCE_S_MAX = 300.0
+"""A step is printed after this long even without a change, because CI servers stop a job that prints nothing for ten minutes."""
 VERBOSE: ContextVar[bool] = ContextVar("verbose", default=False)
 """This is true while a command runs with `--verbose`."""
 
@@ -80,10 +82,8 @@ class LabConsole:
             good = True
         finally:
             opened.ended.set()
-            mark = "[green]✓[/]" if good else "[red]✗[/]"
-            detail = f" [dim]{_escape_markup(opened.detail)}[/]" if opened.detail else ""
             log.info("%s: %s %s %s", "done" if good else "FAILED", title, opened.elapsed_text, opened.detail)
-            self.rich.print(f"{mark} {_escape_markup(title)} [dim]{opened.elapsed_text}[/]{detail}")
+            self._print_finished_step(opened, good=good)
 
     def line(self, *texts: str) -> None:
         """Print each text as one line."""
@@ -104,6 +104,10 @@ class LabConsole:
         for text in map(escape_control_characters, texts):
             log.info("%s", text)
 
+    def next_steps(self, *steps: tuple[str, str]) -> None:
+        """End a screen with commands, each with its purpose."""
+        self.line(*screen.next_steps(*steps, columns=self.columns))
+
     def styled_line(self, pieces: Sequence[tuple[str, str]]) -> None:
         """Print one line that consists of texts, each with a Rich style."""
         shown = Text.assemble(*((escape_control_characters(text), style) for text, style in pieces))
@@ -112,9 +116,26 @@ class LabConsole:
 
     def error(self, error: LabError) -> None:
         """Print the error's notes, then what failed, why, and what to try."""
-        self.line(*getattr(error, "__notes__", ()))
+        self.text(*getattr(error, "__notes__", ()))
         log.error("error: %s", error)
-        self._errors.print(f"[bold red]error:[/] {_escape_markup(str(error))}")
+        shown = Text("\n".join(screen.wrap(escape_control_characters(f"error: {error}"), 4, self.columns)))
+        shown.stylize("bold red", 0, len("error:"))
+        self._errors.print(shown)
+
+    def _print_finished_step(self, opened: _RunningStep, *, good: bool) -> None:
+        """Print a step in one short line. If it has failed, its time limit and its whole detail are needed."""
+        if good and not self.verbose:
+            took = f"{self._clock.now_s() - opened.started_s:.1f} s"
+            title = screen.shorten(escape_control_characters(opened.title), self.columns - len(took) - 3)
+            lines = [screen.shorten(escape_control_characters(f"✓ {title} {took} {opened.detail}".rstrip()), self.columns)]
+        else:
+            title = escape_control_characters(opened.title)
+            whole = f"{'✓' if good else '✗'} {opened.title} {opened.elapsed_text} {opened.detail}"
+            lines = screen.wrap(escape_control_characters(whole.rstrip()), 4, self.columns)
+        shown = Text("\n".join(lines))
+        shown.stylize("green" if good else "red", 0, 1)
+        shown.stylize("dim", 2 + len(title))
+        self.rich.print(shown)
 
     @contextmanager
     def _display_step(self, opened: _RunningStep) -> Iterator[None]:
@@ -140,15 +161,15 @@ class LabConsole:
                     self._bars = None
 
     def _print_progress_periodically(self, opened: _RunningStep) -> None:
+        told, told_s = None, opened.started_s
         while not opened.ended.wait(PLAIN_PROGRESS_INTERVAL_S):
-            detail = f": {opened.detail}" if opened.detail else ""
-            self.line(f"… {opened.title} {opened.elapsed_text}{detail}")
+            if self.verbose or opened.detail != told or self._clock.now_s() - told_s >= SILENCE_S_MAX:
+                told, told_s = opened.detail, self._clock.now_s()
+                took = opened.elapsed_text if self.verbose else f"{told_s - opened.started_s:.0f} s"
+                text = f"… {opened.title} {took}{f': {told}' if told else ''}"
+                self.line(text if self.verbose else screen.shorten(escape_control_characters(text), self.columns))
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:
     """Return a console for this process. `on_stderr` keeps everything off standard output."""
     return LabConsole(SystemClock(), on_stderr=on_stderr)
-
-
-def _escape_markup(text: str) -> str:
-    return escape_control_characters(text).replace("[", r"\[")

@@ -14,7 +14,9 @@ from rich.segment import Segment, Segments
 from rich.text import Text
 
 from lab.core.errors import Unavailable
+from lab.core.screen import shorten
 from lab.history.history import Event
+from lab.live.console import VERBOSE
 from lab.live.frame import Canvas, format_pod_counts, lay_out_frame, sparkline_value_texts
 from lab.live.keys import KeyHandler, read_keys
 from lab.live.monitor import monitor_run
@@ -25,7 +27,7 @@ from lab.report.run.state import LinkStatus, RunState, RunTracker
 REFRESH_HZ = 1
 """The view counts in whole seconds, and each redraw takes CPU that the probes need."""
 STATUS_LINE_INTERVAL_S = 10.0
-"""Without a terminal, a status line is printed at this interval, which keeps a CI log short."""
+"""Without a terminal, a status line is printed at most at this interval, which keeps a CI log short."""
 FREE_LINES_BELOW_VIEW = 2
 """These lines stay free below the view, for the run's own progress and the cursor."""
 
@@ -62,12 +64,14 @@ class TerminalOutput:
 
 
 class PlainLineOutput:
-    """Prints one line per change and a periodic status line, for output that is not a terminal."""
+    """Prints one short line per change, for output that is not a terminal. `--verbose` adds a periodic line with the whole state."""
 
     def __init__(self, model: RunTracker, console: Console) -> None:
         self._tracker = model
         self._console = console
         self._next_s = STATUS_LINE_INTERVAL_S
+        self._verbose = VERBOSE.get()
+        self._told: dict[str, str] = {}
         self._lock = threading.Lock()
 
     def observe(self, event: Event) -> None:
@@ -76,20 +80,27 @@ class PlainLineOutput:
             self._print_timed_line(event.at_s, message)
         elif event.at_s >= self._next_s:
             self._next_s = event.at_s + STATUS_LINE_INTERVAL_S
-            self._print_timed_line(event.at_s, format_status_line(self._tracker.snapshot(event.at_s)))
+            snapshot = self._tracker.snapshot(event.at_s)
+            for line in [format_status_line(snapshot)] if self._verbose else self._changed_counts(snapshot):
+                self._print_timed_line(event.at_s, line)
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
         for message in self._tracker.update_links(links):
             self._print_timed_line(self._tracker.state.at_s, message)
 
+    def _changed_counts(self, snapshot: RunState) -> list[str]:
+        """Return a line for the pods and one for the gossip pool, each only if its counts have changed."""
+        counts = {"pods": format_pod_counts(snapshot), "Consul members": sparkline_value_texts(snapshot)["members"]}
+        changed = {name: text for name, text in counts.items() if text != self._told.get(name, "?")}
+        self._told |= changed
+        return [f"{name}: {text}" for name, text in changed.items()]
+
     def _print_timed_line(self, at_s: float, text: str) -> None:
+        state = self._tracker.state
+        label = "SIMULATED, " if state.simulated and text.startswith("phase ") else ""
+        line = f"{at_s - state.origin_s:6.0f} s  {label}{escape_control_characters(text)}"
         with self._lock:
-            self._console.print(
-                f"{at_s - self._tracker.state.origin_s:6.0f} s  {escape_control_characters(text)}",
-                markup=False,
-                highlight=False,
-                soft_wrap=True,
-            )
+            self._console.print(line if self._verbose else shorten(line), markup=False, highlight=False, soft_wrap=True)
 
 
 class LiveView:

@@ -2,12 +2,47 @@
 
 from collections.abc import Iterator, Sequence
 
+from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core import screen
 from lab.core.formatting import join_with_and
 from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE, COST_FIGURES
+from lab.report.recovery_count import has_collapsed
 from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
+
+FIX_FILE = "fix-effect.json"
+
+
+class FixEffect(VerdictPart):
+    """Holds what the report of a run with `--fix` needs to compare it with the run without. It is stored in `FIX_FILE`.
+
+    Args:
+        name: of the fixes.
+        drawbacks: what they are known to cost.
+        unfixed: the verdict of the run without them, if there was one.
+    """
+
+    name: str
+    drawbacks: list[str]
+    unfixed: list[Verdict]
+
+
+def conclusion_lines(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool, columns: int = screen.COLUMNS) -> list[str]:
+    """Return whether the collapse was prevented, and at what cost, for a terminal."""
+    conclusion = f"{'Simulated: ' if simulated else ''}{describe_effect(effect.name, fixed, effect.unfixed)}"
+    notes = [f"  {note}" for note in cost_notes(effect, fixed, simulated=simulated)]
+    opening = screen.wrap("\n".join([conclusion, *growing_backlog_lines(fixed)]), 0, columns)
+    table = screen.table(cost_rows(fixed, effect.unfixed), "  ", columns)
+    return [*opening, *table, *(line for note in notes for line in screen.wrap(note, 2, columns))]
+
+
+def cost_notes(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
+    """Yield the notes below the table of costs."""
+    if effect.drawbacks:
+        yield f"known drawback: {'; '.join(effect.drawbacks)}"
+    if len(fixed) == len(effect.unfixed) == 1:
+        yield f"This rests on one run of each. For more: {'add --repeat 10' if simulated else 'use lab sweep with the same options'}."
 
 
 def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
@@ -22,7 +57,8 @@ def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdi
     if fixed[0].verdict != "held":
         quiet = sorted(link for run in unfixed for link in _fired_links(run) if fixed[0].link(link).status == "quiet")
         spared = f" Only without it, {_format_links(quiet)} fired too." if quiet else ""
-        return f"{name} did not prevent the collapse: {_format_links(fired)} fired.{spared}"
+        result = f"{name} did not prevent the collapse" if has_collapsed(fixed[0]) else f"The platform did not hold with {name}"
+        return f"{result}: {_format_links(fired)} fired.{spared}"
     if not unfixed:
         return f"The platform held with {name}. There is no conclusive run without it, so the fix may not be the reason."
     if unfixed[0].verdict == "held":
@@ -39,8 +75,8 @@ def growing_backlog_lines(fixed: Sequence[Verdict]) -> Iterator[str]:
         yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
 
 
-def cost_lines(fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> Iterator[str]:
-    """Yield a table of the figures that a fix could make worse, or nothing if the runs have none."""
+def cost_rows(fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> list[list[str]]:
+    """Return a table of the figures that a fix could make worse, with its head, or nothing if the runs have none."""
     sides = {"with the fix": conclusive_verdicts(fixed), "without": conclusive_verdicts(unfixed)}
     sides = {title: runs for title, runs in sides.items() if runs}
     figures = [figure for figure in COST_FIGURES if any(figure.of(run) is not None for run in conclusive_verdicts(fixed))]
@@ -51,8 +87,7 @@ def cost_lines(fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> Iterator
             for figure in figures
         ),
     ]
-    if figures:
-        yield from screen.table(rows, "  ")
+    return rows if figures else []
 
 
 def _describe_counts(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:

@@ -3,12 +3,13 @@
 import itertools
 import math
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Literal
 
-from lab.checkers.links.consul_slow import sliding_p99
+from lab.checkers.consul_reads import found_no_agent
+from lab.checkers.links.consul_slow import agent_read_p99
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import LEASE_S, system_cpu_shares
@@ -178,13 +179,17 @@ def _clip_to_node_peak(history: History, cores: dict[str, list[Sample]]) -> dict
     return {node: [replace(p, value=most[node]) if (p.value or 0) > most[node] else p for p in points] for node, points in cores.items()}
 
 
-def _latency_lines(history: History, name: str, label: str) -> list[ChartLine]:
-    """Return a dot for each answer, and a ring at the time-out for each request without one."""
+def _latency_lines(history: History, name: str, label: str, is_gone: Callable[[str | None], bool] = lambda _: False) -> list[ChartLine]:
+    """Return a dot for each answer, and a ring at the time-out for each request without one.
+
+    `is_gone` tells from the reason of a failure that the request found nobody to ask. No percentile counts such a request.
+    """
     requests = attempted_samples(history, name)
-    failed = [Sample(point.at_s, TIMED_OUT_MS[name]) for point in requests if point.value is None]
+    failed = [Sample(point.at_s, TIMED_OUT_MS[name], point.reason) for point in requests if point.value is None]
     return [
         ChartLine(label, "n1", [point for point in requests if point.value is not None], "dots"),
-        ChartLine("failed", "bad", failed, "rings"),
+        ChartLine("failed", "bad", [point for point in failed if not is_gone(point.reason)], "rings"),
+        ChartLine("pod gone, not counted", "grey", [point for point in failed if is_gone(point.reason)], "rings"),
     ]
 
 
@@ -310,8 +315,8 @@ def _gossip_panels(history: History) -> list[Panel]:
 
 def _consul_panels(history: History) -> list[Panel]:
     lines = [
-        *_latency_lines(history, "agent_read_ms", "each read"),
-        ChartLine("p99 over 20 s", "ink", sliding_p99(latencies_ms(history, "agent_read_ms")), windowed=True),
+        *_latency_lines(history, "agent_read_ms", "each read", found_no_agent),
+        ChartLine("p99 over 20 s", "ink", agent_read_p99(history) if history.first_event("run") else [], windowed=True),
     ]
     servers = [
         ChartLine("consistent read", "n1", latencies_ms(history, "consul_read_ms")),

@@ -10,6 +10,7 @@ from typing import Any
 from lab.checkers.recovery import Recovery
 from lab.checkers.series import latencies_ms, timed_values
 from lab.checkers.verdict import Verdict
+from lab.core import screen
 from lab.core.formatting import number
 from lab.history.history import History, Sample
 from lab.report import recovery_count
@@ -91,6 +92,14 @@ def markdown_table(runs: Sequence[ComparedRun]) -> str:
     """Return a table with one row for each run, followed by the conclusion and the notes."""
     lines = table_lines([COLUMNS, *(cells for _, cells in _table_rows(runs))])
     return "\n".join([*lines, "", *conclusion(runs), "", " ".join(_notes(runs))]) + "\n"
+
+
+def screen_lines(runs: Sequence[ComparedRun], room: int, columns: int = screen.COLUMNS) -> list[str]:
+    """Return the answer, the table and its notes for a terminal, in at most `room` lines."""
+    opening = screen.wrap(" ".join(conclusion(runs)), 0, columns)
+    notes = screen.wrap(" ".join(_notes(runs)), 0, columns)
+    table = screen.table([COLUMNS, *(cells for _, cells in _table_rows(runs))], "  ", columns)
+    return [*opening, "", *screen.first_lines(table, room - len(opening) - len(notes) - 2), "", *notes]
 
 
 def render_comparison(runs: Sequence[ComparedRun], changes: Sequence[str]) -> str:

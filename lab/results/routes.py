@@ -17,7 +17,7 @@ from lab.report.serve.live_metrics import no_active_run_metrics
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
 from lab.report.template import TEMPLATE_FOLDER, render_template
 from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, RunIndex
-from lab.results.table import compare_results, kind_of, open_result
+from lab.results.table import kind_of, open_pair, open_result
 
 METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MIN, REPLAY_SPEED_MAX = 5.0, 0.1, 1000.0
@@ -116,7 +116,8 @@ class ReportSite:
         first, second = (self._index.folder_of(query.get(letter, "")) for letter in "ab")
         if first is None or second is None:
             return _error_page("To compare two runs use /diff?a=RUN&b=RUN.")
-        _, page = compare_results(first, second)
+        one, other = open_pair(first, second)
+        _, page = one.compare(other)
         return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
 
 

@@ -1,6 +1,5 @@
 """Lists the kinds of stored result. To add one, write a subclass of `StoredResult` and add it to `KINDS`."""
 
-from collections.abc import Iterable
 from pathlib import Path
 
 from lab.backends.judging import JudgedRun
@@ -33,13 +32,13 @@ def require_run(folder: Path) -> None:
         raise Refused(f"read {folder} as the run of an experiment", f"it is a {kind.title}", kind.next_step(folder))
 
 
-def compare_results(first: Path, second: Path) -> tuple[Iterable[str], str]:
-    """Return the lines and the page that compare two results.
+def open_pair(first: Path, second: Path) -> tuple[StoredResult, StoredResult]:
+    """Open two results to compare them.
 
     Raises:
-        Refused: one cannot be read, their kinds differ, or their kind has no comparison.
+        Refused: one cannot be read, or their kinds differ.
     """
     if kind_of(first) is not kind_of(second):
         require_run(first)
         require_run(second)
-    return open_result(first).compare(open_result(second))
+    return open_result(first), open_result(second)

@@ -68,7 +68,7 @@ class ContainerRunner:
         if self._target:
             remote.print_plan(self._target, experiments, self._console, runs_max)
         else:
-            self._console.line(*dry_run.plan_lines(experiments[0]))
+            dry_run.print_plan(experiments[0], self._console)
 
     def prepare(self, experiments: Sequence[Experiment], runs_max: int) -> None:
         """Start the engine and build the images, or install the lab on the existing cluster, for up to `runs_max` runs of each experiment.
@@ -101,14 +101,14 @@ class ContainerRunner:
             sizing = sizing_from(filter(has_conclusive_run, caps_of), experiment) or sizing_from([self._sizing_run()], experiment)
         verdict = self._execute(experiment, planned.variant.settings, self._study.folder / planned.folder, sizing)
         if verdict.verdict == "unknown":
-            self._console.line(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
+            self._console.text(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
         return verdict
 
     def _sizing_run(self) -> Path:
         """Return the folder of a run that has only the steady phase of the first variant. It is made once."""
         folder, settings = self._study.folder / SIZING_FOLDER, (*next(iter(self._study.experiments)).settings, *STEADY_PHASE_ONLY)
         if not (completed_verdict(folder) and self._study.has_runs()):  # A study without runs may have been changed.
-            self._console.line("The nodes are first sized for the unchanged load, in a run without faults.")
+            self._console.text("The nodes are first sized for the unchanged load, in a run without faults.")
             self._execute(self._loader.load(settings), settings, folder, None)
         return folder
 
@@ -127,7 +127,7 @@ class ContainerRunner:
             except SizingMissed as error:
                 if attempt == RUN_ATTEMPTS_MAX:
                     raise
-                self._console.line(f"This run is repeated, because its nodes could not be sized: {error.cause}")
+                self._console.text(f"This run is repeated, because its nodes could not be sized: {error.cause}")
         if (verdict := completed_verdict(folder)) is None:
             raise Aborted(f"finish the {self._study.kind}", f"{folder} has no complete verdict", "run the same command again to retry")
         return verdict

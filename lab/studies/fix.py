@@ -2,7 +2,7 @@
 
 import json
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -20,7 +20,7 @@ from lab.experiments.inputs import user_file_digests
 from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
-from lab.report.fix_effect import cost_lines, describe_effect, growing_backlog_lines
+from lab.report.fix_effect import FixEffect
 from lab.report.folder import read_header
 from lab.runner.folder import INPUTS_FILE, choose_folder
 from lab.studies.study import completed_verdict
@@ -66,13 +66,13 @@ class FixTest:
         """
         choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
         if folder := self.find_unfixed_run(out):
-            console.line(f"The nodes get the caps of {folder}, which ran without the fix.")
+            console.text(f"The nodes get the caps of {folder}, which ran without the fix.")
             return judging.JudgedRun.read(folder)
-        console.line(
+        console.text(
             f"{self.unfixed.name} first runs without the fix, which gives the nodes their caps and is kept for an hour's further fixes."
         )
         run = dispatch.run_experiment(self.unfixed, "kind", None, command, console)
-        console.line(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
+        console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
         return run
 
     def find_unfixed_run(self, out: Path | None) -> Path | None:
@@ -107,15 +107,10 @@ class FixTest:
         of_workload = Corrections(values={path: value for path, value in found.values.items() if path.startswith("workload.")})
         return [corrections.apply(self.unfixed).model_dump(mode="json") for corrections in (found, of_workload)]
 
-    def result_lines(self, fixed: Sequence[Verdict], unfixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
-        """Yield the last lines of the output: whether the collapse was prevented, and at what cost."""
-        yield f"{'Simulated: ' if simulated else ''}{describe_effect(' with '.join(self.names), fixed, unfixed)}"
-        yield from growing_backlog_lines(fixed)
-        yield from cost_lines(fixed, unfixed)
-        if drawbacks := dict.fromkeys(drawback for name in self.names if (drawback := find_fix(name).drawback)):
-            yield f"  known drawback: {'; '.join(drawbacks)}"
-        if len(fixed) == len(unfixed) == 1:
-            yield f"  This rests on one run of each. For more: {'add --repeat 10' if simulated else 'use lab sweep with the same options'}."
+    def effect(self, unfixed: Sequence[Verdict]) -> FixEffect:
+        """Return what the runs with the fixes are compared with."""
+        drawbacks = dict.fromkeys(drawback for name in self.names if (drawback := find_fix(name).drawback))
+        return FixEffect(name=" with ".join(self.names), drawbacks=list(drawbacks), unfixed=list(unfixed))
 
 
 def arms_with_fixes(source: ExperimentSource, changes: Sequence[str], arms: Sequence[str], names: Sequence[str]) -> tuple[str, ...]:

@@ -7,6 +7,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from lab.backends.dispatch import refuse_unsupported
+from lab.core import screen
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.core.formatting import join_with_and, pluralize
@@ -17,7 +18,7 @@ from lab.faults.do_nothing import DoNothing
 from lab.faults.operator_action import OperatorAction
 from lab.live.console import LabConsole
 from lab.report.folder import read_and_judge
-from lab.report.runbooks import ComparedRun, markdown_table, render_comparison, summarize_for_comparison
+from lab.report.runbooks import ComparedRun, markdown_table, render_comparison, screen_lines, summarize_for_comparison
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, parse_variants
@@ -79,7 +80,8 @@ class RunbookComparison:
             write_atomically(folder / PAGE_FILE, render_comparison(runs, self.study.plan.changes))
         except OSError as error:
             raise Refused(f"write to {folder}", error.strerror or str(error), "choose another folder with --out") from error
-        console.line(f"{table}\npage: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}")
+        console.line(*([table] if console.verbose else ["", *screen_lines(runs, screen.LINES - 4, console.columns)]))
+        console.text(f"page: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}")
 
 
 def plan_comparison(arguments: Sequence[str], experiment: str, changes: Sequence[str], out: Path) -> RunbookComparison:

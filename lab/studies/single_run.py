@@ -11,6 +11,7 @@ from lab.checkers.verdict import Verdict
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole
+from lab.report.fix_effect import conclusion_lines
 from lab.studies.fix import FixTest
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ class RunRequest:
         """Print what a run on containers would do."""
         if self.fix and not self.target:
             folder = self.fix.find_unfixed_run(out)
-            console.line(f"The nodes would get the caps of {folder or 'a first run without the fix, which doubles the time'}.")
+            console.text(f"The nodes would get the caps of {folder or 'a first run without the fix, which doubles the time'}.")
         dispatch.print_plan(self.experiment, console, self.target)
 
     def execute(self, out: Path | None, console: LabConsole) -> judging.JudgedRun:
@@ -74,8 +75,9 @@ class RunRequest:
         run = dispatch.run_experiment(self.experiment, self.world, out, self.command, console, self.target, caps_of=caps_of)
         if self.world == "sim":
             unfixed = self._simulate_unfixed(console, 1)
+        if self.fix:
+            run.add_fix_effect(self.fix.effect(unfixed))
         judging.print_summary(run, console)
-        self._print_fix_result([run.verdict], unfixed, console)
         return run
 
     def simulate_seeds(self, out: Path | None, console: LabConsole, repeat: int) -> dict[Path, Verdict]:
@@ -83,14 +85,12 @@ class RunRequest:
         from lab.backends.simulator import run_seeds  # noqa: PLC0415  # The import takes seconds.
 
         verdicts = run_seeds(self.experiment, out, self.command, console, repeat)
-        self._print_fix_result(list(verdicts.values()), self._simulate_unfixed(console, repeat), console)
+        if self.fix:
+            effect = self.fix.effect(self._simulate_unfixed(console, repeat))
+            console.line("", *conclusion_lines(effect, list(verdicts.values()), simulated=True, columns=console.columns))
         return verdicts
 
     def _simulate_unfixed(self, console: LabConsole, repeat: int) -> list[Verdict]:
         from lab.backends.simulator import verdicts_of_seeds  # noqa: PLC0415  # The import takes seconds.
 
         return verdicts_of_seeds(self.fix.unfixed, self.unfixed_command, console, repeat) if self.fix else []
-
-    def _print_fix_result(self, fixed: Sequence[Verdict], unfixed: Sequence[Verdict], console: LabConsole) -> None:
-        if self.fix:
-            console.line("", *self.fix.result_lines(fixed, unfixed, simulated=self.world == "sim"))

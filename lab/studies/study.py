@@ -46,7 +46,7 @@ class Study:
     def check_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
         """Call `verify_and_record_inputs`, and warn if the stored runs come from a version that did not record their inputs."""
         if "inputs" not in self.verify_and_record_inputs(deployment_digests(self.experiments.values(), console), dry_run=dry_run):
-            console.line(f"warning: {self.folder} does not record its components, manifests and images; they are assumed to be unchanged")
+            console.text(f"warning: {self.folder} does not record its components, manifests and images; they are assumed to be unchanged")
 
     def verify_and_record_inputs(self, more_inputs: Mapping[str, str] | None = None, *, dry_run: bool = False) -> dict[str, Any]:
         """Check that the stored runs had today's plan and inputs, store these, and return the plan of the stored runs.

@@ -50,6 +50,11 @@ def test_report_shows_the_scorecard_the_advice_and_a_chart_for_each_scenario(bro
     with open_page(browser, (folder / "report.html").as_uri(), view) as page:
         states = page.locator("#scorecard td").evaluate_all("cells => cells.map((cell) => cell.className)")
         assert states == ["failed", "passed", "accepted", "unknown", "passed", "failed"]
+        assert page.locator("h1").inner_text() == "2 of 2 shippers lost lines."
+        assert (page.locator("details.fold[open]").count(), accessibility_violations(page)) == (0, [])
+        page.locator("#results a").first.click()
+        page.locator("#scorecard a").first.click()
+        page.wait_for_function("() => lab.charts[0].plot.width > 200")
         assert "rdkafka.message.timeout.ms 0" in page.locator(".fix pre").first.inner_text()
         assert page.locator(".chart canvas").count() == 3
         assert page.evaluate("lab.charts[0].panel.lines.map((line) => line.y.at(-1))") == [800, 1000, 1000]

@@ -121,7 +121,7 @@ def print_checks(console: LabConsole, results: Iterable[checks.Check]) -> None:
     """
     causes, fixes = [], []
     for check in results:
-        console.line(f"{'missing' if check.fix else 'ok':<9}{check.subject:<12}{check.finding}")
+        console.text(f"{'missing' if check.fix else 'ok':<9}{check.subject:<12}{check.finding}")
         if check.fix:
             causes.append(f"{check.subject}: {check.finding}")
             fixes.append(check.fix)

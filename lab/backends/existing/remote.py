@@ -108,7 +108,7 @@ def without_unavailable_shippers(experiment: Experiment, console: LabConsole) ->
     if experiment.workload.compared_shippers and engine.find_running_engine():
         experiment, left_out = shippers.without_unavailable_shippers(console, experiment)
         for line in left_out:
-            console.line(line)
+            console.text(line)
     return experiment
 
 
@@ -164,7 +164,7 @@ def push_images(console: LabConsole, registry: str) -> None:
     """
     registry = parse_registry(registry)
     engine.ensure_engine(console)
-    console.line(
+    console.text(
         f"The images are for linux/{engine_architecture()}, like this Docker. For other nodes, push from a machine of their architecture."
     )
     auto.ensure_images(console, registry=pull.mirror())
@@ -176,7 +176,7 @@ def push_images(console: LabConsole, registry: str) -> None:
 @contextlib.contextmanager
 def connect(context: Context, console: LabConsole) -> Iterator[ScopedKube]:
     """Open the cluster's API. Add the context to the commands that errors suggest, which would otherwise act on the kind cluster."""
-    console.line(f"context {context.name}: {context.server}")
+    console.text(f"context {context.name}: {context.server}")
     try:
         with contextlib.closing(ScopedKube(context)) as kube:
             yield kube
@@ -189,7 +189,7 @@ def connect(context: Context, console: LabConsole) -> Iterator[ScopedKube]:
 def _show_plan(kube: ScopedKube, target: RemoteTarget, experiments: Sequence[Experiment], console: LabConsole, runs: int) -> Plan:
     plan = make_plan(kube, f"kubectl {target.context.options}", target.registry, target.pull_secret, experiments, console)
     for line in describe_plan(plan, experiments, runs):
-        console.line(line)
+        console.text(line)
     return plan
 
 
@@ -208,7 +208,7 @@ def _install(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, console: La
         install.install(console, cluster, plan.pull_secret)
         cluster.nodes.acquire_client_lock()
     for line in _describe_cpu_left(cluster):
-        console.line(line)
+        console.text(line)
 
 
 def _require_blocked_egress(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, target: RemoteTarget, console: LabConsole) -> None:
@@ -221,7 +221,7 @@ def _require_blocked_egress(cluster: ExistingCluster, kube: ScopedKube, plan: Pl
     if reason is None:
         print_checks(console, [checks.Check("egress", "the NetworkPolicy is enforced, so your shipper cannot reach real brokers")])
         return
-    console.line(f"warning: {reason}, so your shipper's config can reach real brokers and write the lab's lines to them")
+    console.text(f"warning: {reason}, so your shipper's config can reach real brokers and write the lab's lines to them")
     if os.environ.get(ALLOW_EGRESS_VARIABLE) != "1" and not target.confirm_egress():
         advice = f"run without --context; or, if the config names no real broker, add --allow-egress or set {ALLOW_EGRESS_VARIABLE}=1"
         raise Refused("start your shipper", f"it could reach real brokers, because {reason}", advice)
@@ -242,7 +242,7 @@ def _uninstall(cluster: ExistingCluster, console: LabConsole) -> None:
     cluster.state.mkdir(mode=0o700, parents=True, exist_ok=True)
     with _hold_run_lock(cluster):
         for warning in install.uninstall(console, cluster):
-            console.line(f"warning: {warning}")
+            console.text(f"warning: {warning}")
     shutil.rmtree(cluster.state, ignore_errors=True)
 
 

@@ -13,12 +13,13 @@ from lab.backends import observation
 from lab.backends.kind import prepare
 from lab.backends.shipper_input import shipper_plan_lines
 from lab.clusters.kind import config
-from lab.core import paths
+from lab.core import paths, screen
 from lab.core.errors import LabError
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.experiments.runbook import describe_trigger
 from lab.faults.fault import Fault
+from lab.live.console import LabConsole
 from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
@@ -29,6 +30,23 @@ from lab.runner.timeline import timeline, timeline_end_s
 from lab.workload.locust import LoadSettings, locust_argv, locust_environment
 
 EXAMPLE_RUN_FOLDER = Path("runs/UTC-NAME")
+
+
+class _Detail(str):
+    """Marks a line of the plan that only `--verbose` prints."""
+
+    __slots__ = ()
+
+
+def print_plan(experiment: Experiment, console: LabConsole) -> None:
+    """Print the plan on one screen, or with `--verbose` also its commands, images and probes."""
+    lines = list(plan_lines(experiment))
+    if console.verbose:
+        console.line(*lines)
+        return
+    shown = [part for line in lines if not isinstance(line, _Detail) for part in screen.wrap(line, 4, console.columns)]
+    console.line(*screen.first_lines(shown, screen.LINES - 4, ""))
+    console.line("Next: remove --dry-run to run it, or add --verbose for the commands, images and probes.")
 
 
 def plan_lines(experiment: Experiment) -> Iterator[str]:
@@ -47,9 +65,9 @@ def plan_lines(experiment: Experiment) -> Iterator[str]:
     unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
     context = observation.probe_context(unchanged, cluster, Kube(_OfflineTransport()))
     for probe in group_probes([context]) if layout.count > 1 else standard_probes(context):
-        yield f"probe {probe.name}: asks every {probe.interval_s:g} s, waits at most {probe.timeout_s:g} s"
+        yield _Detail(f"probe {probe.name}: asks every {probe.interval_s:g} s, waits at most {probe.timeout_s:g} s")
     watches = group_watches([context] * layout.count_with_pods) if layout.count > 1 else standard_watches(context)
-    yield f"watches: {', '.join(watch.name for watch in watches)}"
+    yield _Detail(f"watches: {', '.join(watch.name for watch in watches)}")
     yield from _phase_lines(experiment, cluster)
     yield f"heal everything, and check it; write history, verdict and report in {EXAMPLE_RUN_FOLDER}"
 
@@ -75,14 +93,14 @@ def _platform_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterato
         each = f"{neighbour.pods} pods each, {neighbour.pool} gossip pool"
         yield f"create {neighbour.clusters} neighbour cluster(s) until the run is over: {each}"
     yield from _image_lines(overlay)
-    yield f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:"
+    yield _Detail(f"kubectl apply --server-side --force-conflicts -k {overlays.FOLDER}  # its kustomization.yaml:")
     manifests = overlays.kustomization(overlay, paths.project() / "manifests", overlays.FOLDER, pods_each)
-    yield from (f"    {line}" for line in json.dumps(manifests, indent=1).splitlines())
+    yield from (_Detail(f"    {line}") for line in json.dumps(manifests, indent=1).splitlines())
     if overlay.cpu_request_share:
         yield f"also let each pod request {overlay.cpu_request_share * len(cluster.app_nodes):.1%} of a node's allocatable CPU"
     flags = " ".join(f"--{name}={value:g}" for name, value in experiment.kubernetes.eviction_flags.items())
-    yield f"kube-controller-manager gets {flags}"
-    yield from (f"step {number}: {step.title}" for number, step in enumerate(prepare.steps_for(experiment), 1))
+    yield _Detail(f"kube-controller-manager gets {flags}")
+    yield from (_Detail(f"step {number}: {step.title}") for number, step in enumerate(prepare.steps_for(experiment), 1))
 
 
 def _image_lines(overlay: Overlay) -> Iterator[str]:
@@ -94,7 +112,7 @@ def _image_lines(overlay: Overlay) -> Iterator[str]:
     components.require_local_images(overlay)
     for image in components.images(components.render(overlay)):
         if image not in to_load:
-            yield f"image {image}: part of the lab's node images"
+            yield _Detail(f"image {image}: part of the lab's node images")
             continue
         source = (
             "yours, must be in the local Docker"
@@ -107,7 +125,7 @@ def _image_lines(overlay: Overlay) -> Iterator[str]:
 def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     """Yield the steps of the timeline, with what each fault affects and how the node agent undoes it."""
     yield "0 s: phase steady"
-    yield f"    {_load_command(experiment, cluster, 'steady', experiment.steady_s + timeline_end_s(experiment))}"
+    yield _Detail(f"    {_load_command(experiment, cluster, 'steady', experiment.steady_s + timeline_end_s(experiment))}")
     if experiment.shape.capped:
         yield (
             f"    adjust the CPU caps until they are {experiment.shape.cap_multiple:g} times the app nodes' use for "
@@ -118,7 +136,8 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
         if step.action == "begin-phase":
             yield f"{at} phase {step.name}"
         elif step.action == "flood":
-            yield f"{at} {_load_command(experiment, cluster, 'flood', experiment.flood_s)}"
+            yield f"{at} send a synthetic log burst for {experiment.flood_s:g} s"
+            yield _Detail(f"    {_load_command(experiment, cluster, 'flood', experiment.flood_s)}")
         elif step.fault is not None:
             action = experiment.actions[step.fault]
             if step.action == "heal":
@@ -126,8 +145,8 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
                 continue
             yield f"{at} inject {action.name}, which affects at most {action.blast_radius}"
             if isinstance(action, Fault):
-                yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S:g} s at the latest:"
-                yield from (f"    {json.dumps(command)}" for command in undo_commands(action, cluster))
+                yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S:g} s at the latest"
+                yield from (_Detail(f"    {json.dumps(command)}") for command in undo_commands(action, cluster))
     if experiment.stop_early:
         yield "end the recovery phase once the expected links have fired"
     for place, planned in enumerate(experiment.runbook):

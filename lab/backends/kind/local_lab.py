@@ -66,7 +66,7 @@ def bring_lab_up(
         LabError: a part did not start.
     """
     if not light and is_light():
-        console.line(f"The lab was started for a shipper test, without Consul and Vault, so it is started again ({_startup_time()}).")
+        console.text(f"The lab was started for a shipper test, without Consul and Vault, so it is started again ({_startup_time()}).")
     _ensure_engine_and_images(console, mode, registry, light=light)
     if runtime is not None:
         build.build_missing(console, build.parts_on_request(console, runtime=runtime))
@@ -99,13 +99,13 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
     doctor.require_memory(experiment, engine.read_engine_info(engine.find_running_engine()))
     registry = os.environ.get(REGISTRY_VARIABLE, "")
     if experiment.clusters.count > 1:
-        console.line(
+        console.text(
             f"{experiment.clusters.count} clusters replace the lab's cluster, and are removed after the run. To remove the rest: lab down"
         )
         _ensure_engine_and_images(console, "auto", registry)
         return
     if not bring_up.is_up():
-        console.line(f"{startup_notice()}. To remove it later: lab down")
+        console.text(f"{startup_notice()}. To remove it later: lab down")
     elif not images.missing_image_share() and not is_light() and not bring_up.why_unusable(open_all()[0]):
         return
     first = Overlay.from_experiment(experiment).without_users_objects()
@@ -120,7 +120,7 @@ def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:
     """
     has_images = not images.missing_image_share(light=True) or not images.missing_image_share()
     if not bring_up.is_up():
-        console.line(f"{startup_notice(light=True)}. To remove it later: lab down")
+        console.text(f"{startup_notice(light=True)}. To remove it later: lab down")
     elif has_images and not bring_up.why_unusable(open_all()[0]):
         return
     bring_lab_up(console, registry=os.environ.get(REGISTRY_VARIABLE, ""), runtime=CONTAINERD, first=overlay, light=True)

@@ -85,18 +85,18 @@ def _report_incomplete(console: LabConsole, folder: Path) -> None:
     try:
         judging.judge_and_report(folder)
     except Exception as error:  # noqa: BLE001  # for example a full disk; the run's own error is raised later
-        console.line(f"the incomplete run is in {folder}, but cannot be judged: {type(error).__name__}: {error}")
+        console.text(f"the incomplete run is in {folder}, but cannot be judged: {type(error).__name__}: {error}")
     else:
-        console.line(f"report of the incomplete run: {folder / 'report.html'}")
+        console.text(f"report of the incomplete run: {folder / 'report.html'}")
 
 
 def _check_shipper(experiment: Experiment, console: LabConsole) -> Deployment | None:
     """Show what the user's shipper gets from the lab, and return its deployment, if it is one."""
     for sentence in shipper_input.config_warnings(experiment):
-        console.line(f"warning: {sentence}")
+        console.text(f"warning: {sentence}")
     if deployment := shipper_input.deployment_of(experiment, console):
         (checked,), lines = shipper_input.with_checked_images([deployment])
-        console.line(*plan_lines(deployment), *lines)
+        console.text(*plan_lines(deployment), *lines)
         return checked
     return None
 
@@ -108,7 +108,7 @@ def _uninstall(console: LabConsole, cluster: KindCluster) -> None:
             if not Ledger(paths.FAULT_LEDGER_FILE).open_entries():  # `lab heal` removes them once it has healed the faults.
                 deployments.uninstall_after_run(console, cluster)
     except LabError as error:
-        console.line(f"your shipper or component is not removed: {error.cause or error.tried}; try: lab heal")
+        console.text(f"your shipper or component is not removed: {error.cause or error.tried}; try: lab heal")
 
 
 def _clean_up_clusters(console: LabConsole, *, is_group: bool) -> None:
@@ -119,4 +119,4 @@ def _clean_up_clusters(console: LabConsole, *, is_group: bool) -> None:
             if not (is_group and Ledger(paths.FAULT_LEDGER_FILE).open_entries()):
                 prepare.remove_temporary_clusters(console)
     except LabError as error:
-        console.line(f"a cluster beside the lab's is not removed: {error.cause or error.tried}; try: lab heal")
+        console.text(f"a cluster beside the lab's is not removed: {error.cause or error.tried}; try: lab heal")

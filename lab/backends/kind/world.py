@@ -82,7 +82,7 @@ class KindWorld:
         self._requested, left_out = shippers.without_unavailable_shippers(self._console, self._requested)
         self._experiment = self._requested
         for line in left_out:
-            self._console.line(line)
+            self._console.text(line)
         with at_niceness(0, self.cluster.nodes.transport):  # A run has a high priority, but compilers must not starve the cluster.
             prepare.build_images(self._console, self.cluster, self._requested)
             if not self._group:  # A group removes all other clusters when it starts.
@@ -95,9 +95,9 @@ class KindWorld:
             self._experiment = self._corrections.apply(self._fewer_pods.apply(self._requested))
         if self._experiment != self._requested:
             reasons = (*self._fewer_pods.reasons, *self._corrections.reasons)
-            self._console.line(*(f"Adapted to this machine: {reason}. To measure again: lab calibrate" for reason in reasons))
+            self._console.text(*(f"Adapted to this machine: {reason}. To measure again: lab calibrate" for reason in reasons))
         if kept := sorted(path for path in self._corrections.values if not corrections.may_correct(self._requested, path)):
-            self._console.line(f"Not adapted, because you set it: {', '.join(kept)}.")
+            self._console.text(f"Not adapted, because you set it: {', '.join(kept)}.")
         return self._experiment
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
@@ -129,11 +129,11 @@ class KindWorld:
             "cpu_weights": self.cluster.cpu_weights(),
         }
         for reason in loop.corrections.reasons[len(self._corrections.reasons) :]:
-            self._console.line(f"Adapted to this machine: {reason}.")
+            self._console.text(f"Adapted to this machine: {reason}.")
         self._experiment = loop.corrections.apply(fitted)
         share = self._checked["machine_check"].get("system_cpu_share", 0.0)
         if share > trust.SAFE_SYSTEM_CPU_SHARE and nodes_not_ready.LINK.number in self._experiment.expected.links:
-            self._console.line(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
+            self._console.text(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
 
     def verify_setup(self) -> None:
         """Check the nodes' limits again before the first fault."""

@@ -104,7 +104,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if slow := next((reads for reads, _ in bad if (peak_value(reads.p99) or 0) >= bound), None):
         reason = (
             f"at least {SLOW_READS_MIN} reads {slow.place} within {READ_WINDOW_S} s took {peak_value(slow.p99) or 0:,.0f} ms or longer; "
-            f"the steady p99 was {percentile(steady_values(slow.samples, times) or steady_ms, 0.99):,.0f} ms"
+            f"the steady p99 was {capped_p99(steady_values(slow.samples, times) or steady_ms):,.0f} ms"
         )
     else:  # The p99 of the answered reads would look fine.
         failed = bad[0][0]
@@ -117,6 +117,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
 def agent_reads(history: History) -> list[Sample]:
     """Return the reads through the pods' agents that reached Consul."""
     return reads_that_reached_consul(history, _throttling_allowance_ms(history)[0], READ_WINDOW_S)
+
+
+def agent_read_p99(history: History) -> list[Sample]:
+    """Return the sliding p99 of the reads by which the link is judged. A read without an answer counts with its time-out."""
+    return sliding_p99(with_timeouts_as_values(agent_reads(history), TIMED_OUT_MS["agent_read_ms"], refused=True))
 
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:
@@ -162,9 +167,7 @@ def _collect_evidence(history: History, times: RunTimes, steady_ms: Sequence[flo
 
 
 def _describe_slowdown(result: LinkResult, _: RunTimes) -> str:
-    before_ms, after_ms = result.evidence["p99_ms_steady"], result.evidence["p99_ms_after_release"]
-    if result.steady and (after_ms is None or after_ms <= before_ms):
-        before_ms, after_ms = result.steady.high, result.peak
+    before_ms, after_ms = result.steady.high if result.steady else None, result.peak
     return f"Consul's p99 rose from {number(before_ms, 'answer ms')} to {number(after_ms, 'answer ms')}"
 
 

@@ -26,6 +26,8 @@ STEADY_DEPLOYS_MIN = 3
 """The steady phase must have this many deploys; the shortest one has six."""
 FAILURE_PREFIX = "failed at "
 """The reason of a failed deploy starts with this text, followed by the step and a colon (lab/probes/deploys.py)."""
+STEPS_BY_CAUSE = {7: ("token", "revoke"), 8: ("serve",)}
+"""Vault and the load balancer can only make these steps fail."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -67,6 +69,12 @@ def _collect_evidence(before: Series, later: Series) -> dict[str, object]:
     }
 
 
+def _ruled_out_causes(result: LinkResult) -> list[int]:
+    """Return the links that cannot explain the step at which the first deploy failed."""
+    first_step = next(iter(result.evidence.get("failed_at", ())), None)
+    return [cause for cause, steps in STEPS_BY_CAUSE.items() if first_step and first_step not in steps]
+
+
 LINK = Link(
     number=9,
     title="Deploys fail",
@@ -74,6 +82,7 @@ LINK = Link(
     measure="consecutive failed canary deploys",
     unit="deploys",
     causes=(2, 6, 7, 8),
+    ruled_out=_ruled_out_causes,
     series="deploy_ms",
     shown_if={"deploy_ms": lambda sample, _: sample["value"] is None and (sample.get("reason") or "").startswith(FAILURE_PREFIX)},
     check=check,

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
+from lab.checkers.claims import EVICTED_SHARE_MIN, GONE_MEMBERS_SHARE_MIN, LOST_NODES_MIN
 from lab.checkers.links import metastable
 from lab.checkers.neighbour import neighbour_history
 from lab.checkers.recovery import was_stopped_early
@@ -15,14 +16,16 @@ from lab.checkers.verdict import Verdict
 from lab.core import formatting
 from lab.history.history import Event, History
 from lab.report.events import describe_event
+from lab.report.fix_effect import FixEffect, cost_notes, cost_rows, describe_effect, growing_backlog_lines
 from lab.report.panels import Panel, build_panels, legend_rows
 from lab.report.run import chain, clusters, kube_log, machine, shippers
 from lab.report.run import why as causes
 from lab.report.run.board import status_board_context
 from lab.report.run.control import ControlRun
+from lab.report.run.outcome import headline, plain_outcome
 from lab.report.run.pod_moves_figure import pod_moves_context
 from lab.report.run.response import buttons_context, recovery_context
-from lab.report.run.sentence import extra_sentences, summarize_run
+from lab.report.run.sentence import extra_sentences, is_simulated, summarize_run
 from lab.report.run.state import RunState, RunTracker
 from lab.report.template import render_template
 
@@ -31,8 +34,8 @@ SHORT_KEY_FIGURE_LABELS = ("nodes NotReady", "of the pods evicted", "Consul read
 """The large screen has these labels for the figures of `key_figure_tiles`."""
 
 
-def render_report(history: History, verdict: Verdict, control: ControlRun | None = None) -> str:
-    """Render the page deterministically. `control` is the same run without its faults, if there is one.
+def render_report(history: History, verdict: Verdict, control: ControlRun | None = None, fix: FixEffect | None = None) -> str:
+    """Render the page deterministically. `control` is the run without its faults, and `fix` compares it with the run without its fixes.
 
     Raises:
         Refused: the history has no opening event.
@@ -56,6 +59,8 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         run=history.header,
         experiment=history.header["experiment"],
         verdict=verdict,
+        headline=headline(verdict),
+        outcome=plain_outcome(verdict),
         sentence=sentence,
         stayed_down=verdict.metastable.verdict and verdict.metastable.recovered_at_s is None and not was_stopped_early(history),
         also=extra_sentences(verdict),
@@ -70,6 +75,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         deployment_notes=shippers.deployment_notes(history),
         clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
         control=control,
+        fix=fix and _fix_context(fix, verdict, simulated=is_simulated(history)),
         recovery=recovery_context(history, verdict),
         moves=pod_moves_context(history, focus),
         timeline=timeline,
@@ -159,6 +165,15 @@ def render_live_parts(run: PartialRun) -> str:
     return render_template("live_parts.html.j2", None, **run.template_variables)
 
 
+def _fix_context(fix: FixEffect, verdict: Verdict, *, simulated: bool) -> dict[str, Any]:
+    return {
+        "name": fix.name,
+        "conclusion": " ".join([describe_effect(fix.name, [verdict], fix.unfixed), *growing_backlog_lines([verdict])]),
+        "rows": cost_rows([verdict], fix.unfixed),
+        "notes": list(cost_notes(fix, [verdict], simulated=simulated)),
+    }
+
+
 def _timeline_context(history: History, links: Sequence[LinkResult], time: chain.TimeAxis, until_s: float | None = None) -> dict[str, Any]:
     """Return the graphics that are drawn without a script. `until_s` is the present time of a run in progress."""
     return {
@@ -189,22 +204,28 @@ def _neighbour_panels(history: History) -> list[Panel]:
 
 
 def key_figure_tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
-    """Return the key figures, each with its value, its meaning and the minimum for a cascade."""
-    claims = verdict.evidence.claims
+    """Return the key figures, each with its value, its meaning and its threshold. Consul's figure is the one that link 6 is judged by."""
+    claims, consul = verdict.evidence.claims, verdict.link(6)
     if claims is None:
         return []
-    ratio = claims.agent_read_p99_ratio
-    slower = "-" if ratio is None else f"{ratio:,.{0 if ratio >= 10 else 1}f}{formatting.NBSP}x"
-    before, after = (
-        formatting.number(p99, "answer ms") for p99 in (claims.agent_read_ms_p99_steady, claims.agent_read_ms_p99_after_release)
-    )
+    steady_ms, threshold_ms = consul.steady.high if consul.steady else None, consul.evidence.get("threshold_ms")
+    peak, before, threshold = (formatting.number(p99, "answer ms") for p99 in (consul.peak, steady_ms, threshold_ms))
     since = " after Kafka's return" if verdict.link(0).status == "fired" else ""
+    least = "to match the incident: at least"
     return [
-        (str(claims.nodes_not_ready_after_release), f"nodes NotReady{since}", "2"),
-        (formatting.number(claims.pods_evicted_share, "share"), "of the pods evicted", "25 %"),
-        (slower, f"read p99 at a pod's agent ({before} before, {after} after)", "10 x"),
-        (formatting.number(claims.members_gone_share, "share"), "of the gossip pool's size failed or left, replacements included", "25 %"),
+        (str(claims.nodes_not_ready_after_release), f"nodes NotReady{since}", f"{least} {LOST_NODES_MIN}"),
+        (_share(claims.pods_evicted_share), "of the pods evicted", f"{least} {_share(EVICTED_SHARE_MIN)}"),
+        (peak, f"highest p99 of Consul's reads within 20 s ({before} in the steady state)", f"Consul counts as slow from {threshold}"),
+        (
+            _share(claims.members_gone_share),
+            "of the gossip pool's size failed or left, replacements included",
+            f"{least} {_share(GONE_MEMBERS_SHARE_MIN)}",
+        ),
     ]
+
+
+def _share(value: float | None) -> str:
+    return formatting.number(value, "share")
 
 
 def log_accounting_shares(verdict: Verdict) -> list[dict[str, Any]]:

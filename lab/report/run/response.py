@@ -38,13 +38,16 @@ def describe_recovery(recovery: Recovery) -> str:
     return f"The platform {describe_outcome(recovery)}: {recovery.reason}.{''.join(costs)}"
 
 
+def action_lines(recovery: Recovery | None) -> Iterator[str]:
+    """Yield a line of the terminal's summary for each action."""
+    for row in _action_rows(recovery) if recovery else ():
+        yield f"  action {row['action']:<16}{row['started']:>7}  {row['status']}: {row['reason']}"
+
+
 def recovery_lines(recovery: Recovery | None) -> Iterator[str]:
     """Yield a line of the terminal's summary for each action and each fired link."""
-    if recovery is None:
-        return
-    for row in _action_rows(recovery):
-        yield f"  action {row['action']:<16}{row['started']:>7}  {row['status']}: {row['reason']}"
-    for link in recovery.links:
+    yield from action_lines(recovery)
+    for link in recovery.links if recovery else ():
         yield f"  link {link.link} {'did not recover' if link.after_s is None else f'recovered after {link.after_s:.0f} s'}"
 
 

@@ -89,7 +89,7 @@ def shipper_text_table(results: Sequence[ShipperResult]) -> Iterator[str]:
     """Yield the lines of a table for the terminal, with the most important columns."""
     table = [("Shipper", *COLUMNS), *((result.shipper, *shipper_cells(result)) for result in results)] if results else []
     for name, lost, duplicated, waiting, memory, _, _, _, catch_up, _ in table:
-        yield f"  {name:<34}{lost:>16}{waiting:>17}{duplicated:>12}{memory:>13}{catch_up:>18}"
+        yield f"  {name:<32}  {lost:>16}  {waiting:>15}  {duplicated:>10}  {memory:>11}  {catch_up:>16}"
 
 
 def shipper_rows(results: Sequence[ShipperResult], time: TimeAxis) -> list[dict[str, Any]]:

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from lab.checkers.consul_reads import found_no_agent
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import settled_at_s
 from lab.checkers.series import samples_between, series_percentile
@@ -202,7 +203,8 @@ class RunTracker:
     def _observe_sample(self, event: Event) -> None:
         series, value = event["series"], event["value"]
         self.state.values[series, event["target"]] = value
-        if value is None and not (event.get("reason") or "").startswith("not asked"):
+        reason = event.get("reason") or ""
+        if value is None and not reason.startswith("not asked") and not (series == "agent_read_ms" and found_no_agent(reason)):
             value = TIMED_OUT_MS.get(series)  # No answer counts as the slowest answer.
         if value is None or series not in SPARKLINE_ROW_BY_SERIES:
             return

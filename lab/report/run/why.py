@@ -16,6 +16,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import seconds, short_node
+from lab.core.screen import shorten
 from lab.history.history import Event, History
 from lab.report.events import describe_event
 from lab.report.run.chain import name_preceding_link
@@ -146,6 +147,14 @@ def explanation_lines(answer: Explanation, origin_s: float) -> list[str]:
     head = [f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"]
     rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s - origin_s:9.1f} s  {describe_event(event)}" for event in answer.path]
     return [*head, *(rows or ["  (no event of the history shows it)"])]
+
+
+def overview_lines(history: History, verdict: Verdict, columns: int) -> Iterator[str]:
+    """Yield two lines for each link that fired: when and after which link, and the first event that shows it."""
+    for result in (result for result in verdict.links if result.status == "fired"):
+        answer = explain_link(history, verdict, result.link)
+        yield shorten(f"{answer.question}: {answer.answer.partition(': ')[0]}", columns)
+        yield shorten(explanation_lines(answer, history.origin_s)[1], columns)
 
 
 def pod_move_lines(history: History, question: str | None) -> list[str]:

@@ -157,6 +157,26 @@ def format_comparison(comparison: Comparison) -> Iterator[str]:
     yield f"order in which links fire, by median: lab {comparison.lab_order}; simulator {comparison.sim_order}: {same}"
 
 
+def summarize_comparison(comparison: Comparison) -> str:
+    """Say how many links fire at about the same time in both worlds, and whether they do so in the same order."""
+    residuals = [row.residual for row in comparison.rows if row.timed and row.residual is not None]
+    near = sum(abs(residual) <= LINK_TIME_TOLERANCE_SHARE for residual in residuals)
+    order = "the same" if comparison.lab_order == comparison.sim_order else "NOT the same"
+    return f"{near} of the {len(residuals)} links that fire in both worlds do so within 30 % of the lab's time. Their order is {order}."
+
+
+def key_rows(comparison: Comparison) -> list[tuple[str, ...]]:
+    """Return a table of medians with its head: when each link fires, and the figures of the incident."""
+    titles = {figure.title for figure in INCIDENT_FIGURES_WITH_LATENCIES}
+
+    def cell(values: Sequence[float], runs: int, unit: str) -> str:
+        return f"{number(median(values), unit)} in {len(values)} of {runs}" if values else f"in none of {runs}"
+
+    rows = (row for row in comparison.rows if row.timed or row.title in titles)
+    cells = [(row.title, cell(row.lab, row.lab_n, row.unit), cell(row.sim, row.sim_n, row.unit), _format_residual(row)) for row in rows]
+    return [("median", "lab", "simulator", "residual"), *cells]
+
+
 def format_row(row: ComparedMeasure) -> tuple[str, str, str, str]:
     """Return the cells of one row as text."""
     return (
@@ -216,7 +236,15 @@ def render_page(comparison: Comparison, facts: Sequence[str]) -> str:
     """Render the page. `facts` are sentences about the runs and the calibration."""
     rows, drawings = map(format_row, comparison.rows), map(svg_chart_context, comparison.curves)
     return render_template(
-        "worlds.html.j2", None, facts=facts, comparison=comparison, rows=rows, drawings=drawings, width=CHART_WIDTH, height=CHART_HEIGHT
+        "worlds.html.j2",
+        None,
+        answer=summarize_comparison(comparison),
+        facts=facts,
+        comparison=comparison,
+        rows=rows,
+        drawings=drawings,
+        width=CHART_WIDTH,
+        height=CHART_HEIGHT,
     )
 
 

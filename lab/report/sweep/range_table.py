@@ -33,19 +33,19 @@ def table_cells(runs: VerdictsByVariant) -> list[list[str]]:
         for figure in (*OUTAGE_FIGURES, RECOVERY_FIGURE, *COST_FIGURES)
         if any(figure.of(verdict) is not None for arm in counted.values() for verdict in arm)
     ]
-    if times_s := _recovery_times_s(runs):
+    if times_s := recovery_times_s(runs):
         rows.append(["recovered", *map(recovery_count.format_recoveries, times_s.values())])
     return [["quantity", *counted], *rows] if rows else []
 
 
 def caption(runs: VerdictsByVariant) -> str:
     """Explain the table. If it has recoveries, say which runs count, and whether they are enough."""
-    if not (times_s := _recovery_times_s(runs)):
+    if not (times_s := recovery_times_s(runs)):
         return CAPTION
     return " ".join(filter(None, [CAPTION, recovery_count.RULE, recovery_count.undecided_sentence(times_s)]))
 
 
-def _recovery_times_s(runs: VerdictsByVariant) -> dict[str, list[float | None]]:
+def recovery_times_s(runs: VerdictsByVariant) -> dict[str, list[float | None]]:
     """Return each run's time to recover, or nothing unless every run has measured its recovery."""
     counted = conclusive_by_name(runs)
     recoveries = [verdict.recovery for arm in counted.values() for verdict in arm]

@@ -5,10 +5,17 @@ from collections.abc import Iterator, Sequence
 from statistics import median
 
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import number
+from lab.core.formatting import join_with_and, number, pluralize
 from lab.report.chain_figures import INCIDENT_FIGURES, OUTAGE_FIGURES
+from lab.report.run.outcome import plain_outcome
 from lab.report.sweep.link_table import conclusive_verdicts, count_runs_firing_link
 from lab.report.sweep.proportions import format_count
+
+
+def count_outcomes(verdicts: Sequence[Verdict]) -> str:
+    """Say in one sentence what the platform did in how many runs."""
+    counts = Counter(map(plain_outcome, verdicts)).most_common()
+    return f"The platform {join_with_and([f'{outcome} in {count}' for outcome, count in counts])} of {pluralize(len(verdicts), 'run')}."
 
 
 def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
@@ -23,7 +30,7 @@ def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
         times = [at_s for verdict in verdicts if (at_s := verdict.link(link.link).fired_at_s) is not None]
         when = f", at {median(times):.0f} s ({min(times):.0f} to {max(times):.0f})" if times else ""
         fired, judged = count_runs_firing_link([verdict.link(link.link) for verdict in verdicts])
-        yield f"  link {link.link:<3}{link.title:<34}{f'fired in {format_count(fired, judged)}' if judged else 'not judged'}{when}"
+        yield f"  link {link.link:<3}{link.title:<28}{f'fired in {format_count(fired, judged)}' if judged else 'not judged'}{when}"
     for claim in (*INCIDENT_FIGURES, *OUTAGE_FIGURES):
         measured = [value for verdict in verdicts if (value := claim.of(verdict)) is not None]
         if measured:

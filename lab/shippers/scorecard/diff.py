@@ -3,11 +3,12 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from lab.core import screen
 from lab.report.diff.page import DiffRow, DiffTable
 from lab.report.template import render_template
 from lab.shippers.results import Plan
 from lab.shippers.scorecard.judge import Scorecard
-from lab.shippers.scorecard.wording import short_result, summarize
+from lab.shippers.scorecard.wording import headline, short_result, summarize
 
 CAVEAT = "One test of each: the size of a loss varies from run to run."
 
@@ -32,9 +33,21 @@ def format_text(first: ComparedTest, second: ComparedTest) -> list[str]:
     return [*output, "", CAVEAT]
 
 
+def screen_lines(first: ComparedTest, second: ComparedTest, room: int, columns: int = screen.COLUMNS) -> list[str]:
+    """Return both results and the rows that differ, in at most `room` lines."""
+    opening = screen.wrap("\n".join(f"{side.label}: {side.name}: {headline(side.card)}" for side in (first, second)), 2, columns)
+    body = []
+    for table in _tables(first, second):
+        if rows := [row for row in table.rows if row.first != row.second]:
+            cells = [DiffRow("", first.label, second.label, table.change), *rows]
+            body += ["", screen.shorten(table.title, columns), *screen.table(cells, "  ", columns)]
+    body = body or ["", "The scorecards are the same."]
+    return [*opening, *screen.first_lines(body, room - len(opening) - 2), "", CAVEAT]
+
+
 def render_page(first: ComparedTest, second: ComparedTest) -> str:
     """Render the page deterministically."""
-    sides = [(side, summarize(side.card)) for side in (first, second)]
+    sides = [(side, headline(side.card)) for side in (first, second)]
     return render_template("scorecard_diff.html.j2", None, sides=sides, tables=_tables(first, second), caveat=CAVEAT)
 
 

@@ -4,24 +4,27 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from shlex import quote
 from typing import Any, ClassVar, Self
 
 from lab.backends.stored_result import Files, Listing, StoredResult
+from lab.core import screen
 from lab.core.stored import open_stored
 from lab.history.history import HISTORY_FILE, parse_event
 from lab.live.console import LabConsole
 from lab.report.exports.stored import ExportedFiles
 from lab.report.serve.growing_run import LiveRenderer
 from lab.shippers.results import PLAN_EVENT, ShipperTest
-from lab.shippers.scorecard import diff
+from lab.shippers.scorecard import diff, overview
 from lab.shippers.scorecard.exports import export_csv, export_junit
 from lab.shippers.scorecard.history import read_shipper_test
 from lab.shippers.scorecard.judge import Scorecard, judge_shipper_test
 from lab.shippers.scorecard.markdown import render_markdown
 from lab.shippers.scorecard.page import render_live_scorecard, render_scorecard_page
 from lab.shippers.scorecard.terminal import scorecard_lines
-from lab.shippers.scorecard.wording import SHORTEST_FILE, fix_commands
+from lab.shippers.scorecard.wording import SHORTEST_FILE
+
+LINES_KEPT_FREE = 3
+"""The screen has an empty line above the result, and `lab example` adds two commands below it."""
 
 
 @dataclass(frozen=True)
@@ -80,23 +83,30 @@ class JudgedShipperTest(StoredResult):
         return {"junit": partial(export_junit, self.test, self.scorecard), "csv": partial(export_csv, self.test, self.scorecard)}
 
     def compare(self, second: Self) -> tuple[Iterable[str], str]:
-        sides = [diff.ComparedTest(letter, one.name, one.test.plan, one.scorecard) for letter, one in (("A", self), ("B", second))]
+        sides = self._sides(second)
         return diff.format_text(*sides), diff.render_page(*sides)
 
+    def compare_briefly(self, second: Self, room: int, columns: int) -> list[str]:
+        return diff.screen_lines(*self._sides(second), room, columns)
+
     def print_result(self, console: LabConsole) -> None:
-        for pieces in scorecard_lines(self.scorecard):
+        room = screen.LINES - LINES_KEPT_FREE - len(self._closing_lines(console))
+        card = self.scorecard
+        for pieces in scorecard_lines(card) if console.verbose else [[], *overview.overview_lines(card, room, console.columns)]:
             console.styled_line(pieces)
-        for name, command in fix_commands(self.test.plan, self.scorecard, self.folder).items():
-            console.line(f"to make and prove a patch for {name}: {command}")
-        found = self.scorecard.exploration
-        losses = [one for shipper in self.scorecard.shippers for one in shipper.scenarios if one.outcome == "failed" and one.is_loss]
-        if found and found.shortest:
-            console.line(f"to repeat this loss, replace --explore by: --scenario {quote(str(self.folder / SHORTEST_FILE))}")
-        elif failed := [one.copy_of or one.scenario for one in losses]:
-            console.line(f"to accept a known loss, add for example: --accept {quote(failed[0])}")
 
     def print_paths(self, console: LabConsole) -> None:
-        console.line(f"report: {self.report}", f"for CI: junit.xml, summary.md and verdict.json in {self.folder}")
+        console.line(*self._closing_lines(console))
+
+    def _closing_lines(self, console: LabConsole) -> list[str]:
+        columns, steps = console.columns, overview.next_steps(self.test.plan, self.scorecard, self.folder, verbose=console.verbose)
+        files = [f"report: {self.report}", f"for CI: junit.xml, summary.md and verdict.json in {self.folder}"]
+        notes = screen.wrap("\n".join([*files, *overview.option_hints(self.scorecard, self.folder)]), 2, columns)
+        return ["", *notes, *screen.next_steps(*steps, columns=columns)]
+
+    def _sides(self, second: Self) -> tuple[diff.ComparedTest, diff.ComparedTest]:
+        a, b = (diff.ComparedTest(letter, one.name, one.test.plan, one.scorecard) for letter, one in (("A", self), ("B", second)))
+        return a, b
 
 
 judge_folder = JudgedShipperTest.read

@@ -32,6 +32,20 @@ def summarize(card: Scorecard) -> str:
     return " ".join([sentence, *card.reasons])
 
 
+def headline(card: Scorecard) -> str:
+    """Return the result like `summarize`, but only count the shippers if there are several."""
+    if len(card.shippers) == 1:
+        return summarize(card)
+    total = pluralize(len(card.shippers), "shipper")
+    losing = [shipper for shipper in card.shippers if any(verdict.is_loss for verdict in shipper.scenarios)]
+    others = [shipper.outcome for shipper in card.shippers if shipper not in losing]
+    parts = [f"{len(losing)} of {total} lost lines"] if losing else []
+    for outcome, phrase in (("failed", "failed without a loss"), ("unknown", "got no verdict")):
+        if count := others.count(outcome):
+            parts.append(f"{count}{'' if parts else f' of {total}'} {phrase}")
+    return " ".join([f"{join_with_and(parts) or f'None of the {total} lost a line'}.", *card.reasons])
+
+
 def remarks(card: Scorecard) -> Iterator[str]:
     """Yield the sentences below the scorecard: the scenarios on all nodes, the exploration, and what a pass has not tried."""
     for shipper in card.shippers:
@@ -115,16 +129,18 @@ def short_result(verdict: ScenarioVerdict) -> str:
     return prefix + ", ".join([", ".join(parts) + (f" in {verdict.output}" if verdict.output else ""), *others])
 
 
-def describe_loss(verdict: ScenarioVerdict) -> str:
+def describe_loss(verdict: ScenarioVerdict, verb: str = "") -> str:
     """Return what a loss means outside the lab, such as `2 s of logs at each update`, or an empty text."""
-    return ", ".join(filter(None, ["worst case" if verdict.worst_case else "", verdict.extent]))
+    return ", ".join(filter(None, ["worst case" if verdict.worst_case else "", verdict.extent and verb + verdict.extent]))
 
 
 def cell_detail(verdict: ScenarioVerdict) -> str:
     """Return the text beside a cell of the scorecard."""
     if verdict.outcome == "skipped":
         return verdict.notes[0].partition("because ")[2].removesuffix(".")
-    return "; ".join(filter(None, [f"in its metrics: {verdict.metrics.admitted}" if verdict.metrics else "", describe_loss(verdict)]))
+    return "; ".join(
+        filter(None, [f"in its metrics: {verdict.metrics.admitted}" if verdict.metrics else "", describe_loss(verdict, "loses ")])
+    )
 
 
 def missing_share(verdict: ScenarioVerdict) -> str:

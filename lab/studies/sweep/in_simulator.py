@@ -25,7 +25,7 @@ from lab.report.sweep.tables import SimulatedRun, simulated_runs_csv, simulated_
 from lab.sim.chain.plan import Scenario
 from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, StudyPlan
-from lab.studies.sweep.results import describe_early_stop, format_table_and_paths, write_results
+from lab.studies.sweep.results import describe_early_stop, print_results, write_results
 
 TIMEOUT_S = 86_400.0
 """A day is enough for any sweep that people wait for. Finished runs are kept, and the same command continues."""
@@ -59,17 +59,21 @@ def run_sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | N
             _simulate_missing(study, [run for run in runs if run.round <= last_round], failures, console, scheduler)
             if last_round >= rounds:
                 break
-            verdicts = {values: [run.verdict for run in row] for values, row in _read_runs(study, runs).items()}
-            if Conclusion.from_runs(verdicts).is_decided:
-                console.line(describe_early_stop(last_round, rounds))
+            if Conclusion.from_runs(_read_verdicts(study, runs)).is_decided:
+                console.text(describe_early_stop(last_round, rounds))
                 break
             last_round *= 2
     finally:
         finished = _write_results(study, runs)
-    console.line(format_table_and_paths(study.folder), *failures.values())
+    console.text(*failures.values())
+    print_results(study, _read_verdicts(study, runs), console)
     if failures:
         raise Aborted("finish the sweep", f"{len(failures)} of {pluralize(len(runs), 'run')} failed", "remove their settings")
     return sum(run.verdict.verdict == "unknown" for run in finished)
+
+
+def _read_verdicts(study: Study, runs: Sequence[PlannedRun]) -> dict[tuple[str, ...], list[Verdict]]:
+    return {values: [run.verdict for run in row] for values, row in _read_runs(study, runs).items()}
 
 
 def _simulate_missing(

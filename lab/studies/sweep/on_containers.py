@@ -20,7 +20,7 @@ from lab.studies.containers import ContainerRunner, has_conclusive_run
 from lab.studies.shared_caps import shares_caps_in_sweep
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
-from lab.studies.sweep.results import describe_early_stop, format_table_and_paths, write_results
+from lab.studies.sweep.results import describe_early_stop, print_results, write_results
 
 
 def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsole, *, stop_early: bool = False) -> int:
@@ -44,11 +44,11 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
     started_s, failed = clock.now_s(), 0
     for done, run in enumerate(pending):
         if stop_early and not (done and pending[done - 1].round == run.round) and _is_decided(study, runs):
-            console.line(describe_early_stop(run.round - 1, rounds))
+            console.text(describe_early_stop(run.round - 1, rounds))
             pending = pending[:done]
             break
         remaining = f", about {(clock.now_s() - started_s) / done * (len(pending) - done) / 60:.0f} min left" if done else ""
-        console.line(f"run {len(runs) - len(pending) + done + 1} of {len(runs)}: {run.variant.title}{remaining}")
+        console.text(f"run {len(runs) - len(pending) + done + 1} of {len(runs)}: {run.variant.title}{remaining}")
         caps_of = _runs_with_caps_for(run, study, with_first_caps)
         try:
             for _ in range(RUN_ATTEMPTS_MAX):
@@ -61,7 +61,7 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
             failed += 1
         _write_results(study, runs)
     _write_results(study, runs)
-    console.line(format_table_and_paths(study.folder))
+    print_results(study, {values: list(row.values()) for values, row in _stored_verdicts(study, runs).items()}, console)
     if failed:
         raise Aborted(
             "finish the sweep", f"{failed} of {pluralize(len(pending), 'run')} failed", "run the same command again to retry them"
@@ -88,7 +88,7 @@ def _warn_of_larger_pools(study: Study, console: LabConsole) -> None:
     agents = {variant: experiment.workload.pods * experiment.workload.agents_per_pod for variant, experiment in study.experiments.items()}
     first, largest = next(iter(agents)), max(agents, key=agents.__getitem__)
     if largest != first:
-        console.line(
+        console.text(
             f"warning: {largest.title} has more pods or agents than {first.title}, whose caps it keeps; if it cannot start, put it first"
         )
 

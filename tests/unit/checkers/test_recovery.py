@@ -4,7 +4,7 @@ import csv
 
 import pytest
 
-from lab.backends.judging import judge_and_report, summary_lines
+from lab.backends.judging import judge_and_report
 from lab.cli.runbook_commands import compare_runbooks
 from lab.core.formatting import NBSP
 from lab.experiments.runbook_files import load_runbook
@@ -118,7 +118,7 @@ def test_actions_by_hand_become_a_runbook_that_can_be_loaded(tmp_path):
     page = (run.folder / "report.html").read_text()
     assert "after_link: 4" in page
     assert "<b>seen" not in page
-    assert "  link 3 recovered after 12 s" in summary_lines(run)
+    assert "  link 3 recovered after 12 s" in run.summary().splitlines()
 
 
 def test_stored_runs_are_compared_with_their_control(tmp_path):

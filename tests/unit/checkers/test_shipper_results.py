@@ -5,7 +5,6 @@ import io
 
 import pytest
 
-from lab.backends.judging import result_lines
 from lab.history.event_fields import COUNT_FIELDS
 from lab.report.chain_figures import FIGURES
 from lab.report.exports.stored import StoredRun
@@ -13,6 +12,7 @@ from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.report.run.shippers import COLUMNS, shipper_cells
+from lab.report.run.terminal import result_lines
 from tests.support.histories import END, FLOOD, OUTAGE, cascade, constant
 
 

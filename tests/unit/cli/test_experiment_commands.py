@@ -12,12 +12,13 @@ from tests.support.command_line import Lab
 
 def test_the_list_names_each_experiment_what_it_must_show_and_how_long_it_takes(lab: Lab) -> None:
     rows = {row["name"]: row for row in json.loads(lab("experiments", "list", "--json").text)}
-    text = lab("experiments").text
-    assert [line.split()[0] for line in text.splitlines()] == list(rows) == list(EXPERIMENTS)
+    text = lab("experiments").text.partition("Next:")[0]
+    assert [line.split()[0] for line in text.splitlines()[1:]] == list(rows) == list(EXPERIMENTS)
     simulated = {line.split()[0] for line in text.splitlines() if "kind or sim" in line}
     assert simulated == {name for name, row in rows.items() if row["simulated"]}
     assert simulated & {"cascade", "domino", "log-loss", "partition"} == {"cascade", "domino"}
-    assert f"{rows['baseline']['title']}; links that fire: none; {rows['baseline']['lasts_s']:.0f} s" in text
+    whole = " ".join(lab("experiments", "list", "--verbose").text.split())
+    assert f"{rows['baseline']['lasts_s']:.0f} {rows['baseline']['title']}; links that fire: none" in whole
     assert rows["flapping"]["lasts_s"] == 440
 
 
@@ -34,7 +35,7 @@ def test_a_new_experiment_validates_and_passes_a_dry_run(lab: Lab) -> None:
     assert (born.code, born.text.strip()) == (0, "wrote My Test (2).yml; run it with: lab run './My Test (2).yml'")
     assert "never overwrites" in lab("experiments", "new", "My Test (2).yml").text
     assert "valid (my-test-2, 1 fault, 440 s, links that fire: 0, 1" in lab("experiments", "validate", "My Test (2).yml").text
-    assert '"count": 3' in lab("run", "./My Test (2).yml", "--dry-run").text
+    assert '"count": 3' in lab("run", "./My Test (2).yml", "--dry-run", "--verbose").text
 
 
 def test_validate_names_all_that_is_wrong_in_each_file_and_ends_with_2(lab: Lab) -> None:
@@ -53,7 +54,7 @@ def test_every_field_is_listed_with_what_is_allowed(lab: Lab) -> None:
     rows = {row["field"]: row for row in json.loads(lab("experiments", "fields", "--json").text)}
     assert rows["workload.pods"]["allowed"] == "a whole number, 1 to 5000"
     assert {"faults.N.loss_ratio", "seed", "expected.links"} <= set(rows)
-    text = lab("experiments", "fields").text
+    text = lab("experiments", "fields", "--verbose").text
     assert {line.split()[0] for line in text.splitlines()} >= set(rows), "no name is cut"
     assert "^[a-z][a-z0-9-]{0,40}$" in text
 

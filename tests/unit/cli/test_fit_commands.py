@@ -26,7 +26,7 @@ def test_a_fit_is_kept_with_its_runs_and_a_comparison_says_which_runs_it_has_see
     for seed, name in enumerate(("one", "two", "held-out")):
         as_real(Path(name), load_experiment("baseline", [*SHORT, f"seed={seed}"]))
     fitted = lab("calibrate", "--sim", "one", "two")
-    assert "line_shipped_s | 0.0002" in fitted.text
+    assert "line_shipped_s 0.0002" in " ".join(fitted.text.split())
     assert "no run has a fault" in fitted.text
     assert lab("compare-worlds", "held-out", "--seeds", "2", "--out", "worlds.html").code == 0
     assert "Independent test" in Path("worlds.html").read_text()

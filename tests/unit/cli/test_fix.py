@@ -145,7 +145,7 @@ def test_a_limit_below_the_shippers_need_fails_although_the_nodes_hold(lab, cpu,
 def test_the_command_in_a_simulated_run_repeats_it_with_its_file_settings_and_fix(lab):
     Path("my file.yaml").write_text(read_source("cascade").text)
     answer = lab("run", "my file.yaml", "--world", "sim", *SET_SHORT, "--fix", "sidecar-limit", "--seed", "3", "--out", "first")
-    assert (answer.code, "Simulated: " in answer.text.split("\n\n")[-1]) == (0, True), answer.text
+    assert (answer.code, answer.text.split("\n\n")[1].startswith("Simulated: ")) == (0, True), answer.text
     command = History.read(Path("first/history.jsonl")).header["command"]
     assert lab(*shlex.split(command)[1:], "--out", "again").code == 0
     assert Path("again/history.jsonl").read_bytes() == Path("first/history.jsonl").read_bytes()

@@ -31,9 +31,37 @@ def test_every_command_says_what_it_does_and_shows_an_example(path: str) -> None
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_the_list_of_commands_says_the_first_sentence_of_each(name: str) -> None:
-    sentence = COMMANDS[name][1]
+    sentence = COMMANDS[name].summary
     assert ALL[f"lab {name}"].get_short_help_str(SUMMARY_MAX) == sentence
-    assert sentence in " ".join(CliRunner().invoke(app, ["--help"], terminal_width=100).output.split())
+    assert sentence in CliRunner().invoke(app, ["help"], terminal_width=100).output
+    assert (sentence in CliRunner().invoke(app, ["--help"], terminal_width=100).output) == COMMANDS[name].is_main
+
+
+def test_the_first_help_has_about_ten_commands_and_leads_to_all_others(lab):
+    assert len(re.findall(r"(?m)^  [a-z]+  +[A-Z]", lab("--help").out)) <= 11
+    assert "lab help lists all commands" in lab("--help").out
+    assert {path.split()[1] for path in ALL if path != "lab"} <= set(re.findall(r"[a-z-]+", lab("help").out))
+
+
+def test_help_explains_a_command_and_refuses_an_unknown_one(lab):
+    assert lab("help", "shipper", "test").out == lab("shipper", "test", "--help").out
+    for words in (("nothing",), ("run", "cascade"), ("shipper", "nothing")):
+        answer = lab("help", *words)
+        assert (answer.code, "there is no such command" in answer.text) == (2, True)
+
+
+@pytest.mark.parametrize("command", ["run", "shipper test", "shipper fix"])
+def test_long_lists_of_options_are_grouped(lab, command):
+    groups = dict(re.findall(r"(?m)^(\w[^:\n]*):\n((?:  .*\n)+)", lab(*command.split(), "--help").out))
+    counts = {heading: len(re.findall(r"(?m)^  -", rows)) for heading, rows in groups.items()}
+    assert counts["Other options"] == 1  # Only --help has no group.
+    assert max(counts.values()) <= 10
+    assert sum(counts.values()) == 1 + sum(parameter.param_type_name == "option" for parameter in ALL[f"lab {command}"].params)
+
+
+def test_validate_with_a_file_names_the_command_that_checks_files(lab):
+    answer = lab("validate", "my file.yaml")
+    assert (answer.code, "try: lab experiments validate 'my file.yaml'" in answer.text) == (2, True)
 
 
 @pytest.mark.parametrize("path", sorted(path for path, command in ALL.items() if path == "lab" or not hasattr(command, "commands")))

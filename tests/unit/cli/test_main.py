@@ -34,7 +34,7 @@ def logs() -> list[Path]:
 
 
 def test_a_crash_has_its_own_exit_code_and_names_its_log(lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(run_commands.judging, "judge", lambda _: {}["value"])
+    monkeypatch.setattr(run_commands, "open_result", lambda _: {}["value"])
     answer = lab("judge", "runs/any")
     assert (answer.code, answer.out, "Traceback" in answer.text) == (main.INTERNAL_ERROR_EXIT_CODE, "", False)
     assert str(logs()[-1]) in answer.text

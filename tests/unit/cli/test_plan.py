@@ -21,7 +21,7 @@ def test_phases_and_faults_come_in_order_with_their_times_and_their_undo() -> No
     start = lines.index("40 s: phase outage")
     assert lines[start + 1 : start + 5] == [
         "40 s: inject pause-broker, which affects at most the one broker, and all its clients",
-        "    undone by the node agent at 110 s at the latest:",
+        "    undone by the node agent at 110 s at the latest",
         '    {"order": "send_signal", "nodes": ["cascade-lab-worker"], "program": "java", "number": 18}',
         "80 s: heal pause-broker",
     ]

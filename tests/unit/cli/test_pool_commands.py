@@ -20,7 +20,7 @@ def test_every_arm_has_its_row_in_the_terminal_and_on_the_page(lab: Lab, monkeyp
     monkeypatch.setattr(
         "lab.backends.parallel.results_as_completed", lambda jobs, *_: [(name, job()) for name, job in reversed(jobs.items())]
     )
-    text = lab("pool", "--agents", "40", "--out", "pool.html").text
+    text = lab("pool", "--agents", "40", "--out", "pool.html", "--verbose").text
     heads, *rows = (line.split(" | ") for line in text.splitlines() if " | " in line)
     old, new, _, _, per_node, *_ = (dict(zip(heads[1:], row[1:], strict=True)) for row in rows)
     assert [row[0] for row in rows] == [arm.name for arm in study.POOL_VARIANTS]
@@ -36,7 +36,8 @@ def test_a_row_that_does_not_pass_fails_unless_it_is_explained(target, code, why
     monkeypatch.setattr(validate, "QUICK_COMPARISONS", {"some rows": lambda _: rows})
     answer = lab("validate", "--quick", "--out", "page.html")
     assert answer.code == code
-    for words in ("SIMULATED", "periods | 2 | 2 | 1.752 .. 2.248 | 1.8 .. 2.2 | pass", "NOT passing, +50 %", f"{target}: {why}"):
+    assert "periods | 2 | 2 | 1.752 .. 2.248 | 1.8 .. 2.2 | pass" in lab("sim", "validate", "--quick", "--verbose").text
+    for words in ("SIMULATED", "1 of 2 rows pass", "NOT passing, +50 %", f"{target}: {why}"):
         assert words in answer.text
     page = Path("page.html").read_text()
     assert "1 of 2 rows pass" in page

@@ -60,7 +60,7 @@ def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(l
 
 
 def test_the_recorded_shipper_test_has_its_scorecards_and_no_path_of_a_machine(lab: Lab) -> None:
-    made = lab("example", "--shippers")
+    made = lab("example", "--shippers", "--verbose")
     assert (made.code, made.text.count("Scorecard of")) == (0, 5)
     assert "stored no fixes" not in made.text
     assert not re.search(r"/(tmp|work|root|home)/", Path("runs/example-shippers/report.html").read_text(encoding="utf-8"))

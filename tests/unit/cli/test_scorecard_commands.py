@@ -44,6 +44,7 @@ RELEASED_LOSSES = {
 
 def finish(folder):
     console = LabConsole(FakeClock())
+    console.columns = 10_000
     console.rich = Console(
         file=io.StringIO(), force_terminal=True, color_system="standard", no_color=False, soft_wrap=True, highlight=False
     )
@@ -84,7 +85,9 @@ def shown_everywhere(folder):
     return [finish(folder)[1], *(unescape((folder / name).read_text()) for name in ("summary.md", "report.html"))]
 
 
-def test_advice_has_the_fixes_of_the_losses_and_the_command_for_the_patch(tmp_path):
+def test_advice_has_the_fixes_of_the_losses_and_the_command_for_the_patch(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "chart").mkdir()
     for text in shown_everywhere(store(tmp_path / "my run", {"outage": [outcome()], "rolling-update": [outcome(lost=1)]})):
         assert f"lab shipper fix ./chart -f values.yaml --from '{tmp_path}/my run'" in text
         assert [part in text for part in ("input tail: db", "--allow root", "runs as root", "timeout.ms")] == [True, True, True, False]

@@ -1,5 +1,6 @@
 """Tests `lab shipper`: its plan, the mistakes that it refuses before the cluster starts, and its exit code."""
 
+import json
 import shlex
 
 import pytest
@@ -43,7 +44,7 @@ def rounds(answer):
 
 
 def test_scenarios_are_listed(lab):
-    assert [line.split()[0] for line in lab("shipper", "scenarios").text.splitlines()[1:]] == [one.name for one in SCENARIOS]
+    assert [line.split()[0] for line in lab("shipper", "scenarios").text.splitlines()[1:-2]] == [one.name for one in SCENARIOS]
 
 
 def test_dry_run_shows_the_shipper_and_the_chosen_rounds(lab):
@@ -144,6 +145,11 @@ def test_api_fixture_and_the_stored_command_make_the_same_plan(lab, planned):
     assert [one.scorecard.outcome for one in judged] == ["accepted"] * 2
     assert planned[0] == planned[1] == planned[2]
     assert [item["metadata"]["name"] for item in planned[2].deployments[0].objects if item["kind"] == "Namespace"] == ["shop", "logging"]
+
+
+def test_json_has_the_verdict_alone_on_standard_output(lab, planned, tmp_path):
+    result = json.loads(lab("shipper", "test", "fluent-bit", "--quick", "--json").out)
+    assert (result["run"], result["verdict"]["outcome"]) == (str(tmp_path / "run-1"), "failed")
 
 
 def test_fixture_fails_the_test_with_the_scorecard(lab, planned):

@@ -92,7 +92,7 @@ def test_an_interrupted_sweep_keeps_its_runs_and_resumes(executor: FakeExecutor,
     assert lab(*SWEEP, *VARIED, "--out", "here").code == Aborted.exit_code
     assert len(rows(Path("here"))) == 3
     executor.interrupt_after = 1000
-    assert "| 20 | 2 | " in lab(*SWEEP, *VARIED, "--out", "here").text
+    assert "| 20 | 2 | " in lab(*SWEEP, *VARIED, "--out", "here", "--verbose").text
     assert executor.simulated == [(10, 7), (20, 7), (10, 8), (20, 8)]
     assert lab(*SWEEP, *VARIED, "--repeat", "3", "--out", "here").code == 0
     assert executor.simulated[4:] == [(10, 9), (20, 9)]

@@ -19,7 +19,7 @@ from tests.support.pools import pool
 from tests.unit.cli.fake_backends import HELD, LOST, STAGING, FakeBackends, unknown
 
 VERSIONS = ("sweep", "gossip-poison", "--vary", "consul.version=1.2.2,1.2.3", "--repeat", "2", "--out", "here")
-CASCADE = ("sweep", "cascade", "--repeat", "1", "--out", "here")
+CASCADE = ("sweep", "cascade", "--repeat", "1", "--out", "here", "--verbose")
 OWN_FILE = ("sweep", "mine.yaml", "--vary", "workload.pods=10,20", "--repeat", "1", "--out", "here")
 
 
@@ -59,7 +59,7 @@ def folders(backends: FakeBackends) -> list[str]:
 
 
 def test_every_variant_runs_in_every_round_and_has_its_own_row(backends: FakeBackends, lab: Lab) -> None:
-    answer = lab(*VERSIONS, "--set", "workload.agents_per_pod=5")
+    answer = lab(*VERSIONS, "--set", "workload.agents_per_pod=5", "--verbose")
     assert answer.code == 0
     assert sorted(folders(backends)) == ["01-1.2.2", "01-1.2.3", "02-1.2.2", "02-1.2.3"]
     assert "| 1.2.2 | 2 | 50% | 20 (20 to 20) |" in answer.text
@@ -68,6 +68,20 @@ def test_every_variant_runs_in_every_round_and_has_its_own_row(backends: FakeBac
     assert Path("here/runs.csv").read_text(encoding="utf-8").count("\n") == 5
     assert backends.events == ["engine", "build 2", *["run"] * 4]
     assert "lab run gossip-poison --set workload.agents_per_pod=5 --set consul.version=1.2.3" in [run.command for run in backends.runs]
+
+
+def test_the_screen_has_the_conclusion_and_only_the_figures_that_differ(backends: FakeBackends, lab: Lab) -> None:
+    conclusion, table, *_ = lab(*VERSIONS).text.split("\n\n")[1:]
+    rows = [line.split()[-2:] for line in table.splitlines()]
+    assert conclusion.startswith("There is no winner.")
+    assert (rows[0], ["20", "10"] in rows) == (["1.2.2", "1.2.3"], True)
+    assert all(first != second for first, second in rows[3:])
+
+
+def test_runbooks_are_compared_by_sweep_as_by_the_older_command(lab: Lab) -> None:
+    common = ("--repeat", "2", "--out", "here", "--dry-run")
+    assert lab("sweep", "rehearsal", "--runbook", "add-app-cpu", *common) == lab("compare-runbooks", "add-app-cpu", *common)
+    assert lab("sweep", "rehearsal", "--runbook", "add-app-cpu", "--vary", "outage_s=1,2", *common).code == 2
 
 
 def test_the_runs_of_a_round_have_equal_caps_unless_they_change_only_the_shape(backends: FakeBackends, lab: Lab) -> None:

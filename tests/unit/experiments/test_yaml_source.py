@@ -17,7 +17,7 @@ from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
-from lab.experiments.yaml_source import decode_text
+from lab.experiments.yaml_source import decode_text, parse_fields, to_plain_data
 
 CASCADE = EXPERIMENTS["cascade"].read_text()
 
@@ -179,3 +179,30 @@ def test_loader_never_crashes_on_random_field_values(tree: dict[str, object]) ->
 def test_loader_never_crashes_on_random_overrides(place: str, value: str) -> None:
     answers(CASCADE, f"{place}={value}")
     answers(CASCADE, place)
+
+
+NESTED_ALIASES = "a0: &a0 [x, x, x, x, x, x, x, x, x]\n" + "".join(f"a{n}: &a{n} [{f'*a{n - 1}, ' * 8}*a{n - 1}]\n" for n in range(1, 10))
+
+
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        (NESTED_ALIASES, "expand to too many"),
+        ("faults: &a [*a]", "refer to themselves"),
+        ("title: x\n" * 900_000, "more than 200,000 bytes"),
+    ],
+    ids=["nested aliases", "an alias in itself", "7 MB"],
+)
+def test_a_file_that_would_take_minutes_to_read_is_refused(tmp_path, text, cause):
+    (tmp_path / "mine.yaml").write_text(text)
+    with pytest.raises(Refused, match=cause):
+        load_experiment(str(tmp_path / "mine.yaml"))
+
+
+def test_nested_aliases_are_also_refused_in_a_setting():
+    with pytest.raises(Refused, match="expand to too many"):
+        load_experiment("cascade", [f"workload={NESTED_ALIASES}"])
+
+
+def test_a_few_aliases_are_expanded():
+    assert to_plain_data(parse_fields("a: &a [1, 2]\nb: [*a, *a]", "read"))["b"] == [["1", "2"], ["1", "2"]]

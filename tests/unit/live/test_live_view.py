@@ -10,6 +10,7 @@ from rich.console import Console
 from stories import LINK_STATUSES, STORY, event, sample
 
 from lab.history.history import Event
+from lab.live.console import VERBOSE
 from lab.live.view import PlainLineOutput, live_view
 from lab.report.run.state import RunTracker
 
@@ -37,7 +38,29 @@ def _no_keyboard(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         yield
 
 
-def test_without_a_terminal_there_is_a_line_for_each_change_and_one_every_10_s() -> None:
+@pytest.fixture
+def verbose() -> Iterator[None]:
+    token = VERBOSE.set(True)
+    yield
+    VERBOSE.reset(token)
+
+
+def test_without_a_terminal_there_is_one_short_line_for_each_change() -> None:
+    ticks = [sample(78 + second, "pods_running", "lab", 50 if second < 45 else 7) for second in range(90)]
+    end = event(199, "end", status="aborted", reason="a long reason " * 20)
+    lines = told(console(terminal=False), [*STORY, *ticks, end]).splitlines()
+    assert [line.partition("pods: ")[2] for line in lines if "pods: " in line] == [
+        "50 running",
+        "50 running, 9 evicted",
+        "7 running, 9 evicted",
+    ]
+    assert any("node w3: not Ready" in line for line in lines)
+    assert max(map(len, lines)) <= 100
+    assert len(lines) <= 12
+
+
+@pytest.mark.usefixtures("verbose")
+def test_verbose_adds_a_status_line_every_10_s() -> None:
     ticks = [sample(78 + second, "pods_running", "lab", 50 - second) for second in range(21)]
     lines = told(console(terminal=False), [*STORY, *ticks, event(99, "end", status="completed", reason="")]).splitlines()
     assert [line.strip().split("  ", 1)[1] for line in lines if "|" not in line] == [
@@ -52,6 +75,7 @@ def test_without_a_terminal_there_is_a_line_for_each_change_and_one_every_10_s()
     assert [line.split(" s")[0].strip() for line in lines if "|" in line] == ["0", "29", "40", "56", "66", "76"]
 
 
+@pytest.mark.usefixtures("verbose")
 def test_status_line_has_the_same_facts_as_the_screen() -> None:
     last = [line for line in told(console(terminal=False), STORY).splitlines() if "|" in line][-1]
     for part in ("phase: outage, 15 s of 40 s", "nodes: 1 of 2 Ready (not: w3)", "pods: 50 running", "members: 53 alive", "left: 160 s"):

@@ -254,9 +254,18 @@ def test_a_neighbour_has_a_part_of_the_page_with_its_own_charts_and_links() -> N
     [("agent_read_ms", "agents"), ("consul_write_ms", "servers"), ("lb_answer_ms", "answers"), ("deploy_ms", "deploys")],
 )
 def test_no_chart_makes_refused_requests_look_fast(series: str, chart: str) -> None:
-    history = platform().drop(series).during(series, "any", (100, 150), None, 2, reason="connection refused").history()
+    reason = "No cluster leader" if chart == "agents" else "connection refused"
+    history = platform().drop(series).during(series, "any", (100, 150), None, 2, reason=reason).history()
     rows = legend_rows(next(panel for panel in build_panels(history) if panel.id == chart), RunTimes.from_history(history))
     assert rows[-1]["peak"] in {f"10{NBSP}s", f"2{NBSP}ms or no answer"}
+
+
+def test_the_chart_and_link_6_both_leave_out_reads_whose_pod_is_gone() -> None:
+    story = platform().drop("agent_read_ms").during("agent_read_ms", "any", (100, 150), None, 2, reason="closed connection")
+    history = story.history()
+    rows = legend_rows(next(panel for panel in build_panels(history) if panel.id == "agents"), RunTimes.from_history(history))
+    assert [row["label"] for row in rows] == ["each read", "pod gone, not counted", "p99 over 20 s"]
+    assert (rows[-1]["peak"], judge(history, None).link(6).status) == (f"2{NBSP}ms", "quiet")
 
 
 def test_the_loggers_of_an_older_run_never_use_more_than_their_node() -> None:

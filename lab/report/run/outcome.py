@@ -1,0 +1,30 @@
+"""Says the verdict of a run in plain words, for the first line of the terminal's screen and of the report."""
+
+from lab.checkers.verdict import Verdict
+from lab.report.recovery_count import has_collapsed
+
+LOST_NODES_LINK = 3
+
+
+def plain_outcome(verdict: Verdict) -> str:
+    """Return what the platform did, such as `collapsed` or `held`."""
+    if verdict.verdict != "deviated":
+        return "held" if verdict.verdict == "held" else "cannot be judged"
+    if has_collapsed(verdict):
+        return "collapsed"
+    return "lost a part of its nodes" if verdict.link(LOST_NODES_LINK).status == "fired" else "left its steady state"
+
+
+def headline(verdict: Verdict) -> str:
+    """Return one sentence, such as `The platform collapsed, as expected.`"""
+    if verdict.verdict == "unknown":
+        return "This run has no verdict."
+    if verdict.as_expected:
+        expectation = "as expected"
+    elif verdict.verdict != verdict.expected.verdict:
+        expectation = f"but was expected to {'hold' if verdict.expected.verdict == 'held' else 'fail'}"
+    elif broken := [limit.name for limit in verdict.limits if limit.status == "broken"]:
+        expectation = "but a limit was broken" if len(broken) == 1 else f"but {len(broken)} limits were broken"
+    else:
+        expectation = "but the run was not as expected"
+    return f"The platform {plain_outcome(verdict)}, {expectation}.{' Log lines are missing.' if verdict.has_missing_lines else ''}"
