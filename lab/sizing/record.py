@@ -39,5 +39,5 @@ def read_steady_end(folder: Path) -> tuple[dict[str, Any], float]:
         for event in (json.loads(line) for line in lines if b'"phase"' in line):
             settings = event.get("settings") or settings
             if (event.get("phase"), event.get("state")) == ("steady", "end"):
-                return settings, event["at_s"]
+                return settings, event.get("at_s", 0.0)
     return settings, 0.0

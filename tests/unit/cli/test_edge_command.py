@@ -140,7 +140,7 @@ def test_an_edited_component_is_refused_in_the_default_folder(backends: FakeBack
     command = ("edge", "cascade", "--world", "sim", "--set", f"components=[{mine}]")
     assert lab(*command).code == 0
     with (mine / "kustomization.yaml").open("a") as file:
-        file.write("# edited\n")
+        file.write("commonAnnotations: {edited: here}\n")
     assert f"changed since the edge search started: the component {mine}" in " ".join(lab(*command).text.split())
 
 
