@@ -70,15 +70,21 @@ def lead_to_server(unset: list[AddressVariable], variables: ContainerVariables, 
     return bool(fitting)
 
 
-def _used_in_addresses(lines: Sequence[Text], variables: ContainerVariables) -> Iterator[AddressVariable]:
+def with_kind_of_block(lines: Sequence[Text]) -> Iterator[tuple[Text, OutputKind | None]]:
+    """Yield each line with the kind of server that it names, if its key and the block around it tell that."""
     block = ""
     for line in lines:
         block = block if line[:1].isspace() or line.startswith("- ") else line
+        yield line, "loki" if _LOKI_CLIENT.match(block) and re.search(r"\burl[\"']?\s*[:=]", line) else None
+
+
+def _used_in_addresses(lines: Sequence[Text], variables: ContainerVariables) -> Iterator[AddressVariable]:
+    for line, kind_of_block in with_kind_of_block(lines):
         for match in (match for match in VARIABLE.finditer(line) if match[2] is None and variables.is_unset(name_of(match))):
             name, before, after = Text(name_of(match), line.where), line[: match.start()][-60:], line[match.end() :]
             path = re.match(r"(?::[0-9]+)?(/[^\s\"']*)?", after)
-            kind = Url("", path=path[1]).kind_by_path if path and path[1] else "loki" if _LOKI_CLIENT.match(block) else None
+            kind = (Url("", path=path[1]).kind_by_path if path and path[1] else None) or kind_of_block
             if before.endswith(("://", "@")) and re.match(r":[0-9]|[/\"'\s]|$", after):
-                yield AddressVariable(name, "host" if after.startswith(":") else "authority", kind if path and path[1] else None)
+                yield AddressVariable(name, "host" if after.startswith(":") else "authority", kind)
             elif _ADDRESS_KEY.search(before):
                 yield AddressVariable(name, "base" if after.startswith("/") else "url", kind)

@@ -19,20 +19,21 @@ def known_losses(shipper: FoundShipper) -> Iterator[str]:
     text = settings_text(shipper.container)
     adds_labels = re.search(r"(?i)\bname\W+kubernetes\b(?![_.])", text) and not re.search(r"(?i)\blabels\W+(?:off|false)\b", text)
     kinds = {output.kind for output in shipper.settings.http_outputs}
-    for setting in shipper.settings.bulk_settings_off if "opensearch" in kinds else ():
-        if setting == "Suppress_Type_Name":
-            yield (
-                f"{setting} is off ({setting.where}), so Elasticsearch 8 and OpenSearch 2 reject every line. "
-                "The lab's server ignores `_type`, so the test does not show this. Turn it on."
-            )
-        elif adds_labels:
-            yield f"{setting} is off ({setting.where}). {_DOTTED_LABELS} No scenario shows this. Turn it on."
+    settings_off = shipper.settings.bulk_settings_off if "opensearch" in kinds else []
+    places = {key: "; ".join(one.where for one in settings_off if one == key) for key in ("Suppress_Type_Name", "Replace_Dots")}
+    if places["Suppress_Type_Name"]:
+        yield (
+            f"Suppress_Type_Name is off ({places['Suppress_Type_Name']}), so Elasticsearch 8 and OpenSearch 2 reject every line. "
+            "The lab's server ignores `_type`, so the test does not show this. Turn it on."
+        )
+    if places["Replace_Dots"] and adds_labels:
+        yield f"Replace_Dots is off ({places['Replace_Dots']}). {_DOTTED_LABELS} No scenario shows this. Turn it on."
     if "opensearch" in kinds and _keeps_dotted_labels(shipper.program, text):
         yield f"The config sends the pods' labels with their dots. {_DOTTED_LABELS} No scenario shows this."
     if shipper.title in ("Alloy", "Promtail") and "loki" in kinds:
         retries = min((int(count) for count in _RETRIES.findall(text)), default=None, key=lambda count: count or float("inf"))
         if retries != 0:
-            limit = "its default 10 retries, which take about 510 s" if retries is None else f"{retries} retries"
+            limit = "10 retries, which take about 510 s by default" if retries in (None, 10) else f"{retries} retries"
             yield (
                 f"{shipper.title} drops a batch after {limit}. The scenario `outage` may end before that, so a pass says nothing "
                 "about a longer outage."

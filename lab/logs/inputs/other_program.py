@@ -14,7 +14,7 @@ from lab.logs.formats.reader import TLS_PATH, Reader, Surroundings
 from lab.logs.formats.settings import Settings, TlsFile
 from lab.logs.formats.text import Text, TextFile, mistake
 from lab.logs.formats.urls import Url, parse_url, urls_in
-from lab.logs.inputs.address_variables import VARIABLE, AddressVariable, lead_to_server, name_of, unset_addresses
+from lab.logs.inputs.address_variables import VARIABLE, AddressVariable, lead_to_server, name_of, unset_addresses, with_kind_of_block
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.log_access import access_warnings
 from lab.logs.inputs.variables import ContainerVariables
@@ -53,10 +53,10 @@ def read_destinations(container: Container, variables: ContainerVariables, optio
         for one in unset
     ]
     found = [] if options else _find_urls(lines, settings)
-    for text, url in found:
-        _add_url(reader, text, url, cast("OutputKind", url.kind), lines)
+    for text, url, kind in found:
+        _add_url(reader, text, url, kind, lines)
     if found:
-        places = join_with_and(list(dict.fromkeys(text.where for text, _ in found)))
+        places = join_with_and(list(dict.fromkeys(text.where for text, *_ in found)))
         settings.warnings.append(f"The lab takes the destinations from the URLs in {places}. If they are wrong, use --destination.")
     if any(address.tls for output in settings.http_outputs for address in output.addresses):
         settings.tls_files += _ca_files(container, lines)
@@ -68,11 +68,6 @@ def read_destinations(container: Container, variables: ContainerVariables, optio
     )
     settings.untested.append("The lab knows no filter of this config, so a line that is dropped on purpose counts as lost.")
     settings.warnings += access_warnings(container)
-    if any(line.lstrip().startswith("remote.kubernetes.secret ") for line in lines):
-        settings.warnings.append(
-            "The config reads a Secret through the API (remote.kubernetes.secret), and the lab installs only the Secrets that the pod "
-            "refers to. If Alloy does not start, use sys.env for the test."
-        )
     return settings
 
 
@@ -102,15 +97,16 @@ def _lines(container: Container, variables: ContainerVariables) -> Iterator[Text
         yield from (Text(part, line.where) for part in VARIABLE.sub(expand, line).splitlines())
 
 
-def _find_urls(lines: Sequence[Text], settings: Settings) -> list[tuple[Text, Url]]:
-    """Return the first URL for each server with a well-known path or port. The addresses on which the program listens are skipped."""
-    found: dict[object, tuple[Text, Url]] = {}
-    for text in (text for line in lines for text in urls_in(line)):
+def _find_urls(lines: Sequence[Text], settings: Settings) -> list[tuple[Text, Url, OutputKind]]:
+    """Return the first URL for each server whose kind is known. The addresses on which the program listens are skipped."""
+    found: dict[object, tuple[Text, Url, OutputKind]] = {}
+    for text, kind_of_block in ((text, kind) for line, kind in with_kind_of_block(lines) for text in urls_in(line)):
         with suppress(Refused):
             url = parse_url(text)
-            if url.kind and (served := found.setdefault((url.host, url.port, url.tls), (text, url))[1].kind) != url.kind:
+            kind = url.kind_by_path or kind_of_block or url.kind
+            if kind and (served := found.setdefault((url.host, url.port, url.tls), (text, url, kind))[2]) != kind:
                 settings.warnings.append(
-                    f"The lab serves only {served} at {url.host}, and not also {url.kind} ({text.where}). "
+                    f"The lab serves only {served} at {url.host}, and not also {kind} ({text.where}). "
                     "If the pods' logs take that way, choose it with --destination."
                 )
     return list(found.values())

@@ -36,6 +36,7 @@ _NEEDS: dict[str, list[_Permission]] = {
     THROUGH_API.pattern: [_Permission("get", "pods"), _Permission("get", "pods/log")],
 }
 """This has the permissions that a part of a config cannot work without, by a pattern for that part."""
+_SECRET_THROUGH_API = re.compile(r'(?m)^\s*remote\.kubernetes\.secret +"\w+" *\{([^}]*)')
 _VIEW_RULE = {"apiGroups": [""], "resources": ["pods", "pods/log", "namespaces"], "verbs": ["get", "list", "watch"]}
 _BUILT_IN_RULES: dict[str, Object] = {
     "cluster-admin": {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]},
@@ -49,6 +50,7 @@ def grant_permissions(container: Container) -> list[str]:
     name = pod.get("serviceAccountName") or pod.get("serviceAccount") or "default"
     text, account = settings_text(container), draft.find("ServiceAccount", namespace, name)
     needed = list(dict.fromkeys(one for pattern, permissions in _NEEDS.items() if re.search(pattern, text) for one in permissions))
+    needed += [_Permission("get", "secrets")] * (_supply_secrets_for_api(container, text) and account is None)
     rules, warnings = list(_bound_rules(container, name)), []
     if needed and not _has_token(pod, account or {}):
         warnings.append("The config needs the Kubernetes API, but automountServiceAccountToken is false, so its requests fail.")
@@ -68,6 +70,17 @@ def grant_permissions(container: Container) -> list[str]:
             f"ServiceAccount {name} in the namespace {namespace}. The lab grants it; check that your cluster does too."
         )
     return warnings
+
+
+def _supply_secrets_for_api(container: Container, text: str) -> bool:
+    """Create the Secrets that Alloy reads through the API, because it does not start without them. Return whether there are any."""
+    blocks = [dict(re.findall(r'(\w+)\s*=\s*"([a-z0-9.-]+)"', block)) for block in _SECRET_THROUGH_API.findall(text)]
+    for block in (block for block in blocks if "name" in block):
+        place = "Secret", block.get("namespace", container.namespace), block["name"]
+        if container.draft.find(*place) is None:
+            container.draft.objects.append(new_object(*place))
+            container.draft.substitutions.append(f"The config reads the Secret {block['name']} through the API, and gets an empty one.")
+    return bool(blocks)
 
 
 def _bound_rules(container: Container, account: str) -> Iterator[Object]:

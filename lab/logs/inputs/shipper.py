@@ -11,7 +11,7 @@ from lab.logs.formats.format import Format
 from lab.logs.formats.reader import Reader, Surroundings
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.table import FORMATS, format_named, formats_of_config
-from lab.logs.formats.text import TextFile, mistake
+from lab.logs.formats.text import TextFile, mistake, section
 from lab.logs.formats.tree import Setting
 from lab.logs.inputs.config_location import locate_config
 from lab.logs.inputs.container import Container
@@ -24,6 +24,8 @@ from lab.logs.inputs.shapes import WORKLOAD_KINDS
 from lab.logs.inputs.unfilled_values import placeholder_warnings, refuse_guesses
 from lab.logs.inputs.unsupported import needs_operator, no_shipper
 from lab.logs.inputs.variables import ContainerVariables
+
+_OS_LABEL = "kubernetes.io/os"
 
 
 class NoOutput(Refused):
@@ -111,10 +113,16 @@ def _needless_destination(program: str) -> Refused:
 
 
 def _only_one(draft: Draft, shippers: list[FoundShipper]) -> FoundShipper:
-    if len(shippers) > 1:
-        names = [f"{each.container.spec['name']} in the {title(each.container.workload)}" for each in shippers]
-        raise Refused(f"use {draft.label}", f"it has several shippers: {join_with_and(names)}", "test one at a time; --program selects one")
-    return shippers[0]
+    """Return the shipper that runs on Linux and mounts the logs, if there is only one."""
+    ranks = [(section(one.container.pod, "nodeSelector").get(_OS_LABEL) != "windows", mounts_pod_logs(one.container)) for one in shippers]
+    first, *others = (one for one, rank in zip(shippers, ranks, strict=True) if rank == max(ranks))
+    if others:
+        names = [f"{each.container.spec['name']} in the {title(each.container.workload)}" for each in (first, *others)]
+        program = first.program if first.program != OTHER_PROGRAM else other_program_title(first.container.spec["image"]).lower()
+        is_distinct = program and all((one.program, one.title) != (first.program, first.title) for one in others)
+        advice = f"select one: --program {program.replace(' ', '-')}" if is_distinct else "give the objects of only one DaemonSet"
+        raise Refused(f"use {draft.label}", f"it has several shippers: {join_with_and(names)}", advice)
+    return first
 
 
 def _refuse_other_outputs(settings: Settings, program: str, label: str) -> None:
@@ -180,10 +188,21 @@ def _candidates(draft: Draft, program: str) -> Iterator[tuple[Container, Format]
         by_name = [each for each in FORMATS.values() if each.program_pattern.search(words)]
         by_config = [each for file in container.find("/**") for each in formats_of_config(file.text)]
         formats = [wanted] if wanted else by_name[:1] or ([] if other_program_title(container.spec["image"]) else by_config[:1])
+        if not by_name and _shares_config_of_a_shipper(container):
+            continue
         # The first candidate's error is shown, so a sidecar that only shares the config's volume comes last.
         has_config = any(formats_of_config(file.text) and file.path in str(container.spec) for file in container.find("/**"))
         ranked += [((container.workload["kind"] != "DaemonSet", each not in by_name, not has_config), container, each) for each in formats]
     yield from ((container, each) for _, container, each in sorted(ranked, key=lambda entry: entry[0]))
+
+
+def _shares_config_of_a_shipper(container: Container) -> bool:
+    """Return whether all its mounted files are also those of a known shipper in its pod, as for a sidecar that reloads the config."""
+    keys = set(container.keys().values())
+    neighbours = (
+        Container(container.draft, container.workload, spec) for spec in container.pod["containers"] if spec is not container.spec
+    )
+    return bool(keys) and any(shipper_title(one.spec["image"]) and keys <= set(one.keys().values()) for one in neighbours)
 
 
 def _read_config(container: Container, config_format: Format, image: str, *, kafka_only: bool) -> FoundShipper:

@@ -47,7 +47,8 @@ _FIELD_BY_NAME = {
     "POD_NAMESPACE$": "metadata.namespace",
 }
 _TUNING_NAME = re.compile(r"(?i)(?:^|_)(?:FLUSH|LIMIT|SIZE|TIMEOUT|INTERVAL|RETRY|RETRIES|ACKS|COMPRESSION|BYTES|MAX|MIB)(?:_|$)")
-_SET_BY_RUNTIME = re.compile(r"HOSTNAME|HOME|PATH|KUBERNETES_(?:SERVICE_|PORT).*")
+_SET_BY_RUNTIME = re.compile(r"HOSTNAME|HOME|PATH|KUBERNETES_(?:SERVICE_|PORT).*|SPLUNK_MEMORY_LIMIT_MIB")
+"""The container runtime sets these, and Splunk's build of the Collector computes the last one."""
 _REPLACED_IN_SECRETS: tuple[Role, ...] = ("brokers", "topic", "name_part", "user", "password", "pem", *ADDRESS_ROLES)
 """The plan shows addresses and topics, so those from a Secret are replaced like credentials."""
 _REFERENCES = {"secretKeyRef": "Secret", "configMapKeyRef": "ConfigMap", "secretRef": "Secret", "configMapRef": "ConfigMap"}

@@ -58,7 +58,39 @@ def test_daemon_set_that_reads_no_logs_is_never_the_shipper(tmp_path, other):
 def test_agent_that_only_mounts_the_logs_loses_against_an_operator_and_a_shipper(tmp_path):
     detector = agent(TRACES, "problem-detector:1", "other")
     assert "Alloy Operator" in refusal(tmp_path, {"all.yaml": [*detector, OPERATED]})
-    assert "config of Alloy" in refusal(tmp_path, {"all.yaml": [*detector, *agent(alloy('"http://store.example/in"'))]})
+    assert "config of Alloy" in refusal(
+        tmp_path, {"all.yaml": [*detector, *agent(FILES + 'otelcol.exporter.otlphttp "a" {\n  endpoint = "http://store.example/in"\n}')]}
+    )
+
+
+@pytest.mark.parametrize(
+    ("config", "image"), [(fluent_bit(), "fluent-bit:5"), (fluent_bit(), "team/agent:1"), (f"{alloy()}  log {{\n}}", "alloy:1")]
+)
+def test_sidecar_that_reloads_the_config_is_no_second_shipper(tmp_path, config, image):
+    objects = agent(config, image)
+    main = objects[1]["spec"]["template"]["spec"]["containers"][0]
+    objects[1]["spec"]["template"]["spec"]["containers"].insert(
+        0, main | {"name": "reload", "image": "reload:1", "volumeMounts": main["volumeMounts"][:1]}
+    )
+    assert load(tmp_path, {"all.yaml": objects}).workload.container == "main"
+
+
+def test_one_of_several_shippers_can_be_selected(tmp_path):
+    bit, windows = (
+        agent(fluent_bit(), "fluent-bit:5"),
+        agent(fluent_bit(), "fluent-bit:5", "windows", nodeSelector={"kubernetes.io/os": "windows"}),
+    )
+    assert load(tmp_path, {"all.yaml": [*windows, *bit]}).workload.name == "agent"
+    files = {"all.yaml": [*agent(alloy()), *agent(f"clients:\n  - url: {PUSH}\n", "promtail:3", "old")]}
+    assert refusal(tmp_path, files).endswith("--program alloy")
+    assert load(tmp_path, files, program="alloy").workload.name == "agent"
+
+
+def test_alloy_gets_its_server_at_any_path_and_the_secret_that_it_reads_through_the_api(tmp_path):
+    secret = 'remote.kubernetes.secret "login" {\n  name = "login"\n  namespace = "logging"\n}\n'
+    deployment = load(tmp_path, {"all.yaml": agent(alloy('"http://store.example/in"') + secret, serviceAccountName="agent")})
+    assert ([output.kind for output in deployment.outputs], find(deployment, "Secret", "login")["data"]) == (["loki"], {})
+    assert {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]} in find(deployment, "ClusterRole")["rules"]
 
 
 def bound(rules, subject=None, kind="ClusterRoleBinding", role="reader"):
