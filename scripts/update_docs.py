@@ -18,6 +18,7 @@ import typer
 
 from lab.cli.example_command import RECORDED_RUN_FOLDER, RECORDED_SHIPPER_TEST_FOLDER
 from lab.cli.main import app
+from lab.core import screen
 from lab.core.formatting import NBSP
 from lab.core.paths import project
 from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
@@ -32,10 +33,12 @@ from lab.report.chain_figures import format_figure
 from lab.report.sweep import sizing_table
 from lab.report.sweep.page import all_figures
 from lab.shippers.scorecard.stored import judge_folder
+from lab.shippers.scorecard.terminal import MARKS
+from lab.shippers.scorecard.wording import short_result
 
 GENERATED_PART_PATTERN = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
-HELP_COLUMNS = 80
-"""Help texts of this width fit into a page without scrolling."""
+BLOCK_COLUMNS = 80
+"""Help texts and scorecards of this width fit into a page without scrolling."""
 SWEEP_COLUMNS = (
     "nodes_not_ready_after_release",
     "not_ready_node_s",
@@ -126,12 +129,11 @@ def command_output_block(command: str) -> str:
     return f"```text\n{ran.stdout.rstrip()}\n```"
 
 
-def scorecard_excerpt(scenarios: str) -> str:
-    """Return these scenarios of the first scorecard that `lab example --shippers` prints."""
-    summary = judge_folder(RECORDED_SHIPPER_TEST_FOLDER).summary().replace(NBSP, " ")
-    title, *lines = summary[summary.index("Scorecard of") :].partition("\nCost on one node")[0].splitlines()
-    by_scenario = {line.split()[1]: line for line in lines}
-    return "\n".join(["```text", title, *(by_scenario[name] for name in scenarios.split()), "```"])
+def scorecard_block() -> str:
+    """Return the scenarios that the first shipper of `lab example --shippers` did not pass."""
+    shipper = judge_folder(RECORDED_SHIPPER_TEST_FOLDER).scorecard.shippers[0]
+    rows = [[f"{MARKS[one.outcome]:<5}{one.scenario}", short_result(one)] for one in shipper.scenarios if one.outcome == "failed"]
+    return "\n".join(["```text", f"Scorecard of {shipper.name}", *screen.table(rows, "  ", BLOCK_COLUMNS), "```"]).replace(NBSP, " ")
 
 
 def stored_sweep(name: str) -> dict[str, list[StoredRun]]:
@@ -207,7 +209,7 @@ def _walk_commands(path: str, command: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _help_text(path: str, command: Any) -> str:
-    context = command.make_context(path, [], resilient_parsing=True, terminal_width=HELP_COLUMNS, max_content_width=HELP_COLUMNS)
+    context = command.make_context(path, [], resilient_parsing=True, terminal_width=BLOCK_COLUMNS, max_content_width=BLOCK_COLUMNS)
     return str(command.get_help(context)).rstrip()
 
 
@@ -219,10 +221,10 @@ def _field_table(described: Iterable[FieldDoc]) -> str:
 
 
 def _verdict_quotation() -> str:
-    """Return the summary and the verdict of the recorded run, as a quotation that wraps on a narrow screen."""
-    opening, *rest = command_output_block("lab judge runs/example").removeprefix("```text").strip().split("\n\n")
-    verdict = next(line for part in rest for line in part.splitlines() if line.startswith("verdict "))
-    return f"> {' '.join(opening.splitlines())}\n>\n> `{verdict}`"
+    """Return the verdict and the summary of the recorded run, as a quotation that wraps on a narrow screen."""
+    opening = command_output_block("lab judge runs/example").removeprefix("```text").strip().partition("\n\n")[0]
+    answer, *evidence = opening.splitlines()
+    return f"> **{answer}** {' '.join(evidence)}"
 
 
 def _timer_table() -> str:
@@ -238,12 +240,12 @@ GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
     "source": source_file_block,
     "experiment": experiment_block,
     "output": command_output_block,
-    "scorecard": scorecard_excerpt,
     "sweep": sweep_table,
 }
 GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
     "commands": command_pages,
     "fields": field_tables,
+    "scorecard": scorecard_block,
     "timers": _timer_table,
     "verdict": _verdict_quotation,
 }

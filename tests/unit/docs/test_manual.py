@@ -57,9 +57,12 @@ def test_the_variants_of_a_published_sweep_had_equal_caps_in_each_round(name) ->
     assert others == [first] * len(others) != []
 
 
-def test_the_readme_shows_both_jobs_before_its_first_section() -> None:
-    first_screen = (project() / "README.md").read_text(encoding="utf-8").split("\n## ")[0]
-    assert [
-        text for text in ("git clone", "make cascade", "lab shipper test", "Scorecard of", "make test") if text not in first_screen
-    ] == []
-    assert len(first_screen.splitlines()) <= 32
+def test_the_first_screen_of_the_readme_starts_the_lab_and_runs_the_cascade_and_the_tests() -> None:
+    readme = project() / "README.md"
+    assert blocks(readme)[0].commands[1:] == ["make lab-up", "make cascade", "make lab-down", "make test"]
+    assert len(readme.read_text(encoding="utf-8").split("\n## ")[0].splitlines()) <= 24
+
+
+def test_the_readme_leads_to_every_page() -> None:
+    readme = (project() / "README.md").read_text(encoding="utf-8")
+    assert [page for page in manual_pages()[1:] if f"]({page.relative_to(project())})" not in readme] == []
