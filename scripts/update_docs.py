@@ -32,6 +32,7 @@ from lab.report import recovery_count
 from lab.report.chain_figures import format_figure
 from lab.report.sweep import sizing_table
 from lab.report.sweep.page import all_figures
+from lab.shippers.planning.tried_pairs import TRIED_PAIRS
 from lab.shippers.scorecard.stored import judge_folder
 from lab.shippers.scorecard.terminal import MARKS
 from lab.shippers.scorecard.wording import short_result
@@ -106,6 +107,19 @@ def series_table() -> str:
     return _markdown_table(
         ("series", "description"), [(f"`{name}`", description) for name, description in {**REQUEST_SERIES_HELP, **SERIES_HELP}.items()]
     )
+
+
+def tried_pairs_table() -> str:
+    """Return the destinations with which each program has run."""
+    extents = ("with faults", "without faults")
+    rows = [
+        (
+            program,
+            *(", ".join(f"`{kind}`" for (name, kind), how in TRIED_PAIRS.items() if (name, how) == (program, one)) for one in extents),
+        )
+        for program in dict.fromkeys(name for name, _ in TRIED_PAIRS)
+    ]
+    return _markdown_table(("program", "has run with faults", "has run only `control`"), rows)
 
 
 def source_file_block(path: str) -> str:
@@ -243,6 +257,7 @@ GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
     "sweep": sweep_table,
 }
 GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
+    "pairs": tried_pairs_table,
     "commands": command_pages,
     "fields": field_tables,
     "scorecard": scorecard_block,

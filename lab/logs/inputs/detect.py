@@ -9,6 +9,7 @@ from pathlib import Path
 
 from lab.core import paths
 from lab.core.errors import Refused
+from lab.core.formatting import join_with_and
 from lab.logs.deployment import ShipperInput
 from lab.logs.formats.table import FORMATS, formats_of_config
 from lab.logs.formats.text import TextFile, section, yaml_tree
@@ -29,7 +30,7 @@ from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import Release, is_local
 from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_fleet_bundle
 from lab.logs.inputs.wrappers.helmfile import HELMFILE_NAMES, is_helmfile, render_helmfile
-from lab.logs.inputs.wrappers.kustomization import refers_to, render_kustomization
+from lab.logs.inputs.wrappers.kustomization import GENERATOR_KIND, refers_to, render_kustomization
 from lab.logs.inputs.wrappers.objects import generated_wrappers, unwrap, wrappers_in
 from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer, UnknownRelease
 from lab.logs.inputs.wrappers.repository import Repository
@@ -81,6 +82,8 @@ def read_input(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) ->
             return _read_generated(*outer, source.release)
     if unknown:
         raise unknown
+    if source.release and not renderer.wrapper and (names := generated_wrappers(renderer)):
+        renderer.warnings.append(f"--release {source.release} only names the outer release, which generates {join_with_and(names)}.")
     return _read_generated(draft, renderer)
 
 
@@ -221,7 +224,7 @@ def _read_file(file: TextFile, path: Path, renderer: Renderer, name: str) -> Dra
         return renderer.draft([render_helmfile(path, file, renderer)], file.label)
     if has_objects(file):
         names = [candidate.name for candidate in wrappers_in([file])]
-        kustomization = kustomization_file(path.parent) if names and exists(path) else None
+        kustomization = kustomization_file(path.parent) if (names or GENERATOR_KIND in file.text) and exists(path) else None
         if kustomization and refers_to(kustomization, path):  # It may generate the wrapper's values, or patch the wrapper.
             return _read_manifests([_render_with_kustomization(file, kustomization, renderer)], file.label, renderer, names)
         return _read_manifests([file], file.label, renderer)

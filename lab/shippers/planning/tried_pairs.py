@@ -1,4 +1,4 @@
-"""Lists the pairs of program and destination that have run in the lab. docs/shippers/results.md has their results."""
+"""Lists the pairs of program and destination that have run in the lab. The table in docs/shippers/results.md is generated from it."""
 
 from collections.abc import Mapping
 from typing import Literal
@@ -22,7 +22,7 @@ TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without fau
     ("Filebeat", "opensearch"): "with faults",
     ("syslog-ng", "kafka"): "with faults",
 }
-"""A program has its name in sentences, or else the last part of its image's name. Add a pair after a run on a cluster."""
+"""A program has its name in sentences, or else the last part of its image's name. After a run on a cluster, add its pair."""
 
 
 def untried_sentences(deployment: Deployment) -> list[str]:

@@ -86,6 +86,8 @@ def test_options_run_a_known_program_without_reading_its_config(dry_run):
 STORE = "Outputs      store.example.com"
 CENSUS = [
     ("generator", 0, [STORE], ["default.example.com"]),
+    ("generator/chart.yaml", 0, [STORE], ["default.example.com"]),
+    ("apps --release typo", 0, ["only names the outer release, which generates backups and fluent-bit"], []),
     ("apps --release fluent-bit", 0, ["values of the Application fluent-bit", "default.example.com"], ["backups"]),
     ("generator/charts/agent --set ownConfig=false -f own-configmap.yaml", 0, [STORE], []),
     ("workdir.yaml", 0, [STORE], ["Warnings"]),
@@ -130,7 +132,6 @@ NO_INPUTS = ("README.md", "slips", "charts")
 COMMANDS = [
     *((folder, path.name) for folder in FOLDERS for path in sorted((INPUTS / folder).iterdir()) if path.name not in NO_INPUTS),
     ("census", "generator/charts/agent --set ownConfig=false"),
-    ("census", "generator/chart.yaml"),
     ("census", "own-application/application.yaml"),
     ("census", "fix-two-environments/values-production.yaml"),
     ("census", "generator --release typo"),
