@@ -147,6 +147,7 @@ class Deployment:
         samples: whether one of these settings may drop lines by chance or by a count.
         rate_limit: the lowest limit on the rate among these settings.
         retry_pause_s: the longest pause between its retries, which is infinite if the pauses grow without a limit.
+        line_age_s_max: the time after which a Kafka output gives a line up; None if the config is unread.
         outputs: its outputs. Those whose lines cannot be told apart are merged.
         tested: the paths of its inputs that read the logs of the lab's pods.
         untested: a sentence for each part of its config about which a shipper test says nothing.
@@ -180,6 +181,7 @@ class Deployment:
     samples: bool = False
     rate_limit: RateLimit | None = None
     retry_pause_s: float = 0.0
+    line_age_s_max: float | None = None
     outputs: tuple[Output, ...] = ()
     tested: tuple[str, ...] = ()
     untested: tuple[str, ...] = ()

@@ -129,6 +129,7 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
         samples=settings.samples,
         rate_limit=min(settings.rate_limits, default=None),
         retry_pause_s=settings.retry_pause_s,
+        line_age_s_max=None if shipper.program == OTHER_PROGRAM else settings.line_age_s_max,
         outputs=(
             *separate_outputs(settings.outputs, share_lines=settings.outputs_share_lines),
             *separate_http_outputs(settings.http_outputs, share_lines=settings.outputs_share_lines),

@@ -1,5 +1,6 @@
 """Turns the settings of a Kafka output into broker addresses, and refuses the kinds of login for which the lab has no stand-in."""
 
+import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,6 +15,8 @@ from lab.logs.formats.tls import tls_files
 from lab.logs.topics import shared_topic_sentences
 
 DEFAULT_PORT = 9092
+LIBRDKAFKA_TIMEOUT_S = 300.0
+"""This is the default of librdkafka's message.timeout.ms."""
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 _PROTOCOLS: Mapping[tuple[bool, bool], SecurityProtocol] = {
     (False, False): "PLAINTEXT",
@@ -32,6 +35,7 @@ class KafkaOutput:
     """Holds the settings of one Kafka output as the config writes them. `mechanism` is None without SASL.
 
     `route` is as in `Output`. `acks` is the setting `acks_key`, and None if the client waits for all replicas by default.
+    `line_age_s_max` is the time after which it gives a line up, or 0 if it never does.
     """
 
     place: Any
@@ -46,6 +50,7 @@ class KafkaOutput:
     route: str = ""
     acks: Any = None
     acks_key: str = "required_acks"
+    line_age_s_max: float = 0.0
 
 
 def no_stand_in(place: Any, what: str) -> Refused:
@@ -75,7 +80,10 @@ def apply_librdkafka_options(reader: Reader, output: KafkaOutput, options: Mappi
     reader.holds_lines(reader.seconds(options.get("linger.ms") or options.get("queue.buffering.max.ms"), 0.0, 0.001))
     for key in ("reconnect.backoff.max.ms", "retry.backoff.max.ms"):
         reader.pauses_between_retries(reader.seconds(options.get(key), 0.0, 0.001))
+    output.line_age_s_max = LIBRDKAFKA_TIMEOUT_S
     for key in options:
+        if key.removeprefix("topic.") in ("message.timeout.ms", "delivery.timeout.ms"):
+            output.line_age_s_max = reader.seconds(options[key], LIBRDKAFKA_TIMEOUT_S, 0.001)
         if key.removeprefix("topic.") in ("acks", "request.required.acks"):
             output.acks, output.acks_key = options[key], str(key)
 
@@ -105,6 +113,7 @@ def add_output(reader: Reader, output: KafkaOutput) -> None:
         added = Output(tuple(map(str, output.topics)), output.route)
         settings.untested += shared_topic_sentences(added, settings.outputs)
         settings.outputs.append(added)
+        settings.line_age_s_max = min(settings.line_age_s_max, output.line_age_s_max or math.inf)
         _warn_of_few_acks(reader, output)
     settings.tls_files += files
     settings.public_ca |= output.tls and "ca" not in roles

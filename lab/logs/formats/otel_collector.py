@@ -184,6 +184,7 @@ def _kafka(reader: Reader, name: Text, settings: dict[str, Any], *, route: str) 
         topics.append(Text("*"))
     output = KafkaOutput(name, settings.get("brokers") or Text("localhost:9092", name.where), topics if route else ())
     output.route, output.acks_key = route, "producer.required_acks"
+    output.line_age_s_max = reader.seconds(section(settings, "retry_on_failure").get("max_elapsed_time"), 300.0)
     output.acks = section(settings, "producer").get("required_acks", "1")
     if route:
         reader.pauses_between_retries(_retry_pause_s(reader, settings))

@@ -69,6 +69,8 @@ def _kafka(reader: Reader, first: dict[str, Text], parameters: dict[str, list[Te
     output = KafkaOutput(first["type"], parameters.get("broker"), [topic])
     options = {entry.partition("=")[0]: Text(entry.partition("=")[2], entry.where) for entry in parameters.get("confparam", [])}
     apply_librdkafka_options(reader, output, {"security.protocol": "PLAINTEXT", **options})
+    if reader.flag(first.get("resubmitonfailure")):
+        output.line_age_s_max = 0.0
     add_output(reader, output)
 
 

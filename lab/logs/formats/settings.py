@@ -1,5 +1,6 @@
 """Defines what the lab learns from a shipper's config."""
 
+import math
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -78,6 +79,7 @@ class Settings:
         rate_limits: the limits of those that drop the lines above a rate.
         untested: a sentence for each risk in the config that no scenario can show.
         retry_pause_s: the longest pause between its retries.
+        line_age_s_max: the time after which a Kafka output gives a line up.
         metrics_port: the port of its own metrics.
         components: the plugins that it needs, as SECTION.TYPE, for the programs of which the lab has a smaller build.
         warnings: a sentence for each thing that may not work in the lab.
@@ -109,6 +111,7 @@ class Settings:
     rate_limits: list[RateLimit] = field(default_factory=list)
     untested: list[str] = field(default_factory=list)
     retry_pause_s: float = 0.0
+    line_age_s_max: float = math.inf
     metrics_port: int | None = None
     components: set[str] = field(default_factory=set)
     warnings: list[str] = field(default_factory=list)

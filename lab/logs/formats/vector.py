@@ -164,7 +164,8 @@ def _kafka(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
         output.mechanism = sasl.get("mechanism") or "GSSAPI"
     output.tls = reader.flag(tls.get("enabled"))
     output.tls_files = tls_settings(tls, "ca_file", "crt_file", "key_file")
-    apply_librdkafka_options(reader, output, section(settings, "librdkafka_options"))
+    timeout = {"message.timeout.ms": settings.get("message_timeout_ms")}
+    apply_librdkafka_options(reader, output, timeout | section(settings, "librdkafka_options"))
     add_output(reader, output)
     reader.holds_lines(reader.seconds(section(settings, "batch").get("timeout_secs"), 0.0))
 
