@@ -82,15 +82,19 @@ def count_log_lines(
     experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None, further: Sequence[Kube] = ()
 ) -> dict[str, Any]:
     """Implement `World.count_log_lines`. `topics` is the follower that the probes have used, and `further` reaches further clusters."""
-    running = {pod["metadata"]["name"] for client in (kube, *further) for pod in client.pods(label_selector("app"))}
+
+    def list_running() -> set[str]:
+        pods = (pod["metadata"] for client in (kube, *further) for pod in client.pods(label_selector("app")))
+        return {pod["name"] for pod in pods if not pod.get("deletionTimestamp")}
+
     counted = parse_tallies(cluster.nodes.read_counter_files())
     if not experiment.workload.logging:
-        return asdict(account_for_lines(counted, LineArrivals(), running, acks=True, settled=False))
+        return asdict(account_for_lines(counted, LineArrivals(), list_running(), acks=True, settled=False))
     follower = topics or _topic_follower(experiment, cluster)
     try:
         if topics is None:
-            return count_acknowledged(follower, counted, running, cluster.clock)
-        return count_arrived(follower, counted, running, cluster.clock, experiment.steady_s, experiment.workload.late_lines_s)
+            return count_acknowledged(follower, counted, list_running(), cluster.clock)
+        return count_arrived(follower, counted, list_running, cluster.clock, experiment.steady_s, experiment.workload.late_lines_s)
     finally:
         follower.close()
 

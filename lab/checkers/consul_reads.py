@@ -4,6 +4,7 @@ import math
 from bisect import bisect_left, bisect_right
 from operator import attrgetter
 
+from lab.checkers.lost_port import reads_at_servers
 from lab.checkers.series import Series, attempted_samples, present_values, sliding_windows
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
@@ -34,7 +35,7 @@ def reads_that_reached_consul(history: History, slow_ms: float, window_s: float)
         return read.value is None or read.value >= slow_ms
 
     reads = [read for read in attempted_samples(history, "agent_read_ms") if not found_no_agent(read.reason)]
-    bad_at_servers = [read for read in attempted_samples(history, "consul_read_ms") if is_bad(read)]
+    bad_at_servers = [read for read in reads_at_servers(history) if is_bad(read)]
     changing = _changing_pod_share(history)
 
     def is_explained(window: Series) -> bool:

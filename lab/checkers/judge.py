@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from lab.checkers import actions, blast_radius, limits, trust
+from lab.checkers import actions, blast_radius, limits, time_lapse, trust
 from lab.checkers.claims import compute_claims
 from lab.checkers.links import log_flood, metastable, nodes_not_ready
 from lab.checkers.links.table import LINKS
@@ -43,7 +43,11 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     recovery = judge_recovery(history, links, requests, logs.lost if logs else None)
     taken = recovery.actions if recovery else []
     limited = limits.check_limits(history, times, requests)
-    decisive_doubts = [*blast_radius.unknown_reasons(history, times), *actions.inconclusive_reasons(taken)] if times else []
+    decisive_doubts = (
+        [*time_lapse.unknown_reasons(history, times), *blast_radius.unknown_reasons(history, times), *actions.inconclusive_reasons(taken)]
+        if times
+        else []
+    )
     backlog_doubts, backlog_failures = _backlog_reasons(links, expected) if has_kafka(history) else ([], [])
     doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *decisive_doubts, *backlog_doubts]
     broken = [*limits.broken_reasons(limited), *backlog_failures]
@@ -70,12 +74,14 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "reasons": [*doubts, *broken, *actions.other_reasons(taken), *findings],
             "warnings": [
                 *trust.collect_warnings(history, times, cost),
+                *time_lapse.real_time_warnings(history),
                 *(simulated_order_warnings(links) if header.get("world") == "simulated" else ()),
             ],
             "links": links,
             "limits": limited,
             "metastable": _metastable_verdict(history, links),
             "recovery": recovery,
+            "backlog": time_lapse.measure_backlog(history),
             "logs": logs,
             "shippers": shipper_results(history, times),
             "requests": None if requests is None else summarize_requests(requests, history, times),

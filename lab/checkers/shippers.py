@@ -1,12 +1,13 @@
 """Accounts for the log lines of a run: what each shipper lost, and what the outage cost it."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
 from pydantic import Field
 
 from lab.checkers.links.broker_away import answered_at_s
+from lab.checkers.pod_changes import is_eviction
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, present_values, samples_between, steady_samples
@@ -41,6 +42,7 @@ class ShipperResult(VerdictPart):
     delivered: int
     lost: int = Field(description="lines that the shipper dropped, or that were deleted with their pod")
     backlog: int = Field(description="lines that were still waiting when the lab stopped counting")
+    evicted: int = Field(0, exclude_if=lambda lines: not lines, description="part of lost that evicted pods had not sent yet")
     stuck: bool = Field(False, description="it had stopped delivering, so its backlog counts against a limit on lost lines")
     filtered: int = Field(0, description="lines that it also left out before the fault, as a filter does; an estimate")
     duplicates: int
@@ -60,6 +62,11 @@ class ShipperResult(VerdictPart):
     def missing(self) -> int:
         """Return the number of lines that are not in Kafka, for whatever reason."""
         return self.lost + self.backlog
+
+    @property
+    def missing_by_shipper(self) -> int:
+        """Return the number of missing lines that no eviction explains."""
+        return self.missing - self.evicted
 
 
 def count_lost(counts: Mapping[str, Any]) -> int:
@@ -125,13 +132,16 @@ def _shipper_result(row: Mapping[str, Any], counted_s: float, history: History, 
     cores = history.samples("shipper_cpu_cores", name)
     used_s = sum((point.at_s - before.at_s) * point.value for before, point in pairwise(cores) if point.value is not None)
     periods = [(round(counted_s - begin, 1), round(counted_s - end, 1), share) for begin, end, share in row["missing_periods"]]
+    evicted_backlog = _evicted_backlog(row, history, periods)
+    unsent = row.get("unsent_at_pod_end", row["gone_with_pod"]) if any(map(is_eviction, history.events_of("pod"))) else 0
     return ShipperResult(
         shipper=name,
         written=row["written"],
         delivered=row["delivered"],
-        lost=count_lost(row),
-        backlog=row["backlog"],
-        stuck=_is_stuck(row, history, times),
+        lost=count_lost(row) + evicted_backlog,
+        backlog=row["backlog"] - evicted_backlog,
+        evicted=unsent + evicted_backlog,
+        stuck=not evicted_backlog and _is_stuck(row, history, times),
         filtered=_count_filtered(row),
         duplicates=row["duplicates"],
         memory_bytes_max=peak_value(history.samples("shipper_memory_bytes", name)),
@@ -144,6 +154,15 @@ def _shipper_result(row: Mapping[str, Any], counted_s: float, history: History, 
         oom_kills=int(peak_value(history.samples("shipper_oom_kills_total", name)) or 0),
         missing_periods=periods,
     )
+
+
+def _evicted_backlog(row: Mapping[str, Any], history: History, periods: Sequence[tuple[float, float, float]]) -> int:
+    """Return the backlog if it belongs to evicted pods. Histories without `unsent_at_pod_end` count a pod as running until it is gone."""
+    evicted_s = {event["pod"]: event.at_s for event in history.events_of("pod") if is_eviction(event)}
+    ending = evicted_s.keys() - {event["pod"] for event in history.events_of("pod") if event["change"] == "deleted"}
+    if "unsent_at_pod_end" in row or not (ending and periods and row.get("stuck")):
+        return 0
+    return int(row["backlog"]) if periods[0][0] >= min(evicted_s.values()) else 0
 
 
 def _is_stuck(row: Mapping[str, Any], history: History, times: RunTimes) -> bool:

@@ -9,6 +9,7 @@ from typing import Any
 
 from pydantic import Field
 
+from lab.checkers import lost_port
 from lab.checkers.headroom import headroom_warnings
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names
 from lab.checkers.result import VerdictPart
@@ -32,8 +33,8 @@ LAB_CPU_CORES_MAX = 0.05
 STEAL_TIME_SHARE_MAX = 0.1
 """The hypervisor may take this share of the machine's CPU during a run. Results do not change at 6 %, but do at 29 %."""
 
-SYSTEM_CPU_SHARE_MAX, SAFE_SYSTEM_CPU_SHARE = 0.2, 1 / 3
-"""Nodes are reliably lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
+SYSTEM_CPU_SHARE_MAX, SAFE_SYSTEM_CPU_SHARE = 0.14, 1 / 3
+"""All nodes are lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
 
 DEFAULT_PODS_WEIGHT = 96.0
 """This is the default for histories without `shape.pods_weight`."""
@@ -86,7 +87,8 @@ def why_inconclusive(history: History) -> list[str]:
         if cost.late_share > BUSY_MACHINE_LATE_SAMPLES_SHARE
         else []
     )
-    return [*gap, *_no_effect_reasons(history), *busy, *_wrong_weight_reasons(history), *_untrusted_node_loss_reasons(history)]
+    nodes = [*_wrong_weight_reasons(history), *_untrusted_node_loss_reasons(history)]
+    return [*gap, *_no_effect_reasons(history), *busy, *nodes, *lost_port.unknown_reasons(history)]
 
 
 def _untrusted_node_loss_reasons(history: History) -> list[str]:
@@ -122,7 +124,7 @@ def explain_surviving_nodes(share: float) -> str:
     """Explain that kubelet and runtime keep too much CPU on a full node for it to be lost."""
     return (
         f"kubelet and runtime keep {share:.0%} of their normal CPU on a full node, and nodes are reliably lost only up to "
-        f"{SYSTEM_CPU_SHARE_MAX:.0%}; a longer shape.cap_period_s or a higher shape.pods_weight lowers it"
+        f"{SYSTEM_CPU_SHARE_MAX:.0%}; a shorter shape.kubelet_housekeeping_s or a higher shape.pods_weight lowers it"
     )
 
 

@@ -15,6 +15,7 @@ from lab.checkers.recovery import Recovery
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.shippers import Logs, ShipperResult
+from lab.checkers.time_lapse import Backlog
 from lab.checkers.trust import LabCost
 from lab.experiments.neighbour import ExpectedState
 
@@ -77,6 +78,9 @@ class Verdict(VerdictPart):
     recovery: Recovery | None = Field(
         None, exclude_if=lambda found: found is None, description="missing unless the run has a runbook, was held, or ended early"
     )
+    backlog: Backlog | None = Field(
+        None, exclude_if=lambda found: found is None, description="missing unless the experiment has workload.backlog_s"
+    )
     logs: Logs | None
     shippers: list[ShipperResult] = Field(
         default_factory=list, exclude_if=lambda found: not found, description="shippers that were measured from outside; missing if none"
@@ -102,7 +106,7 @@ class Verdict(VerdictPart):
     @property
     def has_missing_lines(self) -> bool:
         """Return whether a shipper lost lines or left them undelivered. Such a run is never shown as a success."""
-        return any(result.missing for result in self.shippers)
+        return any(result.missing_by_shipper for result in self.shippers)
 
     def link(self, number: int) -> LinkResult:
         """Return the result of one link. It is unmeasured if the stored verdict does not have the link."""

@@ -13,7 +13,8 @@ _MS_PER_UNIT = (3_600_000, 60_000, 1000, 1)
 
 Duration = Annotated[float, Field(json_schema_extra={"type": ["number", "string"], "pattern": DURATION_PATTERN})]
 """This is a duration in seconds. In a file it may be text with units, which `lab.experiments.coerce` converts."""
-Seconds = Annotated[Duration, Field(ge=0, le=3600)]
+PHASE_S_MAX = 3600
+Seconds = Annotated[Duration, Field(ge=0, le=PHASE_S_MAX)]
 """This is a time or duration within one phase."""
 
 

@@ -41,6 +41,13 @@ def seconds(value: float | None) -> str:
     return "-" if value is None else f"{value:.1f}{NBSP}s"
 
 
+def long_duration(duration_s: float) -> str:
+    """Format a duration with two digits, as `90 s`, `8 minutes` or `2.5 hours`."""
+    if duration_s < 120:
+        return f"{duration_s:.0f} s"
+    return f"{duration_s / 60:.2g} minutes" if duration_s < 5970 else f"{duration_s / 3600:.2g} hours"
+
+
 def join_with_and(parts: Sequence[str]) -> str:
     """Join parts as `a, b and c`."""
     return " and ".join([", ".join(parts[:-1]), parts[-1]]) if len(parts) > 1 else "".join(parts)

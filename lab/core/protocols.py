@@ -57,6 +57,12 @@ class LoadGenerator(Protocol):
     def start(self, profile: str, duration_s: float) -> None:
         """Start `profile` (steady or flood) for `duration_s`, and stop the running one."""
 
+    def start_backlog(self, lines: int, duration_s: float) -> None:
+        """Make the pods write this many extra log lines within `duration_s`, while the profile keeps running."""
+
+    def stop_backlog(self) -> None:
+        """Stop the writing of extra lines, if it is still going on."""
+
     def stop(self) -> None:
         """Stop the processes, if they are running, and wait for them."""
 

@@ -3,7 +3,7 @@
 The functions read fields that are converted but not yet validated, so they skip everything that has the wrong type.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from itertools import accumulate
 from typing import Any
 
@@ -12,6 +12,7 @@ from lab.experiments.fields import Location
 from lab.faults.fault import Action
 
 PHASE_LENGTH_FIELDS = ("outage_s", "flood_s", "recovery_s")
+BACKLOG = ("workload", "backlog_s")
 _DEFAULT_HEAL_AT_S = Action.model_fields["heal_at_s"].default
 _DEPENDENT_TIME_FIELDS: tuple[tuple[str, str, float | None], ...] = (
     ("faults", "heal_at_s", _DEFAULT_HEAL_AT_S),
@@ -39,6 +40,25 @@ def dependent_changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> di
     if (pods := _workload_pod_count(after)) != _workload_pod_count(before) and isinstance(pods, int):
         moved |= {("faults", index, "pods_high"): pods for index, fault in _numbered_list_entries(after, "faults") if "pods_high" in fault}
     return moved
+
+
+def ends_time_lapse(before: Mapping[str, Any], after: Mapping[str, Any], named: Collection[Location]) -> bool:
+    """Return whether these overrides ask for an outage in real time: they set its length or change Kafka's faults, but not the backlog."""
+    workload = after.get("workload")
+    if not isinstance(workload, Mapping) or not workload.get("backlog_s") or BACKLOG in named or ("workload",) in named:
+        return False
+    return ("outage_s",) in named or _broker_faults(before) != _broker_faults(after)
+
+
+def outage_needed_s(fields: Mapping[str, Any]) -> float | None:
+    """Return the end of the last fault if it is after the outage phase, which in a time-lapse is only as long as the pause."""
+    heals_s = [at_s for _, fault in _numbered_list_entries(fields, "faults") if isinstance(at_s := fault.get("heal_at_s"), int | float)]
+    ends_s = _phase_ends_s(fields)
+    return max(heals_s) if ends_s and heals_s and max(heals_s) > ends_s[0] else None
+
+
+def _broker_faults(fields: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    return [fault for _, fault in _numbered_list_entries(fields, "faults") if str(fault.get("fault")).endswith("-broker")]
 
 
 def _phase_ends_s(fields: Mapping[str, Any]) -> list[float] | None:

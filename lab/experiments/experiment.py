@@ -19,6 +19,7 @@ from lab.experiments.neighbour import ExpectedState, Neighbour
 from lab.experiments.runbook import RunbookStep, check_steps, is_possible
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, ShipperDeployment, changed_shipper, with_compared
+from lab.experiments.time_lapse import TimeLapse, check_backlog, only_outage
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits, iter_settings
 from lab.experiments.vault import Vault
 from lab.faults.fault import Action, Fault
@@ -30,6 +31,8 @@ LINES_PER_REQUEST = 20
 """This is the app's default (manifests/workload/app.yaml)."""
 WATCHES_MAX = 10_000
 """Each blocking query takes a connection on this machine, for which Docker's proxy needs up to six open files."""
+BACKLOG_S_MAX = 6 * 3600
+"""The load of `cascade` writes 4 GB in these six hours."""
 NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
 _ACTS_ON_KIND = Traits(simulated=False, needs_kind="actions change the nodes and the control plane")
 
@@ -118,6 +121,14 @@ class Workload(Strict):
         ge=0,
         le=50_000,
         description="synthetic log burst: lines per second in the flood phase, on top of those for requests; 0 for none",
+    )
+    backlog_s: Annotated[Duration, SIMULATED] = Field(
+        0,
+        ge=0,
+        le=BACKLOG_S_MAX,
+        exclude_if=lambda seconds: not seconds,
+        description="the outage leaves the logs of this many seconds, which the pods write while Kafka is paused; 0 for real time, "
+        "which --set outage_s also selects",
     )
     through: Annotated[Literal["pods", "balancer"], SIMULATED] = Field(
         "pods",
@@ -315,6 +326,12 @@ class Experiment(Strict):
         return self
 
     @model_validator(mode="after")
+    def _check_backlog(self) -> "Experiment":
+        if self.workload.backlog_s:
+            check_backlog(self.workload.backlog_s, self.faults)
+        return self
+
+    @model_validator(mode="after")
     def _check_scaling_faults(self) -> "Experiment":
         if {"churn-pods", "rolling-update"} <= {spec.fault for spec in self.faults}:
             raise ValueError("faults cannot have both churn-pods and rolling-update, because each scales the app")
@@ -491,6 +508,14 @@ class Experiment(Strict):
         copy = self.model_copy()
         copy._origin = _ValueOrigin(frozenset(paths))
         return copy
+
+    @property
+    def time_lapse(self) -> TimeLapse | None:
+        """Return the plan for writing `workload.backlog_s`, or None if the outage is in real time."""
+        workload, outage = self.workload, only_outage(self.faults)
+        if not workload.backlog_s or outage is None:
+            return None
+        return TimeLapse(outage.inject_at_s, outage.heal_at_s, workload.backlog_s, workload.requests_per_s * workload.lines_per_request)
 
     @property
     def actions(self) -> list[Action]:

@@ -15,7 +15,7 @@ from ruamel.yaml.comments import CommentedMap, CommentedSeq
 from lab.core.errors import Refused
 from lab.core.paths import expand_user
 from lab.experiments.coerce import coerce_to_field_types
-from lab.experiments.dependents import dependent_changes
+from lab.experiments.dependents import BACKLOG, dependent_changes, ends_time_lapse, outage_needed_s
 from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain_errors
 from lab.experiments.fields import Location, allowed_values_at, is_text_field
@@ -182,13 +182,14 @@ def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> dict[Locati
 
     Values that depend on a changed one follow it (`lab.experiments.dependents`), unless an override names them too. A value that the
     overrides have set together with the one it depends on follows later changes again, as when `--vary` comes after `--set`.
+    Overrides that change Kafka's outage get it in real time, unless they also name `workload.backlog_s`.
 
     Raises:
         Refused: it is not FIELD=VALUE, or there is no such field.
     """
     changed: dict[Location, str] = {}
     named: set[Location] = set()
-    before = coerce_to_field_types(to_plain_data(tree))
+    first = before = coerce_to_field_types(to_plain_data(tree))
     for override in overrides:
         keys = _apply_override(tree, override)
         for (group, index, name), value in dependent_changes(before, coerce_to_field_types(to_plain_data(tree))).items():
@@ -198,6 +199,12 @@ def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> dict[Locati
         named.add(keys)
         changed[keys] = override
         before = coerce_to_field_types(to_plain_data(tree))
+    if ends_time_lapse(first, before, named):
+        tree["workload"]["backlog_s"] = "0"
+        changed[BACKLOG] = overrides[-1]
+        if ("outage_s",) not in named and (outage_s := outage_needed_s(before)):
+            tree["outage_s"] = f"{outage_s:.12g}"
+            changed["outage_s",] = overrides[-1]
     return changed
 
 

@@ -21,11 +21,13 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "kube_event": ("object", "reason", "message"),
     "member_change": ("member", "state"),
     "locust": ("change",),
+    "backlog": ("state",),
     "end": ("status",),
 }
 """Each kind of event requires these text fields."""
 COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "accounting": ("written", "delivered", "backlog", "gone_with_pod", "unaccounted", "duplicates", "dropped"),
+    "backlog": ("written",),
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
 }
 """These optional fields must be numbers of at least 0."""
@@ -61,7 +63,8 @@ def _is_shipper_row(row: object) -> bool:
     match row:
         case {"shipper": str(), "missing_periods": list(periods), **counts}:
             are_periods = all(type(period) is list and len(period) == 3 and all(map(_is_number, period)) for period in periods)
-            return are_periods and all(type(count := counts.get(name)) is int and _is_number(count) for name in COUNT_FIELDS["accounting"])
+            numbers = [*map(counts.get, COUNT_FIELDS["accounting"]), counts.get("unsent_at_pod_end", 0)]
+            return are_periods and all(type(count) is int and _is_number(count) for count in numbers)
     return False
 
 

@@ -1,6 +1,6 @@
 """Waits for the shippers at the end of a run, and counts where the log lines went."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import asdict, fields
 from typing import Any
 
@@ -40,19 +40,20 @@ def count_acknowledged(topics: TopicFollower, tallies: Mapping[str, Tally], runn
 def count_arrived(
     topics: TopicFollower,
     tallies: Mapping[str, Tally],
-    running: Collection[str],
+    list_running: Callable[[], Collection[str]],
     clock: Clock,
     steady_s: float = 0.0,
     wait_s: float = LATE_LINES_WAIT_S,
 ) -> dict[str, Any]:
     """Wait for late lines, and return the fields of the `accounting` event: the sums, the time waited, and a row for each shipper.
 
-    A shipper is stuck if lines of running pods never arrived, and it has sent nothing new for `SETTLE_S`.
+    A shipper is stuck if lines of running pods never arrived, and it has sent nothing new for `SETTLE_S`. `unsent_at_pod_end`
+    is the part of `gone_with_pod` that the shipper had not already skipped.
 
     Args:
         topics: has followed the run.
         tallies: has the final tally of each pod.
-        running: names the pods that still exist.
+        list_running: names the pods that exist and are not being deleted. The lines of other pods are not waited for.
         clock: for the wait.
         steady_s: the length of the steady phase, whose lines show what a shipper leaves out without a fault.
         wait_s: how long to wait while lines are missing. The wait is up to twice as long while they are still coming.
@@ -61,17 +62,19 @@ def count_arrived(
         Unavailable: a topic cannot be read.
     """
     begun_s = clock.now_s()
-    _expect_pods(topics, tallies, running)
+    _expect_pods(topics, tallies, list_running())
     # The fault can also cost the last lines before it, which the shipper still holds.
     steady = [written for at_s, written in topics.checkpoints if at_s - topics.checkpoints[0][0] <= steady_s * 2 / 3] or [{}]
     while True:
         topics.poll(READ_TIMEOUT_S)
-        now_s, counts, done = clock.now_s(), {}, True
+        now_s, running, counts, unsent, done = clock.now_s(), list_running(), {}, {}, True
         for shipper in topics.shippers:
             arrivals = topics.arrivals[shipper.name]
             settled = now_s - arrivals.gaps_changed_s >= SETTLE_S
             lines = account_for_lines(tallies, arrivals, running, acks=shipper.topic == TOPIC, settled=settled)
             counts[shipper.name] = lines = without_filtered(lines, steady_baseline(arrivals, steady[-1]))
+            skipped = sum(seen.count(0) for pod, seen in arrivals.seen.items() if pod not in running) if settled else 0
+            unsent[shipper.name] = max(0, lines.gone_with_pod - skipped)
             done &= not (lines.backlog or lines.dropped) or (now_s - begun_s >= wait_s and _is_silent(arrivals, now_s))
         if done or now_s - begun_s >= max(2 * wait_s, SETTLE_S):
             break
@@ -80,6 +83,7 @@ def count_arrived(
         {
             "shipper": name,
             **asdict(lines),
+            "unsent_at_pod_end": unsent[name],
             "stuck": bool(lines.backlog) and _is_silent(topics.arrivals[name], now_s),
             "missing_periods": missing_periods(topics.arrivals[name], topics.checkpoints, now_s),
         }

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 
+from lab.core.formatting import long_duration
 from lab.experiments.experiment import Experiment, Shape
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.runtime import CONTAINERD, runtime_for
@@ -73,6 +74,10 @@ _SLOW_GOSSIP_NOTE = (
     "carry a large pool; push/pull keeps its interval of 30 s or more."
 )
 _LOG_BURST_NOTE = "In this run a synthetic log burst adds {lines:,} lines a second after the outage. It stands for hours of backlog."
+_TIME_LAPSE_NOTE = (
+    "In this run the pods write the logs of {backlog} while Kafka is paused, and the app nodes have no caps meanwhile. The shippers' "
+    "time-outs and pauses between retries see only the pause."
+)
 _BLOCKING_QUERIES_NOTE = "In this run clients outside the cluster keep {watches} blocking queries for {what} open at the Consul servers."
 _CONSUL_CAP_NOTE = (
     "In this run each Consul server has a CPU cap of {multiple:g} times its steady use. The cap and the queries are the lab's choice; "
@@ -167,6 +172,7 @@ def notes_for_kind(experiment: Experiment) -> list[str]:
     collected += [_COMPARED_SHIPPERS_NOTE.format(count=len(workload.shippers))] if len(workload.shippers) > 1 else []
     absent = {_NO_KAFKA_NOTE: workload.logging, _NO_CONSUL_NOTE: workload.consul_and_vault, _UNCAPPED_NOTE: experiment.shape.capped}
     burst = [_LOG_BURST_NOTE.format(lines=workload.flood_lines_per_s)] if workload.flood_lines_per_s else []
+    burst += [_TIME_LAPSE_NOTE.format(backlog=long_duration(workload.backlog_s))] if workload.backlog_s else []
     what = "the workloads' own services" if workload.own_services else "the app's instances"
     watched = [_BLOCKING_QUERIES_NOTE.format(watches=workload.watches, what=what)] if workload.watches else []
     if experiment.shape.capped and experiment.shape.consul_cap_multiple and workload.consul_and_vault:

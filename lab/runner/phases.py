@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from lab.core.clock import Clock
-from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError
 from lab.core.progress import Progress
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
+from lab.runner.backlog_writer import BacklogWriter, CappedNodes
 from lab.runner.heal import HealFailure, not_healed_error
 from lab.runner.injector import FaultInjector
 from lab.runner.response import Response
@@ -25,12 +25,8 @@ POLL_S = 0.5
 """The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
 
 
-class World(Protocol):
+class World(CappedNodes, Protocol):
     """Defines what the runner needs from the system under test."""
-
-    @property
-    def cluster(self) -> Cluster:
-        """Return the cluster into which the faults are injected."""
 
     def prepare_machine(self) -> Experiment | None:
         """Prepare the images. Return the experiment if it was corrected for this machine. The lock is held and all
@@ -103,6 +99,7 @@ class Phases:
     _profile: tuple[str, int] | None = None
     _sampling: Sampling | None = None
     _flood_step: int | None = None
+    _backlog: BacklogWriter | None = None
 
     def run(self) -> None:
         """Run the preparation, the steady phase, the timeline and the recovery.
@@ -116,6 +113,8 @@ class Phases:
         self._run_steady_phase()
         origin_s = self.recorder.now_s()
         self.response.begin(origin_s)
+        if lapse := self.experiment.time_lapse:
+            self._backlog = BacklogWriter(lapse, self.world, self.load, self.recorder)
         for step in timeline(self.experiment):
             self._wait_until(origin_s + step.at_s)
             self._execute_step(step, origin_s)
@@ -183,6 +182,9 @@ class Phases:
         if step.action == "begin-phase":
             self._end_phase()
             self._begin_phase(step.name)
+            return
+        if step.action == "backlog" and self._backlog:
+            self._backlog.advance(step.name, origin_s)
             return
         if step.action == "steady-load":
             self._start_load("steady", timeline_end_s(self.experiment) - step.at_s, self._flood_step)

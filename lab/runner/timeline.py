@@ -5,7 +5,7 @@ from typing import Literal
 
 from lab.experiments.experiment import Experiment
 
-Action = Literal["begin-phase", "heal", "inject", "flood", "steady-load"]
+Action = Literal["begin-phase", "heal", "inject", "flood", "steady-load", "backlog"]
 HOLD_S_MAX = 3600.0
 """A held run ends after the longest recovery phase that any experiment can have, so that a forgotten one does not fill the disk."""
 
@@ -17,7 +17,7 @@ class TimelineStep:
     Args:
         at_s: seconds after the steady phase.
         action: what to do.
-        name: the phase, or the step's name in the history.
+        name: the phase, the step's name in the history, or the state of the backlog.
         fault: index of the fault or remedy in `Experiment.actions`, for heal and inject.
     """
 
@@ -29,6 +29,8 @@ class TimelineStep:
 
 _ACTION_ORDER: dict[Action, int] = {"heal": 0, "begin-phase": 1, "inject": 2, "flood": 3, "steady-load": 4}
 """This sorts simultaneous steps, so that Kafka is back before the flood phase begins, and a phase begins before its faults."""
+_BACKLOG_ORDER = {"end": -1, "pause": 1.5, "write": 2.5, "rest": 2.5}
+"""The lines are counted just before Kafka's pause and just before its return, and the writing begins once Kafka is paused."""
 
 
 def timeline(experiment: Experiment) -> list[TimelineStep]:
@@ -47,7 +49,12 @@ def timeline(experiment: Experiment) -> list[TimelineStep]:
         over = "release" if number < len(experiment.faults) else "remedy-over"
         steps.append(TimelineStep(act.inject_at_s, "inject", act.name, number))
         steps.append(TimelineStep(act.heal_at_s, "heal", over, number))
-    return sorted(steps, key=lambda step: (step.at_s, _ACTION_ORDER[step.action]))
+    if lapse := experiment.time_lapse:
+        times_s = {"pause": lapse.begin_s, "write": lapse.begin_s, "rest": lapse.rest_at_s, "end": lapse.return_s}
+        steps += [TimelineStep(at_s, "backlog", state) for state, at_s in times_s.items()]
+    return sorted(
+        steps, key=lambda step: (step.at_s, _BACKLOG_ORDER[step.name] if step.action == "backlog" else _ACTION_ORDER[step.action])
+    )
 
 
 def timeline_end_s(experiment: Experiment) -> float:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 
 from pydantic import BaseModel, ConfigDict, TypeAdapter, ValidationError
 
+from lab.checkers.trust import SYSTEM_CPU_SHARE_MAX
 from lab.core import paths
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment, Shape
@@ -18,9 +19,10 @@ from lab.experiments.traits import calibration_key
 CACHE_FILE = "sizing.json"
 PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
 CAP_PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
-STARVATION_STEPS = ((CAP_PERIOD, 0.75), (HOUSEKEEPING, 2.0), (CAP_PERIOD, 1.0), (HOUSEKEEPING, 1.0))
-"""These are tried in order while kubelet and runtime keep too much CPU on a full node. The kernel favours the kubelet once in each period,
-and allows periods of at most 1 s. More frequent housekeeping gives the kubelet the periodic work of a node with more pods."""
+STARVATION_STEPS = ((HOUSEKEEPING, 2.0), (HOUSEKEEPING, 1.0), (CAP_PERIOD, 1.0))
+"""These are tried in order while kubelet and runtime keep too much CPU on a full node. More frequent housekeeping gives the kubelet the
+periodic work of a node with more pods. The kernel favours the kubelet once in each period, and allows periods of at most 1 s. The period
+comes last, because in a long one the shippers can all wait for Kafka at once, which leaves CPU to the kubelet."""
 
 
 class Corrections(BaseModel):
@@ -87,12 +89,12 @@ def core_cores_min(experiment: Experiment) -> float:
 
 def load_corrections(machine: str, experiment: Experiment) -> Corrections:
     """Return what was stored for this machine and the experiment's workload."""
-    return _read_cache().get(f"{machine} {calibration_key(experiment)}", Corrections())
+    return _read_cache().get(_cache_key(machine, experiment), Corrections())
 
 
 def save_corrections(machine: str, experiment: Experiment, corrections: Corrections) -> None:
     """Store the corrections for later runs of the experiment's workload on this machine."""
-    stored = {**_read_cache(), f"{machine} {calibration_key(experiment)}": corrections}
+    stored = {**_read_cache(), _cache_key(machine, experiment): corrections}
     paths.cache().mkdir(parents=True, exist_ok=True)
     write_atomically(paths.cache() / CACHE_FILE, json.dumps({key: value.model_dump() for key, value in stored.items()}, indent=1))
 
@@ -100,6 +102,11 @@ def save_corrections(machine: str, experiment: Experiment, corrections: Correcti
 def forget_corrections() -> None:
     """Make the next runs find their corrections again."""
     (paths.cache() / CACHE_FILE).unlink(missing_ok=True)
+
+
+def _cache_key(machine: str, experiment: Experiment) -> str:
+    """Include the share that the corrections aim at, because those for a higher one do not starve the kubelets enough."""
+    return f"{machine} {calibration_key(experiment)} share={SYSTEM_CPU_SHARE_MAX:g}"
 
 
 def _read_cache() -> dict[str, Corrections]:

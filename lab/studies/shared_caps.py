@@ -14,13 +14,14 @@ LOAD_FIELDS_OF_SHAPE = ("runtime", "kubelet_housekeeping_s")
 """These fields change what runs on the nodes. Faults, timing, Kubernetes' settings and the other fields of `shape` do not."""
 STEADY_PHASE_ONLY = (
     *("faults=[]", "remedies=[]", "limits=[]", "expected={verdict: held}"),
-    *("outage_s=0", "flood_s=0", "recovery_s=0", "metastable_after_s=0"),
+    *("outage_s=0", "flood_s=0", "recovery_s=0", "metastable_after_s=0", "workload.backlog_s=0"),
 )
 """With these changes, a run only sizes its nodes."""
 
 
 def keeps_caps(first: Experiment, other: Experiment) -> bool:
     """Return whether `other` must keep the caps of `first`, because it changes the load, the shipper or the components."""
+    first, other = (one.model_copy(update={"workload": one.workload.model_copy(update={"backlog_s": 0})}) for one in (first, other))
     pairs = [(first, other, LOAD_FIELDS), (first.shape, other.shape, LOAD_FIELDS_OF_SHAPE)]
     differs = any(getattr(one, name) != getattr(two, name) for one, two, names in pairs for name in names)
     return differs and first.shape.capped and other.shape.capped

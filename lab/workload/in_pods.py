@@ -12,7 +12,7 @@ from pathlib import Path
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import read_log_tail
 from lab.experiments.experiment import Workload
-from lab.workload.locust import KILL_GRACE_S, LoadSettings, locust_environment
+from lab.workload.locust import KILL_GRACE_S, LoadSettings, backlog_environment, locust_environment
 
 APP_URLS = {"pods": "http://app:8080", "balancer": "http://balancer-external:8080"}
 """The keys are the values of `workload.through`."""
@@ -48,6 +48,7 @@ class LoadInPods:
         self._log = settings.csv.with_name("locust.log")
         self._locust: list[ChildProcess] = []
         self._watchers: list[ChildProcess] = []
+        self._backlog: list[ChildProcess] = []
         self._copying: list[threading.Thread] = []
         self._writing = threading.Lock()
         self._began = threading.Event()
@@ -74,16 +75,27 @@ class LoadInPods:
             if self._began.wait(1.0) or self.problem():
                 return
 
+    def start_backlog(self, lines: int, duration_s: float) -> None:
+        """Start a second Locust in the first pod, which makes the pods write these lines within `duration_s`."""
+        variables = backlog_environment(self._settings, lines, duration_s)
+        variables["LOAD_ZERO_EPOCH_S"] = variables.pop("LOAD_ZERO_S")
+        self._backlog.append(self._start_in_pod(next(iter(self._pods())), variables, "backlog.py", self._settings.host))
+
+    def stop_backlog(self) -> None:
+        """Stop the second Locust. Idempotent."""
+        _stop_programs(self._backlog)
+
     def stop(self) -> None:
         """Stop all programs, and wait for their last requests. Idempotent."""
         _stop_programs(self._locust)
+        _stop_programs(self._backlog)
         _stop_programs(self._watchers)
         for thread in self._copying:
             thread.join(KILL_GRACE_S)
 
     def problem(self) -> str | None:
         """Return why a program stopped early, with the end of the log, or None."""
-        code = next((program.code for program in (*self._locust, *self._watchers) if program.code), None)
+        code = next((program.code for program in (*self._locust, *self._backlog, *self._watchers) if program.code), None)
         return f"a program of the load stopped with exit code {code}: {read_log_tail(self._log)}" if code else None
 
     def _start_in_pod(self, pod: str, variables: Mapping[str, str], program: str, *args: str) -> ChildProcess:

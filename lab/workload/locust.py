@@ -3,7 +3,7 @@
 `lab` never imports `locust`, which patches the process. Locust stops after its duration; both stop on request, and when the lab ends.
 """
 
-import csv
+import os
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -76,6 +76,7 @@ class LocalLoadGenerator:
         self._log = settings.csv.with_name("locust.log")
         self._running: ChildProcess | None = None
         self._watchers: ChildProcess | None = None
+        self._backlog: ChildProcess | None = None
 
     def start(self, profile: str, duration_s: float) -> None:
         """Start `profile` (steady or flood) for `duration_s`, after stopping the current one.
@@ -88,9 +89,22 @@ class LocalLoadGenerator:
         if self._settings.watches and self._watchers is None:
             self._watchers = self._start_child(watchers_argv(self._settings), {})
 
+    def start_backlog(self, lines: int, duration_s: float) -> None:
+        """Start a second Locust, which makes the pods write these lines within `duration_s`."""
+        self._backlog = self._start_child(
+            locust_argv("backlog", self._settings.host), backlog_environment(self._settings, lines, duration_s)
+        )
+
+    def stop_backlog(self) -> None:
+        """Stop the second Locust; safe if it is not running."""
+        if self._backlog:
+            self._backlog.end(KILL_GRACE_S)
+            self._backlog = None
+
     def stop(self) -> None:
         """Stop Locust and the watchers, and wait for at most twice `KILL_GRACE_S` each; safe if none is running."""
         self._end_locust()
+        self.stop_backlog()
         if self._watchers:
             self._watchers.end(KILL_GRACE_S)
             self._watchers = None
@@ -104,18 +118,9 @@ class LocalLoadGenerator:
         """Return the number of connections that the watchers have to Consul, according to the operating system."""
         return count_tcp_connections(self._watchers.pid) if self._watchers else 0
 
-    def describe_unanswered(self) -> str | None:
-        """Describe the failed requests so far, or return None once one has succeeded."""
-        try:
-            with self._settings.csv.open(encoding="utf-8", newline="") as lines:
-                answers = [row["status"] for row in csv.DictReader(lines)]
-        except FileNotFoundError:
-            return "no request yet"
-        return None if "200" in answers else f"{len(answers)} requests, none successful"
-
     def problem(self) -> str | None:
         """Return why Locust or the watchers stopped early, with the end of the log, or None."""
-        for name, running in (("Locust", self._running), ("the program that watches Consul", self._watchers)):
+        for name, running in (("Locust", self._running), ("Locust", self._backlog), ("the program that watches Consul", self._watchers)):
             if running is not None and running.code:
                 return f"{name} stopped with exit code {running.code}: {read_log_tail(self._log)}"
         return None
@@ -151,3 +156,8 @@ def locust_environment(settings: LoadSettings, duration_s: float) -> dict[str, s
         "PYTHONDONTWRITEBYTECODE": "1",
         **({"LOAD_FURTHER_HOSTS": " ".join(settings.further_hosts)} if settings.further_hosts else {}),
     }
+
+
+def backlog_environment(settings: LoadSettings, lines: int, duration_s: float) -> dict[str, str]:
+    """Return the variables of loadtests/backlog.py. Its requests are not recorded, because they are not the users'."""
+    return {**locust_environment(settings, duration_s), "LOAD_CSV": os.devnull, "LOAD_BACKLOG_LINES": str(lines)}

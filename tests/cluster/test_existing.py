@@ -174,7 +174,7 @@ def test_a_policy_against_host_processes_is_named(foreign, admin):
 
 
 def test_nothing_happens_without_consent(foreign, admin):
-    assert re.search(r"(?s)pause-broker for 170 s.*not confirmed", refused(foreign, "run", "cascade", *admin))
+    assert re.search(r"(?s)pause-broker for 60 s.*not confirmed", refused(foreign, "run", "cascade", *admin))
 
 
 def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin, tmp_path, monkeypatch):

@@ -146,7 +146,7 @@ def test_paced_arrivals_keep_their_rate() -> None:
 
 
 def with_fault(fault: dict[str, object]) -> Scenario:
-    raw = load_experiment("cascade").model_dump(mode="json")
+    raw = load_experiment("cascade", ["outage_s=170"]).model_dump(mode="json")
     return Scenario(Experiment.model_validate({**raw, "faults": [{"inject_at_s": 0.0, "heal_at_s": 40.0, **fault}]}))
 
 

@@ -9,12 +9,13 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
+from kubernetes.utils import parse_quantity
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.coordinator import start_with_heartbeat
 from lab.adapters.kube import label_selector
-from lab.backends import judging, observation, provenance
+from lab.backends import judging, observation, provenance, time_lapse
 from lab.backends.kind import runner
 from lab.clusters.existing.cluster import ExistingCluster
 from lab.core import paths
@@ -67,7 +68,11 @@ class ExistingWorld:
         self._probe_context: ProbeContext | None = None
 
     def prepare_machine(self) -> None:
-        """Do nothing, because the images were pushed during the installation."""
+        """Check that the backlog fits the core node, which has Kafka. The images were pushed during the installation."""
+        if self._experiment.time_lapse:
+            core = next(node for node in self._kube.nodes() if node["metadata"]["name"] == self.cluster.core)
+            if allocatable := core["status"].get("allocatable", {}).get("ephemeral-storage"):
+                time_lapse.require_disk(self._experiment, float(parse_quantity(allocatable)))
 
     @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
     def reset(self, pods: int) -> None:
@@ -94,6 +99,12 @@ class ExistingWorld:
 
     def verify_setup(self) -> None:
         """Do nothing, because the lab sets no limits on these nodes."""
+
+    def lift_caps(self) -> None:
+        """Do nothing, because these nodes have no caps."""
+
+    def restore_caps(self) -> None:
+        """Do nothing, because these nodes have no caps."""
 
     def probes(self) -> Sequence[Probe]:
         """Return the standard probes without `SKIPPED_PROBES`."""
@@ -125,7 +136,8 @@ class ExistingWorld:
         }
         settings = {"cpu_left": cluster.cpu_left(), "registry": cluster.installation.registry, "workload": experiment.workload.model_dump()}
         differences = fidelity.notes_for_existing_cluster(experiment, len(cluster.app_nodes))
-        return {"host": host, "versions": programs, "settings": settings, "fidelity": differences}
+        real_time = time_lapse.real_time_differences(experiment, None)
+        return {"host": host, "versions": programs, "settings": settings, "real_time_differences": real_time, "fidelity": differences}
 
     def logs_arrive(self, waited_s: float) -> bool:
         """Return whether each shipper has delivered a line."""

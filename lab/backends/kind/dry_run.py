@@ -9,16 +9,17 @@ from typing import Any, NoReturn
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import Kube
-from lab.backends import observation
+from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
-from lab.backends.shipper_input import shipper_plan_lines
+from lab.backends.shipper_input import deployment_of, shipper_plan_lines
 from lab.clusters.kind import config
 from lab.core import paths, screen
 from lab.core.errors import LabError
+from lab.core.formatting import number
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.experiments.runbook import describe_trigger
-from lab.faults.fault import Fault
+from lab.faults.fault import Action, Fault
 from lab.live.console import LabConsole
 from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
@@ -61,6 +62,7 @@ def plan_lines(experiment: Experiment) -> Iterator[str]:
     yield "# This is only printed. Times are in seconds after the steady phase begins."
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
     yield from shipper_plan_lines(experiment)
+    yield from (f"warning: {sentence}" for sentence in time_lapse.real_time_differences(experiment, deployment_of(experiment)))
     yield from _platform_lines(experiment, cluster)
     unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
     context = observation.probe_context(unchanged, cluster, Kube(_OfflineTransport()))
@@ -87,8 +89,8 @@ def _platform_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterato
     pods_each = experiment.workload.pods // layout.count_with_pods
     if layout.count > 1:
         yield f"remove the lab's cluster, and create {layout.count} clusters until the run is over, each with its own gossip pool:"
-        for number, app_nodes in enumerate(layout.app_nodes_per_cluster, 1):
-            yield f"    cluster {number}: {f'{app_nodes} app nodes, {pods_each} pods' if app_nodes else 'only a control plane'}"
+        for ordinal, app_nodes in enumerate(layout.app_nodes_per_cluster, 1):
+            yield f"    cluster {ordinal}: {f'{app_nodes} app nodes, {pods_each} pods' if app_nodes else 'only a control plane'}"
     if neighbour.pods:
         each = f"{neighbour.pods} pods each, {neighbour.pool} gossip pool"
         yield f"create {neighbour.clusters} neighbour cluster(s) until the run is over: {each}"
@@ -100,7 +102,7 @@ def _platform_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterato
         yield f"also let each pod request {overlay.cpu_request_share * len(cluster.app_nodes):.1%} of a node's allocatable CPU"
     flags = " ".join(f"--{name}={value:g}" for name, value in experiment.kubernetes.eviction_flags.items())
     yield _Detail(f"kube-controller-manager gets {flags}")
-    yield from (_Detail(f"step {number}: {step.title}") for number, step in enumerate(prepare.steps_for(experiment), 1))
+    yield from (_Detail(f"step {ordinal}: {step.title}") for ordinal, step in enumerate(prepare.steps_for(experiment), 1))
 
 
 def _image_lines(overlay: Overlay) -> Iterator[str]:
@@ -138,20 +140,33 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
         elif step.action == "flood":
             yield f"{at} send a synthetic log burst for {experiment.flood_s:g} s"
             yield _Detail(f"    {_load_command(experiment, cluster, 'flood', experiment.flood_s)}")
+        elif step.action == "backlog":
+            yield f"{at} {_describe_backlog_step(experiment, step.name)}"
         elif step.fault is not None:
             action = experiment.actions[step.fault]
             if step.action == "heal":
                 yield f"{at} heal {action.name}"
                 continue
             yield f"{at} inject {action.name}, which affects at most {action.blast_radius}"
-            if isinstance(action, Fault):
-                yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S:g} s at the latest"
-                yield from (_Detail(f"    {json.dumps(command)}") for command in undo_commands(action, cluster))
+            yield from _undo_lines(experiment, action, cluster)
     if experiment.stop_early:
         yield "end the recovery phase once the expected links have fired"
     for place, planned in enumerate(experiment.runbook):
         lasting = "at the end of the run" if planned.for_s is None else f"from {planned.for_s:g} s later"
         yield f"{planned.wait_s:g} s after {describe_trigger(planned, place)}: {planned.action}, which is undone {lasting}"
+
+
+def _undo_lines(experiment: Experiment, action: Action, cluster: PlatformCluster) -> Iterator[str]:
+    if isinstance(action, Fault):
+        yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S:g} s at the latest"
+        yield from (_Detail(f"    {json.dumps(command)}") for command in undo_commands(action, cluster))
+
+
+def _describe_backlog_step(experiment: Experiment, state: str) -> str:
+    if state == "write" and (lapse := experiment.time_lapse):
+        disk = number(time_lapse.disk_bytes(experiment), "B")
+        return f"lift the caps, and make the pods write {lapse.extra_lines:,} extra log lines, which need up to {disk} of disk"
+    return "end the writing, and set the caps again" if state == "rest" else "count the log lines that the pods have written"
 
 
 def _load_command(experiment: Experiment, cluster: PlatformCluster, profile: str, duration_s: float) -> str:

@@ -5,10 +5,11 @@ from pathlib import Path
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
-from lab.backends import judging, provenance, shipper_input
+from lab.backends import judging, provenance, shipper_input, time_lapse
 from lab.backends.kind import deployments, local_lab, prepare
 from lab.backends.kind.world import KindWorld
 from lab.checkers.links import nodes_not_ready
+from lab.checkers.time_lapse import with_real_time_command
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
@@ -48,6 +49,10 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
     clock = SystemClock()
     choose_folder(experiment.name, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
     deployment = _check_shipper(experiment, console)
+    for sentence in with_real_time_command(
+        time_lapse.real_time_differences(experiment, deployment), command, experiment.workload.backlog_s
+    ):
+        console.text(f"warning: {sentence}")
     local_lab.ensure_up(console, experiment)
     world = KindWorld(console, experiment, given=sizing, deployment=deployment)
     guard = Watchdog(WATCHDOG, clock)

@@ -8,7 +8,7 @@ from typing import Any
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
-from lab.backends import observation
+from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare, program_versions
 from lab.backends.shipper_input import deployment_facts
 from lab.checkers import trust
@@ -76,6 +76,9 @@ class KindWorld:
         Raises:
             DoesNotFit: the caps are expected to need more cores than the machine has.
         """
+        if self._requested.time_lapse:
+            free_kib = self.cluster.nodes.shell(self.cluster.core, "df -Pk /var").split()[-3]
+            time_lapse.require_disk(self._requested, 1024 * int(free_kib))
         for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
@@ -140,6 +143,16 @@ class KindWorld:
         if self._experiment.shape.capped:
             check.read_back(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
 
+    def lift_caps(self) -> None:
+        """Remove the caps of the app nodes."""
+        if self._experiment.shape.capped:
+            self.cluster.cap(dict.fromkeys(self.cluster.app_nodes, 0.0))
+
+    def restore_caps(self) -> None:
+        """Set the caps of the steady phase again, and read them back."""
+        if self._experiment.shape.capped:
+            check.apply_caps(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
+
     def probes(self) -> Sequence[Probe]:
         """Return the standard probes, those of the machine's idle CPU and of Consul's CPU, and those of the neighbours."""
         cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
@@ -182,6 +195,7 @@ class KindWorld:
             "versions": program_versions.versions_of_run(experiment, runtime.display_name),
             "settings": settings,
             **({"deployment": deployment_facts(self._deployment)} if self._deployment else {}),
+            "real_time_differences": time_lapse.real_time_differences(experiment, self._deployment),
             "fidelity": fidelity.notes_for_kind(experiment),
         }
 

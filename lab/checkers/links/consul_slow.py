@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.checkers.conditions import is_unanswered
 from lab.checkers.consul_reads import found_no_agent, reads_that_reached_consul
+from lab.checkers.lost_port import reads_at_servers
 from lab.checkers.onset import failures_onset_s
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
@@ -81,7 +82,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     Reads through agents and at the servers have the same threshold. The link is dated by the first of the bad reads that fired it.
     """
     agents = _Reads.from_samples("through the agents", agent_reads(history), times)
-    servers = _Reads.from_samples("at the servers", attempted_samples(history, "consul_read_ms"), times)
+    servers = _Reads.from_samples("at the servers", reads_at_servers(history), times)
     steady_ms = steady_values(agents.samples, times)
     if len(steady_ms) < WINDOW_READS_MIN:
         return LINK.result(

@@ -8,7 +8,7 @@ seed: 20190115
 
 # This is cascade without its fault, so a link that fires there and not here is caused by the outage.
 steady_s: 30
-outage_s: 170
+outage_s: 60
 flood_s: 60
 recovery_s: 300
 metastable_after_s: 60
@@ -22,7 +22,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.6
+  cap_multiple: 2.1
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3

@@ -22,7 +22,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 1.6
+  cap_multiple: 2.1
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3
@@ -30,10 +30,9 @@ shape:
   node_grace_period_s: 20
 
 faults:
-  # Kafka returns while the first new pod's containers are being created. A later return can bring a node close to its grace period.
   - fault: pause-broker
-    inject_at_s: 0
-    heal_at_s: 10
+    inject_at_s: 160
+    heal_at_s: 170
   - fault: rolling-update
     inject_at_s: 0
     heal_at_s: 330

@@ -8,7 +8,7 @@ seed: 20190115
 
 # Act by hand with --hold, or follow a runbook with --runbook. Its control does nothing: lab compare-runbooks
 steady_s: 30      # This gives 30 samples per series.
-outage_s: 170     # The backlog then starves the nodes for much longer than an eviction takes.
+outage_s: 60      # This is enough to write workload.backlog_s. Setting it gives an outage of that length in real time.
 flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
 recovery_s: 630   # This leaves about ten minutes after an action that starts a minute after the first eviction.
 recovery_ends_early: true
@@ -21,10 +21,11 @@ workload:
   watches: 3000           # One pod's change wakes 200 of these blocking queries.
   requests_per_s: 6
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
+  backlog_s: 900          # The backlog then starves the nodes for much longer than an eviction takes.
   through: balancer
 
 shape:
-  cap_multiple: 1.6         # The nodes are about 60 % full.
+  cap_multiple: 2.1         # The nodes are about half full.
   cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
@@ -34,7 +35,7 @@ shape:
 faults:
   - fault: pause-broker
     inject_at_s: 0
-    heal_at_s: 170
+    heal_at_s: 60
 
 expected:
   verdict: deviated

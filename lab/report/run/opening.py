@@ -54,6 +54,8 @@ def _describe_outage(history: History, verdict: Verdict, times: RunTimes, first_
     back_s = broker_release_s(history, times) or away.recovered_at_s or math.inf
     extra = f", with {_describe_extra_lines(history)}" if burst else ""
     returned = f"When Kafka returned after {away.peak or 0:.0f} s{extra},"
+    if verdict.backlog:
+        returned = f"Kafka was {verdict.backlog.describe()}. When it returned{extra},"
     if first_s is None:
         return "While Kafka was away," if back_s > times.end_s else returned
     if first_s < away_s:

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from lab.checkers import lost_port, time_lapse
 from lab.checkers.links.metastable import LINK_NUMBER, first_failure_s, had_fault
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
@@ -27,10 +28,15 @@ LINK_PRIORITY = (3, 4, 9, 7, 6, 8, 5, 2)
 
 
 def summarize_run(history: History, verdict: Verdict) -> str:
-    """Return one sentence from cause to outcome, after one on the shippers if they were measured. A simulated run is labelled."""
+    """Return one sentence from cause to outcome, and one on the shippers if they were measured. A simulated run is labelled.
+
+    The shippers come first, unless nodes were lost or pods evicted.
+    """
     if verdict.evidence.blast_radius and verdict.verdict != "unknown":
         return f"{describe_blast_radius(verdict.evidence.blast_radius)} {_describe_events(history, verdict)}"
-    return f"{'Simulated: ' if is_simulated(history) else ''}{describe_missing_lines(verdict.shippers)}{_describe_events(history, verdict)}"
+    shippers, events = describe_missing_lines(verdict.shippers), _describe_events(history, verdict)
+    has_collapsed = any(verdict.link(link).status == "fired" for link in (3, 4))
+    return f"{'Simulated: ' if is_simulated(history) else ''}{f'{events} {shippers}'.rstrip() if has_collapsed else shippers + events}"
 
 
 def is_simulated(history: History) -> bool:
@@ -41,8 +47,9 @@ def is_simulated(history: History) -> bool:
 def _describe_events(history: History, verdict: Verdict) -> str:
     times = RunTimes.from_history(history)
     losses = find_node_losses(history) if "injected_nodes" in verdict.link(3).evidence else None
-    if any(reason.startswith(SATURATED_REASON) for reason in verdict.reasons):
-        return f"This run cannot be judged: {SATURATED_REASON}."
+    for doubt in (SATURATED_REASON, lost_port.UNKNOWN_REASON, time_lapse.UNKNOWN_REASON):
+        if any(reason.startswith(doubt) for reason in verdict.reasons):
+            return f"This run cannot be judged: {doubt}."
     if times is None or (verdict.verdict == "unknown" and (losses is not None or not _any_link_fired(verdict))):
         return f"This run cannot be judged: {_shorten_reason(verdict.reasons[0])}."
     changes = [
@@ -82,7 +89,7 @@ def _describe_effects(history: History, times: RunTimes, verdict: Verdict, chang
         outcome = f"; the system {describe_outcome(verdict.recovery)}"
     else:
         outcome = f"; {_describe_other_links(verdict)}" if happened else ""
-    room = SUMMARY_WORDS_MAX - len(f"{opening} and{outcome}".split())
+    room = SUMMARY_WORDS_MAX - len(f"{opening.rpartition('. ')[2]} and{outcome}".split())
     return f"{opening} {join_with_and(_descriptions_that_fit(happened, room)) or _describe_other_links(verdict)}{outcome}."
 
 

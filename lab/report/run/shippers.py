@@ -25,26 +25,33 @@ def is_users_shipper(name: str) -> bool:
 
 
 def describe_missing_lines(results: Sequence[ShipperResult]) -> str:
-    """Return the sentence, with a space after it, that opens the summary of a run with measured shippers."""
+    """Return what the measured shippers lost, and what evicted pods had not sent. Each sentence has a space after it."""
+    evicted = max((result.evicted for result in results), default=0)
+    most = "Up to " if len(results) > 1 else ""
+    unsent = f"{most}{pluralize(evicted, 'line')} of evicted pods had not been sent by then. " if evicted else ""
+    return f"{_describe_shippers(results)}{unsent}"
+
+
+def _describe_shippers(results: Sequence[ShipperResult]) -> str:
     if not results:
         return ""
-    first, worst = results[0], max(results, key=lambda result: result.missing)
+    first, worst = results[0], max(results, key=lambda result: result.missing_by_shipper)
     if len(results) == 1:
         return f"{'Your shipper' if first.shipper == OWN_SHIPPER else f'The shipper {first.shipper}'} {_describe_fate(first)}. "
-    if not worst.missing:
+    if not worst.missing_by_shipper:
         return f"None of the {len(results)} shippers lost any of the {worst.written:,} log lines. "
     own = f"; yours {_describe_fate(first)}" if is_users_shipper(first.shipper) and first is not worst else ""
     name = "yours" if worst.shipper == OWN_SHIPPER else worst.shipper
-    failed = sum(result.missing > 0 for result in results)
+    failed = sum(result.missing_by_shipper > 0 for result in results)
     return f"{failed} of {len(results)} shippers did not deliver every line: {name} {_describe_fate(worst)}{own}. "
 
 
 def _describe_fate(result: ShipperResult) -> str:
     total = f"of {result.written:,} log lines"
     if not result.backlog:
-        return f"lost {f'{result.lost:,}' if result.lost else 'none'} {total}"
+        return f"lost {f'{result.missing_by_shipper:,}' if result.missing_by_shipper else 'none'} {total}"
     state = "stopped delivering" if result.stuck else "was still behind when the count ended"
-    return f"{state}, and {result.missing:,} {total} never arrived"
+    return f"{state}, and {result.missing_by_shipper:,} {total} never arrived"
 
 
 def missing_line_hints(results: Sequence[ShipperResult]) -> list[str]:
@@ -55,8 +62,10 @@ def missing_line_hints(results: Sequence[ShipperResult]) -> list[str]:
         for result in results
         if result.filtered and result.written
     ]
-    if failed := [result for result in results if result.missing]:
-        name = failed[0].shipper if is_users_shipper(failed[0].shipper) else max(failed, key=lambda result: result.missing).shipper
+    if failed := [result for result in results if result.missing_by_shipper]:
+        name = (
+            failed[0].shipper if is_users_shipper(failed[0].shipper) else max(failed, key=lambda result: result.missing_by_shipper).shipper
+        )
         subject = "YOUR-CHART-OR-CONFIG" if is_users_shipper(name) else name.removesuffix("-daemonset")
         hints.append(f"For the cause and the settings that prevent the loss, run: lab shipper test {subject}")
     return hints
@@ -64,9 +73,10 @@ def missing_line_hints(results: Sequence[ShipperResult]) -> list[str]:
 
 def shipper_cells(result: ShipperResult) -> list[str]:
     """Return the text of each of `COLUMNS`."""
-    share = f" ({number(result.lost / result.written, 'share')})" if result.lost and result.written else ""
+    lost = result.lost - result.evicted
+    share = f" ({number(lost / result.written, 'share')})" if lost and result.written else ""
     return [
-        f"{result.lost:,}{share}",
+        f"{lost:,}{share}",
         f"{result.duplicates:,}",
         f"{result.backlog:,}{' (stuck)' if result.stuck else ''}",
         number(result.memory_bytes_max, "B"),
@@ -97,7 +107,7 @@ def shipper_rows(results: Sequence[ShipperResult], time: TimeAxis) -> list[dict[
     return [
         {
             "name": result.shipper,
-            "bad": {"Lost": result.lost, "Never arrived": result.backlog},
+            "bad": {"Lost": result.lost - result.evicted, "Never arrived": result.backlog},
             "cells": list(zip(COLUMNS, shipper_cells(result), strict=True)),
             "missing": [{**time.period_geometry(begin_s, end_s), "share": share} for begin_s, end_s, share in result.missing_periods],
         }

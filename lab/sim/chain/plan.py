@@ -28,6 +28,7 @@ class Scenario:
         requests_per_s: users' pages, over all pods.
         burst_requests_per_s: requests of the flood, over all pods, each for `LINES_PER_BURST_REQUEST` lines.
         times: number of pods divided by the number in the experiment.
+        time_lapse: the writing of the backlog, in seconds after the steady phase.
         faults: each with the seconds at which it is injected and healed.
     """
 
@@ -51,6 +52,7 @@ class Scenario:
         self.nodes = max(1, round(APP_NODE_COUNT * self.times))
         self.requests_per_s = self.times * workload.requests_per_s
         self.burst_requests_per_s = self.times * workload.flood_lines_per_s / LINES_PER_BURST_REQUEST
+        self.time_lapse = experiment.time_lapse
         self.faults = [(fault, self.outage + fault.inject_at_s, self.outage + fault.heal_at_s) for fault in experiment.faults]
 
     def phases(self) -> list[tuple[str, int, int]]:
@@ -62,6 +64,13 @@ class Scenario:
     def is_flooding(self, at_s: int) -> bool:
         """Return whether the synthetic log burst is on in the second that starts at `at_s`."""
         return self.burst_requests_per_s > 0 and self.flood <= at_s < self.recovery
+
+    def backlog_lines(self, at_s: int) -> float:
+        """Return the extra lines of the time-lapse that all pods write in the second that starts at `at_s`."""
+        if (lapse := self.time_lapse) is None:
+            return 0.0
+        writing_s = min(at_s + 1 - self.outage, lapse.rest_at_s) - max(at_s - self.outage, lapse.begin_s)
+        return max(0.0, writing_s) * self.times * lapse.extra_lines / (lapse.rest_at_s - lapse.begin_s)
 
     def is_broker_up(self, at_s: float) -> bool:
         """Return whether the broker answers."""

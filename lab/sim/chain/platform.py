@@ -130,6 +130,12 @@ class Platform:
         """
         return self.pods.rows_in_state(RUNNING, EVICTED, STOPPING) if self.routes_by_consul else self.serving_pod_rows()
 
+    def write_backlog(self, lines: float) -> None:
+        """Spread the lines of a time-lapse over the pods. They cost no CPU, because the nodes have no caps meanwhile."""
+        if lines and len(rows := self.page_pod_rows()):
+            self.pods.backlog[rows] += lines / len(rows)
+            self.lines.written += lines
+
     def backlog_lines(self) -> NDArray[np.float64]:
         """Return the (N,) lines on each node that have not been shipped."""
         return sum_per_node(self.pods.node - NO_NODE, self.pods.backlog, 1 + len(self.nodes.names))[1:]

@@ -1,5 +1,6 @@
 """Simulates an experiment, with the phases and faults that it has on containers, and writes a history for the same checkers."""
 
+import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -82,12 +83,14 @@ class Simulation:
         watches = create_queries(experiment, plan, costs)
         self._services = Services(ConsulServers(plan.pods, len(self.agents.status), costs, rng, watches))
         self._rng = rng
+        self._lines_before_pause = 0.0
         self._record = EventCollector()
         record_run_start(self._record, experiment, plan, self.platform, header)
 
     def simulate_second(self, at_s: int) -> None:
         """Simulate the second that starts at `at_s`, and take samples at its end."""
         up = self.plan.is_broker_up(at_s)
+        self._advance_time_lapse(at_s)
         pages, burst_requests = self._request_counts(at_s)
         update = self.plan.rolling_update(at_s)
         pods_wanted, pod_to_end = (
@@ -125,6 +128,19 @@ class Simulation:
         fidelity = [*FIDELITY_NOTES, fitted if runs else UNFITTED_NOTE, NOT_MODELLED_NOTE, *self.agents.caveats()]
         events[0] = replace(opening, fields={**opening.fields, "fidelity": fidelity})
         return SimulationOutput(events, [REQUESTS_CSV_HEADER, *self._latencies.requests])
+
+    def _advance_time_lapse(self, at_s: int) -> None:
+        """Write this second's part of the backlog, and record the steps that a run on containers records."""
+        if (lapse := self.plan.time_lapse) is None:
+            return
+        since_s, written = at_s - self.plan.outage, self.platform.lines.written
+        if since_s == math.floor(lapse.begin_s):
+            self._lines_before_pause = written
+            self._record.add(self.plan.outage + lapse.begin_s, "backlog", state="pause")
+            self._record.add(self.plan.outage + lapse.rest_at_s, "backlog", state="rest")
+        if since_s == math.floor(lapse.return_s):
+            self._record.add(self.plan.outage + lapse.return_s, "backlog", state="end", written=round(written - self._lines_before_pause))
+        self.platform.write_backlog(self.plan.backlog_lines(at_s))
 
     def _request_counts(self, at_s: int) -> tuple[int, int]:
         """Return the number of page requests and of the flood's requests in this second. Users start in the steady phase."""

@@ -29,13 +29,17 @@ def refusal(text: str, *changes: str) -> str:
 )
 def test_experiments_that_are_compared_differ_only_in_their_subject(name: str, other: str, same: set[str]) -> None:
     fields = same | {"flood_s", "metastable_after_s", "seed"}
-    assert load_experiment(name).model_dump(include=fields) == load_experiment(other).model_dump(include=fields)
+    one, two = (load_experiment(each) for each in (name, other))
+    of_the_fault = {} if one.faults else {"workload": {"backlog_s"}}
+    assert one.model_dump(include=fields) == two.model_dump(include=fields, exclude=of_the_fault)
 
 
 def test_ordinary_day_has_the_platform_and_load_of_cascade() -> None:
     fields = set(Experiment.model_fields) - {"name", "title", "hypothesis", "hypothesis_links", "faults", "expected"}
     fields -= {"outage_s", "flood_s", "recovery_s", "metastable_after_s"}
-    assert load_experiment("ordinary-day").model_dump(include=fields) == load_experiment("cascade").model_dump(include=fields)
+    assert load_experiment("ordinary-day").model_dump(include=fields) == load_experiment("cascade", ["outage_s=10"]).model_dump(
+        include=fields
+    )
 
 
 def test_a_file_without_the_fields_for_consul_keeps_one_service_and_no_cap() -> None:
@@ -56,7 +60,7 @@ def test_cascade_has_no_synthetic_log_burst() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ("pods: 15", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, compared_shippers"),
+        ("pods: 15", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, backlog_s, compared_shippers"),
         ("pods: 15", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
         ("pods: 15", "pods:", "workload.pods is empty"),
         ("pods: 15", "pods: true", "workload.pods is true"),

@@ -19,9 +19,10 @@ from lab.experiments.load import load_experiment
         ("cascade", ["outage_s=150", "faults.0.heal_at_s=75"], [75]),
         ("cascade", ["faults.0.heal_at_s=75", "outage_s=150"], [75]),
         ("cascade", ["outage_s=100", "faults.0.heal_at_s=100", "outage_s=20"], [20]),
-        ("cascade", ["faults=[{fault: flap-broker, heal_at_s: 170}]", "outage_s=150"], [150]),
+        ("cascade", ["faults=[{fault: flap-broker, heal_at_s: 60}]", "outage_s=150"], [150]),
         ("cascade", ["outage_s=45", "faults=[{fault: pause-broker}]", "outage_s=150"], [150]),
-        ("cascade", ["flood_s=0", "recovery_s=200"], [170]),
+        ("cascade", ["flood_s=0", "recovery_s=200"], [60]),
+        ("cascade", ["faults.0.heal_at_s=100"], [100]),
         ("partition", ["outage_s=120"], [8, 60, 120]),
         ("shared-runtime", ["outage_s=100"], [100, 100]),
         ("gossip-cure", ["recovery_s=100"], [35, 145]),
@@ -34,7 +35,7 @@ def test_an_action_that_ends_with_a_phase_follows_it(name: str, overrides: list[
 
 def test_a_limit_that_starts_when_the_outage_ends_follows_it() -> None:
     (limit,) = load_experiment(
-        "cascade", ["limits=[{name: x, series: consul_read_ms, max: 9, from_s: 170, to_s: 200}]", "outage_s=90"]
+        "cascade", ["limits=[{name: x, series: consul_read_ms, max: 9, from_s: 60, to_s: 200}]", "outage_s=90"]
     ).limits
     assert (limit.from_s, limit.to_s) == (90, 200)
 

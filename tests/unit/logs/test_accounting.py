@@ -52,14 +52,15 @@ def test_missing_lines_are_placed_at_the_time_of_writing():
     assert missing_periods(arrived(a=[*range(1, 11), *range(36, 51)]), checkpoints, 10) == [[9, 7, 1.0], [7, 6, 0.5]]
 
 
-def count(how, sends, written=4, **workload):
+def count(how, sends, written=4, evicted_s=9999, **workload):
     """Count a pod's lines while batches arrive at the given times. Return the result and the time that the count took."""
     clock = FakeClock(0.0)
     reader = FakeTopics(clock)
     for topic, after_s, numbers in sends:
         reader.send(topic, [line("a", seq) for seq in numbers], after_s)
     follower = TopicFollower(Workload(**workload).shippers, reader, clock)
-    return how(follower, {"a": parse(tally_file(written))}, ["a"], clock), clock.now_s()
+    running = ["a"] if how is counter.count_acknowledged else lambda: ["a"] if clock.now_s() < evicted_s else []
+    return how(follower, {"a": parse(tally_file(written))}, running, clock), clock.now_s()
 
 
 @pytest.mark.parametrize(
@@ -78,6 +79,13 @@ def test_count_waits_for_late_lines_and_tells_lost_from_stuck(sends, dropped, ba
     lines, waited_s = count(counter.count_arrived, [("logs", *send) for send in sends], shipper="syslog-ng")
     assert (lines["dropped"], lines["backlog"], lines["shippers"][0]["stuck"]) == (dropped, backlog, stuck)
     assert waited_s == lines["waited_s"] == took_s
+
+
+@pytest.mark.parametrize(("evicted_s", "unsent"), [(0, 3), (20, 3), (100, 2)], ids=["before the count", "during it", "after a drop"])
+def test_lines_of_an_evicted_pod_are_not_waited_for(evicted_s, unsent):
+    lines, waited_s = count(counter.count_arrived, [("logs", 0, [1, 3])], 5, evicted_s, shipper="syslog-ng")
+    (row,) = lines["shippers"]
+    assert (row["gone_with_pod"], row["unsent_at_pod_end"], row["stuck"], waited_s) == (3, unsent, False, evicted_s)
 
 
 def test_gaps_of_a_shipper_that_is_still_filling_them_at_the_time_limit_are_not_lost():
@@ -102,7 +110,7 @@ def test_lines_that_are_also_left_out_before_the_fault_are_not_lost(keeps, expec
     reader.send("logs", [line("a", seq) for seq in range(1, 10_001) if keeps(seq)])
     follower = TopicFollower(Workload(shipper="syslog-ng").shippers, reader, clock)
     follower.checkpoints += [(0.0, {"a": 0}), (20.0, {"a": 2009}), (100.0, {"a": 10_000})]
-    (row,) = counter.count_arrived(follower, {"a": parse(tally_file(10_000))}, ["a"], clock, steady_s=30)["shippers"]
+    (row,) = counter.count_arrived(follower, {"a": parse(tally_file(10_000))}, lambda: ["a"], clock, steady_s=30)["shippers"]
     assert (row["filtered"], row["dropped"], row["backlog"], row["stuck"]) == expected
 
 
@@ -111,7 +119,7 @@ def test_logs_that_an_earlier_run_left_on_the_node_are_neither_written_nor_lost(
     reader = FakeTopics(clock)
     reader.send("logs", [line("earlier", 900), line("a", 1)])
     follower = TopicFollower(Workload(shipper="filebeat-daemonset").shippers, reader, clock)
-    lines = counter.count_arrived(follower, {"a": parse(tally_file(1))}, ["a"], clock)
+    lines = counter.count_arrived(follower, {"a": parse(tally_file(1))}, lambda: ["a"], clock)
     assert (lines["written"], lines["delivered"], lines["gone_with_pod"]) == (1, 1, 0)
 
 

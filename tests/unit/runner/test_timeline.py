@@ -18,6 +18,18 @@ def test_the_log_burst_starts_when_the_broker_is_back() -> None:
     ]
 
 
+def test_the_backlog_is_written_within_the_pause_and_counted_before_the_return() -> None:
+    assert [(step.at_s, step.name) for step in timeline(load_experiment("cascade"))][:7] == [
+        (0, "outage"),
+        (0, "pause"),
+        (0, "pause-broker"),
+        (0, "write"),
+        (42, "rest"),
+        (60, "end"),
+        (60, "release"),
+    ]
+
+
 def test_baseline_passes_through_the_same_phases_and_does_nothing() -> None:
     baseline, cascade = load_experiment("baseline"), load_experiment("cascade")
     phases = [(step.at_s, step.name) for step in timeline(cascade) if step.action == "begin-phase"]

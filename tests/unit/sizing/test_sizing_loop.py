@@ -10,7 +10,7 @@ import pytest
 
 from lab.backends.kind import prepare
 from lab.backends.kind.world import KindWorld
-from lab.core.errors import Aborted
+from lab.core.errors import Aborted, Refused
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.platform.weights import CPU_WEIGHTS
 from lab.sizing import corrections, measure
@@ -21,6 +21,8 @@ from tests.support.fake_engine import FakeAgent, FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress
 
 APP, CORE = "cascade-lab-worker2", "cascade-lab-worker"
+TIGHT = "log-burst"
+"""This experiment has the load of `cascade` with a multiple of 1.6, so the machine has cores left for a rising use."""
 RELEASED_RUN = Path(__file__).parents[2] / "recorded" / "shared-service"
 
 
@@ -32,6 +34,7 @@ class Machine(FakeDocker):
     """
 
     BONUS_S = 0.001
+    WEIGHT_SHARE = 1 / 97
 
     def __init__(self, speed=1, load=lambda _: 1.0, core_bursts=2):
         super().__init__("cascade-lab")
@@ -39,7 +42,7 @@ class Machine(FakeDocker):
         self.limits, self.pinned, self.full, self.lines = {}, {}, set(), []
         self.clock = FakeClock()
         self.started_s = self.clock.now_s()
-        self.grace_s = 20
+        self.grace_s, self.free_kib = 20, 90_000_000
         self.counters = defaultdict(lambda: np.zeros(4))
         self.node_agent = FakeAgent(
             cpu=self._cpu,
@@ -71,13 +74,15 @@ class Machine(FakeDocker):
             system, pods = self.demand()
             cap_cores, period_s = self.limits.get(APP, (0, 0.1))
             if self.full:
-                system, pods = min(system, cap_cores / 48 + self.BONUS_S / period_s), cap_cores
+                system, pods = min(system, cap_cores * self.WEIGHT_SHARE + self.BONUS_S / period_s), cap_cores
             self.counters["app"] += [min(system + pods, cap_cores or 2), min(pods, (cap_cores or 2) - system), 2, 0]
             core = 0.2 / self.speed * self.pods / 15
             self.counters["core"] += [core, core, 10, 5 * (0 < self.limits.get(CORE, (0,))[0] < self.core_bursts * core)]
             self.clock.sleep(1)
 
     def _run(self, argv, **_):
+        if argv[-1].startswith("df "):
+            return [0, f"Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/vda 99000000 9000000 {self.free_kib} 9% /var"]
         if "--housekeeping-interval=" in (script := argv[-1].split("KUBELET_EXTRA_ARGS")[-1]):
             self.housekeeping_s = float(script.split("interval=")[1].split("s")[0])
         flags = ["--node-eviction-rate=5", "--unhealthy-zone-threshold=1", "--large-cluster-size-threshold=0"]
@@ -117,12 +122,12 @@ def start(monkeypatch, tmp_path):
 
 
 def test_a_steady_machine_is_not_corrected_and_gets_exact_caps_at_once(start):
-    world = start(machine := Machine())
+    world = start(machine := Machine(speed=1.2))
     assert (world.experiment, machine.lines, len(world.events)) == (load_experiment("cascade"), [], 1)
     check = world.settings["machine_check"]
-    assert check["nodes"][APP] == {"cap_cores": 0.192, "period_s": 0.5, "cpus": (0,)}
-    assert check["system_cpu_share"] == pytest.approx(0.167, abs=0.001)
-    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (1.6, 0.5)
+    assert check["nodes"][APP] == {"cap_cores": 0.21, "period_s": 0.5, "cpus": (0,)}
+    assert check["system_cpu_share"] == pytest.approx(0.139, abs=0.001)
+    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (2.1, 0.417)
     assert (machine.full, machine.elapsed_s) == (set(), 61)
 
 
@@ -148,19 +153,19 @@ def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
     machine = Machine(load=lambda at_s: noise[int((at_s - 1) // 10)])
     world = start(machine)
     assert machine.elapsed_s - world.events[0][0] <= 60
-    assert machine.limits[APP][0] == pytest.approx(1.6 * 0.12, rel=0.1)
+    assert machine.limits[APP][0] == pytest.approx(2.1 * 0.12, rel=0.1)
 
 
 def test_a_large_adjustment_starts_the_steady_seconds_again(start):
-    world = start(machine := Machine(load=lambda at_s: 1.4 if at_s >= 31 else 1))
+    world = start(machine := Machine(load=lambda at_s: 1.4 if at_s >= 31 else 1), name=TIGHT)
     assert [fields["app_cap_cores"] for _, fields in world.events] == pytest.approx([0.192, 0.246], abs=0.001)
-    assert machine.elapsed_s - world.events[-1][0] == 30
+    assert machine.elapsed_s - world.events[-1][0] == world.experiment.steady_s
 
 
 def test_a_use_that_never_settles_stops_the_run_and_shows_the_windows(start):
     machine = Machine(load=lambda at_s: 0.6 if at_s // 30 % 2 else 1.3)
     with pytest.raises(SizingMissed, match=r"an app node used 0\.\d+, 0\.\d+"):
-        start(machine)
+        start(machine, name=TIGHT)
     assert machine.elapsed_s < SIZING_S_MAX
 
 
@@ -175,6 +180,23 @@ def test_the_kubelets_share_is_measured_once_for_the_shape_of_cascade_and_each_t
     assert start(machine).settings["machine_check"]["system_cpu_share"] == first["system_cpu_share"]
 
 
+def test_a_backlog_that_does_not_fit_the_nodes_disk_is_refused_before_the_pods_start(start):
+    machine = Machine()
+    machine.free_kib = 400_000
+    with pytest.raises(Refused, match="the logs of 15 minutes"):
+        start(machine)
+    assert machine.elapsed_s == 0
+
+
+def test_the_caps_are_lifted_for_the_backlog_and_come_back_exactly(start):
+    world = start(machine := Machine())
+    before = dict(machine.limits)
+    world.lift_caps()
+    assert (machine.limits[APP][0], machine.limits[CORE]) == (0, before[CORE])
+    world.restore_caps()
+    assert machine.limits == before
+
+
 def test_a_throttled_core_node_gets_more_cpu(start):
     sizing = start(Machine(core_bursts=3)).settings["sizing"]
     assert (sizing["core_cap_cores"], sizing["core_throttled_share"]) == (0.625, 0)
@@ -182,13 +204,13 @@ def test_a_throttled_core_node_gets_more_cpu(start):
 
 def test_a_fast_machine_is_corrected_until_its_kubelets_starve(start):
     world = start(machine := Machine(speed=5))
-    assert world.settings["corrections"] == {"shape.cap_period_s": 0.75, "shape.kubelet_housekeeping_s": 2}
-    assert world.settings["machine_check"]["system_cpu_share"] <= 0.2
-    assert (machine.limits[APP], machine.limits[CORE]) == ((0.0461, 0.75), (0.1, 0.1)), "the engine rounds 0.0461 up to 0.05"
-    assert "kept 39% of their normal CPU; with shape.cap_period_s=0.75 and shape.kubelet_housekeeping_s=2" in machine.lines[0]
+    assert world.settings["corrections"] == {"shape.kubelet_housekeeping_s": 1, "shape.cap_period_s": 1}
+    assert world.settings["machine_check"]["system_cpu_share"] <= 0.14
+    assert (machine.limits[APP], machine.limits[CORE]) == ((0.0731, 1.0), (0.1, 0.1)), "the engine rounds 0.0731 up to 0.08"
+    assert "kept 35% of their normal CPU; with shape.kubelet_housekeeping_s=1 and shape.cap_period_s=1" in machine.lines[0]
 
 
-@pytest.mark.parametrize(("first", "later"), [(1, 5), (5, 1)])
+@pytest.mark.parametrize(("first", "later"), [(1.2, 5), (5, 1.6)])
 def test_later_runs_keep_the_corrections_whatever_they_measure(start, first, later):
     machine = Machine(speed=first)
     found = start(machine).settings["corrections"]
@@ -232,7 +254,7 @@ def test_an_experiment_without_a_cap_for_consuls_servers_gets_none(start):
 
 
 def test_too_many_pods_for_two_slow_cores_are_lowered_before_the_first_start(start, tmp_path):
-    text = EXPERIMENTS["cascade"].read_text().replace("pods: 15", "pods: 30").replace("requests_per_s: 6", "requests_per_s: 12")
+    text = EXPERIMENTS[TIGHT].read_text().replace("pods: 15", "pods: 30").replace("requests_per_s: 6", "requests_per_s: 12")
     (tmp_path / "large.yaml").write_text(text.replace("services: per-pod", "services: shared"))
     world = start(Machine(speed=1.25), name=str(tmp_path / "large.yaml"))
     workload = world.experiment.workload
@@ -250,7 +272,7 @@ def test_a_machine_that_is_far_slower_than_expected_gets_fewer_pods_in_its_next_
 
 
 def test_pods_are_kept_on_a_machine_that_is_a_little_slower_than_expected(start):
-    world = start(Machine(speed=0.8))
+    world = start(Machine(speed=0.8), name=TIGHT)
     assert (world.experiment.workload.pods, world.settings["sizing"]["achieved_multiple"]) == (15, 1.6)
 
 
@@ -264,9 +286,9 @@ def test_what_the_user_asked_for_is_refused_before_the_pods_start_unless_the_mac
 
 
 def test_an_experiment_that_ran_with_caps_above_the_cores_for_them_runs_again(start):
-    first = start(machine := Machine(speed=0.8), "workload.pods=15").settings["sizing"]
+    first = start(machine := Machine(speed=0.8), "workload.pods=15", name=TIGHT).settings["sizing"]
     assert 5 * first["app_cap_cores"] + first["core_cap_cores"] > 1.6
-    assert start(machine, "workload.pods=15").settings["sizing"]["app_cap_cores"] == first["app_cap_cores"]
+    assert start(machine, "workload.pods=15", name=TIGHT).settings["sizing"]["app_cap_cores"] == first["app_cap_cores"]
 
 
 def test_an_experiment_that_was_too_large_is_refused_before_the_pods_start_the_next_time(start):
@@ -299,7 +321,7 @@ def test_given_caps_stay_and_their_multiple_is_measured(start):
     ],
 )
 def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, said):
-    world = start(machine := Machine())
+    world = start(machine := Machine(), name=TIGHT)
     world.verify_setup()
     change(machine)
     with pytest.raises(Aborted, match=said):

@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 from collections import Counter
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler, HTTPServer, ThreadingHTTPServer
 from urllib.parse import parse_qs, urlsplit
 
 import psutil
@@ -92,10 +92,33 @@ def test_flood_uses_new_connections_and_ignores_user_locust_settings(tmp_path, s
     load = start("flood")
     eventually(lambda: {row["name"] for row in rows(tmp_path)} == {"page", "log"})
     assert server.pages == {("/", "close"), ("/log?lines=200", "close")}
-    assert (load.problem(), load.describe_unanswered(), list(tmp_path.glob("mine*"))) == (None, None, [])
+    assert (load.problem(), list(tmp_path.glob("mine*"))) == (None, [])
     row = rows(tmp_path)[0]
     assert (row["profile"], row["status"], row["error"]) == ("flood", "200", "")
     assert 0 < float(row["at_s"]) < time.monotonic()
+
+
+def test_the_backlog_is_written_exactly_although_requests_fail(tmp_path, request):
+    asked = []
+
+    class FlakyApp(Handler):
+        def do_GET(self):
+            fails = len(asked) % 5 == 0
+            asked.append(0 if fails else int(self.path.removeprefix("/log?lines=")))
+            self.send_response(503 if fails else 200)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), FlakyApp) as app:
+        threading.Thread(target=app.serve_forever, args=(0.05,), daemon=True).start()
+        load = LocalLoadGenerator(LoadSettings(tmp_path / "locust.csv", 10, 0, 0, f"http://127.0.0.1:{app.server_port}"))
+        request.addfinalizer(load.stop)
+        load.start_backlog(100_003, 7)
+        eventually(lambda: sum(asked) >= 100_003)
+        load.stop_backlog()
+        app.shutdown()
+    assert (sum(asked), rows(tmp_path)) == (100_003, [])
+    assert max(asked) < 1000  # No pod gets much more than the others.
 
 
 def test_requests_are_evenly_spaced_beyond_the_first_period(tmp_path, start):
