@@ -23,6 +23,7 @@ from lab.studies.edge import answer, search
 from lab.studies.edge.estimate import RUNS_MAX
 from lab.studies.edge.page import render_edge_page
 from lab.studies.edge.result import SearchResult
+from lab.studies.edge.shipper import SEARCH_RANGE, shipper_settings
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
@@ -34,21 +35,31 @@ DEFAULT_SEARCH_RANGE = "outage_s=5..300"
 
 @register_command(
     "lab edge cascade",
+    "lab edge cascade --shipper filebeat",
+    "lab edge cascade --shipper ./chart -f values.yaml --at-least 15m",
     "lab edge cascade --world sim",
     "lab edge cascade --fix sidecar-limit --out remedies",
     "lab edge cascade --vary workload.lines_per_request=50..500 --at-least 100 --out lines",
     "lab edge cascade --vary outage_s=1m..15m --context staging --dry-run",
     exits="0 done, 1 nodes were lost up to --at-least, 2 usage or refused, 3 no clear result, 4 failed or interrupted, 5 not healed",
     see=("lab run", "lab sweep", "lab experiments fields"),
+    verbose=True,
 )
 @with_context_options
 def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     experiment: ExperimentArgument,
     *,
+    shipper: Annotated[
+        str | None, typer.Option(metavar="INPUT", help="your shipper: a stock name, a Helm chart, manifests or a config file")
+    ] = None,
+    values: Annotated[list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="the chart's values; can be repeated")] = None,
+    version: Annotated[str, typer.Option(help="version of a chart in a repository", show_default=False)] = "",
     varied: Annotated[
         list[str] | None,
         typer.Option(
-            "--vary", metavar="FIELD=FROM..TO", help=f"a numeric field, from harmless to harmful; default: {DEFAULT_SEARCH_RANGE}"
+            "--vary",
+            metavar="FIELD=FROM..TO",
+            help=f"a numeric field, from harmless to harmful; default: {DEFAULT_SEARCH_RANGE}, with --shipper {SEARCH_RANGE}",
         ),
     ] = None,
     arms: ArmOption = None,
@@ -65,15 +76,20 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
 ) -> None:
     """Find how long Kafka may be away until nodes are lost.
 
+    With `--shipper` it says after how many minutes of outage the return of your shipper takes the lab's nodes down, and how many lines it
+    had lost by then. The pods then write the logs of these minutes during a short pause.
+
     `--vary` finds the threshold of any other numeric field. The search is a bisection that tolerates noisy results, and on kind it starts
     at the simulator's estimate. It writes edge.html, edge.json and junit.xml after each run. The same command continues an interrupted
     search, unless the experiment, a component or an image has changed.
     """
     where = target.context.server if target else world
     suffix = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" if world == "sim" else ""
-    source = read_source(experiment)
-    all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
-    plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or [DEFAULT_SEARCH_RANGE]), 0, where, all_arms)
+    if shipper:
+        suffix = re.sub(r"\W+", "-", f"-{Path(shipper).resolve().stem}") + suffix
+    source, settings = read_source(experiment), (*shipper_settings(shipper, values or (), version), *(changes or ()))
+    all_arms = arms_with_fixes(source, settings, arms or (), fixes or ())
+    plan = StudyPlan(experiment, settings, tuple(varied or [SEARCH_RANGE if shipper else DEFAULT_SEARCH_RANGE]), 0, where, all_arms)
     folder_of_builtin = out or Path("runs") / f"edge-{experiment}{suffix}"
     loader = ExperimentLoader(source, plan.changes).continuing(plan, parse_variants((), all_arms), folder_of_builtin)
     spec = SearchSpec.parse(plan, loader, at_least)
@@ -97,7 +113,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
             f"This would {action} a search of {spec.field} from {spec.axis.harmless:g} to {spec.axis.harmful:g} in {study.folder}."
         )
         if runner:
-            console.line(f"{search.describe_duration(spec)} The plan for the harmful end of the range:")
+            console.text(f"{search.describe_duration(spec)} The plan for the harmful end of the range:")
             runner.print_plan(spec.experiments_at(spec.axis.harmful), RUNS_MAX)
         return
     if runner:
@@ -113,9 +129,9 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
 
 def _print_search_results(searches: Sequence[SearchResult], folder: Path, console: LabConsole, *, as_json: bool) -> None:
     for result in searches:
-        console.line(f"{result.arm}: {answer.describe_result(result)}" if result.arm else answer.describe_result(result))
+        console.text(f"{result.arm}: {answer.describe_result(result)}" if result.arm else answer.describe_result(result))
         if hint := answer.describe_hint(result):
-            console.line(f"  {hint}")
+            console.details(f"  {hint}")
     console.line(f"page: {folder / 'edge.html'}")
     if as_json:
         typer.echo((folder / "edge.json").read_text(encoding="utf-8"), nl=False)

@@ -5,15 +5,18 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from lab.core.formatting import NBSP, join_with_and, pluralize
+from lab.core.formatting import NBSP, join_with_and, long_duration, pluralize
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
 from lab.report.sweep.proportions import exact_interval, format_count
 from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Threshold, round_to_two_digits
+from lab.studies.edge.shipper import BACKLOG_FIELD, lines_lost, shipper_sentences
 
 
 def describe_result(search: SearchResult) -> str:
     """Say what the variant's nodes survive, what breaks beyond that, whether the platform recovers, and which runs disagree."""
-    return " ".join([*_survival_sentences(search), *_recovery_sentences(search), *_unknown_run_sentences(search)])
+    return " ".join(
+        [*_survival_sentences(search), *_recovery_sentences(search), *_unknown_run_sentences(search), *shipper_sentences(search)]
+    )
 
 
 def describe_hint(search: SearchResult) -> str | None:
@@ -29,7 +32,9 @@ def describe_hint(search: SearchResult) -> str | None:
 
 def _survival_sentences(search: SearchResult) -> Iterator[str]:
     threshold, survived, first_loss = search.threshold(NODES_LOST_LINK), search.survived, search.first_loss
-    nodes = f"{'The simulated' if search.simulated else 'Your'} {search.node_noun}s"
+    tests_shipper = search.on_kind and any(run.verdict.shippers for run in search.runs)
+    owner = "The simulated" if search.simulated else "The lab's" if tests_shipper else "Your"
+    nodes = f"{owner} {search.node_noun}s"
     harshest, mildest = ("most", "least") if search.axis.is_rising else ("least", "most")
     if survived is not None:
         limit = f", the {harshest} that was tried" if first_loss is None else ""
@@ -101,6 +106,8 @@ def _unknown_run_sentences(search: SearchResult) -> Iterator[str]:
 
 
 def _format_with_unit(search: SearchResult, value: float) -> str:
+    if search.field == BACKLOG_FIELD:
+        return long_duration(value)
     return f"{value:g}{NBSP}s" if search.field.endswith("_s") and not search.field.endswith("_per_s") else f"{value:g}"
 
 
@@ -114,6 +121,8 @@ def _list_values(search: SearchResult, values: Iterable[float]) -> str:
 
 
 def _describe_value(search: SearchResult, value: float) -> str:
+    if search.field == BACKLOG_FIELD:
+        return f"Kafka's return with the logs of {long_duration(value)}"
     kafka_away = search.field == "outage_s" and any(run.link_fired(0) for run in search.runs)
     return (
         f"Kafka being away for {_format_with_unit(search, value)}" if kafka_away else f"{search.field} = {_format_with_unit(search, value)}"
@@ -162,7 +171,13 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
             for count in [_count_losses(search, value)]
         ],
         "runs": [
-            {"value": run.value, **{name: run.link_fired(link) for name, link in links.items()}, "report": run.href} for run in search.runs
+            {
+                "value": run.value,
+                **{name: run.link_fired(link) for name, link in links.items()},
+                **({"lines_lost": lines_lost(run)} if run.verdict.shippers else {}),
+                "report": run.href,
+            }
+            for run in search.runs
         ],
         "runs_saved": search.runs_saved(),
     }

@@ -53,6 +53,7 @@ class SearchResult:
         runs: all finished runs, in the order in which they ran.
         hints: the simulator's estimate of each link's threshold.
         simulated: whether the runs themselves are simulated.
+        on_kind: whether they ran on the lab's own nodes.
     """
 
     arm: str
@@ -61,6 +62,7 @@ class SearchResult:
     runs: Sequence[Trial]
     hints: Mapping[int, float]
     simulated: bool = False
+    on_kind: bool = False
 
     def outcomes(self, link: int) -> list[tuple[float, bool]]:
         """Return the value of each conclusive run and whether the link fired, from harmless to harmful."""

@@ -102,9 +102,8 @@ def _continue_search(
     """
     simulated = spec.plan.world == "sim"
     links = (NODES_LOST_LINK, NO_RECOVERY_LINK) if simulated else (NODES_LOST_LINK,)
-    arms = {
-        arm: _Bisection(spec, links, SearchResult(arm.title, spec.field, spec.axis, (), hints.get(arm, {}), simulated)) for arm in spec.arms
-    }
+    empty = SearchResult("", spec.field, spec.axis, (), {}, simulated, on_kind=spec.plan.world == "kind")
+    arms = {arm: _Bisection(spec, links, replace(empty, arm=arm.title, hints=hints.get(arm, {}))) for arm in spec.arms}
     for arm, bisection in arms.items():
         for number, name in sorted((int(name.partition("-")[0]), name) for name in stored):
             if spec.planned_run(arm, number, stored[name].value).folder == name:

@@ -8,7 +8,9 @@ from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import parse_location
+from lab.experiments.time_lapse import only_outage, shortest_pause_s
 from lab.studies.edge.estimate import SearchAxis
+from lab.studies.edge.shipper import BACKLOG_FIELD
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, parse_variants
 
@@ -79,7 +81,18 @@ class SearchSpec:
 
     def planned_run(self, arm: Variant, number: int, value: float) -> PlannedRun:
         """Return the run with this number and this value of the varied field."""
-        return PlannedRun(number, Variant((), f"{arm.title} {value:g}".strip(), (*arm.settings, f"{self.field}={value:g}")))
+        settings = (*arm.settings, *self._pause_settings(arm, value), f"{self.field}={value:g}")
+        return PlannedRun(number, Variant((), f"{arm.title} {value:g}".strip(), settings))
+
+    def _pause_settings(self, arm: Variant, backlog_s: float) -> list[str]:
+        """Return the setting that makes Kafka's pause fit a varied backlog, unless the user has chosen the pause."""
+        if self.field != BACKLOG_FIELD:
+            return []
+        experiment = self.loader.load(arm.settings)
+        if "outage_s" in experiment.user_set or (outage := only_outage(experiment.faults)) is None:
+            return []
+        pause_s = max(shortest_pause_s(backlog_s), min(backlog_s, outage.heal_at_s - outage.inject_at_s))
+        return [f"outage_s={outage.inject_at_s + pause_s:g}"] if outage.heal_at_s == experiment.outage_s else []
 
     def experiment(self, variant: Variant, number: int = 1) -> Experiment:
         """Return a variant's experiment for the run with this number. Each run has its own seed."""

@@ -4,10 +4,17 @@ import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
+from lab.checkers.shippers import ShipperResult
+from lab.core.errors import Refused
 from lab.core.formatting import NBSP
+from lab.experiments.load import load_experiment, read_source
 from lab.studies.edge.answer import as_json, check_result, describe_result
 from lab.studies.edge.estimate import SearchAxis
 from lab.studies.edge.result import SearchResult, Trial
+from lab.studies.edge.shipper import shipper_settings
+from lab.studies.edge.spec import SearchSpec
+from lab.studies.experiment_loader import ExperimentLoader
+from lab.studies.sweep.plan import StudyPlan
 from tests.support import histories
 
 DOWN = histories.cascade().verdict()
@@ -64,3 +71,36 @@ def test_no_value_passes_at_or_beyond_a_loss(axis: SearchAxis, runs: list[tuple[
     for value in (value for value, lost, _ in runs if lost):
         assert check_result(result, value) == check_result(result, axis.harmful) == "failure"
         assert figure is None or axis.step_of_value(figure) < axis.step_of_value(value)
+
+
+def shipper_trial(value: float, lost_nodes: bool, lost: int, evicted: int = 0) -> Trial:
+    unmeasured = dict.fromkeys(("memory_bytes_max", "disk_bytes_max", "cpu_us_per_line", "cpu_burst_cores", "catch_up_s"))
+    lines = {"written": 1000, "delivered": 1000 - lost, "lost": lost, "evicted": evicted, "backlog": 0, "duplicates": 0}
+    result = ShipperResult(shipper="own", restarts=0, oom_kills=0, missing_periods=[], **lines, **unmeasured)
+    return Trial(value, VERDICTS[lost_nodes, False].model_copy(update={"shippers": [result]}))
+
+
+def test_the_answer_for_a_shipper_has_minutes_lost_lines_and_its_scope() -> None:
+    runs = [shipper_trial(240, False, 0), shipper_trial(1800, True, 500), shipper_trial(600, True, 90, evicted=10)]
+    result = SearchResult("", "workload.backlog_s", SearchAxis(120, 3600), runs, {}, on_kind=True)
+    text = describe_result(result).replace(NBSP, " ")
+    assert text.startswith("The lab's nodes survive Kafka's return with the logs of 4 minutes. With 10 minutes, ")
+    assert "The shipper had lost no line after 4 minutes and 80 of 1,000 lines (8 %) after 10 minutes." in text
+    assert text.endswith("promises nothing for yours.")
+    assert [run["lines_lost"] for run in as_json("cascade", "kind", [result])["arms"][0]["runs"]] == [0, 500, 80]
+
+
+@pytest.mark.parametrize(("changes", "pauses_s"), [((), [60, 189]), (("outage_s=200",), [200, 200])], ids=["follows", "chosen"])
+def test_the_pause_grows_with_the_searched_backlog(changes, pauses_s) -> None:
+    plan = StudyPlan("cascade", changes, ("workload.backlog_s=4m..60m",), 0, "kind", ())
+    spec = SearchSpec.parse(plan, ExperimentLoader(read_source("cascade"), changes), None)
+    lapses = [spec.experiments_at(backlog_s)[0].time_lapse for backlog_s in (240, 3600)]
+    assert [(lapse.backlog_s, lapse.pause_s) for lapse in lapses] == list(zip((240, 3600), pauses_s, strict=True))
+
+
+def test_a_shipper_is_a_stock_name_or_a_deployment() -> None:
+    assert load_experiment("cascade", shipper_settings("filebeat", (), "")).workload.shipper == "filebeat"
+    deployment = load_experiment("cascade", shipper_settings('my "a": b', ["x, y.yaml"], "1.10")).workload.deployment
+    assert (deployment.path, deployment.values, deployment.version) == ('my "a": b', ["x, y.yaml"], "1.10")
+    with pytest.raises(Refused, match="chart"):
+        shipper_settings("filebeat", ["values.yaml"], "")
