@@ -1,6 +1,7 @@
 """`lab edge` finds where nodes are lost, resumes a search, and answers in words, JSON, JUnit and an exit code."""
 
 import json
+import re
 import shutil
 import xml.etree.ElementTree as ET
 from pathlib import Path
@@ -139,8 +140,7 @@ def test_an_edited_component_is_refused_in_the_default_folder(backends: FakeBack
     mine = Path(shutil.copytree(project() / "manifests/mitigations/sidecar-limit", "mine")).resolve()
     command = ("edge", "cascade", "--world", "sim", "--set", f"components=[{mine}]")
     assert lab(*command).code == 0
-    with (mine / "kustomization.yaml").open("a") as file:
-        file.write("commonAnnotations: {edited: here}\n")
+    (mine / "logger.yaml").write_text(re.sub(r"cpu: \d+m", "cpu: 999m", (mine / "logger.yaml").read_text()))
     assert f"changed since the edge search started: the component {mine}" in " ".join(lab(*command).text.split())
 
 
