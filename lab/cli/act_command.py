@@ -78,11 +78,11 @@ def _list_actions() -> None:
     try:
         buttons = buttons_context(History.read(find_held_run(paths.STATE) / HISTORY_FILE))
     except Refused as error:
-        console.text(*(f"{name:<16}{kind.__doc__}" for name, kind in OPERATOR_ACTIONS.items()))
+        console.text(*(f"{name:<16}{kind.__doc__}" for name, kind in OPERATOR_ACTIONS.items()), hang=16)
         console.text(f"You cannot act now, because {error.cause}. Try: {error.next_step}")
         return
     for row in buttons["rows"] if buttons else ():
-        console.text(f"{row['action']:<16}{row['title']:<30}{row['state']}")
+        console.text(f"{row['action']:<16}{row['title']:<30}{row['state']}", hang=46)
     if buttons and buttons["is_recovered"]:
         console.text("The platform has recovered. To end the run: lab act end")
 

@@ -125,8 +125,8 @@ def list_command() -> None:
     if engine.find_running_engine() is None:
         raise Refused("list the images", "no container engine is running", "lab images ensure")
     console = terminal()
-    rows = [(row.image.tag, "yes" if row.present else "no", row.source, row.image.built_from) for row in state.image_states()]
-    rows.insert(0, ("image", "exists", "source", "built from"))
+    rows = [("image", "exists", "source", "built from")]
+    rows += [(row.image.tag, "yes" if row.present else "no", row.source, row.image.built_from) for row in state.image_states()]
     if console.verbose:
         console.line(*screen.table(rows, "", console.columns))
     else:

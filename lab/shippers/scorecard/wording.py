@@ -19,6 +19,12 @@ OUTCOME_TITLES = {
 }
 COST_TITLES = {"memory": "peak memory", "disk": "disk on the node", "duplicates": "duplicates at an update", "burst": "CPU burst"}
 _HARMS = {"blocked output": "blocked a healthy output", "endless duplicates": "sent duplicates without end"}
+METRICS_CLAUSES = {
+    "yes": "a metric counts it",
+    "partly": "a metric counts a part",
+    "no": "no metric counts it",
+    "unknown": "its metrics were not read",
+}
 SHORTEST_FILE = "shortest-loss.yaml"
 FIX_COMMAND_INTRO = "This command makes a patch for your files, and proves it beside the original:"
 
@@ -38,7 +44,7 @@ def headline(card: Scorecard) -> str:
         return summarize(card)
     total = pluralize(len(card.shippers), "shipper")
     losing = [shipper for shipper in card.shippers if any(verdict.is_loss for verdict in shipper.scenarios)]
-    others = [shipper.outcome for shipper in card.shippers if shipper not in losing]
+    others: list[str] = [shipper.outcome for shipper in card.shippers if shipper not in losing]
     parts = [f"{len(losing)} of {total} lost lines"] if losing else []
     for outcome, phrase in (("failed", "failed without a loss"), ("unknown", "got no verdict")):
         if count := others.count(outcome):
@@ -138,9 +144,7 @@ def cell_detail(verdict: ScenarioVerdict) -> str:
     """Return the text beside a cell of the scorecard."""
     if verdict.outcome == "skipped":
         return verdict.notes[0].partition("because ")[2].removesuffix(".")
-    return "; ".join(
-        filter(None, [f"in its metrics: {verdict.metrics.admitted}" if verdict.metrics else "", describe_loss(verdict, "loses ")])
-    )
+    return "; ".join(filter(None, [describe_loss(verdict, "loses "), METRICS_CLAUSES[verdict.metrics.admitted] if verdict.metrics else ""]))
 
 
 def missing_share(verdict: ScenarioVerdict) -> str:

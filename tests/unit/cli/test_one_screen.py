@@ -42,6 +42,8 @@ ANSWERS = {
     "experiments validate cascade partition": "valid",
     "shipper scenarios": "SCENARIO",
     "shipper scenarios --steps": "write",
+    "shipper test fluent-bit --thorough --dry-run": "fluent-bit",
+    f"edge {SIM}": "",
     "sim pool --agents 20": "SIMULATED",
     "run cascade --fix nothing": "error: ",
     "run cascade --set workload.shipper=nothing": "error: ",
@@ -81,6 +83,13 @@ def test_a_command_ends_with_one_screen_that_begins_with_its_answer(lab, command
     assert len(lines) <= LINES, answer.text
     assert ANSWERS[command] in "\n".join(lines[:3]), answer.text
     check_suggested_commands(answer.text)
+
+
+def test_the_dry_run_of_a_fix_ends_with_a_screen_that_has_the_whole_patch(lab):
+    text = lab("shipper", "fix", "fluent-bit", "--dry-run").text
+    assert max(map(len, text.splitlines())) <= COLUMNS
+    assert len(text[text.index("Unproven patch") :].splitlines()) <= LINES
+    check_suggested_commands(text)
 
 
 def test_progress_without_a_terminal_has_short_lines_and_repeats_none(lab):

@@ -27,7 +27,7 @@ OVERLAY = overlays.Overlay.from_experiment(EXPERIMENT)
 
 
 class Console(FakeProgress):
-    def line(self, text):
+    def text(self, text):
         self.titles.append(text)
 
 

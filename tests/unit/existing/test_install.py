@@ -29,10 +29,10 @@ LAB_LABELS = {"app.kubernetes.io/part-of": "cascade-lab"}
 
 
 class Console(FakeProgress):
-    text = ""
+    printed = ""
 
-    def line(self, text):
-        self.text += f"{text}\n"
+    def text(self, text):
+        self.printed += f"{text}\n"
 
 
 @pytest.fixture
@@ -76,7 +76,7 @@ def test_missing_fluent_bit_image_is_noticed_before_the_installation(console, mo
     monkeypatch.setattr(plan.engine, "find_running_engine", lambda: True)
     monkeypatch.setattr("lab.images.containers.image_id", lambda _: None)
     compared = remote.without_unavailable_shippers(load_experiment("log-loss"), console).workload.compared_shippers
-    assert ("filebeat" in compared, "fluent-bit" in compared, "left out fluent-bit" in console.text) == (True, False, True)
+    assert ("filebeat" in compared, "fluent-bit" in compared, "left out fluent-bit" in console.printed) == (True, False, True)
     with pytest.raises(Refused, match="does not have the image"):
         install_and_exit(console, experiments=[load_experiment("cascade", ["workload.shipper=fluent-bit"])])
 
@@ -153,7 +153,7 @@ def test_a_users_shipper_starts_without_a_question_if_the_policy_is_enforced(api
     connections += outputs
     with remote.deployed(TARGET, [OWN_SHIPPER], console):
         assert f"{PODS}/network-check" not in api.objects
-    assert "the NetworkPolicy is enforced" in console.text
+    assert "the NetworkPolicy is enforced" in console.printed
 
 
 @pytest.mark.parametrize(
@@ -173,7 +173,7 @@ def test_a_users_shipper_is_not_started_unless_only_the_forbidden_connection_fai
 def test_a_users_shipper_starts_with_open_egress_after_a_confirmation(api, console, connections, monkeypatch, by_variable):
     connections.append(OPEN)
     monkeypatch.setenv(remote.ALLOW_EGRESS_VARIABLE, str(int(by_variable)))
-    target = replace(TARGET, confirm_egress=lambda: not by_variable and "can reach real brokers" in console.text)
+    target = replace(TARGET, confirm_egress=lambda: not by_variable and "can reach real brokers" in console.printed)
     with remote.deployed(target, [OWN_SHIPPER], console):
         assert f"{PATH_BY_KIND['Deployment']}/app" in api.objects
 
@@ -213,7 +213,7 @@ def test_an_interrupted_run_is_removed_although_the_agents_do_not_answer(api, co
         replies.update(dict.fromkeys(("claim", "remove_files"), Unavailable("reach the agent", "no answer")))
         raise KeyboardInterrupt
     assert api.objects == before
-    assert "warning: /var/lib/cascade-lab may be left on a node" in console.text
+    assert "warning: /var/lib/cascade-lab may be left on a node" in console.printed
 
 
 def test_an_installation_by_lab_up_outlives_runs_until_lab_down(api, console, replies):
@@ -247,7 +247,7 @@ def test_the_plan_pushes_local_images_only_if_the_nodes_can_run_them(api, consol
     monkeypatch.setattr(plan.target, "engine_architecture", lambda: architecture)
     monkeypatch.setattr(push.containers, "image_id", lambda _: "sha256:local")
     remote.print_plan(TARGET, [CASCADE], console)
-    assert f"registry.example/team/cascade-lab/workload:1: {source}" in console.text
+    assert f"registry.example/team/cascade-lab/workload:1: {source}" in console.printed
     assert api.writes == []
 
 

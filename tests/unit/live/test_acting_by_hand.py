@@ -38,7 +38,7 @@ def test_lab_act_starts_lists_and_releases_an_action_and_ends_the_run(run, capsy
     act("add-consul-cpu", ["factor=3"])
     assert run.agent.caps["id-core"] == pytest.approx(0.9)
     act()
-    assert "the kernel allows 0.9 cores instead of 0.3" in capsys.readouterr().out
+    assert "the kernel allows 0.9 cores instead of 0.3" in " ".join(capsys.readouterr().out.split())
     with pytest.raises(Refused, match="already in place"):
         act("add-consul-cpu")
     act("add-consul-cpu", release=True)
