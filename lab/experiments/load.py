@@ -1,6 +1,7 @@
 """Loads an experiment by name, by path or from standard input. Errors name the line, the field and the allowed values."""
 
 import difflib
+import os
 import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -12,6 +13,7 @@ from typing import Any
 from pydantic import ValidationError
 from ruamel.yaml.comments import CommentedMap, CommentedSeq
 
+from lab.core import paths
 from lab.core.errors import Refused
 from lab.core.paths import expand_user
 from lab.experiments.coerce import coerce_to_field_types
@@ -20,7 +22,6 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain_errors
 from lab.experiments.fields import Location, allowed_values_at, is_text_field
 from lab.experiments.links import LINK_MODULES
-from lab.experiments.shipper_files import locate_shipper_files
 from lab.experiments.yaml_source import (
     FILE_BYTES_MAX,
     PARSER_ERRORS,
@@ -263,3 +264,30 @@ def _require_child(branch: Any, key: int | str, override: str) -> Any:
 
 def _allowed_values_hint(keys: Location) -> str:
     return f"; allowed: {words}" if (words := allowed_values_at(keys)) else ""
+
+
+def locate_shipper_files(workload: dict[str, Any], folder: Path, overridden: Sequence[Location]) -> None:
+    """Replace each path in the workload by that of the file next to the experiment, if there is one.
+
+    Args:
+        workload: the fields as written; they may have any type.
+        folder: the folder of the experiment file.
+        overridden: the fields of the workload that come from `--set`. Their paths start in the current folder.
+    """
+
+    def located(path: object, *keys: str | int) -> object:
+        if not isinstance(path, str) or not path or any(keys[: len(field)] == field for field in overridden):
+            return path
+        return str(folder / path) if folder != Path() and os.path.exists(folder / path) else path  # noqa: PTH110  # It never raises.
+
+    config = workload.get("shipper_config")
+    if isinstance(config, str) and not os.path.exists(paths.resolve_in_project(config)):  # noqa: PTH110
+        workload["shipper_config"] = located(config, "shipper_config")
+    deployment = workload.get("deployment")
+    if isinstance(deployment, str):
+        workload["deployment"] = located(deployment, "deployment")
+    elif isinstance(deployment, dict):
+        if "path" in deployment:
+            deployment["path"] = located(deployment["path"], "deployment", "path")
+        if isinstance(files := deployment.get("values"), list):
+            deployment["values"] = [located(file, "deployment", "values", number) for number, file in enumerate(files)]

@@ -1,14 +1,21 @@
-"""Computes digests of everything that a study's runs depend on, so that the study can notice an edit."""
+"""Computes digests of everything that a study's runs depend on, so that the study can notice an edit.
 
+A YAML or Python file is first reduced to what affects a run, so that its comments and layout do not change its digest.
+"""
+
+import ast
+import functools
 import json
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
+
+from ruamel.yaml import YAML
+from ruamel.yaml.error import YAMLError
 
 from lab.core import paths
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
 from lab.experiments.inputs import digest, user_file_digests
-from lab.studies.comments import read_without_comments
 
 PROJECT_FOLDERS = ("manifests", "loadtests")
 """Every run on containers reads these folders of the project."""
@@ -67,3 +74,35 @@ def _project_digests() -> dict[str, str]:
     root = paths.project()
     files = sorted(file for folder in PROJECT_FOLDERS for file in (root / folder).rglob("[!.]*") if file.is_file())
     return {file.relative_to(root).as_posix(): digest([read_without_comments(file)]) for file in files if "__pycache__" not in file.parts}
+
+
+def read_without_comments(file: Path) -> bytes:
+    """Return the content of a file without comments, docstrings and layout. Other formats and invalid files stay as they are."""
+    return _without_comments(file.read_bytes(), file.suffix)
+
+
+@functools.cache
+def _without_comments(content: bytes, suffix: str) -> bytes:
+    try:
+        if suffix == ".py":
+            return ascii(_syntax_tree(ast.parse(content))).encode()
+        if suffix in {".yaml", ".yml"}:
+            return ascii(_yaml_events(content)).encode()
+    except (SyntaxError, ValueError, YAMLError):  # The program that runs the file reports the error.
+        return content
+    return content
+
+
+def _yaml_events(content: bytes) -> list[object]:
+    """Return what the parser finds. Unlike loading, this expands no alias and accepts every tag."""
+    events = YAML(typ="safe", pure=True).parse(content)
+    return [[type(event).__name__, *(getattr(event, name, None) for name in ("anchor", "tag", "implicit", "value"))] for event in events]
+
+
+def _syntax_tree(node: object) -> object:
+    """Return a syntax tree as lists. Empty fields are left out, because each version of Python adds some."""
+    if isinstance(node, list):
+        return [_syntax_tree(child) for child in node if not (isinstance(child, ast.Expr) and isinstance(child.value, ast.Constant))]
+    if isinstance(node, ast.AST):
+        return [type(node).__name__, {name: _syntax_tree(value) for name, value in ast.iter_fields(node) if value not in (None, [])}]
+    return node

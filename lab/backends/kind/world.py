@@ -1,15 +1,17 @@
 """Sets up the system under test of a run on kind: its clusters, CPU limits, probes and load."""
 
+import platform
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
 from lab.backends import observation, time_lapse
-from lab.backends.kind import prepare, program_versions
+from lab.backends.kind import prepare
 from lab.backends.shipper_input import deployment_facts
 from lab.checkers import trust
 from lab.checkers.links import nodes_not_ready
@@ -19,15 +21,19 @@ from lab.clusters.kind.group import ClusterGroup
 from lab.core.errors import Refused
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
-from lab.images import shippers
+from lab.experiments.vault import DEFAULT_STORAGE
+from lab.images import shippers, versions
+from lab.images.linked import linked_modules_of_image
+from lab.images.table import image_of_part
 from lab.live.console import LabConsole
 from lab.logs.deployment import Deployment
+from lab.logs.table import OWN_SHIPPER
 from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import group_probes, group_watches
-from lab.probes.consul_cpu import consul_cpu_probe
-from lab.probes.idle_cpu import idle_cpu_probe
+from lab.probes.consul import consul_cpu_probe
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
+from lab.probes.nodes import idle_cpu_probe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.sizing import check, corrections, fit
 from lab.sizing.caps import CpuCaps, DoesNotFit
@@ -36,6 +42,8 @@ from lab.sizing.loop import SizingLoop
 from lab.sizing.measure import Wait
 from lab.sizing.record import Sizing
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
+
+PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
 
 
 class KindWorld:
@@ -192,7 +200,7 @@ class KindWorld:
         ahead = self.cluster.clock.utc() - SystemClock().utc()
         return {
             "host": {**_host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
-            "versions": program_versions.versions_of_run(experiment, runtime.display_name),
+            "versions": versions_of_run(experiment, runtime.display_name),
             "settings": settings,
             **({"deployment": deployment_facts(self._deployment)} if self._deployment else {}),
             "real_time_differences": time_lapse.real_time_differences(experiment, self._deployment),
@@ -238,4 +246,25 @@ def _host_facts(engine_info: Mapping[str, Any]) -> dict[str, Any]:
         "kernel": engine_info["KernelVersion"],
         "machine": engine_info["Architecture"],
         "cgroup": f"v{engine_info['CgroupVersion']}",
+    }
+
+
+def versions_of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
+    """Return the version of each program in a run of `experiment` with this container runtime."""
+    consul = experiment.consul.version
+    shippers = experiment.workload.shippers
+    return {
+        "python": platform.python_version(),
+        "Kubernetes": versions.KUBERNETES,
+        "Consul": consul,
+        "linked into Consul": linked_modules_of_image(image_of_part(versions.CONSUL_RECIPES[consul]).tag),
+        "Kafka": versions.KAFKA,
+        "Vault": versions.VAULT if experiment.vault.storage == DEFAULT_STORAGE else versions.VAULT_RAFT,
+        "HAProxy": versions.HAPROXY,
+        "consul-template": versions.CONSUL_TEMPLATE,
+        "kind": versions.KIND,
+        **{name: version(name) for name in PACKAGES},
+        "runtime of the app nodes": runtime,
+        **({"rsyslog": versions.RSYSLOG} if any("rsyslog" in shipper.image for shipper in shippers) else {}),
+        **{shipper.name: shipper.image for shipper in shippers if shipper.image and (shipper.config or shipper.name == OWN_SHIPPER)},
     }

@@ -1,4 +1,4 @@
-"""Compares two runs, as text tables and as a page with both runs in each chart."""
+"""Compares two runs, on one screen, as text tables, and as a page with both runs in each chart."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -6,11 +6,13 @@ from typing import Any, NamedTuple
 
 from lab.checkers.requests import PHASES
 from lab.checkers.result import LinkResult
+from lab.core import screen
 from lab.core.formatting import number
 from lab.history.event_fields import COUNT_FIELDS
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
 from lab.report.diff.sides import AlignedRun, common_axis, overlay_charts
 from lab.report.run import chain
+from lab.report.run.outcome import headline
 from lab.report.run.page import settings_by_group
 from lab.report.run.sentence import summarize_run
 from lab.report.template import render_template
@@ -28,6 +30,9 @@ _DUPLICATE_SETTINGS_PREFIX = "settings.workload."
 
 CELL_CHARACTERS_MAX = 44
 """A text cell is cut at this many characters, so that the table fits 140 columns. The page has the full text."""
+TABLES_SHOWN = ("Limits", "Links: when they fired", "Figures of the cascade")
+SETTINGS_SHOWN_MAX = 6
+CELL_COLUMNS_MAX = 22
 
 
 class DiffRow(NamedTuple):
@@ -185,3 +190,21 @@ def _link_timeline_bars(sides: Sequence[AlignedRun], link: int, time: chain.Time
                 "text": text,
                 **time.period_geometry(at_s, until_s),
             }
+
+
+def screen_lines(first: AlignedRun, second: AlignedRun, room: int, columns: int = screen.COLUMNS) -> list[str]:
+    """Return at most `room` lines."""
+    sides = [f"{run.label}: {run.name}, aligned on {run.aligned_on}\n  {headline(run.verdict)}" for run in (first, second)]
+    opening, caveat = screen.wrap("\n".join(sides), 2, columns), screen.wrap(SINGLE_RUN_CAVEAT, 0, columns)
+    rows: list[tuple[str, ...]] = []
+    settings: list[tuple[str, ...]] = []
+    for table in build_diff_tables(first, second):
+        cells = [(row.what, *(screen.shorten(cell, CELL_COLUMNS_MAX) for cell in row[1:])) for row in table.rows]
+        if table.title in TABLES_SHOWN:
+            rows += [(), (table.title, "A", "B", table.change), *cells]
+        elif changed := [(what.removeprefix("experiment."), *rest) for what, *rest in cells if what.startswith("experiment.")]:
+            changed.sort(key=lambda row: row[0].startswith("expected."))
+            more = [(f"and {len(changed) - SETTINGS_SHOWN_MAX} more",)] if len(changed) > SETTINGS_SHOWN_MAX else []
+            settings = [(), (table.title, "A", "B"), *changed[:SETTINGS_SHOWN_MAX], *more]
+    body = screen.table([*rows, *settings], "  ", columns)
+    return [*opening, *screen.first_lines(body, room - len(opening) - len(caveat) - 1), "", *caveat]

@@ -1,7 +1,9 @@
 """Reads the folder of `lab shipper fix`, and puts the original deployment beside the patched one."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Literal
 
 from pydantic import ValidationError
 
@@ -14,6 +16,8 @@ from lab.shippers.scorecard.history import read_shipper_test
 from lab.shippers.scorecard.judge import ShipperVerdict, judge_shipper_test
 
 _NEXT_STEP = "restore the file, or run lab shipper fix again"
+LineKind = Literal["file", "hunk", "added", "removed", "context"]
+_KINDS: dict[str, LineKind] = {"@": "hunk", "+": "added", "-": "removed", " ": "context", "": "context", "\\": "context"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,3 +91,12 @@ def _read_sides(folder: Path, result: FixResult, subfolder: str) -> tuple[Shippe
     if missing := [name for name in names.values() if name not in verdicts]:
         raise Refused(f"read {folder / RESULT_FILE}", f"its test {subfolder} has no shipper {missing[0]}", _NEXT_STEP)
     return test, tuple(verdicts[name].model_copy(update={"name": side}) for side, name in names.items())
+
+
+def diff_lines(diff: str) -> Iterator[tuple[LineKind, str]]:
+    """Yield each line without its line end. A removed line can begin like a file's header, so a header must precede a hunk."""
+    lines = [line.removesuffix("\r") for line in diff.removesuffix("\n").split("\n")]
+    starts = [line[:4] for line in lines]
+    headers = {place + step for place in range(len(lines)) if starts[place : place + 3] == ["--- ", "+++ ", "@@ -"] for step in (0, 1)}
+    for place, line in enumerate(lines):
+        yield "file" if place in headers else _KINDS.get(line[:1], "file"), line

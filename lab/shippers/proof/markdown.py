@@ -1,8 +1,7 @@
 """Writes the Markdown summary of `lab shipper fix`, for the pull request with the patch."""
 
 from lab.shippers.proof import wording
-from lab.shippers.proof.comparison import Comparison
-from lab.shippers.proof.diff import diff_lines
+from lab.shippers.proof.comparison import Comparison, diff_lines
 from lab.shippers.scorecard.markdown import code_block, cost_rows, escape, scenario_rows, with_code
 
 

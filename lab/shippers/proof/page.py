@@ -7,8 +7,7 @@ from urllib.parse import quote
 from lab.report.template import render_template
 from lab.shippers.fixes.results import EXIT_CODES
 from lab.shippers.proof import wording
-from lab.shippers.proof.comparison import Comparison
-from lab.shippers.proof.diff import diff_lines
+from lab.shippers.proof.comparison import Comparison, diff_lines
 from lab.shippers.scorecard.page import scorecard_rows
 from lab.shippers.scorecard.wording import COST_TITLES
 

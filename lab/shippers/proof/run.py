@@ -1,5 +1,6 @@
 """Runs `lab shipper fix`: it tests versions of a deployment with and without each fix, and stores the patch that they prove."""
 
+import json
 import shlex
 import shutil
 from collections.abc import Sequence
@@ -10,12 +11,14 @@ from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.core.formatting import pluralize
 from lab.live.console import LabConsole
+from lab.logs.deployment import Deployment, ShipperInput
+from lab.logs.inputs.detect import is_plain_chart
+from lab.logs.inputs.manifests import shown_path
 from lab.runner.folder import run_folder
 from lab.shippers.fixes.edits import Fix, longest_outage, untested_of
 from lab.shippers.fixes.patches.patch import Patch, write_patch
 from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult, TriedFix
 from lab.shippers.planning.plan import PlannedTest
-from lab.shippers.proof.edge_command import edge_command
 from lab.shippers.proof.pairs import (
     ORIGINAL,
     Evidence,
@@ -35,6 +38,8 @@ from lab.shippers.scorecard.stored import judge_folder
 FOLDER_NAME = "shipper-fix"
 FIRST_TEST, SECOND_TEST, BUSY_TEST = "test-1", "test-2", "test-busy"
 _WITH_PATCH = ("fixed", "partly fixed")
+_OWN_OPTIONS = {"path", "values", "version", "set_values", "destination"}
+"""The other fields of an input have no option in `lab edge`. The values of `--set` are never stored, since they can be secrets."""
 
 
 def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
@@ -163,3 +168,22 @@ def _write(patch: Patch, console: LabConsole) -> bool:
         console.error(error)
         return False
     return True
+
+
+def edge_command(source: ShipperInput, deployment: Deployment, patch: Patch) -> str:
+    """Return the command for the input once the patch is applied.
+
+    The cascade has only Kafka. A deployment with other outputs therefore gets the command for its program's hardened stock config.
+    """
+    if not deployment.topics:
+        return f"lab edge cascade --shipper {deployment.program}-lossless-daemonset"
+    new_files = [file.path for file in patch.files if file.old is None]
+    if folder := next((path.parent for path in new_files if path.name == "kustomization.yaml"), None):
+        source = source.model_copy(update={"path": shown_path(folder), "values": [], "version": "", "release": ""})
+    elif is_plain_chart(source):
+        source = source.model_copy(update={"values": [*source.values, *map(shown_path, new_files)]})
+    words = ["lab", "edge", "cascade", "--shipper", source.path, *(word for file in source.values for word in ("-f", file))]
+    words += ["--version", source.version] if source.version else []
+    for name, value in source.model_dump(exclude=_OWN_OPTIONS, exclude_defaults=True).items():
+        words += ["--set", f"workload.deployment.{name}={json.dumps(value)}"]
+    return deployment.redact(shlex.join(words))

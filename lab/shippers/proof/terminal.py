@@ -5,8 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from lab.core import screen
 from lab.core.formatting import pluralize
 from lab.shippers.proof import wording
-from lab.shippers.proof.comparison import Comparison
-from lab.shippers.proof.diff import diff_lines
+from lab.shippers.proof.comparison import Comparison, diff_lines
 from lab.shippers.scorecard.judge import OUTCOMES_WORST_FIRST, ScenarioVerdict, ShipperVerdict
 from lab.shippers.scorecard.terminal import STYLES, StyledLine, cost_lines
 from lab.shippers.scorecard.wording import short_result

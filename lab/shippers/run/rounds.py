@@ -225,7 +225,7 @@ class Rounds:
         """Return the counts as they stand. For a config with a sampler, the control shows how much it leaves out."""
         for run in runs:
             if CONTROL.name in (run.scenario.name, run.scenario.copy_of):
-                self._baselines = run.baselines()
+                self._baselines = run.sampled_out_by_output()
         return {run: run.count(self._baselines) for run in runs}
 
     def _wait_for(self, condition: Callable[[], bool], timeout_s: float) -> bool:

@@ -198,7 +198,7 @@ class ScenarioRun:
         extension_s = max(WAIT_EXTENSION_S, 0.0 if self.scenario.frozen else self.scenario.outage_s)
         return self.context.clock.now_s() - self._wait_began_s >= max(wait.at_most_s for wait in self.waits.values()) + extension_s
 
-    def baselines(self) -> Baselines:
+    def sampled_out_by_output(self) -> Baselines:
         """Return what the samplers have left out in this scenario."""
         return {(name, output): lines.baseline() for name, own in self.counts.items() for output, lines in own.items()}
 

@@ -6,7 +6,7 @@ import pytest
 from probe_fakes import answers, sampled
 
 from lab.agent import machine
-from lab.probes.idle_cpu import idle_cpu_probe
+from lab.probes.nodes import idle_cpu_probe
 from lab.probes.polling import FIRST_READING
 from tests.support.fakes import silent
 

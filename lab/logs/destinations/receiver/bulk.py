@@ -36,28 +36,30 @@ class BulkApi:
         self._output = output
         self._turns: defaultdict[str, Iterator[bool]] = defaultdict(lambda: itertools.cycle((True, False)))
 
-    def take(self, request: Request, *, withhold: bool = False) -> Answer:
-        """Answer a request. With `withhold`, every second item from the node fails with 429 and is not stored."""
+    def answer(self, request: Request, *, reject_every_second: bool = False) -> Answer:
+        """Answer a request. With `reject_every_second`, every second item from the node fails with 429 and is not stored."""
         parts = [unquote(part) for part in request.path.split("/") if part]
         if request.method in ("POST", "PUT") and parts[-1:] == ["_bulk"]:
             items = list(_parse_bulk(request.body, parts[0] if parts[1:] else ""))
-            results, rejected = self._write(items, request.node, withhold=withhold)
+            results, rejected = self._write(items, request.node, reject_every_second=reject_every_second)
             errors = any("error" in result for item in results for result in item.values())
             body = to_json({"took": 1, "errors": errors, "items": results})
             return Answer(200, body, rejected=rejected, error=_first_error(items, results) if errors else "")
         if request.method in ("POST", "PUT") and _is_document_path(parts):
             parameters = dict(zip(_KEPT_PARAMETERS, parts[::2], strict=False))
             item = Item("create" if parts[1] == "_create" else "index", parameters, request.body.replace(b"\n", b" "))
-            results, rejected = self._write([item], request.node, withhold=withhold)
+            results, rejected = self._write([item], request.node, reject_every_second=reject_every_second)
             return Answer(results[0][item.action]["status"], to_json(results[0][item.action]), rejected=rejected)
         return Answer(200, to_json(_SETUP_ANSWERS.get("".join(parts[:1]), {"acknowledged": True})))
 
-    def _write(self, items: list[Item], node: str, *, withhold: bool) -> tuple[list[dict[str, Any]], Counter[str]]:
+    def _write(self, items: list[Item], node: str, *, reject_every_second: bool) -> tuple[list[dict[str, Any]], Counter[str]]:
         """Return the result of each item, and the number of rejected items by reason."""
         if not items:
             raise BadRequest("the request has no items")
         marker = REJECTED_TEXT.encode()
-        failures = [_WITHHELD if withhold and next(self._turns[node]) else _REJECTED if marker in item.source else None for item in items]
+        failures = [
+            _WITHHELD if reject_every_second and next(self._turns[node]) else _REJECTED if marker in item.source else None for item in items
+        ]
         stored = self._opensearch.write(self._output, [item for item, failure in zip(items, failures, strict=True) if not failure])
         errors = (str(result["error"]) for item in stored for result in item.values() if "error" in result)
         rejected = Counter({"bulk-items": failures.count(_WITHHELD), "rejected-line": failures.count(_REJECTED)})

@@ -41,7 +41,7 @@ class Loki:
         self._newest_ns: dict[_Labels, int] = {}
         self._entry_hashes: set[int] = set()
 
-    def take(self, request: Request) -> Answer:
+    def answer(self, request: Request) -> Answer:
         """Answer a request. As in Loki, the valid entries of a push are kept even if others make it fail."""
         if request.method in ("GET", "HEAD"):
             return _text_answer(200, "ready")

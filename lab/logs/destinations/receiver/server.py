@@ -99,9 +99,9 @@ class Receiver:
         if fault == TOO_LARGE:
             return apis.reject_grpc_message(request)
         if output in self._bulk:
-            return self._bulk[output].take(request, withhold=fault == "bulk-items")
+            return self._bulk[output].answer(request, reject_every_second=fault == "bulk-items")
         if output in self._loki:
-            return self._loki[output].take(request)
+            return self._loki[output].answer(request)
         return {"splunk": apis.take_splunk, "json": apis.take_json}.get(self._settings.kinds[output], apis.take_otlp)(request)
 
     def answer_lab(self, path: str) -> Answer:

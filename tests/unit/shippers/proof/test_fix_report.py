@@ -14,7 +14,7 @@ from lab.core.errors import Refused
 from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
 from lab.shippers.fixes.edits import CHOICES
-from lab.shippers.proof.diff import diff_lines
+from lab.shippers.proof.comparison import diff_lines
 from lab.shippers.proof.return_cost import LINE_BYTES, ReturnCost, measure_return
 from lab.shippers.results import Cost, LinesSample, Mark, ScenarioResult
 from lab.shippers.scorecard.markdown import with_code

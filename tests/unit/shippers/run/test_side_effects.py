@@ -106,7 +106,7 @@ def test_server_rejects_only_the_marked_line_and_the_count_excuses_it():
         return [{"index": {"status": 201}} for _ in items]
 
     body = "".join(f'{{"index": {{}}}}\n{line}' for line in lines).encode()
-    answer = BulkApi(Mock(write=write), 0).take(Request("POST", "/logs/_bulk", body, "application/json"))
+    answer = BulkApi(Mock(write=write), 0).answer(Request("POST", "/logs/_bulk", body, "application/json"))
     assert [item["index"]["status"] for item in json.loads(answer.body)["items"]] == [201, 400, 201]
     count = ScenarioCount(arrivals, ["app"], rejected={2})
     count.update({"app": 3}, 0)
