@@ -10,7 +10,9 @@ LINES = 40
 COMMAND_COLUMNS = 48
 """The purposes of suggested commands are aligned after this many columns."""
 
-_TRAILING_COMMAND = re.compile(r"(?:^|(?<=[:;,] ))(?:lab|make|git|helm|kubectl|docker|sudo|cp|rm|pip|uv|export|systemctl) (?!.*[;,.] ).*$")
+_PROGRAMS = "lab make git helm helmfile kustomize kubectl kind docker sudo systemctl apt-get pip uv export unset cp rm less iconv expand ss"
+_TRAILING_COMMAND = re.compile(rf"(?:^|(?<=[:;,] ))(?:{_PROGRAMS.replace(' ', '|')})(?!.*(?:[;,.] | the | an? )) .*$")
+"""This matches a command that ends a line. Punctuation or an article shows that the words are a sentence instead."""
 _QUOTED_OR_PLAIN_WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\S)+""")
 
 

@@ -39,7 +39,10 @@ def overview_lines(card: Scorecard, room: int, columns: int = screen.COLUMNS) ->
 
 def next_steps(plan: Plan, card: Scorecard, folder: Path, *, verbose: bool) -> list[tuple[str, str]]:
     """Return the commands to go on with. Only `verbose` has a patch for an input file that the current folder does not have."""
-    steps = [(command, f"make and prove a patch for {name}") for name, command in wording.fix_commands(plan, card, folder).items()]
+    names: dict[str, list[str]] = {}
+    for name, command in wording.fix_commands(plan, card, folder).items():
+        names.setdefault(command, []).append(name)
+    steps = [(command, f"make and prove a patch for {' or '.join(shippers)}") for command, shippers in names.items()]
     if not verbose:
         steps = [step for step in steps if not _names_missing_file(step[0])][:FIX_COMMANDS_MAX]
     return [*steps, (f"lab report {wording.shell_path(folder)} --open", "read the counts, the advice and the charts")]

@@ -28,6 +28,7 @@ def test_a_command_at_the_end_of_a_line_can_be_pasted():
 
 def test_a_sentence_that_starts_with_a_command_gets_no_backslash():
     assert "\\" not in "".join(screen.wrap("lab status shows what is left, and then lab down removes it", columns=30))
+    assert "\\" not in "".join(screen.wrap("try: make the folder of this run writable for everyone", columns=30))
 
 
 def test_a_wide_table_wraps_its_widest_cells():
