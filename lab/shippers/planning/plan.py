@@ -147,14 +147,14 @@ def plan_shipper_test(request: ShipperRequest, console: LabConsole, *, dry_run: 
         console.line(*test.lines(console, LINES - _ERROR_LINES))
         raise
     images = [Row("Unchecked" if line.startswith("Unchecked") else "Image", line[LABEL_WIDTH:]) for line in lines]
-    ending = _next_command(test, console.columns) if dry_run else []
+    ending = next_command(test, console.columns) if dry_run else []
     console.line(*test.lines(console, LINES - _STEP_LINES - len(ending), images), *ending)
     return replace(test, deployments=deployments)
 
 
-def _next_command(test: PlannedTest, columns: int) -> list[str]:
+def next_command(test: PlannedTest, columns: int) -> list[str]:
     """Return the lines with the command that runs the test. It is not repeated if it has hidden values or reads standard input."""
-    command = test.request.command()
+    command = test.command or test.request.command()
     for deployment in test.deployments:
         command = deployment.redact(command)
     options = " ".join(dict.fromkeys(option for one in test.deployments for option in one.needed_options))

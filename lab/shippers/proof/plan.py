@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from lab.backends import shipper_input
-from lab.core import screen
 from lab.core.errors import Refused
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import LabConsole
@@ -22,7 +21,7 @@ from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.patch import Patch, make_patch
 from lab.shippers.fixes.rules.table import find_fixes
 from lab.shippers.fixes.versions import version_note
-from lab.shippers.planning.plan import PlannedTest, plan_deployments
+from lab.shippers.planning.plan import PlannedTest, next_command, plan_deployments
 from lab.shippers.planning.scenario_selection import ScenarioSelection, select_scenarios
 from lab.shippers.proof.pairs import COMPARED_SCENARIO, ORIGINAL, Versions, first_versions
 from lab.shippers.proof.request import FixRequest
@@ -150,6 +149,7 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     console.text(*lines, hang=13)
     if dry_run:
         _print_unproven(plan, patch, console)
+        console.line(*next_command(replace(test, command=plan.command), console.columns) if patch else ())
     return plan
 
 
@@ -178,7 +178,6 @@ def _print_unproven(plan: FixPlan, patch: Patch | None, console: LabConsole) -> 
         console.text("", "Untested edits, which are not in the patch:", *(f"  {plan.original.redact(edit)}" for edit in untested))
     console.text("", *filter(None, [plan.version_note(plan.candidates)]))
     console.text("This patch is unproven. The tests keep only the fixes that prevent a loss and do no harm.")
-    console.line("Next:", *screen.wrap_command(plan.command, "  ", console.columns))
 
 
 def _describe(fix: Fix, request: FixRequest) -> str:
