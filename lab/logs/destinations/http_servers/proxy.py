@@ -20,9 +20,10 @@ from lab.logs.destinations.receiver.server import (
 CONFIG_FILE, FAULTS_MAP = "haproxy.cfg", "faults.map"
 
 # The proxy never repeats a request and outwaits every scenario, so that all retries and time-outs are the shipper's own.
+# Each Fluent Bit can keep over 100 idle connections, and one that the proxy has not accepted hangs. Requests therefore queue instead.
 _COMMON = """\
 global
-  maxconn 1000
+  maxconn 8000
   no strict-limits
   nbthread 1
   stats socket ipv4@{loopback}:{admin} level admin
@@ -30,13 +31,14 @@ defaults
   mode http
   retries 0
   timeout connect 1m
+  timeout queue 1h
   timeout client 1h
   timeout server 1h
 frontend health
   bind {address}:{health}
   http-request return status 200 content-type application/json string {{}}
 backend receiver
-  server receiver {loopback}:{receiver}
+  server receiver {loopback}:{receiver} maxconn 64
 """
 
 
