@@ -40,5 +40,5 @@ def _rows(comparison: Comparison, reports: Mapping[str, str]) -> list[dict[str, 
         own = [[verdicts[one.name] for one in test.plan.scenarios] for verdicts in by_name]
         sides = [side.model_copy(update={"scenarios": verdicts}) for side, verdicts in zip(comparison.sides, own, strict=True)]
         for row in scorecard_rows(test, sides, charts_page=reports[name]):
-            rows.setdefault(row["scenario"].name, row)
+            rows[row["scenario"].name] = row
     return list(rows.values())

@@ -91,13 +91,12 @@ def _is_worse(new: ScenarioVerdict, old: ScenarioVerdict) -> bool:
 
 
 def with_busy_node(verdict: ShipperVerdict, busy: ShipperVerdict) -> ShipperVerdict:
-    """Return a version's verdict with the scenarios that only its test on a busy node has, and with the higher cost of the two tests."""
-    known = {one.scenario for one in verdict.scenarios}
-    added = [one for one in busy.scenarios if one.scenario not in known]
+    """Return a version's verdict with the scenarios of its last test in place of earlier results, and with the higher cost."""
+    scenarios = list({one.scenario: one for one in (*verdict.scenarios, *busy.scenarios)}.values())
     peaks = {one.name: one for one in busy.cost if one.value is not None}
     cost = [peak if (peak := peaks.get(one.name)) and (peak.value or 0) > (one.value or 0) else one for one in verdict.cost]
-    outcomes = [verdict.outcome, *(one.outcome for one in added), *(one.outcome for one in cost if one.outcome != "passed")]
-    return verdict.model_copy(update={"scenarios": [*verdict.scenarios, *added], "cost": cost, "outcome": worst_outcome(outcomes)})
+    outcomes = [*(one.outcome for one in scenarios), *(one.outcome for one in cost if one.outcome != "passed")]
+    return verdict.model_copy(update={"scenarios": scenarios, "cost": cost, "outcome": worst_outcome(outcomes)})
 
 
 def judge_patch(patched: ShipperVerdict, original: ShipperVerdict) -> tuple[FixOutcome, str]:

@@ -1,11 +1,12 @@
 """Finds the fixes that `lab shipper fix` will try, and checks that they can be written. This needs no cluster."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
 from lab.backends import shipper_input
 from lab.core.errors import Refused
+from lab.core.screen import shorten
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import LabConsole
 from lab.logs.deployment import Deployment
@@ -96,9 +97,10 @@ class FixPlan:
             raise Refused(f"patch {self.draft.label}", "it has changed since the tests began", "run the command again")
         return make_patch(source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl)
 
-    def busy_test_of(self, name: str, fixes: frozenset[str]) -> PlannedTest:
-        """Return the test in which the original and the version with these fixes meet a busy node."""
-        selection = replace(self.selection, scenarios=[replace(BUSY_NODE, decided_by=name)], named=())
+    def busy_test_of(self, name: str, fixes: frozenset[str], repeated: Collection[str]) -> PlannedTest:
+        """Return the test in which the original and the version with these fixes meet a busy node, and repeat these scenarios."""
+        again = [one for one in self.selection.scenarios if one.name in repeated]
+        selection = replace(self.selection, scenarios=[*again, replace(BUSY_NODE, decided_by=name)], named=())
         return replace(self, selection=selection).test_of({ORIGINAL: frozenset(), name: fixes})
 
     def test_of(self, versions: Versions) -> PlannedTest:
@@ -138,7 +140,8 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     wanted = wanted if failed is None else wanted & failed
     fixes = [fix for fix in found if wanted & set(fix.scenarios)]
     console.line(*test.lines(console, PLAN_LINES))
-    console.text(*(original.redact(_describe(fix, request)) for fix in fixes), hang=13)
+    described = [original.redact(_describe(fix, request)) for fix in fixes]
+    console.text(*(described if console.verbose else (shorten(text, console.columns) for text in described)), hang=13)
     (original,), lines = shipper_input.with_checked_images([original], dry_run=dry_run)
     plan = FixPlan(request, draft, original, fixes, selection, stored_name, helm, kubectl)
     patch = plan.patch(plan.candidates) if plan.candidates else None

@@ -69,7 +69,9 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     # The patch must itself have run beside the original. A fix can also look needless because another one has the same effect.
     has_unproven = original.outcome in ("failed", "unknown") and len(plan.candidates) - len(evidence.proven()) > 1
     is_doubtful = bool(unexplained) or judge_patch(first, original)[0] == "unknown"
-    if (is_doubtful or has_unproven) and len(second := second_versions(plan.candidates, evidence)) > 1:
+    # If the patch has run, the last test can repeat its doubtful scenarios beside the busy node.
+    repeated = [*unexplained, *uncertain] if is_doubtful and plan.has_busy_test and not has_unproven and first is not original else []
+    if (is_doubtful or has_unproven) and not repeated and len(second := second_versions(plan.candidates, evidence)) > 1:
         console.line("", "The first test has not proven a patch, so a second one runs the fixes that helped.")
         test, versions = SECOND_TEST, second
         card = _run_test(plan.test_of(versions), folder / test, console)
@@ -77,9 +79,9 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     best = best_version(card, versions, evidence)
     sides, tried = _sides(card, ORIGINAL, best), _tried(plan, versions[best], evidence)
     result = _result(plan, test, sides, tried)
-    if result.outcome in _WITH_PATCH and plan.has_busy_test:
+    if repeated or (result.outcome in _WITH_PATCH and plan.has_busy_test):
         console.line("", "The patch has prevented losses. A last test checks that it does not hang a busy node.")
-        busy = _run_test(plan.busy_test_of(best, versions[best]), folder / BUSY_TEST, console)
+        busy = _run_test(plan.busy_test_of(best, versions[best], repeated), folder / BUSY_TEST, console)
         sides = tuple(map(with_busy_node, sides, _sides(busy, ORIGINAL, best)))
         result = _result(plan, test, sides, tried).model_copy(update={"busy_test": BUSY_TEST})
     if result.outcome not in _WITH_PATCH:

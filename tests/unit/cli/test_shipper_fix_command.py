@@ -239,6 +239,20 @@ def test_lines_with_a_changed_type_count_only_if_retries_lose_more_of_them(lab, 
     assert (answer.code, "field-changes-type" in answer.text) == (code, True), answer.text
 
 
+@pytest.mark.parametrize(("tests_with_the_loss", "code"), [(1, 0), (2, 6)])
+def test_the_last_test_repeats_a_new_loss_that_no_single_fix_explains(lab, made_up, tests_with_the_loss, code):
+    settings = {**SETTINGS, "backlog": "filesystem", "rolling-update": "read_from_head", "oversized-line": "message.max.bytes"}
+
+    def lost(scenario, config):
+        is_new = all(setting in config for setting in settings.values()) and len(made_up.tests) <= tests_with_the_loss
+        return int(is_new) if scenario == "long-lines" else 300 * (settings.get(scenario, "") not in config)
+
+    made_up.lost = lost
+    answer = lab("shipper", "fix", "team.conf", "--out", "out")
+    assert (answer.code, len(made_up.tests), scenario_names(made_up.tests[1])) == (code, 2, {"long-lines", "busy-node"}), answer.text
+    assert ("long-lines was worse with these fixes" in " ".join(result()["notes"])) == (code == 0)
+
+
 def test_quick_fix_says_that_it_has_left_out_the_busy_node(lab, made_up):
     assert lab("shipper", "fix", "team.conf", "--quick", *BOTH, "--out", "out").code == 0
     assert not any("busy-node" in scenario_names(test) for test in made_up.tests)
