@@ -43,11 +43,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     recovery = judge_recovery(history, links, requests, logs.lost if logs else None)
     taken = recovery.actions if recovery else []
     limited = limits.check_limits(history, times, requests)
-    decisive_doubts = (
-        [*time_lapse.unknown_reasons(history, times), *blast_radius.unknown_reasons(history, times), *actions.inconclusive_reasons(taken)]
-        if times
-        else []
-    )
+    decisive_doubts = [*_fault_doubts(history, times), *actions.inconclusive_reasons(taken)] if times else []
     backlog_doubts, backlog_failures = _backlog_reasons(links, expected) if has_kafka(history) else ([], [])
     doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *decisive_doubts, *backlog_doubts]
     broken = [*limits.broken_reasons(limited), *backlog_failures]
@@ -72,11 +68,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "expected": expected,
             "as_expected": sound and as_expected(answer, links, expected),
             "reasons": [*doubts, *broken, *actions.other_reasons(taken), *findings],
-            "warnings": [
-                *trust.collect_warnings(history, times, cost),
-                *time_lapse.real_time_warnings(history),
-                *(simulated_order_warnings(links) if header.get("world") == "simulated" else ()),
-            ],
+            "warnings": [*trust.collect_warnings(history, times, cost), *_model_warnings(history, links)],
             "links": links,
             "limits": limited,
             "metastable": _metastable_verdict(history, links),
@@ -141,6 +133,15 @@ def as_expected(answer: Answer, links: Sequence[LinkResult], expected: ExpectedV
 def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> bool:
     """Return whether the neighbour's verdict is as expected, or True if none was expected."""
     return expected.neighbour == "unasked" or (neighbour is not None and neighbour.condition == expected.neighbour)
+
+
+def _fault_doubts(history: History, times: RunTimes) -> list[str]:
+    return [*time_lapse.unknown_reasons(history, times), *blast_radius.unknown_reasons(history, times)]
+
+
+def _model_warnings(history: History, links: Sequence[LinkResult]) -> list[str]:
+    """Return how a time-lapse or a simulation differs from a run on containers in real time."""
+    return simulated_order_warnings(links) if history.header.get("world") == "simulated" else time_lapse.real_time_warnings(history)
 
 
 def _backlog_reasons(links: Sequence[LinkResult], expected: ExpectedVerdict) -> tuple[list[str], list[str]]:

@@ -10,6 +10,7 @@ from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_node
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between, steady_values
+from lab.checkers.trust import prepared_settings
 from lab.core.durations import PHASE_S_MAX
 from lab.core.formatting import long_duration
 from lab.history.history import History
@@ -74,8 +75,7 @@ def _problems(history: History, times: RunTimes) -> Iterator[str]:
 
 
 def _busy_nodes(history: History, times: RunTimes, return_s: float) -> Iterator[str]:
-    settings = next((event["settings"] for event in reversed(list(history.events_of("phase"))) if event.get("settings")), {})
-    cap_cores = (settings or history.header.get("settings", {})).get("caps", {}).get("app_cap_cores")
+    cap_cores = (prepared_settings(history) or history.header.get("settings", {})).get("caps", {}).get("app_cap_cores")
     for node in history.targets("sidecar_cpu_cores") if cap_cores else ():
         cores = history.samples("node_cpu_cores", node)
         usual, last = steady_values(cores, times), present_values(samples_between(cores, return_s - REST_WINDOW_S, return_s))

@@ -104,7 +104,7 @@ def _untrusted_node_loss_reasons(history: History) -> list[str]:
             f"{join_names(survivors)} stayed Ready although the fault was to take it down, so this run proves nothing: lengthen the fault"
         ]
     first = next((node for node in lost_s if node not in injected), None)
-    settings = _prepared_settings(history)
+    settings = prepared_settings(history)
     if first is None or "caps" not in settings or not (saturation := describe_saturation(history, settings, first, lost_s[first])):
         return []
     return [f"{SATURATED_REASON}: {saturation}; stop other work, or use fewer pods"]
@@ -112,7 +112,7 @@ def _untrusted_node_loss_reasons(history: History) -> list[str]:
 
 def _saturation_warnings(history: History, times: RunTimes) -> list[str]:
     """Warn of the nodes that were lost on a saturated machine, unless the verdict is unknown anyway."""
-    settings, injected = _prepared_settings(history), injected_nodes(history)
+    settings, injected = prepared_settings(history), injected_nodes(history)
     lost_s = first_loss_times_s(history, times)
     doubtful = [node for node, at_s in lost_s.items() if node not in injected and describe_saturation(history, settings, node, at_s)]
     if not doubtful or _untrusted_node_loss_reasons(history):
@@ -130,13 +130,13 @@ def explain_surviving_nodes(share: float) -> str:
 
 def why_not_starved(history: History) -> list[str]:
     """Return what the check before the fault says about nodes that should have been lost and were not."""
-    share = _prepared_settings(history).get("machine_check", {}).get("system_cpu_share", 0.0)
+    share = prepared_settings(history).get("machine_check", {}).get("system_cpu_share", 0.0)
     return [explain_surviving_nodes(share)] if share > SYSTEM_CPU_SHARE_MAX else []
 
 
 def _wrong_weight_reasons(history: History) -> list[str]:
     """Check the pods' CPU weight. Unless it is much larger than the kubelet's, a flood of logs starves the pods and not the node."""
-    weights = _prepared_settings(history).get("cpu_weights")
+    weights = prepared_settings(history).get("cpu_weights")
     if weights is None:
         return []
     ratio = weights[PODS] / weights[KUBELET]
@@ -165,7 +165,7 @@ def _no_effect_reasons(history: History) -> list[str]:
 
 def collect_warnings(history: History, times: RunTimes | None, cost: LabCost) -> list[str]:
     """Return the warnings, which do not affect the verdict."""
-    sizing = _prepared_settings(history).get("sizing", {})
+    sizing = prepared_settings(history).get("sizing", {})
     sentences: list[str] = []
     if times:
         sentences += [*headroom_warnings(sizing), *_saturation_warnings(history, times)]
@@ -188,7 +188,7 @@ def _describe_late_samples(cost: LabCost) -> str:
     return f"{100 * cost.late_share:.1f} % of the samples were late ({cost.samples_late} of {cost.samples})"
 
 
-def _prepared_settings(history: History) -> dict[str, Any]:
+def prepared_settings(history: History) -> dict[str, Any]:
     """Return the settings of the prepared system, which are empty if it was never prepared."""
     return next((dict(event["settings"]) for event in reversed(list(history.events_of("phase"))) if event.get("settings")), {})
 

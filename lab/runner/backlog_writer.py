@@ -1,7 +1,7 @@
 """Makes the pods write the backlog of a time-lapse while Kafka is paused, and counts what they wrote."""
 
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Any, Protocol
 
 from lab.core.cluster import Cluster
 from lab.core.protocols import LoadGenerator
@@ -48,7 +48,7 @@ class BacklogWriter:
             state: `pause` just before Kafka's pause, `write` just after it, `rest` when the writing is over, `end` before Kafka's return.
             origin_s: the end of the steady phase on the run clock.
         """
-        counted = {}
+        counted: dict[str, Any] = {}
         if state == "pause":
             self._lines_before = self._written_lines()
         elif state == "write":

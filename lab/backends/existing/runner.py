@@ -9,7 +9,6 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from kubernetes.utils import parse_quantity
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
@@ -22,6 +21,7 @@ from lab.core import paths
 from lab.core.errors import LabError
 from lab.core.progress import Progress
 from lab.core.protocols import LoadGenerator, Probe, Watch
+from lab.core.text import parse_size
 from lab.experiments.experiment import Experiment, Shape
 from lab.images import versions
 from lab.live.console import LabConsole
@@ -72,7 +72,7 @@ class ExistingWorld:
         if self._experiment.time_lapse:
             core = next(node for node in self._kube.nodes() if node["metadata"]["name"] == self.cluster.core)
             if allocatable := core["status"].get("allocatable", {}).get("ephemeral-storage"):
-                time_lapse.require_disk(self._experiment, float(parse_quantity(allocatable)))
+                time_lapse.require_disk(self._experiment, parse_size(allocatable) or 0)
 
     @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
     def reset(self, pods: int) -> None:

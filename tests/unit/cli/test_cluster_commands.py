@@ -57,6 +57,6 @@ def test_the_workload_that_is_calibrated_is_the_one_of_the_cascade(no_engine: Pa
     monkeypatch.setattr("lab.cli.calibrate_commands.stored_settings", lambda _: settings)
     monkeypatch.setattr("lab.sizing.corrections.forget_corrections", forget := Mock())
     assert "uses 0.100 cores" in lab("calibrate").text
-    measured, cascade = run.call_args.args[0], load_experiment("cascade")
+    measured, cascade = run.call_args.args[0], load_experiment("cascade", ["workload.backlog_s=0"])
     assert (measured.workload, measured.shape, measured.faults, forget.called) == (cascade.workload, cascade.shape, [], True)
     assert "workload.pods" not in measured.user_set

@@ -107,7 +107,7 @@ def start(monkeypatch, tmp_path):
 
     def start(machine, *settings, name="cascade", given=None):
         console = FakeProgress()
-        console.line = lambda *lines: machine.lines.extend(lines)
+        console.text = lambda *lines: machine.lines.extend(lines)
         world = KindWorld(console, load_experiment(name, settings), clusters(machine, machine.node_agent, machine.clock), given)
         world.experiment, world.events = world.prepare_machine(), []
         machine.pods, machine.housekeeping_s = world.experiment.workload.pods, world.experiment.shape.kubelet_housekeeping_s
