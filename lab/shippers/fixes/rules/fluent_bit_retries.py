@@ -8,7 +8,7 @@ from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, plugin, remot
 from lab.shippers.fixes.rules.scope import Scope
 
 PAUSE_S_MAX = 60
-"""This was chosen so that the retries start within a minute of the return, and thousands of waiting chunks do not flood a server that is down."""
+"""This was chosen so that the retries start within a minute of the return, and waiting chunks do not flood a server that is down."""
 BULK_RETRY_S = 600
 """A bulk output retries at least this long. It is short because a chunk that the server never takes is sent at each retry."""
 BULK_OUTPUTS = ("es", "opensearch")
