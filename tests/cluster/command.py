@@ -26,6 +26,11 @@ class Answer:
     code: int
     text: str
 
+    @property
+    def words(self) -> str:
+        """Return the text on one line, so that a phrase is found wherever it was wrapped."""
+        return " ".join(self.text.split())
+
 
 def lab(*arguments: str, timeout_s: float = 900, caller=()) -> Answer:
     """Run the command line as a user would; its output is shown when a test fails."""

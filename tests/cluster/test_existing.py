@@ -107,7 +107,7 @@ def refused(foreign, *arguments):
     answer = lab(*arguments)
     assert answer.code == 2, answer.text
     assert foreign.objects() == objects
-    return answer.text
+    return answer.words
 
 
 def status(options):
@@ -126,7 +126,7 @@ def is_healed():
 
 def test_images_are_pushed_to_a_registry_that_requires_a_login(foreign, monkeypatch):
     answer = lab("images", "push", REGISTRY)
-    assert (answer.code, "docker login" in answer.text) == (2, True), answer.text
+    assert (answer.code, "docker login" in answer.words) == (2, True), answer.text
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
     answer = lab("images", "push", REGISTRY)
     assert answer.code == 0, answer.text
@@ -187,7 +187,7 @@ def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin
         "run", "cascade", *admin, *login, *SHORT_RUN, "--set=faults.0.heal_at_s=10", "--set=components=[plain-logger]", "--out=run"
     )
     assert answer.code == 0, answer.text
-    assert re.search(r"(?s)Pushing \S+/plain-logger:1.*kubelet and runtime keep.*The margin: ", answer.text)
+    assert re.search(r"(?s)Pushing \S+/plain-logger:1.*kubelet and runtime keep.*The margin: ", answer.words)
     found = verdict(tmp_path / "run")
     assert [link["status"] for link in found["links"][:1]] == ["fired"]
     assert found["logs"]["delivered"] > found["logs"]["lost"] == 0
@@ -207,7 +207,7 @@ def test_a_users_shipper_config_runs_next_to_a_stock_daemonset(foreign, admin, t
     # The stand-in's network plugin ignores NetworkPolicies, so the lab's own test of the policy must find that out.
     assert re.search(r"(?s)real brokers, because this cluster does not enforce", refused(foreign, "run", "log-loss", *admin, *options))
     answer = lab("run", "log-loss", *admin, *options, "--allow-egress")
-    assert (answer.code, "can reach real brokers" in answer.text) == (0, True), answer.text
+    assert (answer.code, "can reach real brokers" in answer.words) == (0, True), answer.text
     own, stock = verdict(tmp_path / "run")["shippers"]
     assert own["lost"] > stock["lost"] == 0
     assert own["memory_bytes_max"] > 0
@@ -223,7 +223,7 @@ def test_up_needs_only_the_documented_permissions(foreign, limited_user, seen):
     seen["objects"] = foreign.objects()
     answer = lab("up", *limited_user, "--pull-secret", str(foreign.login), "--yes")
     assert answer.code == 0, answer.text
-    kept = float(re.search(r"([\d.]+) of 0.3 cores on ", answer.text)[1])
+    kept = float(re.search(r"([\d.]+) of 0.3 cores on ", answer.words)[1])
     assert kept == pytest.approx(
         0.3 * (1 - (624 / 724) ** 2), rel=0.02
     )  # The kubelet is a sibling of the pods; the runtime is one level up.
@@ -297,7 +297,7 @@ def test_lab_heal_works_after_runner_watchdog_and_agent_were_killed(limited_user
     killed_in_the_outage(limited_user, tmp_path, with_agent=True)
     assert status(limited_user)["open_faults"] == ["pause-broker"]
     answer = lab("heal", *limited_user)
-    assert (answer.code, "healed: pause-broker" in answer.text) == (0, True), answer.text
+    assert (answer.code, "healed: pause-broker" in answer.words) == (0, True), answer.text
     assert is_healed()
 
 

@@ -57,7 +57,7 @@ def test_foreign_objects_survive_up_and_down(foreign_objects: dict[str, str]) ->
     conflicting_ids = object_ids(CONFLICTING)
     refused = lab("up")
     assert refused.code == 2, refused.text
-    assert all(f"{kind} {name}" in refused.text for kind, name in CONFLICTING.items())
+    assert all(f"{kind} {name}" in refused.words for kind, name in CONFLICTING.items())
     assert lab("down").code == 0
     engine.ensure_engine(FakeProgress())
     assert object_ids(CONFLICTING) == conflicting_ids

@@ -88,7 +88,7 @@ def test_up_starts_everything_and_a_second_call_changes_nothing(before: dict[str
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
     again = lab("up", timeout_s=60)
     assert again.code == 0
-    assert "was already running" in again.text
+    assert "was already running" in again.words
     with contextlib.closing(open_main().kube()) as kube:
         assert overlays.is_applied(kube, overlays.Overlay.from_experiment(load_experiment("cascade")))  # `cascade` then needs no restart.
     nodes.remove_build_leftovers()  # Every image build starts with this cleanup, which must not remove the nodes.
@@ -204,7 +204,7 @@ def test_after_a_killed_engine_up_makes_a_new_cluster(up: Callable[[], None]) ->
     assert left["leftovers"]
     answer = lab("up", timeout_s=600)
     assert answer.code == 0, answer.text
-    assert "Removing the old cluster" in answer.text  # the engine starts some nodes again, without their routes
+    assert "Removing the old cluster" in answer.words  # the engine starts some nodes again, without their routes
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 
 

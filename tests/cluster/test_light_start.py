@@ -26,5 +26,5 @@ def test_a_shipper_test_starts_without_consul_and_lab_up_adds_it(tmp_path):
     assert [lab(command).code for command in ("doctor", "heal")] == [0, 0]
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
     started = lab("up", timeout_s=3600)
-    assert (started.code, "was started for a shipper test" in started.text) == (0, True), started.text
+    assert (started.code, "was started for a shipper test" in started.words) == (0, True), started.text
     assert open_main().consul().leader()

@@ -71,7 +71,7 @@ def test_a_cascade_among_41_000_agents_takes_two_hours_in_two_minutes_and_4_gib(
 ) -> None:
     """The time is the user and system CPU of the whole command, including history, verdict and report."""
     options = [word for name, value in (TWO_HOURS | SHARED_SERVICE).items() for word in ("--set", f"{name}={value}")]
-    argv = [sys.executable, "-m", "lab.cli", "run", "log-burst", "--world", "sim", "--set", "agents=41000"]
+    argv = [sys.executable, "-m", "lab.cli", "run", "log-burst", "--world", "sim", "--set", "agents=41000", "--verbose"]
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     ran = subprocess.run([*argv, *options, "--out", str(tmp_path / "run")], capture_output=True, text=True, timeout=1800, check=False)
     used = resource.getrusage(resource.RUSAGE_CHILDREN)

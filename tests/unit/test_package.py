@@ -43,7 +43,7 @@ def test_the_wheel_has_every_file_that_the_lab_reads(installed: Path) -> None:
 
 def test_an_installed_lab_rehearses_a_run_in_an_empty_folder(installed: Path, tmp_path: Path) -> None:
     command = "from lab.cli.main import main; main()"
-    words = ["run", "baseline", "--dry-run", "--set", "components=[manifests/mitigations/sidecar-limit]"]
+    words = ["run", "baseline", "--dry-run", "--verbose", "--set", "components=[manifests/mitigations/sidecar-limit]"]
     ran = subprocess.run(
         [sys.executable, "-c", command, *words],
         cwd=tmp_path,
