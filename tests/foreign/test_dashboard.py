@@ -9,7 +9,7 @@ import pytest
 from lab.report.exports.openmetrics import prometheus_text
 from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
 from lab.report.template import TEMPLATE_FOLDER
-from tests.foreign.test_accepted import NEEDS_PROMTOOL, PROMTOOL, ran
+from tests.foreign.test_accepted import NEEDS_PROMTOOL, ran
 from tests.support import histories
 
 
@@ -50,5 +50,5 @@ def test_promtool_accepts_the_metrics_endpoint(running: bool, tmp_path: Path) ->
     newest = LiveMetrics("20260115T093000Z-cascade")
     newest.observe(event for event in histories.cascade().history().events if event.kind != "end")
     text = prometheus_text(newest.metric_families() if running else no_active_run_metrics()).decode()
-    checked = ran(PROMTOOL, "check", "metrics", cwd=tmp_path, input=text)
+    checked = ran("promtool", "check", "metrics", cwd=tmp_path, input=text)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, "", "")
