@@ -31,9 +31,11 @@ CHARTS_BY_PICTURE = {
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
 """Each picture of an experiment shows these charts of the report."""
+WHOLE_RUN_PICTURES = {"chain-logs"}
+"""These pictures show the whole run. The others begin shortly before Kafka's return, as the report does."""
 PAGE_TOP_PICTURES = {
     "sweep.html": ("sweep.html", "sweep", "main > section"),
-    "summary.md": ("report.html", "scorecard", "tbody tr:nth-child(7)"),
+    "summary.md": ("report.html", "scorecard", "#results + table, #results + * table"),
 }
 """A folder with one of these files gives one picture: the page, the picture's name, and the part with which it ends."""
 KEEP_ONLY_CHARTS_JS = """(names) => {
@@ -122,6 +124,9 @@ def screenshot_charts(page: Page, report: str, folder: Path, pictures: Mapping[s
     for name, charts in pictures.items():
         page.goto(report)
         page.wait_for_load_state("networkidle")
+        if name in WHOLE_RUN_PICTURES:
+            page.locator(f"#panel-{charts[0]} .u-over").dblclick()
+            page.mouse.move(0, 0)
         page.evaluate(KEEP_ONLY_CHARTS_JS, charts)
         top = _element_top_px(page, "section.zooms") - TOP_MARGIN_PX
         size = {"x": 0, "y": top, "width": PAGE_WIDTH_PX, "height": _element_bottom_px(page, "section.zooms") - top}
