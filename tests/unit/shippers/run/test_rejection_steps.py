@@ -30,6 +30,9 @@ class RejectingServer:
         self.since_s[node, reason] = self.lab.cluster.clock.now_s()
         return CutOffNode(fault="cut-off-node", node=node, ports=["9200"])
 
+    def ports(self, shipper, output):
+        return [9200]
+
     def rejections(self, node, reason):
         return {"it": 7 + self.rejected[node, reason]}
 
