@@ -19,7 +19,7 @@ _QUOTED_OR_PLAIN_WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\S)+""")
 def wrap(text: str, hang: int = 2, columns: int = COLUMNS) -> list[str]:
     """Break each line of `text` at spaces. A continuation is indented by `hang` more than its line.
 
-    Words are never broken, and a command at the end of a line can still be pasted.
+    Words are never broken, and a command can still be pasted.
     """
     return [part for line in text.split("\n") for part in _wrap_line(line, hang, columns)]
 
@@ -101,6 +101,10 @@ def _wrap_line(line: str, hang: int, columns: int) -> list[str]:
     text = line.lstrip(" ")
     indent = line[: len(line) - len(text)]
     hanging = indent + " " * hang
+    for clause_end in re.finditer(r"(?<=[;,.]) ", text):
+        first, rest = text[: clause_end.start()], text[clause_end.end() :]
+        if _TRAILING_COMMAND.search(first):  # A command in the middle of the text gets the end of a line too.
+            return [*_wrap_line(indent + first, hang, columns), *_wrap_line(hanging + rest, 0, columns)]
     command = _TRAILING_COMMAND.search(text)
     prose = text[: command.start()].rstrip() if command else text
     lines = textwrap.wrap(prose, columns, initial_indent=indent, subsequent_indent=hanging, break_long_words=False, break_on_hyphens=False)

@@ -26,6 +26,15 @@ def test_a_command_at_the_end_of_a_line_can_be_pasted():
     assert shlex.split("\n".join(lines).replace("\\\n", "")) == shlex.split(command)
 
 
+def test_a_command_in_the_middle_of_a_line_can_be_pasted():
+    text = "to tolerate: kubectl annotate --overwrite node first second lab/tolerate=gpu; or to remove: kubectl taint node first gpu-"
+    shown = " ".join("\n".join(screen.wrap(text, columns=50)).replace("\\\n", "").replace("\n", " | ").split())
+    assert (
+        shown
+        == "to tolerate: | kubectl annotate --overwrite node first second lab/tolerate=gpu; | or to remove: kubectl taint node first gpu-"
+    )
+
+
 def test_a_sentence_that_starts_with_a_command_gets_no_backslash():
     assert "\\" not in "".join(screen.wrap("lab status shows what is left, and then lab down removes it", columns=30))
     assert "\\" not in "".join(screen.wrap("try: make the folder of this run writable for everyone", columns=30))
