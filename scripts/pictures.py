@@ -35,7 +35,7 @@ WHOLE_RUN_PICTURES = {"chain-logs"}
 """These pictures show the whole run. The others begin shortly before Kafka's return, as the report does."""
 PAGE_TOP_PICTURES = {
     "sweep.html": ("sweep.html", "sweep", "main > section"),
-    "summary.md": ("report.html", "scorecard", "#results + table, #results + * table"),
+    "summary.md": ("report.html", "scorecard", "#scorecard tbody tr:nth-child(4)"),
 }
 """A folder with one of these files gives one picture: the page, the picture's name, and the part with which it ends."""
 KEEP_ONLY_CHARTS_JS = """(names) => {
