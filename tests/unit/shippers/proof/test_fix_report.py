@@ -34,7 +34,7 @@ def judge(folder):
     answer = lab("judge", folder, "--verbose")
     pages = [MARKDOWN.render((folder / "summary.md").read_text()), (folder / "report.html").read_text().partition("<body>")[2]]
     texts = [answer.output, *(html.unescape(re.sub("<[^>]*>", " ", re.sub("</?code>", "", page))) for page in pages)]
-    return answer.exit_code, [" ".join(text.replace("`", "").split()) for text in texts]
+    return answer.exit_code, [" ".join(text.replace("`", "").replace("\\\n", "").split()) for text in texts]
 
 
 def test_partial_fix_shows_the_same_facts_everywhere(tmp_path):
@@ -171,6 +171,6 @@ def test_site_shows_a_fix_and_its_tests_but_not_the_patch_file(tmp_path):
     site = ReportSite(RunIndex(tmp_path, FakeClock()))
     assert b">partly fixed</b>" in site.answer("/").body
     assert b"A patch for agent" in site.answer("/runs/fix/report.html").body
-    assert b"Do these 3 shippers" in site.answer("/runs/fix/test-1/report.html").body
+    assert b"without-one" in site.answer("/runs/fix/test-1/report.html").body
     paths = ("/metrics", "/runs/fix/fix.patch", "/runs/fix/test-9/report.html", "/runs/fix/replay")
     assert [site.answer(path).status for path in paths] == [200, 404, 404, 404]
