@@ -19,6 +19,8 @@ from lab.experiments.inputs import digest, user_file_digests
 
 PROJECT_FOLDERS = ("manifests", "loadtests")
 """Every run on containers reads these folders of the project."""
+SHIPPERS_FOLDER = "manifests/shippers/"
+"""A run reads only its own shippers' files from this folder."""
 SIMULATOR_CODE = "the simulator's code"
 BYTE_DIGESTS_FILE = Path(__file__).with_name("byte_digests.json")
 """Older studies have digests of whole files. For the lab's own files, this maps each of them to the digest without comments."""
@@ -29,7 +31,8 @@ experiment that it accepted. tests/sim/test_released.py checks this for the simu
 
 def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> dict[str, str]:
     """Return a digest for each input of these experiments, keyed by a name that messages can show. Comments do not count."""
-    return user_file_digests(experiments, read_without_comments) | (_simulator_digests(experiments) if simulated else _project_digests())
+    own = _simulator_digests(experiments) if simulated else _project_digests(experiments)
+    return user_file_digests(experiments, read_without_comments) | own
 
 
 def changed_inputs(stored: Mapping[str, str], current: Mapping[str, str], experiments: Collection[Experiment]) -> list[str]:
@@ -70,10 +73,12 @@ def _simulator_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
     }
 
 
-def _project_digests() -> dict[str, str]:
+def _project_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
     root = paths.project()
-    files = sorted(file for folder in PROJECT_FOLDERS for file in (root / folder).rglob("[!.]*") if file.is_file())
-    return {file.relative_to(root).as_posix(): digest([read_without_comments(file)]) for file in files if "__pycache__" not in file.parts}
+    files = (file for folder in PROJECT_FOLDERS for file in (root / folder).rglob("[!.]*") if file.is_file())
+    names = sorted(file.relative_to(root).as_posix() for file in files if "__pycache__" not in file.parts)
+    configs = {shipper.config for experiment in experiments for shipper in experiment.workload.shippers}
+    return {name: digest([read_without_comments(root / name)]) for name in names if name in configs or not name.startswith(SHIPPERS_FOLDER)}
 
 
 def read_without_comments(file: Path) -> bytes:

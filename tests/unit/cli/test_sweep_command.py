@@ -259,6 +259,17 @@ def test_a_comment_in_a_manifest_or_a_component_does_not_stop_a_sweep(backends, 
     assert (lab(*command, "--repeat", "2").code, len(backends.runs)) == (0, 2)
 
 
+def test_only_an_edit_of_the_stock_shipper_in_use_stops_a_sweep(backends, lab, monkeypatch, tmp_path):
+    shutil.copytree(project() / "manifests", tmp_path / "project/manifests")
+    monkeypatch.setattr("lab.core.paths.project", lambda: tmp_path / "project")
+    command = (*CASCADE, "--set", "workload.shipper=filebeat")
+    assert lab(*command).code == 0
+    for config, code in (("lossless.yaml", 0), ("default.yaml", 2)):
+        with Path("project/manifests/shippers/filebeat", config).open("a") as file:
+            file.write("name: edited\n")
+        assert lab(*command).code == code
+
+
 def test_a_sweep_with_digests_of_whole_files_continues_until_their_content_changes(backends, lab, component):
     command, plan = (*CASCADE, "--arm", f"limit: components=[{component}]"), Path("here/sweep.json")
     assert lab(*command).code == 0
