@@ -12,6 +12,7 @@ import pytest
 
 from lab import api
 from lab.adapters.kubeconfig import Context
+from lab.backends.existing import remote, runner
 from lab.backends.judging import JudgedRun
 from tests.support import histories
 
@@ -136,10 +137,8 @@ def test_the_api_and_the_plugin_run_on_an_existing_cluster(
 ) -> None:
     installs, expected = [], []
     monkeypatch.setattr("lab.adapters.kubeconfig.resolve_context", lambda name, _: Context(name, "/kubeconfig", "https://127.0.0.1:1"))
-    monkeypatch.setattr("lab.backends.existing.remote.deployed", lambda target, *_: nullcontext(installs.append(target)))
-    monkeypatch.setattr(
-        "lab.backends.existing.runner.run", lambda _, experiment, *__: expected.append(experiment.expected) or JudgedRun.read(stored)
-    )
+    monkeypatch.setattr(remote, "deployed", lambda target, *_: nullcontext(installs.append(target)))
+    monkeypatch.setattr(runner, "run", lambda _, experiment, *__: expected.append(experiment.expected) or JudgedRun.read(stored))
     api.run("cascade", context="staging", images_from="registry.example/team")
     pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3], context="other")')
     pytester.runpytest_inprocess("-p", "no:cacheprovider")
