@@ -120,7 +120,7 @@ def test_an_arm_that_cannot_be_simulated_starts_in_the_middle(backends: FakeBack
 
 def test_the_answer_says_how_many_runs_the_hint_saved(backends: FakeBackends, edge_s: dict[str, float], lab: Lab) -> None:
     edge_s.update(sim=1000, kind=1000)
-    assert "beyond this range. Starting there saves" in lab(*EDGE).text
+    assert "beyond this range. Starting there saves" in lab(*EDGE, "--verbose").text
     assert arms()[0]["runs_saved"] >= 2
 
 

@@ -62,12 +62,13 @@ def test_a_simulated_run_needs_no_client_and_leaves_the_folder_of_a_run(tmp_path
 
 def test_repeats_have_a_seed_and_a_folder_each_and_one_summary(tmp_path: Path) -> None:
     """The pool is so large that not every member is simulated."""
-    ran = simulated(tmp_path / "runs", "--seed", "7", "--repeat", "2", "--set", "agents=3000")
+    tight = "shape.cap_multiple=1.6"  # So short an outage starves only nodes with little spare CPU.
+    ran = simulated(tmp_path / "runs", "--seed", "7", "--repeat", "2", "--set", "agents=3000", "--set", tight)
     assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["seed-7", "seed-8"]
     assert "fired in 2 of 2" in ran.stdout
     assert "runs as expected: " in ran.stdout
     seventh, eighth = (history_sha256(tmp_path / "runs" / name) for name in ("seed-7", "seed-8"))
-    assert seventh != eighth == history_sha256(made(tmp_path / "here", "seed=8", "agents=3000"))
+    assert seventh != eighth == history_sha256(made(tmp_path / "here", "seed=8", "agents=3000", tight))
     verdict = json.loads((tmp_path / "runs" / "seed-7" / "verdict.json").read_text())
     assert verdict["links"][1]["peak"] == pytest.approx(3000 / 15 * open_run(made(tmp_path / "small")).links[1].peak, rel=0.1)
     assert "of 5 sampled nodes (of 1,000) starved" in verdict["links"][2]["reason"]
