@@ -10,7 +10,7 @@ from .nodes import Node
 from .processes import PROC
 
 STATE_DIR = "var/lib/shipper"
-"""Each shipper's container has its state folder here (lab/shippers/objects.py)."""
+"""Each shipper's container has its state folder here (lab/logs/objects.py)."""
 
 
 class CgroupUsage:
