@@ -27,7 +27,7 @@ class Command(NamedTuple):
 
 COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, Command]] = {
     "Get started": {
-        "example": Command("example_command", "Copy a recorded cascade or shipper test into runs/.", is_main=True),
+        "example": Command("example_command", "Copy a recorded cascade, shipper test or fix into runs/.", is_main=True),
         "doctor": Command("cluster_commands", "Check this machine and show how to fix it.", is_main=True),
         "help": Command("help_command", "List all commands, or show the help of one."),
     },

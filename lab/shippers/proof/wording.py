@@ -12,6 +12,7 @@ from lab.shippers.proof.return_cost import ReturnCost, measure_return
 from lab.shippers.scorecard.judge import Outcome, ScenarioVerdict, ShipperVerdict
 from lab.shippers.scorecard.wording import describe_loss, describe_shipper, shell_path, short_result
 
+INPUT_FOLDER = "input"
 OUTCOME_TITLES: dict[FixOutcome, str] = {
     "fixed": "Fixed",
     "partly fixed": "Partly fixed",
@@ -55,11 +56,17 @@ def next_commands(comparison: Comparison) -> list[str]:
     """Return the commands that apply the patch, test its return in the cascade, and try the fixes that need the user's consent."""
     result, commands = comparison.result, []
     if comparison.has_patch:
-        commands += [] if result.written else [f"git apply {shell_path(comparison.folder / PATCH_FILE)}"]
+        commands += [] if result.written else [_apply_command(comparison)]
         commands += [result.edge_command] if result.edge_command else []
     if choices := dict.fromkeys(choice for fix in _needing_consent(comparison) for choice in fix.choices):
         commands.append(f"{result.command} --allow {shlex.quote(','.join(choices))}")
     return commands
+
+
+def _apply_command(comparison: Comparison) -> str:
+    """Return `git apply`. The recorded example has the files that it patches in its own folder."""
+    inputs = comparison.folder / INPUT_FOLDER
+    return f"git apply {f'--directory {shell_path(inputs)} ' if inputs.is_dir() else ''}{shell_path(comparison.folder / PATCH_FILE)}"
 
 
 def patch_sentences(comparison: Comparison) -> Iterator[str]:

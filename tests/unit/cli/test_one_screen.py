@@ -21,6 +21,7 @@ ANSWERS = {
     "help": "Get started",
     "example --out new": "The platform collapsed, as expected.",
     "example --shippers --out new": "Failed: ",
+    "example --fix --out new": "Fixed: With the patch",
     "report run": "",
     "judge run": "The platform collapsed, as expected.",
     "why run": "link 0, Kafka away: fired",

@@ -1,7 +1,9 @@
 """Tests the commands that read a stored run."""
 
 import re
+import shlex
 import shutil
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -65,6 +67,16 @@ def test_the_recorded_shipper_test_has_its_scorecards_and_no_path_of_a_machine(l
     assert "stored no fixes" not in made.text
     assert not re.search(r"/(tmp|work|root|home)/", Path("runs/example-shippers/report.html").read_text(encoding="utf-8"))
     assert (lab("judge", "runs/example-shippers").code, lab("example", "--shippers").code, lab("example").code) == (1, 2, 0)
+
+
+def test_the_recorded_fix_applies_as_printed_and_links_to_its_tests(lab: Lab) -> None:
+    made = lab("example", "--fix")
+    assert (made.code, lab("example", "--fix", "--shippers").code) == (0, 2)
+    subprocess.run(shlex.split(re.search(r"git apply .*", made.text)[0]), check=True)
+    assert "storage: file_storage" in "".join(file.read_text() for file in Path("runs/example-fix/input").iterdir())
+    page = Path("runs/example-fix/report.html").read_text(encoding="utf-8")
+    assert {Path("runs/example-fix", link).is_file() for link in re.findall(r'href="(\./[^"#]+)', page)} == {True}
+    assert not re.search(r"/(tmp|work|root|home)/", page)
 
 
 def test_a_run_of_format_1_keeps_its_verdict() -> None:
