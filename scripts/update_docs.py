@@ -16,7 +16,7 @@ from typing import Any
 
 import typer
 
-from lab.cli.example_command import RECORDED_RUN_FOLDER, RECORDED_SHIPPER_TEST_FOLDER
+from lab.cli.example_command import RECORDED_FIX_FOLDER, RECORDED_RUN_FOLDER
 from lab.cli.main import app
 from lab.core import screen
 from lab.core.formatting import NBSP
@@ -33,7 +33,7 @@ from lab.report.chain_figures import format_figure
 from lab.report.sweep import sizing_table
 from lab.report.sweep.page import all_figures
 from lab.shippers.planning.tried_pairs import TRIED_PAIRS
-from lab.shippers.scorecard.stored import judge_folder
+from lab.shippers.proof.comparison import diff_lines, read_comparison, read_result
 from lab.shippers.scorecard.terminal import MARKS
 from lab.shippers.scorecard.wording import short_result
 
@@ -140,14 +140,24 @@ def command_output_block(command: str) -> str:
         shutil.copytree(RECORDED_RUN_FOLDER, Path(folder) / "runs" / "example")
         argv = [sys.executable, "-X", "utf8", "-m", "lab.cli", *command.split()[1:]]
         ran = subprocess.run(argv, cwd=folder, capture_output=True, encoding="utf-8", check=True)
-    return f"```text\n{ran.stdout.rstrip()}\n```"
+    return "```text\n" + ran.stdout.strip("\n") + "\n```"
 
 
-def scorecard_block() -> str:
-    """Return the scenarios that the first shipper of `lab example --shippers` did not pass."""
-    shipper = judge_folder(RECORDED_SHIPPER_TEST_FOLDER).scorecard.shippers[0]
-    rows = [[f"{MARKS[one.outcome]:<5}{one.scenario}", short_result(one)] for one in shipper.scenarios if one.outcome == "failed"]
-    return "\n".join(["```text", f"Scorecard of {shipper.name}", *screen.table(rows, "  ", BLOCK_COLUMNS), "```"]).replace(NBSP, " ")
+def scorecard_block(side: str) -> str:
+    """Return the `original` or `patched` scorecard of `lab example --fix`."""
+    sides = {shipper.name: shipper.scenarios for shipper in read_comparison(RECORDED_FIX_FOLDER).sides}
+    rows = [[f"{MARKS[one.outcome]:<5}{one.scenario}", short_result(one)] for one in sides[side] if one.outcome != "skipped"]
+    lines = [f"Scorecard of the {side} deployment", *screen.table(rows, "  ", BLOCK_COLUMNS)]
+    return "\n".join(["```text", *lines, "```"]).replace(NBSP, " ")
+
+
+def patch_block(numbers: str) -> str:
+    """Return the patch of `lab example --fix`, or only its added lines with these numbers, from 1. Dots mark a gap."""
+    lines = [(place, kind, line) for place, (kind, line) in enumerate(diff_lines(read_result(RECORDED_FIX_FOLDER).diff)) if kind != "file"]
+    added = [(place, line) for place, kind, line in lines if kind == "added"]
+    shown = dict(added[int(number) - 1] for number in numbers.split()) or {place: line for place, _, line in lines}
+    text = "".join(f"{line}\n" if place + 1 in shown else f"{line}\n ...\n" for place, line in shown.items())
+    return "```diff\n" + text.removesuffix(" ...\n") + "```"
 
 
 def stored_sweep(name: str) -> dict[str, list[StoredRun]]:
@@ -254,13 +264,14 @@ GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
     "source": source_file_block,
     "experiment": experiment_block,
     "output": command_output_block,
+    "scorecard": scorecard_block,
+    "patch": patch_block,
     "sweep": sweep_table,
 }
 GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
     "pairs": tried_pairs_table,
     "commands": command_pages,
     "fields": field_tables,
-    "scorecard": scorecard_block,
     "timers": _timer_table,
     "verdict": _verdict_quotation,
 }

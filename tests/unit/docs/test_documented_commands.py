@@ -26,7 +26,7 @@ from tests.support import histories
 
 FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "export"}
 """These commands only write files below the current folder."""
-OTHER_PROGRAMS = {"git", "cd", "export", "docker", "kubectl", "helm", "chown", "uv", "pipx"}
+OTHER_PROGRAMS = {"git", "cd", "cp", "export", "docker", "kubectl", "helm", "chown", "uv", "pipx"}
 BASELINE = "20260101T120000Z-baseline"
 """The manual uses this name for a run of the reader."""
 ALL: dict[str, Any] = dict(all_commands())
@@ -143,3 +143,13 @@ PYTHON = [block for file in PAGES.values() for block in blocks(file) if block.la
 @pytest.mark.parametrize("block", PYTHON, ids=lambda block: block.place)
 def test_a_python_example_runs(block: Block, checkout: Path) -> None:
     exec(compile("\n".join(block.lines), block.place, "exec"), {})
+
+
+def test_the_tutorial_has_a_config_to_which_its_recorded_patch_applies(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    subprocess.run(["git", "init", "--quiet"], check=True)
+    for line in (command for block in blocks(PAGES["docs/shippers/tutorial.md"]) for command in block.commands):
+        if line.startswith("lab example"):
+            assert run(line, monkeypatch) == 0, line
+        elif line.startswith(("cp ", "git apply")):
+            subprocess.run(shlex.split(line.replace(" fix/", " runs/example-fix/")), check=True)
+    assert "storage: file_storage" in (checkout / "collector.yaml").read_text(encoding="utf-8")
