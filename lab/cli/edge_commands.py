@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -30,7 +30,23 @@ from lab.studies.fix import arms_with_fixes
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan, parse_variants
 
+if TYPE_CHECKING:
+    from lab.studies.containers import ContainerRunner
+
 DEFAULT_SEARCH_RANGE = "outage_s=5..300"
+ShipperOption = Annotated[
+    str | None, typer.Option(metavar="INPUT", help="your shipper: a stock name, a Helm chart, manifests or a config file")
+]
+Values = Annotated[list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="the chart's values; can be repeated")]
+Version = Annotated[str, typer.Option(help="version of a chart in a repository", show_default=False)]
+RangeOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--vary",
+        metavar="FIELD=FROM..TO",
+        help=f"a numeric field, from harmless to harmful; default: {DEFAULT_SEARCH_RANGE}, with --shipper {SEARCH_RANGE}",
+    ),
+]
 
 
 @register_command(
@@ -49,19 +65,10 @@ DEFAULT_SEARCH_RANGE = "outage_s=5..300"
 def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     experiment: ExperimentArgument,
     *,
-    shipper: Annotated[
-        str | None, typer.Option(metavar="INPUT", help="your shipper: a stock name, a Helm chart, manifests or a config file")
-    ] = None,
-    values: Annotated[list[str] | None, typer.Option("--values", "-f", metavar="FILE", help="the chart's values; can be repeated")] = None,
-    version: Annotated[str, typer.Option(help="version of a chart in a repository", show_default=False)] = "",
-    varied: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--vary",
-            metavar="FIELD=FROM..TO",
-            help=f"a numeric field, from harmless to harmful; default: {DEFAULT_SEARCH_RANGE}, with --shipper {SEARCH_RANGE}",
-        ),
-    ] = None,
+    shipper: ShipperOption = None,
+    values: Values = None,
+    version: Version = "",
+    varied: RangeOption = None,
     arms: ArmOption = None,
     fixes: FixArmOption = None,
     changes: SetOption = None,
@@ -108,13 +115,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     runner = container_runner(study, loader, console, target)
     study.check_folder(console, dry_run=dry_run)
     if dry_run:
-        action = "continue" if study.has_runs() else "start"
-        console.line(
-            f"This would {action} a search of {spec.field} from {spec.axis.harmless:g} to {spec.axis.harmful:g} in {study.folder}."
-        )
-        if runner:
-            console.text(f"{search.describe_duration(spec)} The plan for the harmful end of the range:")
-            runner.print_plan(spec.experiments_at(spec.axis.harmful), RUNS_MAX)
+        _print_plan(spec, study, runner, console)
         return
     if runner:
         with runner:
@@ -125,6 +126,14 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     results = {answer.check_result(result, spec.at_least) for result in searches}
     if results != {"passed"}:
         raise typer.Exit(NOT_AS_EXPECTED_EXIT_CODE if "failure" in results else UNKNOWN_VERDICT_EXIT_CODE)
+
+
+def _print_plan(spec: SearchSpec, study: Study, runner: "ContainerRunner | None", console: LabConsole) -> None:
+    action = "continue" if study.has_runs() else "start"
+    console.text(f"This would {action} a search of {spec.field} from {spec.axis.harmless:g} to {spec.axis.harmful:g} in {study.folder}.")
+    if runner:
+        console.text(f"{search.describe_duration(spec)} The plan for the harmful end of the range:")
+        runner.print_plan(spec.experiments_at(spec.axis.harmful), RUNS_MAX)
 
 
 def _print_search_results(searches: Sequence[SearchResult], folder: Path, console: LabConsole, *, as_json: bool) -> None:

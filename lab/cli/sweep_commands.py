@@ -117,9 +117,8 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     loader = ExperimentLoader(source, common).continuing(plan, variants, out)
     study = Study("sweep", out, plan, {variant: loader.load(variant.settings) for variant in variants})
     if world == "kind" and scheduler is not None:
-        raise Refused(
-            f"run on containers at {scheduler}", "--scheduler only works with --world sim", "add --world sim, or remove --scheduler"
-        )
+        instead = "add --world sim, or remove --scheduler"
+        raise Refused(f"run on containers at {scheduler}", "--scheduler only works with --world sim", instead)
     fields = {parse_location(setting.partition("=")[0]) for variant in variants for setting in (*plan.changes, *variant.settings)}
     if world == "sim" and ("seed",) in fields:
         instead = f"lab sweep {shlex.quote(experiment)} --world sim --seed 1"

@@ -75,14 +75,18 @@ def adapt_draft(draft: Draft, source: ShipperInput, *, writers: WriterPods = DEF
         raise Refused(*(redact(text, draft.secrets) for text in (error.tried, "; ".join([error.cause, *hints[:3]]), advice))) from None
 
 
+def _set_variables(draft: Draft, source: ShipperInput) -> None:
+    for workload in (item for item in draft.objects if item["kind"] in WORKLOAD_KINDS):
+        for spec in pod_spec(workload)["containers"]:
+            pod.set_variables(Container(draft, workload, spec), source.set_values)
+    draft.substitutions += [f"The variable {entry.partition('=')[0]} gets the value from --set." for entry in source.set_values]
+
+
 def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_only: bool) -> Deployment:
     selection.remove_generated_objects(draft)
     selection.assign_namespaces(draft, source.namespace)
-    for workload in (item for item in draft.objects if item["kind"] in WORKLOAD_KINDS and draft.kind != "chart"):
-        for spec in pod_spec(workload)["containers"]:
-            pod.set_variables(Container(draft, workload, spec), source.set_values)
     if draft.kind != "chart":
-        draft.substitutions += [f"The variable {entry.partition('=')[0]} gets the value from --set." for entry in source.set_values]
+        _set_variables(draft, source)
     shipper = find_shipper(draft, source, kafka_only=kafka_only)
     container, settings = shipper.container, shipper.settings
     _collect_secrets(shipper)

@@ -58,7 +58,7 @@ def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(l
     assert "expected deviated: as expected" in made.text
     assert lab("why", "runs/example").text.count(": fired at") == 11
     assert lab("example").code == 2
-    assert sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 300_000
+    assert sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 400_000  # It has the whole recovery phase.
 
 
 def test_the_recorded_shipper_test_has_its_scorecards_and_no_path_of_a_machine(lab: Lab) -> None:
