@@ -56,5 +56,5 @@ def test_a_page_works_offline_fits_the_window_and_is_accessible(browser, name: s
 def test_the_search_works_without_a_server(browser) -> None:
     page = browser.new_page(offline=True)
     page.goto(f"{(SITE / 'index.html').as_uri()}?q=kubeconfig")
-    page.wait_for_selector(".md-search-result a[href*='cluster.html']", state="attached", timeout=120_000)
+    page.wait_for_selector(".md-search-result a[href*='start/concepts.html']", state="attached", timeout=120_000)
     page.close()
