@@ -50,7 +50,7 @@ def test_errors_during_the_cleanup_do_not_hide_the_error_of_the_run(engine, monk
     monkeypatch.setattr(KindCluster, "remove", time_out)
     with pytest.raises(Aborted, match="SIGINT"):
         api.run("shared-gossip")
-    assert "is not removed: timed out; try: lab heal\nthe incomplete run is in " in capsys.readouterr().err
+    assert "is not removed: timed out; try: lab heal the incomplete run is in " in " ".join(capsys.readouterr().err.split())
 
 
 def test_an_interrupted_run_gets_a_report(engine, tmp_path):
