@@ -22,12 +22,14 @@ class ProgramMetrics:
         losses: the counters that rise when it knows that it has dropped lines.
         warnings: the metrics that rise when it cannot deliver, before or without a loss.
         is_json: whether the endpoint has nested JSON, in which a name is a dotted path, instead of Prometheus' text format.
+        always_present: a metric that shows that the endpoint works, if the others appear only when they first rise.
     """
 
     path: str
     losses: tuple[str, ...]
     warnings: tuple[str, ...]
     is_json: bool = False
+    always_present: str = ""
 
 
 METRICS: Mapping[str, ProgramMetrics] = {
@@ -51,6 +53,7 @@ METRICS: Mapping[str, ProgramMetrics] = {
         "/metrics",
         ("vector_component_discarded_events_total", "vector_buffer_discarded_events_total"),
         ("vector_component_errors_total",),
+        always_present="vector_build_info",
     ),
     "fluentd": ProgramMetrics("/metrics", (), ("fluentd_output_status_retry_count", "fluentd_output_status_num_errors")),
 }
@@ -67,7 +70,8 @@ def parse_metrics(program: str, text: str) -> dict[str, float]:
     if (metrics := METRICS.get(program)) is None:
         return {}
     names = (*metrics.losses, *metrics.warnings)
-    values: dict[str, float] = {}
+    # Without these zeros, the first scrape after a loss would be taken for the state before it.
+    values = dict.fromkeys(names if metrics.always_present and metrics.always_present in text else (), 0.0)
     for name, value in (_read_json if metrics.is_json else _read_prometheus_text)(text, names):
         if math.isfinite(value):
             values[name] = values.get(name, 0.0) + value

@@ -23,6 +23,11 @@ def test_lines_that_a_filter_drops_are_no_loss():
     assert parse_metrics("vector", f'{name}{{intentional="true"}} 90\n{name}{{intentional="false"}} 1') == {name: 1}
 
 
+def test_counters_that_vector_has_not_created_yet_are_zero():
+    assert parse_metrics("vector", 'vector_build_info{version="0.56.0"} 1')["vector_component_discarded_events_total"] == 0
+    assert parse_metrics("vector", "404 page not found") == {}
+
+
 def test_only_warnings_and_errors_of_fluent_bits_own_log_are_counted():
     name = "fluentbit_logger_logs_total"
     text = "\n".join(f'{name}{{message_type="{kind}"}} {count}' for kind, count in {"info": 40, "warn": 361, "error": 2}.items())
