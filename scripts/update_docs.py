@@ -119,7 +119,7 @@ def tried_pairs_table() -> str:
         )
         for program in dict.fromkeys(name for name, _ in TRIED_PAIRS)
     ]
-    return _markdown_table(("program", "has run with faults", "has run only `control`"), rows)
+    return _markdown_table(("program", "has run with faults", "has run without outages and restarts"), rows)
 
 
 def source_file_block(path: str) -> str:

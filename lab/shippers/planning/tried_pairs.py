@@ -21,6 +21,8 @@ TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without fau
     ("Filebeat", "kafka"): "with faults",
     ("Filebeat", "opensearch"): "with faults",
     ("syslog-ng", "kafka"): "with faults",
+    ("Vector", "opensearch"): "without faults",
+    ("vlagent", "json"): "without faults",
 }
 """A program has its name in sentences, or else the last part of its image's name. After a run on a cluster, add its pair."""
 
