@@ -40,6 +40,12 @@ def test_a_stored_run_gives_its_verdict_links_and_series(stored: Path) -> None:
         run.series("consul_read")
 
 
+def test_a_stored_shipper_test_is_also_a_sequence() -> None:
+    judged = api.open_run(Path(__file__).parents[1] / "recorded" / "shipper-test-format-1")
+    folder, test, scorecard = judged
+    assert (judged[0], judged[1:]) == (folder, (test, scorecard)) == (judged.folder, (judged.test, judged.scorecard))
+
+
 def test_a_missing_sample_is_not_a_number(stored: Path) -> None:
     run = api.open_run(stored)
     missing = sum(event["value"] is None for event in run.history.events_of("sample"))

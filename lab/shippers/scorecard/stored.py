@@ -29,7 +29,7 @@ LINES_KEPT_FREE = 3
 
 @dataclass(frozen=True)
 class JudgedShipperTest(StoredResult):
-    """Holds a stored shipper test together with its verdict. It unpacks as `folder, test, scorecard`."""
+    """Holds a stored shipper test together with its verdict. It is also the sequence `folder, test, scorecard`."""
 
     test: ShipperTest
     scorecard: Scorecard
@@ -38,6 +38,9 @@ class JudgedShipperTest(StoredResult):
 
     def __iter__(self) -> Iterator[Any]:
         return iter((self.folder, self.test, self.scorecard))
+
+    def __getitem__(self, index: int | slice) -> Any:
+        return tuple(self)[index]
 
     @classmethod
     def is_in(cls, folder: Path) -> bool:
