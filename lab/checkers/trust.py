@@ -34,7 +34,7 @@ STEAL_TIME_SHARE_MAX = 0.1
 """The hypervisor may take this share of the machine's CPU during a run. Results do not change at 6 %, but do at 29 %."""
 
 SYSTEM_CPU_SHARE_MAX, SAFE_SYSTEM_CPU_SHARE = 0.14, 1 / 3
-"""All nodes are lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
+"""Most nodes are lost if kubelet and runtime keep at most the first share of their normal CPU, and rarely above the second."""
 
 DEFAULT_PODS_WEIGHT = 96.0
 """This is the default for histories without `shape.pods_weight`."""

@@ -21,8 +21,7 @@ PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.
 CAP_PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
 STARVATION_STEPS = ((HOUSEKEEPING, 2.0), (HOUSEKEEPING, 1.0), (CAP_PERIOD, 1.0))
 """These are tried in order while kubelet and runtime keep too much CPU on a full node. More frequent housekeeping gives the kubelet the
-periodic work of a node with more pods. The kernel favours the kubelet once in each period, and allows periods of at most 1 s. The period
-comes last, because in a long one the shippers can all wait for Kafka at once, which leaves CPU to the kubelet."""
+periodic work of a node with more pods. The kernel favours the kubelet once in each period, and allows periods of at most 1 s."""
 
 
 class Corrections(BaseModel):
