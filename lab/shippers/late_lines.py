@@ -26,12 +26,14 @@ class Wait:
         retries_over_s: after this, a shipper that delivers new lines has no older ones left to retry.
         pause_s: for this long, it may send nothing without being stuck.
         unlikely_pause_s: the longest pause that its config allows, if the wait does not cover it. Random pauses can be that long.
+        next_retry_s: after each late line, the next one can take this long, because a retry can fail while the backlog is sent.
     """
 
     at_most_s: float
     retries_over_s: float
     pause_s: float = 0.0
     unlikely_pause_s: float = 0.0
+    next_retry_s: float = 0.0
 
 
 def plan_wait(scenario: Scenario, outage_s: float, deployment: Deployment, asked_s: float | None = None) -> Wait:
@@ -46,4 +48,5 @@ def plan_wait(scenario: Scenario, outage_s: float, deployment: Deployment, asked
     retries_over_s = min(at_most_s, deployment.flush_s + max(pause_s, FIRST_RETRY_S) + CONNECTED_MARGIN_S)
     is_unknown = outage_s and not deployment.retry_pause_s  # The config does not say how long it pauses.
     unlikely_s = deployment.retry_pause_s if outage_s and at_most_s < deployment.retry_pause_s < math.inf else 0.0
-    return Wait(at_most_s, at_most_s if asked_s or is_unknown else retries_over_s, silent_s, unlikely_s)
+    next_retry_s = 0.0 if asked_s else min(pause_s, OUTAGE_WAIT_S)
+    return Wait(at_most_s, at_most_s if asked_s or is_unknown else retries_over_s, silent_s, unlikely_s, next_retry_s)

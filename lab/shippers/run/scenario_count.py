@@ -72,6 +72,10 @@ class ScenarioCount:
         """Return whether a heartbeat has arrived that was written after all counted lines."""
         return self.arrivals.highest_number(self._heartbeat) > self._last_heartbeat
 
+    def since_last_line_s(self, now_s: float) -> float:
+        """Return the time since a counted line last arrived."""
+        return now_s - self._line_arrived_s
+
     def is_repeating(self, now_s: float) -> bool:
         """Return whether duplicates are still coming."""
         return now_s - self._duplicate_arrived_s < REPEATING_S
@@ -129,7 +133,7 @@ class ScenarioCount:
         filtered = self._filtered(baseline) if absent else 0
         never_arrived = min(absent - filtered, round(self._unpassed_lines() * (1 - filtered / max(1, self.written))))
         missing = absent - filtered + cut
-        is_coming = now_s - self._line_arrived_s < QUIET_S + self.flush_s
+        is_coming = self.since_last_line_s(now_s) < QUIET_S + self.flush_s
         longest_gap = max(self._gaps_of(first) if absent else (), key=len, default=range(1, 1))
         return Count(
             written=self.written,

@@ -189,6 +189,8 @@ class ScenarioRun:
             if count.still_arriving or lines.is_repeating(now_s):
                 return False
             wait = self.waits[name]
+            if count.lost and lines.since_last_line_s(now_s) < wait.next_retry_s:
+                return False
             return waited_s >= (wait.at_most_s if count.stuck else wait.retries_over_s if count.missing else WAIT_MIN_S)
 
         return all(is_final(self.counts[name][output], count) for output, count in by_output.items())

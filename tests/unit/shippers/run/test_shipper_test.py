@@ -130,6 +130,22 @@ def test_wait_follows_the_pause_between_the_shippers_retries(tmp_path, pause_s, 
     assert (counts(judged)["outage"].stuck, judged.scorecard.exit_code) == (bool(exit_code), exit_code)
 
 
+@pytest.mark.parametrize(("second_retry_s", "lost"), [(100, 0), (130, 40)])
+def test_wait_covers_one_more_pause_after_the_last_late_line(tmp_path, second_retry_s, lost):
+    lab = Lab({"it": Habits(retry_pause_s=60, late_s=50)})
+    ship = lab.testbed._ship
+
+    def ship_one_chunk_later(name, process, *args):
+        is_due = lab.cluster.clock.now_s() > process.away_s + second_retry_s
+        chunk = [line for line in process.queue if not is_due and line[1] == "app-refused" and 1000 <= line[2] < 1040]
+        process.queue = [line for line in process.queue if line not in chunk]
+        ship(name, process, *args)
+        process.queue[:0] = chunk
+
+    lab.testbed._ship = ship_one_chunk_later
+    assert counts(lab.run(tmp_path, "refused"))["refused"].missing == lost
+
+
 def test_losses_are_restated_in_terms_that_do_not_depend_on_the_scenario(full, tmp_path):
     killed = Lab({"it": Habits(queue_in_memory=True)}).run(tmp_path, "kill-in-outage")
     extents = [verdict.extent for judged in (full, killed) for verdict in judged.scorecard.shippers[0].scenarios if verdict.is_loss]
