@@ -9,7 +9,8 @@ from functools import partial
 from typing import Any, Literal
 
 from lab.checkers.consul_reads import found_no_agent
-from lab.checkers.links.consul_slow import agent_read_p99
+from lab.checkers.links.consul_slow import agent_reads, judged_p99
+from lab.checkers.lost_port import reads_at_servers
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import LEASE_S, system_cpu_shares
@@ -316,10 +317,11 @@ def _gossip_panels(history: History) -> list[Panel]:
 def _consul_panels(history: History) -> list[Panel]:
     lines = [
         *_latency_lines(history, "agent_read_ms", "each read", found_no_agent),
-        ChartLine("p99 over 20 s", "ink", agent_read_p99(history) if history.first_event("run") else [], windowed=True),
+        ChartLine("p99 over 20 s", "ink", judged_p99(agent_reads(history)) if history.first_event("run") else [], windowed=True),
     ]
     servers = [
         ChartLine("consistent read", "n1", latencies_ms(history, "consul_read_ms")),
+        ChartLine("p99 of the reads over 20 s", "ink", judged_p99(reads_at_servers(history)), windowed=True),
         ChartLine("write", "n2", latencies_ms(history, "consul_write_ms")),
     ]
     cap_cores = [None, *(event.get("consul_cap_cores") for event in history.events_of("sizing"))][-1]

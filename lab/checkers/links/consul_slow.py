@@ -57,12 +57,13 @@ class _Reads:
     samples: Series
     p99: Series
     failing: Series
+    judged_p99: Series
 
     @classmethod
     def from_samples(cls, place: str, samples: Series, times: RunTimes) -> "_Reads":
         reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"])
         failing = failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
-        return cls(place, reads, samples_after_steady(sliding_p99(reads), times), samples_after_steady(failing, times))
+        return cls(place, reads, *(samples_after_steady(series, times) for series in (sliding_p99(reads), failing, judged_p99(samples))))
 
     def confirmed_at_s(self, threshold_ms: float) -> float | None:
         """Return the first time at which a window was too slow or had too many failures."""
@@ -92,7 +93,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     least_ms, longer_ms = _throttling_allowance_ms(history)
     bound = max(SLOW_P99_FACTOR * (usual.high - longer_ms), least_ms)
     evidence = {"threshold_ms": round(bound, 1), **_collect_evidence(history, times, steady_ms)}
-    common = {"steady": usual, "peak": peak_value([*agents.p99, *servers.p99]), "evidence": evidence}
+    common = {"steady": usual, "peak": peak_value([*agents.judged_p99, *servers.judged_p99]), "evidence": evidence}
     bad = [(reads, at_s) for reads in (agents, servers) if (at_s := reads.confirmed_at_s(bound)) is not None]
     if not bad:
         if max(len(agents.failing), len(servers.failing)) < WINDOW_READS_MIN:
@@ -110,7 +111,6 @@ def check(history: History, times: RunTimes) -> LinkResult:
     else:  # The p99 of the answered reads would look fine.
         failed = bad[0][0]
         reason = f"up to {100 * (peak_value(failed.failing) or 0):.0f} % of the reads {failed.place} within {READ_WINDOW_S} s failed"
-        common["peak"] = TIMED_OUT_MS["agent_read_ms"]
     onset_s = max(min(failures_onset_s(reads.samples, READ_WINDOW_S, at_s, bound) for reads, at_s in bad), times.steady_end_s)
     return LINK.result("fired", reason, fired_at_s=onset_s, recovered_at_s=back_s, **common)
 
@@ -120,9 +120,13 @@ def agent_reads(history: History) -> list[Sample]:
     return reads_that_reached_consul(history, _throttling_allowance_ms(history)[0], READ_WINDOW_S)
 
 
-def agent_read_p99(history: History) -> list[Sample]:
-    """Return the sliding p99 of the reads by which the link is judged. A read without an answer counts with its time-out."""
-    return sliding_p99(with_timeouts_as_values(agent_reads(history), TIMED_OUT_MS["agent_read_ms"], refused=True))
+def judged_p99(samples: Series) -> list[Sample]:
+    """Return the sliding p99 that tiles and charts show. A window whose failures alone fire the link has the value of the time-out."""
+    timeout_ms = TIMED_OUT_MS["agent_read_ms"]
+    reads = with_timeouts_as_values(samples, timeout_ms)
+    failing = failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
+    failed_s = {point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE_MIN}
+    return [Sample(point.at_s, timeout_ms) if point.at_s in failed_s else point for point in sliding_p99(reads)]
 
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:

@@ -268,6 +268,14 @@ def test_the_chart_and_link_6_both_leave_out_reads_whose_pod_is_gone() -> None:
     assert (rows[-1]["peak"], judge(history, None).link(6).status) == (f"2{NBSP}ms", "quiet")
 
 
+@pytest.mark.parametrize("failing_s", [0, 1, 50])
+def test_the_tile_of_consul_has_the_peak_of_its_charts(failing_s) -> None:
+    story = platform().drop("agent_read_ms").during("agent_read_ms", "slow", (100, 150), 900, 2)
+    history = story.during("agent_read_ms", "failing", (100, 100 + failing_s), None, 2, reason="No cluster leader").history()
+    peaks = [peak_value(line.points) for panel in build_panels(history) for line in panel.lines if "over 20 s" in line.label]
+    assert judge(history, None).link(6).peak == max(peaks) == (10_000 if failing_s == 50 else 900)
+
+
 def test_the_loggers_of_an_older_run_never_use_more_than_their_node() -> None:
     story = baseline().series("node_cpu_cores", APP_NODES[0], constant(0.1)).during("sidecar_cpu_cores", APP_NODES[0], (99, 100), 0.26, 0)
     loggers = next(panel for panel in build_panels(story.history()) if panel.id == "loggers")
