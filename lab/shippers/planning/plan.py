@@ -146,10 +146,14 @@ def plan_shipper_test(request: ShipperRequest, console: LabConsole, *, dry_run: 
     except Refused:
         console.line(*test.lines(console, LINES - _ERROR_LINES))
         raise
-    images = [Row("Unchecked" if line.startswith("Unchecked") else "Image", line[LABEL_WIDTH:]) for line in lines]
     ending = next_command(test, console.columns) if dry_run else []
-    console.line(*test.lines(console, LINES - _STEP_LINES - len(ending), images), *ending)
+    console.line(*test.lines(console, LINES - _STEP_LINES - len(ending), image_rows(lines)), *ending)
     return replace(test, deployments=deployments)
+
+
+def image_rows(lines: Sequence[str]) -> list[Row]:
+    """Return what the check of the images has found as rows of the plan."""
+    return [Row("Unchecked" if line.startswith("Unchecked") else "Image", line[LABEL_WIDTH:]) for line in lines]
 
 
 def next_command(test: PlannedTest, columns: int) -> list[str]:

@@ -8,7 +8,7 @@ from lab.core.screen import wrap
 from lab.logs.plan import LABEL_WIDTH, Row
 
 _LABELS_BY_RANK = (
-    ("Shipper", "Scenarios", "Explore"),
+    ("Shipper", "Scenarios", "Last test", "Explore"),
     ("Outputs", "Brokers", "Topics", "Untried", "Warnings", "Image", "Unchecked"),
     ("Runs as", "Tested", "Not tested", "Writers", "Duplicates", "Memory", "Disk", "CPU burst", "Accepted"),
     ("Images", "Server", "Filters", "Not run"),

@@ -6,7 +6,6 @@ from functools import partial
 
 from lab.backends import shipper_input
 from lab.core.errors import Refused
-from lab.core.screen import shorten
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import LabConsole
 from lab.logs.deployment import Deployment
@@ -14,24 +13,22 @@ from lab.logs.inputs.detect import read_input
 from lab.logs.inputs.draft import Draft
 from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.logs.load import adapt_draft
+from lab.logs.plan import Row
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.fixes.config import copy_draft, read_config
 from lab.shippers.fixes.copies import separate_copy
-from lab.shippers.fixes.edits import Fix, edits_of, untested_of
+from lab.shippers.fixes.edits import Fix, edits_of
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.patch import Patch, make_patch
 from lab.shippers.fixes.rules.table import find_fixes
 from lab.shippers.fixes.versions import version_note
-from lab.shippers.planning.plan import PlannedTest, next_command, plan_deployments
+from lab.shippers.planning.plan import PlannedTest, image_rows, plan_deployments
 from lab.shippers.planning.scenario_selection import ScenarioSelection, select_scenarios
 from lab.shippers.proof.pairs import COMPARED_SCENARIO, ORIGINAL, Versions, first_versions
+from lab.shippers.proof.plan_screen import PlanScreen
 from lab.shippers.proof.request import FixRequest
-from lab.shippers.proof.terminal import diff_text
 from lab.shippers.scenarios.table import BUSY_NODE, HARM_SCENARIOS, SCENARIOS, find_scenarios
 from lab.shippers.scorecard.stored import judge_folder
-
-PLAN_LINES = 24
-"""The rest of the screen is for the fixes to try."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,20 +136,17 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     wanted = {one.copy_of or one.name for scenarios in test.rounds for one in scenarios} - set(test.accepted)
     wanted = wanted if failed is None else wanted & failed
     fixes = [fix for fix in found if wanted & set(fix.scenarios)]
-    console.line(*test.lines(console, PLAN_LINES))
-    described = [original.redact(_describe(fix, request)) for fix in fixes]
-    console.text(*(described if console.verbose else (shorten(text, console.columns) for text in described)), hang=13)
-    (original,), lines = shipper_input.with_checked_images([original], dry_run=dry_run)
+    (original,), images = shipper_input.with_checked_images([original], dry_run=dry_run)
     plan = FixPlan(request, draft, original, fixes, selection, stored_name, helm, kubectl)
-    patch = plan.patch(plan.candidates) if plan.candidates else None
+    patch, rows = plan.patch(plan.candidates) if plan.candidates else None, image_rows(images)
     if patch and plan.has_busy_test:
-        lines.append(f"{'Last test':<13}{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s), with the original and the patch")
-    lines += [f"{'Patch':<13}{original.redact(note)}" for note in (patch.notes if patch else ())]
+        rows.append(Row("Last test", f"{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s), with the original and the patch"))
     plan.test_of(first_versions(plan.candidates))
-    console.text(*lines, hang=13)
+    shown = PlanScreen(request, replace(test, command=plan.command), fixes, rows)
     if dry_run:
-        _print_unproven(plan, patch, console)
-        console.line(*next_command(replace(test, command=plan.command), console.columns) if patch else ())
+        shown.print_dry_run(console, patch, plan.version_note(plan.candidates))
+    else:
+        shown.print_plan(console)
     return plan
 
 
@@ -167,28 +161,6 @@ def _select(request: FixRequest, original: Deployment, fixes: Sequence[Fix]) -> 
         accepted.append(compared)
     scenarios = [one for one in chosen.scenarios if one != BUSY_NODE or one in chosen.named]
     return replace(chosen, scenarios=[*scenarios, *(one for one in added if one not in scenarios)], accepted=accepted)
-
-
-def _print_unproven(plan: FixPlan, patch: Patch | None, console: LabConsole) -> None:
-    """Print the diff with all fixes that the tests would try."""
-    if patch is None:
-        console.text("", "There is no patch to try: the lab knows no allowed setting that this config lacks for these scenarios.")
-        return
-    console.line("", "Unproven patch, with all fixes to try:")
-    for pieces in diff_text(patch.shown_diff(plan.original.secrets)):
-        console.styled_line(pieces)
-    if untested := untested_of(plan.candidates):
-        console.text("", "Untested edits, which are not in the patch:", *(f"  {plan.original.redact(edit)}" for edit in untested))
-    console.text("", *filter(None, [plan.version_note(plan.candidates)]))
-    console.text("This patch is unproven. The tests keep only the fixes that prevent a loss and do no harm.")
-
-
-def _describe(fix: Fix, request: FixRequest) -> str:
-    if not fix.edits:
-        return f"{'No setting':<13}{fix.name}: {fix.cause}"
-    if not request.allows(fix):
-        return f"{'Not allowed':<13}{fix.name}, which needs --allow {','.join(fix.choices)}"
-    return f"{'To try':<13}{fix.name}: {fix.cause}"
 
 
 def _reuse(request: FixRequest, original: Deployment) -> tuple[FixRequest, str, set[str]]:

@@ -44,6 +44,10 @@ ANSWERS = {
     "shipper scenarios": "SCENARIO",
     "shipper scenarios --steps": "write",
     "shipper test fluent-bit --thorough --dry-run": "fluent-bit",
+    "shipper fix fluent-bit --dry-run": "Unproven patch",
+    "shipper fix filebeat --thorough --dry-run": "Unproven patch",
+    "shipper fix otel-collector --allow all --dry-run": "Unproven patch",
+    "shipper fix otel-collector-lossless --quick --dry-run": "There is no patch to try",
     f"edge {SIM}": "",
     "sim pool --agents 20": "SIMULATED",
     "run cascade --fix nothing": "error: ",
@@ -86,11 +90,12 @@ def test_a_command_ends_with_one_screen_that_begins_with_its_answer(lab, command
     check_suggested_commands(answer.text)
 
 
-def test_the_dry_run_of_a_fix_ends_with_a_screen_that_has_the_whole_patch(lab):
-    text = lab("shipper", "fix", "fluent-bit", "--dry-run").text
-    assert max(map(len, text.splitlines())) <= COLUMNS
-    assert len(text[text.index("Unproven patch") :].splitlines()) <= LINES
-    check_suggested_commands(text)
+def test_the_dry_run_of_a_fix_counts_the_changed_lines_that_only_verbose_prints(lab):
+    brief, whole = (lab("shipper", "fix", "otel-collector", "--allow", "all", "--dry-run", *more).text for more in ([], ["--verbose"]))
+    shown, changed = (re.findall(r"(?m)^\+.*", text) for text in (brief, whole))
+    assert shown[-5:] == changed[len(shown) - 5 : len(shown)]
+    assert f"the whole diff, with {len(changed) - len(shown)} more changed lines" in brief
+    assert "\n@@ " in whole
 
 
 def test_progress_without_a_terminal_has_short_lines_and_repeats_none(lab):

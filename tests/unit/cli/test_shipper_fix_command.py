@@ -201,7 +201,7 @@ def test_mistakes_are_refused_before_a_test(lab, made_up, arguments, cause):
 def test_a_dry_run_shows_the_diff_as_unproven_and_without_the_password(lab, made_up):
     answer = lab("shipper", "fix", "team.conf", "--dry-run")
     assert (answer.code, made_up.tests, Path("team.conf").read_text(), "hunter2" in answer.text) == (0, [], CONFIG, False), answer.text
-    assert re.search(r"(?is)To try.*Unproven patch.*@@.*\+ *refresh_interval.*This patch is unproven", answer.text)
+    assert re.search(r"(?is)Unproven patch.*\+ *refresh_interval.*This patch is unproven.*To try", answer.text)
 
 
 def test_a_patch_that_hangs_a_busy_node_is_not_offered(lab, made_up):
