@@ -10,10 +10,10 @@ from typing import Any, Literal
 
 from lab.checkers.consul_reads import found_no_agent
 from lab.checkers.links.consul_slow import agent_reads, judged_p99
-from lab.checkers.lost_port import reads_at_servers
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import LEASE_S, system_cpu_shares
+from lab.checkers.lost_port import reads_at_servers
 from lab.checkers.run_times import RunTimes
 from lab.checkers.saturation import IDLE_SHARE_MIN
 from lab.checkers.series import (

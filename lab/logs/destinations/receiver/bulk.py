@@ -7,9 +7,10 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import unquote
 
+from lab.logs.destinations.receiver.bulk_writer import Item
 from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
 from lab.logs.destinations.receiver.observations import LINE_ID
-from lab.logs.destinations.receiver.opensearch import Item, OpenSearch
+from lab.logs.destinations.receiver.opensearch import OpenSearch
 
 _VERSION = {"number": "9.5.0", "distribution": "opensearch", "build_flavor": "default"}
 _SETUP_ANSWERS: dict[str, Any] = {

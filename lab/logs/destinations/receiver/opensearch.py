@@ -7,17 +7,18 @@ import http.client
 import json
 import threading
 from collections import deque
-from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from functools import partial
+from typing import Any
 from urllib.parse import quote
 
+from lab.logs.destinations.receiver.bulk_writer import PAGE_BYTES, PAGE_ITEMS, BulkWriter, Item
 from lab.logs.destinations.receiver.messages import BadRequest, to_json
 from lab.logs.destinations.receiver.spool import Spool
 
-PAGE_ITEMS, PAGE_BYTES = 5000, 4 * 2**20
-"""A heap of 256 MB takes writes and searches of this size. Larger requests are split, so that the lab's small heap costs no line."""
+WRITES_MAX = 2
+"""This many outputs write at the same time, so that OpenSearch works while the receiver prepares the next request."""
 TIMEOUT_S = 300.0
 """OpenSearch answers within a second, unless the machine is saturated."""
 _SETTINGS = {"number_of_shards": 1, "number_of_replicas": 0, "refresh_interval": -1, "translog.durability": "async"}
@@ -29,14 +30,6 @@ _RESULT_FIELDS = ("_index", "_id", "_version", "result", "_seq_no", "status", "e
 
 class OpenSearchFailed(Exception):
     """The lab's OpenSearch does not work, so the count would be wrong."""
-
-
-class Item(NamedTuple):
-    """Holds an item of a bulk request."""
-
-    action: str
-    parameters: dict[str, str]
-    source: bytes
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +48,9 @@ class OpenSearch:
 
     def __init__(self, port: int) -> None:
         self._port = port
-        self._write_lock, self._read_lock, self._unread_lock = threading.Lock(), threading.Lock(), threading.Lock()
+        self._writers_lock, self._read_lock, self._unread_lock = threading.Lock(), threading.Lock(), threading.Lock()
+        self._writers: dict[int, BulkWriter] = {}
+        self._write_slots = threading.Semaphore(WRITES_MAX)
         self._unread: deque[_Unread] = deque()
         self._refreshed: dict[str, int] = {}
         self._written: dict[str, int] = {}
@@ -73,18 +68,10 @@ class OpenSearch:
             BadRequest: OpenSearch rejects the whole request.
             OpenSearchFailed: it does not answer.
         """
-        suffix, results = f"--output{output}", []
-        path = "/_bulk?filter_path=" + ",".join(f"items.*.{name}" for name in _RESULT_FIELDS)
-        for page in _pages(items):
-            body = b"".join(_encode(item, suffix) for item in page)
-            with self._write_lock:  # With one writer, the sequence numbers of a request are consecutive.
-                answered = json.loads(self._request("POST", path, body))["items"]
-                self._note_written(output, page, [result for item in answered for result in item.values()])
-            for item in answered:
-                for result in item.values():
-                    result["_index"] = result["_index"].replace(suffix, "")
-            results += answered
-        return results
+        with self._writers_lock:
+            if output not in self._writers:
+                self._writers[output] = BulkWriter(partial(self._write_page, output), self._write_slots)
+        return self._writers[output].write(items)
 
     def read_page(self, spool: Spool) -> bool:
         """Copy some unread documents from an index to the spool, and return whether more remain.
@@ -105,6 +92,17 @@ class OpenSearch:
                     self._unread.appendleft(unread)
                 raise OpenSearchFailed(str(error)) from error
             return bool(self._unread)
+
+    def _write_page(self, output: int, page: list[Item]) -> list[dict[str, Any]]:
+        """Send one bulk request. An index has one writer, so the sequence numbers of a request are consecutive."""
+        suffix = f"--output{output}"
+        path = "/_bulk?filter_path=" + ",".join(f"items.*.{name}" for name in _RESULT_FIELDS)
+        answered: list[dict[str, Any]] = json.loads(self._request("POST", path, b"".join(_encode(item, suffix) for item in page)))["items"]
+        results = [result for item in answered for result in item.values()]
+        self._note_written(output, page, results)
+        for result in results:
+            result["_index"] = result["_index"].replace(suffix, "")
+        return answered
 
     def _note_written(self, output: int, items: list[Item], results: list[dict[str, Any]]) -> None:
         ranges: dict[str, _Unread] = {}
@@ -154,19 +152,6 @@ class OpenSearch:
         if response.status >= 300:
             raise OpenSearchFailed(f"OpenSearch answers {response.status} {answer[:300].decode(errors='replace')}")
         return answer
-
-
-def _pages(items: list[Item]) -> Iterator[list[Item]]:
-    page: list[Item] = []
-    size = 0
-    for item in items:
-        if page and (len(page) == PAGE_ITEMS or size + len(item.source) > PAGE_BYTES):
-            yield page
-            page, size = [], 0
-        page.append(item)
-        size += len(item.source)
-    if page:
-        yield page
 
 
 def _encode(item: Item, suffix: str) -> bytes:
