@@ -166,7 +166,9 @@ class LabConsole:
             if self.verbose or opened.detail != told or self._clock.now_s() - told_s >= SILENCE_S_MAX:
                 told, told_s = opened.detail, self._clock.now_s()
                 took = opened.elapsed_text if self.verbose else f"{told_s - opened.started_s:.0f} s"
-                text = f"… {opened.title} {took}{f': {told}' if told else ''}"
+                state = f"{took}: {told}" if told else took
+                room = max(self.columns - len(state) - 3, self.columns // 2)  # A long title must not hide what has changed.
+                text = f"… {opened.title if self.verbose else screen.shorten(opened.title, room)} {state}"
                 self.line(text if self.verbose else screen.shorten(escape_control_characters(text), self.columns))
 
 

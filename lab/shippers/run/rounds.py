@@ -209,7 +209,7 @@ class Rounds:
                     is_read = True
                 counts = self._counts(runs)
                 missing = sum(count.missing for by_shipper in counts.values() for own in by_shipper.values() for count in own.values())
-                step.set_detail(f"{missing:,} lines are missing; the wait is at most {wait_s:.0f} s" if missing else "none is missing")
+                step.set_detail(f"{missing:,} lines are missing; the planned wait is {wait_s:.0f} s" if missing else "none is missing")
                 if is_read and all(run.is_overdue() or run.is_decided(counts[run]) for run in runs):
                     break
         waited_s, counted = clock.now_s() - begun_s, []
