@@ -111,15 +111,22 @@ def _describe_consent(fix: TriedFix) -> str:
 def _return_sentences(comparison: Comparison) -> Iterator[str]:
     result = comparison.result
     if comparison.test and (cost := measure_return(comparison.test, result.original, result.patched)):
-        burst = f"{number(cost.patched_cores, 'cores')} with the patch, and {number(cost.original_cores)} without it"
-        yield f"When the destination returned in {cost.scenario}, the CPU burst was {burst}. {_burst_length(cost, result.rate_bytes_per_s)}"
+        yield f"When the destination returned in {_describe_burst(cost)} {_burst_length(cost, result.rate_bytes_per_s)}"
     else:
         yield "The CPU burst at the destination's return was not measured."
+    # In the deciding test, many versions share one server, which limits each burst.
+    if comparison.busy_test and (busy := measure_return(comparison.busy_test, result.original, result.patched)):
+        yield f"In {_describe_burst(busy)}"
     if result.edge_command:
         limit = "A config file sets no CPU limit" if result.has_cpu_limit is None else "The container has no CPU limit"
         is_own = bool(comparison.test and comparison.test.plan.shippers[0].topics)
         tested = "that" if is_own else "that only with Kafka, so its command below runs a hardened stock config"
         yield f"{limit}, so the burst can starve its node. `lab edge` tests {tested}."
+
+
+def _describe_burst(cost: ReturnCost) -> str:
+    patched, original = number(cost.patched_cores, "cores"), number(cost.original_cores)
+    return f"{cost.scenario}, the CPU burst was {patched} with the patch, and {original} without it."
 
 
 def _burst_length(cost: ReturnCost, rate_bytes_per_s: int) -> str:

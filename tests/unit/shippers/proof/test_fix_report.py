@@ -2,6 +2,7 @@
 
 import html
 import re
+from dataclasses import replace
 from types import SimpleNamespace
 
 import numpy as np
@@ -14,8 +15,9 @@ from lab.core.errors import Refused
 from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
 from lab.shippers.fixes.edits import CHOICES
-from lab.shippers.proof.comparison import diff_lines
+from lab.shippers.proof.comparison import diff_lines, read_comparison
 from lab.shippers.proof.return_cost import LINE_BYTES, ReturnCost, measure_return
+from lab.shippers.proof.wording import patch_sentences
 from lab.shippers.results import Cost, LinesSample, Mark, ScenarioResult
 from lab.shippers.scorecard.markdown import with_code
 from tests.support.fakes import FakeClock
@@ -136,6 +138,16 @@ def test_length_of_the_burst_follows_from_the_speed_after_the_largest_backlog(li
     cost = measure_return(test, "old", "new")
     assert cost == ReturnCost("backlog", 0.1, 0.4, lines_per_s if lines_per_s > 100 else None)
     assert cost.burst_s(1000 * LINE_BYTES) == burst_s
+
+
+def test_the_burst_on_the_busy_node_is_given_too(tmp_path):
+    comparison = read_comparison(store_fix(tmp_path))
+    bursts = {comparison.result.original: 0.15, comparison.result.patched: 0.31}
+    shippers = {name: outcome().model_copy(update={"cost": Cost(burst_cores=cores)}) for name, cores in bursts.items()}
+    results = {"busy-node": ScenarioResult(at_s=99, scenario="busy-node", shippers=shippers)}
+    busy = SimpleNamespace(lines={}, marks=[Mark(at_s=0, until_s=45, label="", scenarios=("busy-node",))], results=results)
+    text = " ".join(patch_sentences(replace(comparison, busy_test=busy)))
+    assert re.search(r"In busy-node, the CPU burst was 0.31.cores with the patch, and 0.15 without it", text)
 
 
 def test_removed_line_is_not_taken_for_a_header():
