@@ -325,6 +325,7 @@ class ScenarioResult(_Stored):
         began_s: when its first line was written.
         waited_s: how long the lab waited for late lines.
         saturation: a sentence that says that the machine had no CPU to spare, or empty.
+        steps_had_spare_cpu: the machine is known to have had CPU to spare while the logs were written, rotated and deleted.
         shippers: the outcome of each shipper, by name.
     """
 
@@ -334,6 +335,7 @@ class ScenarioResult(_Stored):
     began_s: float = 0.0
     waited_s: float = 0.0
     saturation: str = ""
+    steps_had_spare_cpu: bool = False
     shippers: dict[str, ShipperOutcome]
 
 

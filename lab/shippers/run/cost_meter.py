@@ -14,6 +14,8 @@ IDLE_SHARE_MIN = 0.05
 """With less idle time, processes wait for a core most of the time."""
 SATURATED_S_MIN = 30.0
 """Starting pods and sending a backlog use all the CPU for a moment on any machine."""
+SATURATED_SHARE_MAX = 0.1
+"""A machine had CPU to spare in a period if it was saturated for at most this share of it. Restarts on other nodes take about that."""
 
 
 @dataclass(slots=True)
@@ -75,12 +77,19 @@ class IdleCpu:
 
     def describe_saturation(self, begin_s: float, end_s: float) -> str:
         """Return a sentence if the machine was saturated for long in this period, and otherwise an empty text."""
+        saturated_s = self._saturated_s(begin_s, end_s)
+        if saturated_s < SATURATED_S_MIN:
+            return ""
+        return f"The machine had no CPU to spare for {saturated_s:.0f} of {end_s - begin_s:.0f} s, so the shippers may have been slowed."
+
+    def had_spare_cpu(self, begin_s: float, end_s: float) -> bool:
+        """Return whether the machine was hardly saturated in the windows that overlap this period."""
+        return self._saturated_s(begin_s - WINDOW_S, end_s + WINDOW_S) <= SATURATED_SHARE_MAX * (end_s - begin_s)
+
+    def _saturated_s(self, begin_s: float, end_s: float) -> float:
         readings = [(at_s, cpu) for at_s, cpu in self._readings if begin_s <= at_s <= end_s]
-        saturated_s = sum(
+        return sum(
             until_s - from_s
             for (from_s, before), (until_s, after) in pairwise(readings)
             if after.idle_s - before.idle_s < IDLE_SHARE_MIN * (after.all_s - before.all_s)
         )
-        if saturated_s < SATURATED_S_MIN:
-            return ""
-        return f"The machine had no CPU to spare for {saturated_s:.0f} of {end_s - begin_s:.0f} s, so the shippers may have been slowed."

@@ -214,7 +214,7 @@ class Rounds:
                     break
         waited_s, counted = clock.now_s() - begun_s, []
         for run, by_shipper in counts.items():
-            counted.append(run.finish(by_shipper, waited_s, self._idle.describe_saturation(run.began_s, self.recorder.now_s())))
+            counted.append(run.finish(by_shipper, waited_s, self._idle))
             self.recorder.record(results.SCENARIO_EVENT, **counted[-1].model_dump(mode="json"))
             rows = [count for own in by_shipper.values() for count in own.values()]
             if any(count.missing or count.excused or count.stuck or count.still_arriving for count in rows):

@@ -12,7 +12,7 @@ from lab.logs.filtering import Baseline
 from lab.shippers import results
 from lab.shippers.late_lines import Wait, plan_wait
 from lab.shippers.results import Count, Proof, ScenarioResult, ShipperOutcome
-from lab.shippers.run.cost_meter import CostMeter
+from lab.shippers.run.cost_meter import CostMeter, IdleCpu
 from lab.shippers.run.faults import OVERRUN_S, Outage, ShipperFaults
 from lab.shippers.run.scenario_count import ScenarioCount
 from lab.shippers.scenarios.context import HEARTBEATS_PER_S, Proofs, ScenarioContext, Waiting
@@ -215,7 +215,7 @@ class ScenarioRun:
             for name, own in self.counts.items()
         }
 
-    def finish(self, counts: Counts, waited_s: float, saturation: str) -> ScenarioResult:
+    def finish(self, counts: Counts, waited_s: float, idle: IdleCpu) -> ScenarioResult:
         """Record a last sample and scrape, and return the result with these counts."""
         if self.scenario.decided_by and not self.is_overdue():
             late = {"still_arriving": True, "stuck": False}
@@ -235,7 +235,8 @@ class ScenarioRun:
             node=self.context.node,
             began_s=round(self.began_s, 1),
             waited_s=round(waited_s, 1),
-            saturation=saturation,
+            saturation=idle.describe_saturation(self.began_s, self._recorder.now_s()),
+            steps_had_spare_cpu=idle.had_spare_cpu(self.began_s, self._ended_s),
             shippers={name: self._outcome(name, by_output) for name, by_output in counts.items()},
         )
 

@@ -2,6 +2,7 @@
 
 import os
 import signal
+from types import SimpleNamespace
 
 import pytest
 from fake_shipper_lab import Lab, cells, counts, losing
@@ -150,6 +151,17 @@ def test_losses_are_restated_in_terms_that_do_not_depend_on_the_scenario(full, t
     killed = Lab({"it": Habits(queue_in_memory=True)}).run(tmp_path, "kill-in-outage")
     extents = [verdict.extent for judged in (full, killed) for verdict in judged.scorecard.shippers[0].scenarios if verdict.is_loss]
     assert extents == ["what is older than about 300 s", "all that it held at a kill in an outage"]
+
+
+@pytest.mark.parametrize(("idle_for_s", "outcome"), [(100, "unknown"), (235, "failed")])
+def test_saturation_after_the_outage_does_not_excuse_skipped_lines(tmp_path, idle_for_s, outcome):
+    lab = Lab({"it": Habits(timeout_s=20)})
+    clock = lab.cluster.clock
+    idle_until_s = clock.now_s() + idle_for_s
+    lab.cluster.nodes.machine_cpu = lambda: SimpleNamespace(idle_s=min(clock.now_s(), idle_until_s) / 2, all_s=clock.now_s())
+    judged = lab.run(tmp_path, "backlog")
+    assert "no CPU to spare" in judged.test.results["backlog"].saturation
+    assert judged.scorecard.outcome == outcome
 
 
 def test_saturated_machine_is_said(tmp_path):
