@@ -14,15 +14,15 @@ TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without fau
     ("Fluent Bit", "opensearch"): "with faults",
     ("Fluent Bit", "loki"): "with faults",
     ("Fluent Bit", "splunk"): "without faults",
-    ("Fluent Bit", "json"): "without faults",
+    ("Fluent Bit", "json"): "with faults",
     ("OpenTelemetry Collector", "kafka"): "with faults",
     ("OpenTelemetry Collector", "otlp-grpc"): "with faults",
     ("OpenTelemetry Collector", "otlp-http"): "with faults",
     ("Filebeat", "kafka"): "with faults",
     ("Filebeat", "opensearch"): "with faults",
     ("syslog-ng", "kafka"): "with faults",
-    ("Vector", "opensearch"): "without faults",
-    ("vlagent", "json"): "without faults",
+    ("Vector", "opensearch"): "with faults",
+    ("vlagent", "json"): "with faults",
 }
 """A program has its name in sentences, or else the last part of its image's name. After a run on a cluster, add its pair."""
 
