@@ -184,6 +184,8 @@ def edge_command(source: ShipperInput, deployment: Deployment, patch: Patch) -> 
         source = source.model_copy(update={"path": shown_path(folder), "values": [], "version": "", "release": ""})
     elif is_plain_chart(source):
         source = source.model_copy(update={"values": [*source.values, *map(shown_path, new_files)]})
+    elif deployment.kind == "config" and new_files:
+        source = source.model_copy(update={"path": shown_path(new_files[0])})
     words = ["lab", "edge", "cascade", "--shipper", source.path, *(word for file in source.values for word in ("-f", file))]
     words += ["--version", source.version] if source.version else []
     for name, value in source.model_dump(exclude=_OWN_OPTIONS, exclude_defaults=True).items():

@@ -281,6 +281,12 @@ def test_harm_without_a_loss_counts_against_a_fix_unless_the_original_does_it_to
     assert {"refused", "status-503", "rejected-line", "dead-output"} <= scenario_names(made_up.tests[0])
 
 
+def test_the_command_for_the_cascade_names_the_patched_copy_of_a_stock_config(lab, made_up):
+    made_up.lost = lambda scenario, config: 200 if scenario == "short-lived-pods" and "check_interval" not in config else 0
+    lab("shipper", "fix", "filebeat", *BOTH, "--out", "out")
+    assert result()["edge_command"] == "lab edge cascade --shipper filebeat.yml"
+
+
 @pytest.mark.parametrize("limits", [{}, {"memory": "100Mi"}, {"cpu": "200m"}])
 def test_a_container_without_a_cpu_limit_gets_the_command_for_the_cascade(lab, limits):
     mounts = [{"name": "c", "mountPath": "/fluent-bit/etc"}, {"name": "l", "mountPath": "/var/log"}]
