@@ -46,6 +46,8 @@ def measure_return(test: ShipperTest, original: str, patched: str) -> ReturnCost
         returned_s = max((mark.until_s for mark in test.marks if mark.until_s and name in mark.scenarios), default=None)
         if before is None or after is None or returned_s is None:
             continue
+        if any(count.still_arriving and not count.whole for count in (result.shippers[one].count for one in (original, patched))):
+            continue  # Its burst had not begun.
         samples = [(sample.at_s, sample.arrived.get(patched, 0)) for sample in test.lines.get(name, ())]
         since_return = samples[max(0, bisect_left(samples, (returned_s, 0)) - 1) :]
         backlog = since_return[-1][1] - since_return[0][1] if since_return else 0

@@ -10,7 +10,7 @@ from lab.logs.deployment import Output
 from lab.logs.destinations.servers import SERVERS
 from lab.logs.filtering import Baseline
 from lab.shippers import results
-from lab.shippers.late_lines import Wait, plan_wait
+from lab.shippers.late_lines import OUTAGE_WAIT_S, Wait, plan_wait
 from lab.shippers.results import Count, Proof, ScenarioResult, ShipperOutcome
 from lab.shippers.run.cost_meter import CostMeter, IdleCpu
 from lab.shippers.run.faults import OVERRUN_S, Outage, ShipperFaults
@@ -176,7 +176,7 @@ class ScenarioRun:
 
     def is_decided(self, counts: Counts) -> bool:
         """Return whether a longer wait would not change these counts."""
-        name = self.scenario.decided_by
+        name = self.scenario.decided_by if self.context.clock.now_s() - self._wait_began_s >= OUTAGE_WAIT_S else ""
         if name and self._is_final(name, counts[name]) and not any(count.missing or count.stuck for count in counts[name].values()):
             return True
         return all(self._is_final(name, own) for name, own in counts.items())

@@ -28,7 +28,7 @@ class Scenario:
         frozen: the destination is frozen for its whole length. Such scenarios share one outage, and the shorter ones start later.
         on_all_nodes: it runs on every node at once.
         copy_of: the name of the scenario that runs on all nodes, if this is one node's copy.
-        decided_by: the name of a shipper. Once that has delivered all lines, the lab does not wait for those of the others.
+        decided_by: the name of a shipper. Once that has delivered all lines, the others get only the usual wait after an outage.
     """
 
     name: str

@@ -149,6 +149,11 @@ def test_the_burst_on_the_busy_node_is_given_too(tmp_path):
     text = " ".join(patch_sentences(replace(comparison, busy_test=busy)))
     assert re.search(r"In busy-node, the CPU burst was 0.31.cores with the patch, and 0.15 without it", text)
 
+    original = shippers[comparison.result.original]
+    silent = original.count.model_copy(update={"whole": 0, "still_arriving": True})
+    results["busy-node"].shippers[comparison.result.original] = original.model_copy(update={"count": silent})
+    assert "In busy-node" not in " ".join(patch_sentences(replace(comparison, busy_test=busy)))
+
 
 def test_removed_line_is_not_taken_for_a_header():
     assert [kind for kind, _ in diff_lines(DIFF)] == [*["file"] * 3, "hunk", *["context"] * 2, *["removed"] * 2, *["added"] * 3]

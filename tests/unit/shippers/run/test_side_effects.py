@@ -124,12 +124,15 @@ def test_harm_fails_a_scenario_without_a_loss(tmp_path):
     assert "blocked a healthy output in dead-output" in summarize(card)
 
 
-@pytest.mark.parametrize(("hangs", "expected"), [(False, "no loss"), (True, "stuck")])
-def test_busy_node_waits_for_the_other_shippers_only_if_the_deciding_one_has_lost_lines(tmp_path, monkeypatch, hangs, expected):
+@pytest.mark.parametrize(
+    ("hangs", "late_s", "expected"),
+    [(False, 50, ("no loss", "passed")), (False, 130, ("no loss", "unknown")), (True, 130, ("stuck", "passed"))],
+)
+def test_busy_node_waits_long_for_the_others_only_if_the_deciding_shipper_has_lost_lines(tmp_path, monkeypatch, hangs, late_s, expected):
     refuse, write = BUSY_NODE.steps
-    short = replace(BUSY_NODE, steps=[refuse, write.model_copy(update={"seconds": 30})], decided_by="it")
+    short = replace(BUSY_NODE, steps=[refuse, write.model_copy(update={"seconds": 80})], decided_by="it")
     monkeypatch.setattr(fake_shipper_lab, "arrange_rounds", lambda *_: [[short]])
-    judged = Lab({"it": Habits(hangs_after_outage=hangs), "slow": Habits(late_s=50, retry_pause_s=60)}).run(tmp_path, "busy-node")
+    judged = Lab({"it": Habits(hangs_after_outage=hangs), "slow": Habits(late_s=late_s, retry_pause_s=150)}).run(tmp_path, "busy-node")
     slow = judged.scorecard.shippers[1].scenarios[0]
-    assert (cells(judged)["busy-node"].partition(",")[0], slow.outcome) == (expected, "passed" if hangs else "unknown")
+    assert (cells(judged)["busy-node"].partition(",")[0], slow.outcome) == expected
     assert "40 pods wrote" in slow.evidence
