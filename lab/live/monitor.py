@@ -43,7 +43,7 @@ EXIT_TIMEOUT_S = 10.0
 SERVE_AFTER_RUN_S_MAX = 15.0
 """After the run, the monitor serves until each viewer has the final report, but at most for this long."""
 
-_page_serving_monitor: ContextVar["MonitorProcess | None"] = ContextVar("serving", default=None)
+_page_server: ContextVar["_PageServer | None"] = ContextVar("serving", default=None)
 
 
 class MonitorProcess:
@@ -86,25 +86,48 @@ class MonitorProcess:
                 on_change([LinkStatus(**fields) for fields in json.loads(line)])
 
 
+class _PageServer:
+    """Serves the live page at one address. A monitor follows only one run, so each further run gets a new one."""
+
+    def __init__(self, port: int) -> None:
+        with listen(port) as listener:
+            self.address, self._port = listener_url(listener), listener.getsockname()[1]
+            self._monitor: MonitorProcess | None = MonitorProcess(listener)
+        self._is_used = False
+
+    def monitor_for_next_run(self) -> MonitorProcess | None:
+        """Return a monitor that has followed no run, or None if the page can no longer be served."""
+        if self._is_used:
+            self.close()
+            with contextlib.suppress(LabError), listen(self._port) as listener:
+                self._monitor = MonitorProcess(listener)
+        self._is_used = True
+        return self._monitor
+
+    def close(self) -> None:
+        if self._monitor:
+            self._monitor.close()
+        self._monitor = None
+
+
 @contextlib.contextmanager
 def serve_live_page() -> Iterator[str | None]:
-    """Serve the page of the one run that starts within the block. Yield its address, or None if it cannot be served."""
+    """Serve the page of the latest run that has started within the block. Yield its address, or None if it cannot be served."""
     for port in (LIVE_PAGE_PORT, 0):
         try:
-            with listen(port) as listener:
-                address, monitor = listener_url(listener), MonitorProcess(listener)
+            server = _PageServer(port)
             break
         except LabError:
             continue
     else:
         yield None
         return
-    token = _page_serving_monitor.set(monitor)
+    token = _page_server.set(server)
     try:
-        yield address
+        yield server.address
     finally:
-        _page_serving_monitor.reset(token)
-        monitor.close()
+        _page_server.reset(token)
+        server.close()
 
 
 @contextlib.contextmanager
@@ -117,7 +140,8 @@ def monitor_run(run: Path, on_change: Callable[[list[LinkStatus]], None], render
         Unavailable: the process cannot be started.
     """
     with contextlib.ExitStack() as stack:
-        monitor = _page_serving_monitor.get() or stack.enter_context(contextlib.closing(MonitorProcess()))
+        server = _page_server.get()
+        monitor = (server.monitor_for_next_run() if server else None) or stack.enter_context(contextlib.closing(MonitorProcess()))
         with monitor.follow_run(run, on_change, render):
             yield
 

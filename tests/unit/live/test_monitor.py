@@ -76,6 +76,19 @@ def test_page_is_served_before_during_and_after_the_run_on_another_port_if_the_f
         get(address)
 
 
+def test_second_run_of_a_command_gets_its_own_links_and_page(tmp_path, monkeypatch):
+    monkeypatch.setattr("lab.live.monitor.LIVE_PAGE_PORT", 0)
+    with serve_live_page() as address:
+        for name, until_s, loses_nodes in (("unfixed", 130, True), ("fixed", 100, False)):
+            run, changes = tmp_path / name, []
+            run.mkdir()
+            append(run, [event for event in CASCADE.events if event.at_s <= until_s])
+            with monitor_run(run, changes.append):
+                pass
+            (run / "report.html").write_text(name)
+            assert (3 in fired(changes[-1]), get(address)) == (loses_nodes, (200, name))
+
+
 def test_run_goes_on_without_a_free_port(monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(port: int):
         raise Refused("listen", "Address already in use", "")
