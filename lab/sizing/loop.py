@@ -29,6 +29,8 @@ Windows of a steady workload scatter by about 6 %. If each small adjustment disc
 CORE_CAP_STEP = 1.25
 """A core node that is throttled too often gets this much more."""
 WARM_UP_WINDOWS_MAX = 6
+KUBELET_START_S = 8.0
+"""A kubelet answers its health check before it has set up the pods' cgroup, and gets this long for that."""
 ADJUST_TIMEOUT_S = 180.0
 """After the warm-up, the caps are adjusted for at most this long."""
 SIZING_S_MAX = 420.0
@@ -140,7 +142,7 @@ class SizingLoop:
             changes[path] = value
             self.corrections = known.extended(changes, "")
             if path == corrections.HOUSEKEEPING:
-                self.cluster.set_housekeeping(value)
+                self._restart_kubelets(value)
                 use = self._warm_up()
             check.apply_caps(self.cluster, self._plan(use), self.shape)
             share = check.measure_system_cpu_share(self.cluster, self.wait, use.system_cores)
@@ -148,6 +150,18 @@ class SizingLoop:
         reason = f"on a full node, kubelet and runtime kept {first:.0%} of their normal CPU; with {settings} they keep {share:.0%}"
         self.corrections = (known.extended(changes, reason) if changes else known).model_copy(update={"starvation_checked": True})
         return share
+
+    def _restart_kubelets(self, housekeeping_s: float) -> None:
+        """Restart the kubelets with this interval, and restore the nodes' weights and pinning. The nodes have no caps afterwards.
+
+        A starting kubelet gives the pods' cgroup all cores and its own CPU weight. On a pinned node with cgroup v1 that fails, and the
+        kubelet retries each minute, so it would reset the weight in a later run.
+        """
+        self.cluster.remove_cpu_limits()
+        self.cluster.set_housekeeping(housekeeping_s)
+        self.wait(KUBELET_START_S)
+        self.cluster.set_cpu_weights(self.shape.pods_weight)
+        self.cluster.pin_app_nodes()
 
     def _converge(self, step: Step, caps: CpuCaps, use: CpuUse, *, adjust: bool) -> tuple[CpuCaps, CpuUse]:
         """Return the final caps, and the use during the last `steady_s`. At least the last window was measured under these caps."""

@@ -31,6 +31,7 @@ class Machine(FakeDocker):
 
     The pods' use is multiplied by `load(seconds since the start)`. On a full node the system services get their weight's share and
     `BONUS_S` in each period, however fast the CPU is. The core node is throttled unless its cap is `core_bursts` times its use.
+    A restarted kubelet resets the pods' weight as soon as its node is not pinned.
     """
 
     BONUS_S = 0.001
@@ -40,6 +41,7 @@ class Machine(FakeDocker):
         super().__init__("cascade-lab")
         self.speed, self.load, self.core_bursts, self.pods, self.housekeeping_s = speed, load, core_bursts, 15, 10
         self.limits, self.pinned, self.full, self.lines = {}, {}, set(), []
+        self.has_pods_weight = self.kubelet_resets_weight = False
         self.clock = FakeClock()
         self.started_s = self.clock.now_s()
         self.grace_s, self.free_kib = 20, 90_000_000
@@ -71,6 +73,8 @@ class Machine(FakeDocker):
 
     def wait(self, seconds):
         for _ in range(round(seconds)):
+            if self.kubelet_resets_weight and not self.pinned.get(APP):
+                self.has_pods_weight = self.kubelet_resets_weight = False
             system, pods = self.demand()
             cap_cores, period_s = self.limits.get(APP, (0, 0.1))
             if self.full:
@@ -85,6 +89,8 @@ class Machine(FakeDocker):
             return [0, f"Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/vda 99000000 9000000 {self.free_kib} 9% /var"]
         if "--housekeeping-interval=" in (script := argv[-1].split("KUBELET_EXTRA_ARGS")[-1]):
             self.housekeeping_s = float(script.split("interval=")[1].split("s")[0])
+            self.kubelet_resets_weight = True
+        self.has_pods_weight |= "CPUWeight=9600" in script
         flags = ["--node-eviction-rate=5", "--unhealthy-zone-threshold=1", "--large-cluster-size-threshold=0"]
         flags.append(f"--node-monitor-grace-period={self.grace_s}s")
         return [0, "\0".join(["kube-controller-manager", *flags]) if "cmdline" in script else ""]
@@ -208,6 +214,14 @@ def test_a_fast_machine_is_corrected_until_its_kubelets_starve(start):
     assert world.settings["machine_check"]["system_cpu_share"] <= 0.14
     assert (machine.limits[APP], machine.limits[CORE]) == ((0.0731, 1.0), (0.1, 0.1)), "the engine rounds 0.0731 up to 0.08"
     assert "kept 35% of their normal CPU; with shape.kubelet_housekeeping_s=1 and shape.cap_period_s=1" in machine.lines[0]
+
+
+def test_restarted_kubelets_do_not_reset_the_weight_of_the_pods_now_or_later(start):
+    start(machine := Machine(speed=5))
+    assert (machine.housekeeping_s, machine.has_pods_weight, machine.pinned[APP]) == (1, True, True)
+    machine.pinned.clear()
+    machine.wait(60)
+    assert machine.has_pods_weight
 
 
 @pytest.mark.parametrize(("first", "later"), [(1.2, 5), (5, 1.6)])
