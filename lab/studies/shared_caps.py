@@ -27,8 +27,8 @@ def keeps_caps(first: Experiment, other: Experiment) -> bool:
     return differs and first.shape.capped and other.shape.capped
 
 
-def shares_caps_in_sweep(first: Experiment, other: Experiment) -> bool:
-    """Return whether a sweep gives `other` the caps of `first`. Only a variant that changes just the nodes' shape needs its own."""
+def shares_caps(first: Experiment, other: Experiment) -> bool:
+    """Return whether a study gives `other` the caps of `first`. Only a variant that changes just the nodes' shape needs its own."""
     return keeps_caps(first, other) or (first.shape.capped and first.shape == other.shape)
 
 

@@ -173,7 +173,7 @@ def search_on_containers(
 
     def execute(run: PlannedRun, value: float) -> Trial:
         runner.prepare(most_harmful, RUNS_MAX)
-        console.line(f"run {run.round}: {run.variant.title}")
+        console.line(f"run {run.round}: {' '.join(run.variant.settings)}")
         experiment = spec.experiment(run.variant, run.round)
         verdict = runner.run(run, experiment, _folders_with_caps(spec, study, experiment))
         return Trial(value, verdict, f"{quote(run.folder)}/report.html")
@@ -185,15 +185,23 @@ def _folders_with_caps(spec: SearchSpec, study: Study, experiment: Experiment) -
     """Return the runs whose caps this experiment keeps, newest first, or None if it sizes its own nodes.
 
     If the search varies the load, none of its runs has the unchanged one. The list is then empty, so the nodes are sized in a separate run.
+    Unless it varies their shape, only its first run sizes them, because a new sizing can also change the number of pods.
     """
-    from lab.studies.shared_caps import keeps_caps  # noqa: PLC0415  # A simulated search needs no clients for containers.
+    from lab.studies.shared_caps import keeps_caps, shares_caps  # noqa: PLC0415  # A simulated search needs no clients for containers.
 
-    first = spec.experiments_at(spec.axis.harmful)[0]
-    if keeps_caps(spec.experiments_at(spec.axis.harmless)[0], first):
+    harmless, harmful = (spec.experiments_at(value)[0] for value in (spec.axis.harmless, spec.axis.harmful))
+    if keeps_caps(harmless, harmful):
         return []
-    if not keeps_caps(first, experiment):
-        return None
-    numbered = [(int(folder.name.partition("-")[0]), folder) for folder in study.folder.glob("[0-9]*-*") if completed_verdict(folder)]
+    earlier = _runs_of_first_arm(spec, study)
+    has_same_nodes = shares_caps(harmless, harmful) and shares_caps(harmful, experiment)
+    return earlier if keeps_caps(harmful, experiment) or (earlier and has_same_nodes) else None
+
+
+def _runs_of_first_arm(spec: SearchSpec, study: Study) -> list[Path]:
+    """Return the folders of the first arm's conclusive runs, newest first."""
+    from lab.studies.containers import has_conclusive_run  # noqa: PLC0415  # A simulated search needs no clients for containers.
+
+    numbered = [(int(folder.name.partition("-")[0]), folder) for folder in study.folder.glob("[0-9]*-*") if has_conclusive_run(folder)]
     return [
         folder
         for number, folder in sorted(numbered, reverse=True)

@@ -17,7 +17,7 @@ from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
 from lab.sizing.record import read_steady_end
 from lab.studies.containers import ContainerRunner, has_conclusive_run
-from lab.studies.shared_caps import shares_caps_in_sweep
+from lab.studies.shared_caps import shares_caps
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
 from lab.studies.sweep.results import describe_early_stop, print_results, write_results
@@ -34,7 +34,7 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
     """
     runs = list(alternating_runs(list(study.experiments), rounds, study.plan.seed))
     first, *others = study.experiments
-    with_first_caps = [variant for variant in others if shares_caps_in_sweep(study.experiments[first], study.experiments[variant])]
+    with_first_caps = [variant for variant in others if shares_caps(study.experiments[first], study.experiments[variant])]
     if with_first_caps and study.plan.world == "kind":
         _warn_of_larger_pools(study, console)
     pending = [run for run in runs if not has_conclusive_run(study.folder / run.folder)]

@@ -80,10 +80,15 @@ def test_varying_the_load_does_not_resize_the_nodes(backends: FakeBackends, lab:
     assert {run.sizing for run in backends.runs} == {1}
 
 
-def test_a_fix_keeps_the_caps_of_the_latest_run_without_it(backends: FakeBackends, lab: Lab) -> None:
+def test_all_runs_keep_the_caps_of_the_first_run_without_the_fix(backends: FakeBackends, lab: Lab) -> None:
     assert lab(*EDGE, *NO_HINTS, "--fix", "vault-raft").code == 0
     assert {experiment.vault.storage for experiment in backends.sized} == {"consul"}
-    assert [run.sizing for run in backends.runs[:6]] == [1, 1, 2, 2, 3, 3]
+    assert [run.sizing for run in backends.runs[:6]] == [1] * 6
+
+
+def test_varying_the_shape_sizes_the_nodes_in_each_run(backends: FakeBackends, lab: Lab) -> None:
+    assert lab(*EDGE, "--set", "workload.shipper=filebeat", "--vary", "shape.cap_multiple=2..1.2").code == 0
+    assert len({run.sizing for run in backends.runs}) == len(backends.runs) >= 3
 
 
 def test_a_wider_range_keeps_the_runs_of_each_arm(backends: FakeBackends, lab: Lab) -> None:
