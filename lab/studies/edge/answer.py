@@ -51,7 +51,8 @@ def _survival_sentences(search: SearchResult) -> Iterator[str]:
         yield f"The runs that lost {search.node_noun}s were {join_with_and(counts)}."
     if threshold and threshold.exceptions:
         exceptions = _list_values(search, (value for value, _ in threshold.exceptions))
-        yield f"That edge is not sharp: no {search.node_noun} was lost with {exceptions}."
+        once = " in one run" if len(threshold.exceptions) == 1 else ""
+        yield f"That edge is not sharp: no {search.node_noun} was lost{once} with {exceptions}."
 
 
 def _values_at_edge(search: SearchResult) -> list[float]:

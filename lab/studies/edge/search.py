@@ -29,7 +29,7 @@ from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
 
-RUN_OVERHEAD_S = 120.0
+RUN_OVERHEAD_S = 210.0
 """A run on containers takes about this long besides its phases."""
 HINTS_FOLDER = "simulated"
 """This subfolder has the simulated runs that tell a search on kind where to start."""

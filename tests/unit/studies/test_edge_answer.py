@@ -50,6 +50,11 @@ def test_each_exception_has_its_own_count_if_one_is_repeated() -> None:
     assert "no node was lost with 20 s (1 run) and 40 s (3 runs)." in describe_result(noisy).replace(NBSP, " ")
 
 
+def test_a_single_exception_does_not_deny_the_losses_with_the_same_value() -> None:
+    noisy = search([(10, False, False), (20, True, False), (20, False, False)])
+    assert "no node was lost in one run with 20 s." in describe_result(noisy).replace(NBSP, " ")
+
+
 def test_an_unfinished_search_claims_only_what_was_tried() -> None:
     assert "for 38.7 s, the most that was tried" in describe_result(search([(38.7, False, False)])).replace(NBSP, " ")
     assert "do not even survive Kafka being away for 38.7 s" in describe_result(search([(38.7, True, True)])).replace(NBSP, " ")
