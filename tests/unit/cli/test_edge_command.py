@@ -69,7 +69,7 @@ def test_the_same_command_repeats_only_the_failed_run(backends: FakeBackends, la
     assert lab(*EDGE, *NO_HINTS).code == lab(*EDGE, *NO_HINTS).code == 0
     assert outages(backends)[2] == outages(backends)[3]
     assert len(backends.runs) == len(arms()[0]["runs"]) + 1
-    assert len(backends.sized) == len(backends.runs)
+    assert len(backends.sized) == 1, "the continued search keeps the caps of its first run"
     assert "the folder has a different edge search" in lab(*EDGE, "--vary", "workload.lines_per_request=20..200").text
 
 
