@@ -136,18 +136,20 @@ class SizingLoop:
         first = share = check.measure_system_cpu_share(self.cluster, self.wait, use.system_cores)
         if not may_correct or known.starvation_checked:
             return share
+        finding = f"on a full node, kubelet and runtime kept {first:.0%} of their normal CPU"
         for path, value in corrections.STARVATION_STEPS:
             if share <= SYSTEM_CPU_SHARE_MAX:
                 break
             changes[path] = value
-            self.corrections = known.extended(changes, "")
+            self.corrections = known.extended(changes, f"{finding}, so {path} is {value:g}")
             if path == corrections.HOUSEKEEPING:
                 self._restart_kubelets(value)
                 use = self._warm_up()
+            self._remember_use(use)  # If the caps no longer fit, the next run needs this to start fewer pods.
             check.apply_caps(self.cluster, self._plan(use), self.shape)
             share = check.measure_system_cpu_share(self.cluster, self.wait, use.system_cores)
         settings = " and ".join(f"{path}={value:g}" for path, value in changes.items())
-        reason = f"on a full node, kubelet and runtime kept {first:.0%} of their normal CPU; with {settings} they keep {share:.0%}"
+        reason = f"{finding}; with {settings} they keep {share:.0%}"
         self.corrections = (known.extended(changes, reason) if changes else known).model_copy(update={"starvation_checked": True})
         return share
 

@@ -216,6 +216,15 @@ def test_a_fast_machine_is_corrected_until_its_kubelets_starve(start):
     assert "kept 35% of their normal CPU; with shape.kubelet_housekeeping_s=1 and shape.cap_period_s=1" in machine.lines[0]
 
 
+def test_a_correction_that_does_not_fit_leaves_the_next_run_fewer_pods_and_a_reason(start):
+    machine = Machine(speed=1.2, load=lambda _: 1 if machine.housekeeping_s == 10 else 1.5)
+    machine.BONUS_S = 0.002
+    with pytest.raises(DoesNotFit):
+        start(machine)
+    assert start(machine).experiment.workload.pods < 15
+    assert any("of their normal CPU, so shape.kubelet_housekeeping_s is 2." in line for line in machine.lines)
+
+
 def test_restarted_kubelets_do_not_reset_the_weight_of_the_pods_now_or_later(start):
     start(machine := Machine(speed=5))
     assert (machine.housekeeping_s, machine.has_pods_weight, machine.pinned[APP]) == (1, True, True)
