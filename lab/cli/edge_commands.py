@@ -2,13 +2,15 @@
 
 import json
 import re
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
+from urllib.parse import unquote
 
 import typer
 
-from lab.backends.dispatch import refuse_unsupported
+from lab.backends.dispatch import refuse_unsupported, run_command
 from lab.backends.judging import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.experiment_commands import ExperimentArgument, SetOption
@@ -22,7 +24,7 @@ from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, search
 from lab.studies.edge.estimate import RUNS_MAX
 from lab.studies.edge.page import render_edge_page
-from lab.studies.edge.result import SearchResult
+from lab.studies.edge.result import NODES_LOST_LINK, SearchResult
 from lab.studies.edge.shipper import SEARCH_RANGE, shipper_settings
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.experiment_loader import ExperimentLoader
@@ -122,7 +124,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
             searches = search.search_on_containers(spec, study, runner, console, publish)
     else:
         searches = search.search_in_simulator(spec, study, study.folder, console, publish)
-    _print_search_results(searches, study.folder, console, as_json=as_json)
+    _print_search_results(spec, searches, study.folder, console, as_json=as_json)
     results = {answer.check_result(result, spec.at_least) for result in searches}
     if results != {"passed"}:
         raise typer.Exit(NOT_AS_EXPECTED_EXIT_CODE if "failure" in results else UNKNOWN_VERDICT_EXIT_CODE)
@@ -136,11 +138,24 @@ def _print_plan(spec: SearchSpec, study: Study, runner: "ContainerRunner | None"
         runner.print_plan(spec.experiments_at(spec.axis.harmful), RUNS_MAX)
 
 
-def _print_search_results(searches: Sequence[SearchResult], folder: Path, console: LabConsole, *, as_json: bool) -> None:
+def _print_search_results(spec: SearchSpec, searches: Sequence[SearchResult], folder: Path, console: LabConsole, *, as_json: bool) -> None:
     for result in searches:
         console.text(f"{result.arm}: {answer.describe_result(result)}" if result.arm else answer.describe_result(result))
         if hint := answer.describe_hint(result):
             console.details(f"  {hint}")
     console.line(f"page: {folder / 'edge.html'}")
+    console.next_steps(*_next_steps(spec, searches[0], folder))
     if as_json:
         typer.echo((folder / "edge.json").read_text(encoding="utf-8"), nl=False)
+
+
+def _next_steps(spec: SearchSpec, result: SearchResult, folder: Path) -> list[tuple[str, str]]:
+    """Suggest a closer look at the mildest run that lost nodes, or else at the last run. A simulated search stores no reports."""
+    losses = [run for run in result.runs if run.value == result.first_loss and run.link_fired(NODES_LOST_LINK)]
+    run, which = (losses[0], "the mildest run that lost nodes") if losses else (result.runs[-1], "the last run")
+    if run.href:
+        return [(shlex.join(["lab", "report", str((folder / unquote(run.href)).parent), "--open"]), f"see {which}")]
+    if spec.plan.experiment == "-":
+        return []
+    settings = [*spec.plan.changes, *spec.planned_run(spec.arms[0], 1, run.value).variant.settings]
+    return [(run_command(spec.plan.experiment, settings), f"try the settings of {which} on containers")]

@@ -63,6 +63,12 @@ def test_a_search_on_kind_starts_at_the_estimate_of_the_simulator(backends: Fake
     assert "The simulator expects the edge near 1" in Path("here/edge.html").read_text(encoding="utf-8")
 
 
+def test_a_search_ends_with_the_command_that_shows_a_run_with_lost_nodes(backends: FakeBackends, lab: Lab) -> None:
+    steps = lab(*EDGE).text.partition("Next:")[2]
+    folder = Path(steps.partition("lab report ")[2].split()[0])
+    assert json.loads((folder / "verdict.json").read_text())["links"][3]["status"] == "fired"
+
+
 def test_the_same_command_repeats_only_the_failed_run(backends: FakeBackends, lab: Lab) -> None:
     backends.fails_at = 3
     assert lab(*EDGE, *NO_HINTS).code == Aborted.exit_code
