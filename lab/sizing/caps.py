@@ -32,6 +32,10 @@ class DoesNotFit(Refused):
     """The machine has too few cores for the caps."""
 
 
+class NeedsFewerPods(DoesNotFit):
+    """The pods that a run has started use too much CPU, and the next run will start fewer. No fault was injected."""
+
+
 def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
     """Return the cores that are left for the caps of the app nodes and the core node."""
     neighbour = experiment.neighbour

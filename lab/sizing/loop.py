@@ -197,6 +197,7 @@ class SizingLoop:
                     self._core_cores_min = CORE_CAP_STEP * caps.core_cap_cores
                     measured.clear()
                 use = mean_use(windows[1 - kept_windows :])
+                self._remember_use(use)
                 caps = self._plan(use)
                 self._set_caps(caps, use)
                 while any(abs(earlier.app_cap_cores / caps.app_cap_cores - 1) > CAP_CHANGE_MAX for earlier, _ in measured):

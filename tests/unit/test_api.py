@@ -85,7 +85,7 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setattr("lab.clusters.kind.bring_up.is_up", lambda: False)
     monkeypatch.setattr("lab.clusters.kind.engine.find_running_engine", lambda: None)
     monkeypatch.setattr(
-        "lab.backends.kind.local_lab.bring_lab_up", lambda *_, **__: calls.append("cluster") or pytest.exit("it was started")
+        "lab.backends.kind.local_lab._ensure_engine_and_images", lambda *_, **__: calls.append("cluster") or pytest.exit("it was started")
     )
     monkeypatch.setattr("lab.testing.ChildProcess", lambda *_, **__: calls.append("reaper") or SimpleNamespace(release=dict, code=0))
     return calls

@@ -8,6 +8,7 @@ from lab.adapters import packages
 from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
 from lab.backends.kind import prepare
+from lab.backends.kind.machine import known_corrections
 from lab.clusters.kind import bring_up, doctor, engine, firewall
 from lab.clusters.kind.cluster import open_all
 from lab.clusters.kind.host import LAB_ADDRESS_RANGE
@@ -23,6 +24,7 @@ from lab.images.needs import BUILD_REQUIREMENTS, needed_disk_bytes
 from lab.live.console import LabConsole
 from lab.platform.overlays import Overlay
 from lab.runner.lock import run_lock
+from lab.sizing.record import Sizing
 
 
 def is_light() -> bool:
@@ -65,9 +67,18 @@ def bring_lab_up(
         Refused: this machine does not meet the requirements.
         LabError: a part did not start.
     """
-    if not light and is_light():
-        console.text(f"The lab was started for a shipper test, without Consul and Vault, so it is started again ({_startup_time()}).")
+    if not light:
+        _announce_restart_if_light(console)
     _ensure_engine_and_images(console, mode, registry, light=light)
+    return _start_cluster(console, runtime, first, light=light)
+
+
+def _announce_restart_if_light(console: LabConsole) -> None:
+    if is_light():
+        console.text(f"The lab was started for a shipper test, without Consul and Vault, so it is started again ({_startup_time()}).")
+
+
+def _start_cluster(console: LabConsole, runtime: NodeRuntime | None, first: Overlay | None, *, light: bool = False) -> bool:
     if runtime is not None:
         build.build_missing(console, build.parts_on_request(console, runtime=runtime))
     with run_lock(paths.LOCK, SystemClock()):
@@ -90,8 +101,10 @@ def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registr
         auto.ensure_images(console, mode, registry, light=light)
 
 
-def ensure_up(console: LabConsole, experiment: Experiment) -> None:
+def ensure_up(console: LabConsole, experiment: Experiment, given: Sizing | None = None) -> None:
     """Start the lab for this experiment, unless it is running, complete and has current images.
+
+    A new cluster is set up for the pods that this machine or the `given` sizing allows, so that the run need not restart its services.
 
     Raises:
         LabError: the machine has too little memory for the experiment, or the lab does not start.
@@ -108,8 +121,11 @@ def ensure_up(console: LabConsole, experiment: Experiment) -> None:
         console.text(f"{startup_notice()}. To remove it later: lab down")
     elif not images.missing_image_share() and not is_light() and not bring_up.why_unusable(open_all()[0]):
         return
-    first = Overlay.from_experiment(experiment).without_users_objects()
-    bring_lab_up(console, registry=registry, runtime=prepare.runtime_of(experiment), first=first)
+    _announce_restart_if_light(console)
+    _ensure_engine_and_images(console, "auto", registry)
+    for correction in known_corrections(open_all()[0], experiment, given):
+        experiment = correction.apply(experiment)
+    _start_cluster(console, prepare.runtime_of(experiment), Overlay.from_experiment(experiment).without_users_objects())
 
 
 def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:

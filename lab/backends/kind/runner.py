@@ -21,11 +21,12 @@ from lab.live.view import live_view
 from lab.logs.deployment import Deployment
 from lab.logs.plan import plan_lines
 from lab.logs.table import OWN_SHIPPER
-from lab.runner.folder import choose_folder
+from lab.runner.folder import choose_folder, set_aside
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
+from lab.sizing.caps import NeedsFewerPods
 from lab.sizing.record import Sizing
 
 WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE)
@@ -34,7 +35,7 @@ NICENESS = -15
 
 
 def run(experiment: Experiment, out: Path | None, command: str, console: LabConsole, *, sizing: Sizing | None = None) -> judging.JudgedRun:
-    """Run the experiment, judge it and write the report.
+    """Run the experiment, judge it and write the report. If the machine turns out too slow for its pods, start once more with fewer.
 
     Args:
         experiment: a validated experiment.
@@ -53,24 +54,32 @@ def run(experiment: Experiment, out: Path | None, command: str, console: LabCons
         time_lapse.real_time_differences(experiment, deployment), command, experiment.workload.backlog_s
     ):
         console.text(f"warning: {sentence}")
-    local_lab.ensure_up(console, experiment)
-    world = KindWorld(console, experiment, given=sizing, deployment=deployment)
-    guard = Watchdog(WATCHDOG, clock)
     request = Request(experiment, command=command, git=provenance.git_state(), out=out)
-    priority = at_niceness(NICENESS, world.cluster.nodes.transport)
-    try:
-        with live_view(console.rich) as view:
-            outcome = run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, priority))
-    finally:
-        if experiment.components or experiment.workload.shippers[0].name == OWN_SHIPPER:
-            _uninstall(console, world.cluster)
-        if experiment.neighbour.pods or experiment.clusters.count > 1:
-            _clean_up_clusters(console, is_group=experiment.clusters.count > 1)
+    outcome = _attempt(request, console, sizing, deployment)
+    if isinstance(outcome.error, NeedsFewerPods) and (kept := set_aside(out) if out else outcome.folder):
+        console.text(f"The run starts again with fewer pods, because this machine is too slow for more. The first attempt is in {kept}.")
+        outcome = _attempt(request, console, sizing, deployment)
     judged = judge_outcome(outcome, console)
     if any(link.link == nodes_not_ready.LINK.number and link.status == "fired" for link in judged.verdict.links):
         with contextlib.suppress(Refused), run_lock(paths.LOCK, clock):  # Another run may have the cluster by now.
             bring_up.mark_collapsed()
     return judged
+
+
+def _attempt(request: Request, console: LabConsole, sizing: Sizing | None, deployment: Deployment | None) -> RunOutcome:
+    experiment, clock = request.experiment, SystemClock()
+    local_lab.ensure_up(console, experiment, sizing)
+    world = KindWorld(console, experiment, given=sizing, deployment=deployment)
+    guard = Watchdog(WATCHDOG, clock)
+    priority = at_niceness(NICENESS, world.cluster.nodes.transport)
+    try:
+        with live_view(console.rich) as view:
+            return run_experiment(request, RunContext(world, clock, console, guard, view.observers, view, priority))
+    finally:
+        if experiment.components or experiment.workload.shippers[0].name == OWN_SHIPPER:
+            _uninstall(console, world.cluster)
+        if experiment.neighbour.pods or experiment.clusters.count > 1:
+            _clean_up_clusters(console, is_group=experiment.clusters.count > 1)
 
 
 def judge_outcome(outcome: RunOutcome, console: LabConsole) -> judging.JudgedRun:

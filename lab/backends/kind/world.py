@@ -12,6 +12,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
 from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
+from lab.backends.kind.machine import host_facts, known_corrections, machine_key
 from lab.backends.shipper_input import deployment_facts
 from lab.checkers import trust
 from lab.checkers.links import nodes_not_ready
@@ -35,8 +36,8 @@ from lab.probes.consul import consul_cpu_probe
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.nodes import idle_cpu_probe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
-from lab.sizing import check, corrections, fit
-from lab.sizing.caps import CpuCaps, DoesNotFit
+from lab.sizing import check, corrections
+from lab.sizing.caps import CpuCaps, DoesNotFit, NeedsFewerPods
 from lab.sizing.corrections import Corrections
 from lab.sizing.loop import SizingLoop
 from lab.sizing.measure import Wait
@@ -98,12 +99,8 @@ class KindWorld:
             prepare.build_images(self._console, self.cluster, self._requested)
             if not self._group:  # A group removes all other clusters when it starts.
                 prepare.remove_temporary_clusters(self._console, self._clusters)
-        if self._requested.shape.capped:
-            self._corrections = self._given.corrections if self._given else corrections.load_corrections(self._machine, self._requested)
-            if not self._given and (ratios := fit.known_use_ratios(self._machine, self._requested)):
-                app_nodes, measured = len(self.cluster.app_nodes), self._corrections.use_ratios is not None
-                self._fewer_pods = fit.fit_pods(self._requested, app_nodes, self.cluster.cores, ratios, measured=measured)
-            self._experiment = self._corrections.apply(self._fewer_pods.apply(self._requested))
+        self._fewer_pods, self._corrections = known_corrections(self.cluster, self._requested, self._given)
+        self._experiment = self._corrections.apply(self._fewer_pods.apply(self._requested))
         if self._experiment != self._requested:
             reasons = (*self._fewer_pods.reasons, *self._corrections.reasons)
             self._console.text(*(f"Adapted to this machine: {reason}. To measure again: lab calibrate" for reason in reasons))
@@ -128,11 +125,13 @@ class KindWorld:
         try:
             found = loop.run(self._console, self._given.caps if self._given else None)
         except DoesNotFit as error:
-            again = "run it again, and the lab will start fewer pods; or " if corrections.may_lower_pods(self._requested) else ""
-            raise DoesNotFit(error.tried, error.cause, f"{again}{error.next_step}") from error
+            if not corrections.may_lower_pods(self._requested):
+                raise
+            next_step = f"run it again, and the lab will start fewer pods; or {error.next_step}"
+            raise NeedsFewerPods(error.tried, error.cause, next_step) from error
         finally:
             if not self._given:
-                corrections.save_corrections(self._machine, self._requested, loop.corrections)
+                corrections.save_corrections(machine_key(self.cluster), self._requested, loop.corrections)
         self._checked |= {
             **found,
             "corrections": {**self._fewer_pods.values, **loop.corrections.values},
@@ -199,7 +198,7 @@ class KindWorld:
         }
         ahead = self.cluster.clock.utc() - SystemClock().utc()
         return {
-            "host": {**_host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
+            "host": {**host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
             "versions": versions_of_run(experiment, runtime.display_name),
             "settings": settings,
             **({"deployment": deployment_facts(self._deployment)} if self._deployment else {}),
@@ -230,23 +229,6 @@ class KindWorld:
         return [
             NeighbourContext(number, other, other.kube(), other.agents_port, running) for number, other in enumerate(self._neighbours, 1)
         ]
-
-    @cached_property
-    def _machine(self) -> str:
-        """Return a text that differs between machines that may need other corrections."""
-        engine_info = self.cluster.docker.info()
-        return " ".join(map(str, (engine_info.get("Name"), *_host_facts(engine_info).values())))
-
-
-def _host_facts(engine_info: Mapping[str, Any]) -> dict[str, Any]:
-    """Describe the nodes' machine from the engine's information."""
-    return {
-        "cores": engine_info["NCPU"],
-        "memory_gib": round(engine_info["MemTotal"] / 2**30, 1),
-        "kernel": engine_info["KernelVersion"],
-        "machine": engine_info["Architecture"],
-        "cgroup": f"v{engine_info['CgroupVersion']}",
-    }
 
 
 def versions_of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:

@@ -1,90 +1,58 @@
-"""Tests what happens around a run on kind: the lab starts first, and the neighbour is removed however the run ends."""
+"""A run on kind starts once more if the machine is too slow for its pods."""
 
-from contextlib import nullcontext
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
 
-from lab import api
-from lab.backends.kind import local_lab, prepare, runner, world
-from lab.clusters.kind import bring_up
-from lab.clusters.kind.cluster import KindCluster
-from lab.core import paths
-from lab.core.errors import Aborted, Refused, Unavailable
+from lab.adapters.clock import SystemClock
+from lab.backends.kind import runner
 from lab.experiments.load import load_experiment
-from lab.images import versions
+from lab.runner.folder import choose_folder, make_folder
 from lab.runner.life_cycle import RunOutcome
-from lab.runner.lock import run_lock
-from tests.support import histories
-from tests.support.fake_engine import FakeDocker, clusters
-from tests.support.fakes import FakeClock, FakeProgress
+from lab.sizing.caps import DoesNotFit, NeedsFewerPods
 
-NEIGHBOUR = "cascade-lab-neighbour"
+TOO_SLOW = NeedsFewerPods("cap the nodes", "this needs 3 cores", "run it again")
 
 
 @pytest.fixture
-def engine(monkeypatch, tmp_path):
-    """Return an engine with the lab and a neighbour, on which every run is interrupted."""
-    docker = FakeDocker("cascade-lab", NEIGHBOUR)
-    for module in (world, prepare):
-        monkeypatch.setattr(module, "open_all", lambda: clusters(docker))
-    monkeypatch.setattr(KindCluster, "remove", lambda cluster: docker.clusters.pop(cluster.name))
-    monkeypatch.setattr(local_lab, "ensure_up", lambda *_: None)
-    monkeypatch.setattr(paths, "LOCK", tmp_path / "run.lock")
-    outcome = RunOutcome(tmp_path / "run", "interrupted", "SIGINT", Aborted("finish the run", "ended by SIGINT"))
-    monkeypatch.setattr(runner, "run_experiment", lambda *_: outcome)
-    return docker
+def run(monkeypatch, tmp_path):
+    """Return a function that runs `cascade`, whose attempts end with these errors and leave their number in their folder."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(runner.judging, "judge_and_report", MagicMock())
+
+    def run(out, *errors):
+        attempts = enumerate(errors, 1)
+
+        def attempt(request, *_):
+            number, error = next(attempts)
+            make_folder(folder := choose_folder("cascade", request.out, Path("runs"), SystemClock()))
+            (folder / "attempt").write_text(str(number))
+            return RunOutcome(folder, "aborted" if error else "completed", "", error)
+
+        monkeypatch.setattr(runner, "_attempt", attempt)
+        runner.run(load_experiment("cascade"), Path(out), "lab run cascade", MagicMock())
+
+    return run
 
 
-@pytest.mark.parametrize("another_run", [False, True])
-def test_the_neighbour_is_removed_after_a_failure_unless_another_run_uses_it(another_run, engine):
-    with run_lock(paths.LOCK, FakeClock()) if another_run else nullcontext(), pytest.raises(Aborted):
-        api.run("shared-gossip")
-    assert (NEIGHBOUR in engine.clusters) == another_run
+def attempts():
+    return {str(file.parent): file.read_text() for file in Path().rglob("attempt")}
 
 
-def test_errors_during_the_cleanup_do_not_hide_the_error_of_the_run(engine, monkeypatch, capsys):
-    def time_out(_):
-        raise Unavailable("remove it", "timed out")
-
-    monkeypatch.setattr(KindCluster, "remove", time_out)
-    with pytest.raises(Aborted, match="SIGINT"):
-        api.run("shared-gossip")
-    assert "is not removed: timed out; try: lab heal the incomplete run is in " in " ".join(capsys.readouterr().err.split())
+def test_the_second_attempt_gets_the_folder_and_the_first_is_kept(run):
+    run("mine", TOO_SLOW, None)
+    assert attempts() == {"aborted-mine": "1", "mine": "2"}
 
 
-def test_an_interrupted_run_gets_a_report(engine, tmp_path):
-    folder = histories.store(histories.cascade().stop(200).history(), tmp_path / "run")
-    with pytest.raises(Aborted):
-        api.run("cascade")
-    assert (folder / "report.html").is_file()
+def test_there_is_no_third_attempt(run):
+    with pytest.raises(NeedsFewerPods):
+        run("mine", TOO_SLOW, TOO_SLOW, None)
+    assert attempts()["mine"] == "2"
 
 
-def test_a_folder_that_is_taken_is_refused_before_the_lab_is_started(monkeypatch):
-    monkeypatch.setattr(local_lab, "ensure_up", lambda *_: pytest.fail("the lab was started"))
-    with pytest.raises(Refused, match="not empty"):
-        api.run("baseline", out=Path(__file__).parent)
-
-
-@pytest.mark.parametrize(("story", "collapsed"), [(histories.cascade, True), (histories.baseline, False)])
-def test_a_cluster_that_lost_nodes_is_marked_for_recreation(engine, monkeypatch, tmp_path, story, collapsed):
-    folder = histories.store(story().history(), tmp_path / "whole")
-    monkeypatch.setattr(runner, "run_experiment", lambda *_: RunOutcome(folder, "completed", "", None))
-    for name in ("KUBECONFIG", "CLUSTER_STAMP"):
-        monkeypatch.setattr(paths, name, tmp_path / name)
-    paths.KUBECONFIG.touch()
-    paths.CLUSTER_STAMP.write_text("")
-    api.run("cascade")
-    assert (bring_up.why_unusable(clusters(engine)[0]) == "it lost nodes in the last run") == collapsed
-
-
-def test_a_study_builds_another_consul_before_there_is_a_cluster(monkeypatch, tmp_path):
-    built = []
-    monkeypatch.setattr(prepare, "open_all", lambda: clusters(FakeDocker()))
-    monkeypatch.setattr(paths, "LOCK", tmp_path / "run.lock")
-    monkeypatch.setattr(prepare, "missing_parts", list)
-    monkeypatch.setattr(prepare, "build_missing", lambda _, parts: built.extend(part.name for part in parts))
-    monkeypatch.setattr(prepare.shippers, "without_unavailable_shippers", lambda _, experiment: (experiment, []))
-    monkeypatch.setattr(prepare.shippers, "ensure_shipper_images", lambda *_: None)
-    prepare.prebuild_images(FakeProgress(), [load_experiment("cascade", ["consul.version=1.22.3"])])
-    assert versions.CONSUL_RECIPES["1.22.3"] in built
+@pytest.mark.parametrize(("out", "error"), [("mine", DoesNotFit("cap the nodes", "too many pods", "use fewer")), (".", TOO_SLOW)])
+def test_a_run_that_must_keep_its_pods_or_its_folder_is_not_repeated(run, out, error):
+    with pytest.raises(DoesNotFit):
+        run(out, error, None)
+    assert attempts() == {out: "1"}

@@ -18,6 +18,9 @@ from lab.logs.pod_specs import pod_template
 from lab.platform import components, overlays
 from lab.runner.lock import run_lock
 from lab.shippers.run import on_kind as shipper_test
+from lab.sizing.caps import CpuCaps
+from lab.sizing.corrections import Corrections
+from lab.sizing.record import Sizing
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress
 from tests.unit.clusters.test_doctor import HEALTHY
@@ -148,6 +151,12 @@ def test_a_light_lab_is_replaced_for_an_experiment_and_the_full_one_serves_shipp
     start_light()
     run_cascade(Console())
     assert machine.events[2:] == [*([] if has_images else ["full images"]), "full cluster"]
+
+
+def test_a_new_cluster_is_set_up_for_the_pods_that_will_run(machine):
+    given = Sizing(CpuCaps(0.2, 0.5), Corrections(values={"workload.pods": 10}))
+    local_lab.ensure_up(Console(), load_experiment("cascade"), given)
+    assert overlays.is_applied(machine.kube, overlays.Overlay.from_experiment(load_experiment("cascade", ["workload.pods=10"])))
 
 
 def test_a_shipper_test_on_a_full_lab_gets_no_light_images(machine):

@@ -14,7 +14,7 @@ from lab.core.errors import Aborted, Refused
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.platform.weights import CPU_WEIGHTS
 from lab.sizing import corrections, measure
-from lab.sizing.caps import DoesNotFit
+from lab.sizing.caps import DoesNotFit, NeedsFewerPods
 from lab.sizing.loop import SIZING_S_MAX, SizingMissed
 from lab.sizing.record import Sizing
 from tests.support.fake_engine import FakeAgent, FakeDocker, clusters
@@ -286,7 +286,7 @@ def test_too_many_pods_for_two_slow_cores_are_lowered_before_the_first_start(sta
 
 
 def test_a_machine_that_is_far_slower_than_expected_gets_fewer_pods_in_its_next_run(start):
-    with pytest.raises(DoesNotFit) as refused:
+    with pytest.raises(NeedsFewerPods) as refused:
         start(machine := Machine(speed=0.62), "shape.cap_multiple=1.4")
     assert refused.value.next_step.startswith("run it again")
     workload = start(machine, "shape.cap_multiple=1.4").experiment.workload
@@ -315,8 +315,9 @@ def test_an_experiment_that_ran_with_caps_above_the_cores_for_them_runs_again(st
 
 
 def test_an_experiment_that_was_too_large_is_refused_before_the_pods_start_the_next_time(start):
-    with pytest.raises(DoesNotFit):
+    with pytest.raises(DoesNotFit) as refused:
         start(Machine(speed=0.62), "workload.pods=15")
+    assert refused.type is not NeedsFewerPods
     with pytest.raises(DoesNotFit, match="by an estimate"):
         start(machine := Machine(speed=0.62), "workload.pods=15")
     assert machine.elapsed_s == 0
