@@ -77,8 +77,15 @@ def _copy(source: Path, folder: Path) -> Path:
 
 
 def _unpack(archive: Path, folder: Path) -> None:
+    """Write the archive's regular files. The filters of `tarfile` are not used, because Debian 12's Python lacks them."""
     try:
         with tarfile.open(archive) as opened:
-            opened.extractall(folder, filter="data")
+            for member in opened:
+                target = (folder / member.name).resolve()
+                if not target.is_relative_to(folder.resolve()):
+                    raise Refused(f"unpack {archive.name}", f"{member.name} is outside the chart", "give the chart's folder")
+                if member.isfile() and (content := opened.extractfile(member)):
+                    target.parent.mkdir(parents=True, exist_ok=True)
+                    target.write_bytes(content.read())
     except (tarfile.TarError, OSError, EOFError):
         raise Refused(f"unpack {archive.name}", "it is not a valid archive", "give the chart's folder") from None

@@ -6,7 +6,9 @@ import textwrap
 import pytest
 import yaml
 
+from lab.core.errors import Refused
 from lab.shippers.fixes.changes import NotExpressible
+from lab.shippers.fixes.charts.chart_values import _unpack
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, SetSecurityContext
 from tests.support.fix_charts import FRAGMENTS, KAFKA_FRAGMENT, PRESETS, STATE, TREE, chart, patched, setting
 from tests.support.shipper_inputs import needs_helm, write
@@ -201,3 +203,14 @@ def test_filled_in_value_is_never_written_into_a_template(tmp_path):
     write(tmp_path, chart(OWN_VALUES, body, "main.yaml"))
     with pytest.raises(NotExpressible):
         patched([setting("pipeline", "outputs", 0, "retry_limit", "no_limits", file="main.yaml")])
+
+
+def test_an_archive_writes_no_link_and_nothing_outside_its_folder(tmp_path):
+    link = tarfile.TarInfo("link")
+    link.type, link.linkname = tarfile.SYMTYPE, ".."
+    with tarfile.open(tmp_path / "bad.tgz", "w:gz") as opened:
+        for member in (link, tarfile.TarInfo("link/outside"), tarfile.TarInfo("../outside")):
+            opened.addfile(member)
+    with pytest.raises(Refused, match="outside the chart"):
+        _unpack(tmp_path / "bad.tgz", tmp_path / "unpacked")
+    assert not (tmp_path / "outside").exists()
