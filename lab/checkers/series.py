@@ -145,8 +145,9 @@ def periods_above(points: Iterable[Sample], bound: float, sustained_s: float) ->
 
 def sliding_windows(series: Series, window_s: float) -> Iterator[Series]:
     """Yield for each sample the samples of the last `window_s` seconds up to it."""
-    for end, last in enumerate(series, 1):
-        yield series[bisect_right(series, last.at_s - window_s, key=attrgetter("at_s")) : end]
+    times_s = [point.at_s for point in series]
+    for end, at_s in enumerate(times_s, 1):
+        yield series[bisect_right(times_s, at_s - window_s) : end]
 
 
 def failing_share(answers: Series, window_s: float, window_n: int, failed_n: int) -> list[Sample]:

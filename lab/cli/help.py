@@ -7,6 +7,7 @@ from typing import Annotated, Any
 
 import typer
 from typer.core import TyperCommand
+from typer.main import get_command_name
 
 from lab.live.console import VERBOSE
 
@@ -55,7 +56,10 @@ def register_command(  # Each is a part of the help.
     def register(function: Any) -> Any:
         cls = _with_grouped_options(option_groups) if option_groups else None
         declare = group.command(
-            name, cls=cls, context_settings={"allow_extra_args": extra_arguments}, epilog=help_epilog(*lines, exits=exits, see=see)
+            name or get_command_name(function.__name__),
+            cls=cls,
+            context_settings={"allow_extra_args": extra_arguments},
+            epilog=help_epilog(*lines, exits=exits, see=see),
         )
         declare(_with_verbose_option(function) if verbose else function)
         return function

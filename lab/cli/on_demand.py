@@ -1,6 +1,7 @@
 """Loads the module of a command when it is called, so that a simulated run needs no clients for containers or clusters."""
 
 from collections.abc import Mapping
+from copy import copy
 from importlib import import_module
 from typing import Any, NamedTuple
 
@@ -82,6 +83,15 @@ def write_command_list(formatter: Any, *, only_main: bool) -> None:
                 formatter.write_dl(rows)
 
 
+def _load_command(name: str) -> Any:
+    """Build only this command, because Typer inspects every option of each one that it builds."""
+    import_module(f"lab.cli.{MODULES[name]}")
+    only = copy(LOADED_COMMANDS)
+    only.registered_commands = [command for command in only.registered_commands if command.name == name]
+    only.registered_groups = [group for group in only.registered_groups if group.name == name]
+    return get_group(only).commands[name]
+
+
 class LazyCommandGroup(TyperGroup):
     """Offers the commands of `MODULES` and imports only the one that is called, because importing all takes seconds."""
 
@@ -92,8 +102,7 @@ class LazyCommandGroup(TyperGroup):
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Import and return a command, or return None if it does not exist."""
         if cmd_name in MODULES and cmd_name not in self.commands:
-            import_module(f"lab.cli.{MODULES[cmd_name]}")
-            self.commands.update(get_group(LOADED_COMMANDS).commands)
+            self.commands[cmd_name] = _load_command(cmd_name)
         return super().get_command(ctx, cmd_name)
 
     def format_options(self, ctx: Any, formatter: Any) -> None:

@@ -1,6 +1,8 @@
 """Loads an experiment by name, by path or from standard input. Errors name the line, the field and the allowed values."""
 
+import copy
 import difflib
+import functools
 import os
 import re
 import sys
@@ -64,7 +66,12 @@ class ExperimentSource:
         Raises:
             Refused: it is not YAML with fields.
         """
-        return parse_fields(self.text, f"read the experiment {self.name}")
+        what = f"read the experiment {self.name}"
+        return copy.deepcopy(_parse_builtin(self.text, what)) if is_builtin(self.name) else parse_fields(self.text, what)
+
+
+_parse_builtin = functools.cache(parse_fields)
+"""A study loads its experiment for each variant and run, and a copy takes a third of the time of parsing."""
 
 
 def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = ()) -> Experiment:

@@ -245,9 +245,10 @@ def _parse_line_by_line(lines: Sequence[bytes], before: int, *, is_end: bool) ->
 
 def _measurement_span_s(sample: Event) -> tuple[float | None, float | None]:
     """Return when the measurement of a sample started and ended, as far as the event says."""
-    started_s, ended_s = sample.fields.get("started_s"), sample.fields.get("ended_s")
-    if isinstance(started_s, int | float) and isinstance(ended_s, int | float):
-        return started_s, ended_s
+    if "started_s" in sample.fields:
+        started_s, ended_s = sample.fields["started_s"], sample.fields.get("ended_s")
+        if isinstance(started_s, int | float) and isinstance(ended_s, int | float):
+            return started_s, ended_s
     took_ms = sample.fields.get("took_ms")
     return None, sample.at_s + took_ms / 1000 if type(took_ms) is float and took_ms > 0 else None
 

@@ -62,8 +62,8 @@ class _Reads:
     @classmethod
     def from_samples(cls, place: str, samples: Series, times: RunTimes) -> "_Reads":
         reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"])
-        failing = failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
-        return cls(place, reads, *(samples_after_steady(series, times) for series in (sliding_p99(reads), failing, judged_p99(samples))))
+        p99, failing = sliding_p99(reads), failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
+        return cls(place, reads, *(samples_after_steady(series, times) for series in (p99, failing, _with_failures(p99, failing))))
 
     def confirmed_at_s(self, threshold_ms: float) -> float | None:
         """Return the first time at which a window was too slow or had too many failures."""
@@ -82,7 +82,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     Reads through agents and at the servers have the same threshold. The link is dated by the first of the bad reads that fired it.
     """
-    agents = _Reads.from_samples("through the agents", agent_reads(history), times)
+    reached = agent_reads(history)
+    agents = _Reads.from_samples("through the agents", reached, times)
     servers = _Reads.from_samples("at the servers", reads_at_servers(history), times)
     steady_ms = steady_values(agents.samples, times)
     if len(steady_ms) < WINDOW_READS_MIN:
@@ -92,7 +93,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     usual = SteadyRange(low=percentile(steady_ms, 0.01), high=capped_p99(steady_ms), n=len(steady_ms))
     least_ms, longer_ms = _throttling_allowance_ms(history)
     bound = max(SLOW_P99_FACTOR * (usual.high - longer_ms), least_ms)
-    evidence = {"threshold_ms": round(bound, 1), **_collect_evidence(history, times, steady_ms)}
+    evidence = {"threshold_ms": round(bound, 1), **_collect_evidence(history, times, reached, steady_ms)}
     common = {"steady": usual, "peak": peak_value([*agents.judged_p99, *servers.judged_p99]), "evidence": evidence}
     bad = [(reads, at_s) for reads in (agents, servers) if (at_s := reads.confirmed_at_s(bound)) is not None]
     if not bad:
@@ -122,11 +123,13 @@ def agent_reads(history: History) -> list[Sample]:
 
 def judged_p99(samples: Series) -> list[Sample]:
     """Return the sliding p99 that tiles and charts show. A window whose failures alone fire the link has the value of the time-out."""
-    timeout_ms = TIMED_OUT_MS["agent_read_ms"]
-    reads = with_timeouts_as_values(samples, timeout_ms)
-    failing = failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
+    reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"])
+    return _with_failures(sliding_p99(reads), failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN))
+
+
+def _with_failures(p99: Series, failing: Series) -> list[Sample]:
     failed_s = {point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE_MIN}
-    return [Sample(point.at_s, timeout_ms) if point.at_s in failed_s else point for point in sliding_p99(reads)]
+    return [Sample(point.at_s, TIMED_OUT_MS["agent_read_ms"]) if point.at_s in failed_s else point for point in p99]
 
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:
@@ -151,18 +154,22 @@ def sliding_p99(reads: Series) -> list[Sample]:
 
 def read_ms_p99(history: History, begin_s: float, end_s: float) -> float | None:
     """Return the p99 of `agent_reads` in this period. A read without an answer counts with its time-out."""
-    reads = with_timeouts_as_values(agent_reads(history), TIMED_OUT_MS["agent_read_ms"], refused=True)
+    return _p99_between(agent_reads(history), begin_s, end_s)
+
+
+def _p99_between(samples: Series, begin_s: float, end_s: float) -> float | None:
+    reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"], refused=True)
     return series_percentile([point for point in reads if begin_s <= point.at_s <= end_s], 0.99)
 
 
-def _collect_evidence(history: History, times: RunTimes, steady_ms: Sequence[float]) -> dict[str, Any]:
+def _collect_evidence(history: History, times: RunTimes, reached: Series, steady_ms: Sequence[float]) -> dict[str, Any]:
     reads = samples_after_steady(attempted_samples(history, "agent_read_ms"), times)
     return {
         "p99_ms_steady": percentile(steady_ms, 0.99),
-        "p99_ms_after": read_ms_p99(history, times.steady_end_s, times.end_s),
-        "p99_ms_after_release": read_ms_p99(history, times.from_release_s, times.end_s),
+        "p99_ms_after": _p99_between(reached, times.steady_end_s, times.end_s),
+        "p99_ms_after_release": _p99_between(reached, times.from_release_s, times.end_s),
         "reads_after": len(reads),
-        "reads_left_out": len(reads) - len(samples_after_steady(agent_reads(history), times)),
+        "reads_left_out": len(reads) - len(samples_after_steady(reached, times)),
         "timed_out": sum(point.timed_out for point in reads),
         "failed_otherwise": sum(point.value is None and not point.timed_out for point in reads),
         "servers_ms_peak": {

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from ruamel.yaml import YAML
+import yaml
 
 from lab.adapters.docker import CLUSTER
 from lab.core import paths
@@ -91,6 +91,11 @@ class KindConfig:
         return file
 
 
+def _read_yaml(file: Path) -> Any:
+    """Use LibYAML if it is there, because one command reads these files many times."""
+    return yaml.load(file.read_text(encoding="utf-8"), getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506  # Both are safe.
+
+
 def main_config() -> KindConfig:
     """Return the configuration of the lab's cluster.
 
@@ -98,7 +103,7 @@ def main_config() -> KindConfig:
         Refused: the file is invalid, or has no core node or no app node.
     """
     place = paths.project() / MAIN_CONFIG_FILE
-    config = KindConfig(YAML(typ="safe").load(place.read_text(encoding="utf-8")))
+    config = KindConfig(_read_yaml(place))
     roles = set(config.roles.values())
     if config.document.get("name") != CLUSTER or not roles >= {"control-plane", "core", "app"}:
         raise Refused(
@@ -111,7 +116,7 @@ def main_config() -> KindConfig:
 
 def neighbour_config(number: int = 0) -> KindConfig:
     """Return the configuration of a neighbour cluster, numbered from 0. Each has its own name, ports and address ranges."""
-    document = YAML(typ="safe").load((paths.project() / NEIGHBOUR_CONFIG_FILE).read_text(encoding="utf-8"))
+    document = _read_yaml(paths.project() / NEIGHBOUR_CONFIG_FILE)
     if number:
         document["name"] += f"-{number + 1}"
         network = document["networking"]
