@@ -13,6 +13,8 @@ from tests.support import programs
 
 os.environ["PATH"] += f":/usr/sbin:{programs.FOLDER}"  # Debian installs HAProxy into /usr/sbin, which only root has on PATH.
 
+gc.set_threshold(200_000, 20, 50)  # Imports and histories create many objects, and little garbage.
+
 settings.register_profile("any machine", deadline=None)  # a busy one takes longer than the 200 ms that an example may take
 settings.load_profile("any machine")
 
@@ -20,7 +22,6 @@ settings.load_profile("any machine")
 def pytest_collection_finish() -> None:
     """Exclude the imported modules from garbage collection, which would take a third of the time of tests with histories."""
     gc.freeze()
-    gc.set_threshold(200_000, 20, 50)
 
 
 @pytest.hookimpl(tryfirst=True)

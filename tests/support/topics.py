@@ -2,7 +2,9 @@
 
 import json
 import struct
+from unittest.mock import patch
 
+from kafka.record import default_records
 from kafka.record.default_records import DefaultRecordBatchBuilder
 
 from lab.adapters.kafka_topic import Partition, split_batches
@@ -14,11 +16,15 @@ def line(pod, seq):
 
 
 def batch(values, base=0, codec=0):
-    """Return a record batch as kafka-python's producer builds it, with the base offset that the broker would set."""
+    """Return a record batch as kafka-python's producer builds it, with the base offset that the broker would set.
+
+    Its checksum is 0, because the lab does not read it, and computing it in Python takes most of a test's time.
+    """
     builder = DefaultRecordBatchBuilder(2, codec, False, -1, -1, -1, 10_000_000)
     for offset, value in enumerate(values):
         builder.append(offset, 1000 + offset, b"key", value, [])
-    return base.to_bytes(8) + bytes(builder.build())[8:]
+    with patch.object(default_records, "calc_crc32c", lambda _: 0):
+        return base.to_bytes(8) + bytes(builder.build())[8:]
 
 
 def arrived(**pods):

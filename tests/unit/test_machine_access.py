@@ -18,10 +18,10 @@ KERNEL = re.compile(r"/(proc|sys)(/[^:]*)?")
 
 
 def reads_kernel(text: str) -> bool:
-    tree = ast.parse(text)
-    texts = [node.value for node in ast.walk(tree) if isinstance(node, ast.Constant) and isinstance(node.value, str)]
-    imported = [name.name for node in ast.walk(tree) if isinstance(node, ast.Import) for name in node.names]
-    imported += [node.module or "" for node in ast.walk(tree) if isinstance(node, ast.ImportFrom)]
+    nodes = list(ast.walk(ast.parse(text)))
+    texts = [node.value for node in nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)]
+    imported = [name.name for node in nodes if isinstance(node, ast.Import) for name in node.names]
+    imported += [node.module or "" for node in nodes if isinstance(node, ast.ImportFrom)]
     return any(map(KERNEL.fullmatch, texts)) or "psutil" in imported
 
 

@@ -79,7 +79,7 @@ def check_suggested_commands(text):
         ALL[" ".join(path)].make_context(path[-1], words)
 
 
-@pytest.mark.parametrize("command", ANSWERS)
+@pytest.mark.parametrize("command", [pytest.param(line, marks=[pytest.mark.slow] if "sim" in line.split() else []) for line in ANSWERS])
 def test_a_command_ends_with_one_screen_that_begins_with_its_answer(lab, command):
     answer = lab(*shlex.split(command))
     assert (answer.code in (0, 1)) == (ANSWERS[command] != "error: "), answer.text
@@ -137,6 +137,7 @@ def test_each_recorded_shipper_alone_has_all_its_losses_on_the_screen():
         assert [line.split()[1] for line in lines if line.startswith("  FAIL")] == failed
 
 
+@pytest.mark.slow
 def test_the_report_of_a_fix_opens_with_its_effect_and_its_cost_also_when_written_again(lab, tmp_path):
     lab(*shlex.split(f"run {SIM} --fix sidecar-limit --out fixed"))
     first = (tmp_path / "fixed" / "report.html").read_text()
