@@ -10,6 +10,8 @@ from lab.sizing.measure import CpuUse
 APP_NODE_CORES, APP_CORES_PER_POD = 0.048, 0.0165
 CORE_NODE_CORES, CORE_CORES_PER_POD = 0.165, 0.007
 """The nodes use this much with the load of `cascade` on two shared cores of an AMD EPYC, which stand for a slow machine."""
+PODS_PER_NODE_KEPT = 2
+"""Caps for this many pods may exceed the cores as in a run. With one pod less, a node would have only half of the backlog."""
 
 
 def reference_use(pods: int, app_nodes: int) -> CpuUse:
@@ -26,11 +28,10 @@ def known_use_ratios(machine: str, experiment: Experiment) -> tuple[float, float
     return None
 
 
-def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios: tuple[float, float], *, measured: bool) -> Corrections:
+def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios: tuple[float, float]) -> Corrections:
     """Return the change to fewer pods, with the same load on each, that makes the expected caps fit. It is empty if they fit already.
 
-    If the ratios were `measured` with this workload and the pods must stay, the caps get the same allowance as in a run. Otherwise an
-    experiment that ran once would be refused the next time.
+    If the pods must stay, the caps get the same allowance as in a run, so that nothing is refused that a run would accept.
 
     Raises:
         DoesNotFit: the experiment has to keep its pods, or even one pod on each node is too much.
@@ -41,8 +42,9 @@ def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios
         use, shape = reference_use(pods, app_nodes), experiment.shape
         expected = CpuUse(use_ratios[0] * use.app_cores, core_cores=use_ratios[1] * use.core_cores)
         room_cores, core_cores_min = cores_for_caps(experiment, host_cores), corrections.core_cores_min(experiment)
+        may_exceed = not may_lower or pods <= PODS_PER_NODE_KEPT * app_nodes
         try:
-            plan_caps(expected, shape.cap_multiple, app_nodes, room_cores, core_cores_min, may_exceed=measured and not may_lower)
+            plan_caps(expected, shape.cap_multiple, app_nodes, room_cores, core_cores_min, may_exceed=may_exceed)
         except DoesNotFit as error:
             return error
         return None
@@ -55,6 +57,8 @@ def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios
     if pods is None:
         raise DoesNotFit(error.tried, f"{error.cause}, by an estimate", f"{error.next_step}; to measure this machine again: lab calibrate")
     values = {corrections.PODS: pods, corrections.REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2)}
-    if workload.watches and not workload.own_services:  # An answer for the shared service costs less with fewer instances.
+    if workload.watches and workload.own_services:  # One pod's change must wake as many queries as before.
+        values[corrections.WATCHES] = round(workload.watches * pods / workload.pods)
+    elif workload.watches:  # An answer for the shared service costs less with fewer instances.
         values[corrections.WATCHES] = min(WATCHES_MAX, round(workload.watches * workload.pods / pods))
     return Corrections().extended(values, f"{pods} pods run instead of {workload.pods}, because more would need too many cores")

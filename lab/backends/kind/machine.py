@@ -41,4 +41,4 @@ def known_corrections(cluster: KindCluster, experiment: Experiment, given: Sizin
     stored, ratios = load_corrections(machine, experiment), fit.known_use_ratios(machine, experiment)
     if not ratios:
         return Corrections(), stored
-    return fit.fit_pods(experiment, len(cluster.app_nodes), cluster.cores, ratios, measured=stored.use_ratios is not None), stored
+    return fit.fit_pods(experiment, len(cluster.app_nodes), cluster.cores, ratios), stored

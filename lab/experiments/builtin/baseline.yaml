@@ -10,7 +10,7 @@ seed: 20190115
 steady_s: 30
 outage_s: 60
 flood_s: 60
-recovery_s: 300
+recovery_s: 420
 metastable_after_s: 60
 
 workload:
@@ -22,7 +22,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 2.1
+  cap_multiple: 2.4
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3

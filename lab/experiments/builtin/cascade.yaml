@@ -10,7 +10,7 @@ seed: 20190115
 steady_s: 30      # This gives 30 samples per series.
 outage_s: 60      # This is enough to write workload.backlog_s. Setting it gives an outage of that length in real time.
 flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
-recovery_s: 300   # Consul, Vault and the balancer fail once the nodes are back and replace their pods, which can take minutes.
+recovery_s: 420   # Consul, Vault and the balancer fail once the nodes are back and replace their pods, which can take minutes.
 metastable_after_s: 60
 
 workload:
@@ -23,7 +23,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 2.1         # The nodes are about half full.
+  cap_multiple: 2.4         # The nodes are about 40 % full.
   cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3

@@ -22,7 +22,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 2.1
+  cap_multiple: 2.4
   cap_period_s: 0.5
   pinned: true
   core_cap_cores: 0.3

@@ -25,7 +25,7 @@ workload:
   through: balancer
 
 shape:
-  cap_multiple: 2.1         # The nodes are about half full.
+  cap_multiple: 2.4         # The nodes are about 40 % full.
   cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3

@@ -86,7 +86,7 @@ def test_runbooks_are_compared_by_sweep_as_by_the_older_command(lab: Lab) -> Non
 
 def test_the_runs_of_a_round_have_equal_caps_unless_they_change_only_the_shape(backends: FakeBackends, lab: Lab) -> None:
     arms = ("--arm", "few: workload.pods=10", "--arm", "many: workload.pods=40", "--arm", "long: workload.pods=10 outage_s=200")
-    shapes = ("--arm", "roomy: workload.pods=40 shape.cap_multiple=4.2", "--arm", "tight: workload.pods=10 shape.cap_multiple=1.2")
+    shapes = ("--arm", "roomy: workload.pods=40 shape.cap_multiple=4.8", "--arm", "tight: workload.pods=10 shape.cap_multiple=1.2")
     answer = lab(*CASCADE, *arms, *shapes, "--repeat", "3")
     caps = {run.folder: run.sizing for run in backends.runs}
     by_arm = {arm: [caps[f"0{number}-{arm}"] for number in (1, 2, 3)] for arm in ("few", "many", "long", "roomy", "tight")}

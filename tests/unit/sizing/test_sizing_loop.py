@@ -15,6 +15,7 @@ from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.platform.weights import CPU_WEIGHTS
 from lab.sizing import corrections, measure
 from lab.sizing.caps import DoesNotFit, NeedsFewerPods
+from lab.sizing.fit import fit_pods
 from lab.sizing.loop import SIZING_S_MAX, SizingMissed
 from lab.sizing.record import Sizing
 from tests.support.fake_engine import FakeAgent, FakeDocker, clusters
@@ -23,6 +24,8 @@ from tests.support.fakes import FakeClock, FakeProgress
 APP, CORE = "cascade-lab-worker2", "cascade-lab-worker"
 TIGHT = "log-burst"
 """This experiment has the load of `cascade` with a multiple of 1.6, so the machine has cores left for a rising use."""
+ROOMY = 4
+"""With this many cores, a first `cascade` keeps its 15 pods."""
 RELEASED_RUN = Path(__file__).parents[2] / "recorded" / "shared-service"
 
 
@@ -37,8 +40,9 @@ class Machine(FakeDocker):
     BONUS_S = 0.001
     WEIGHT_SHARE = 1 / 97
 
-    def __init__(self, speed=1, load=lambda _: 1.0, core_bursts=2):
+    def __init__(self, speed=1, load=lambda _: 1.0, core_bursts=2, cores=2):
         super().__init__("cascade-lab")
+        self.cores = cores
         self.speed, self.load, self.core_bursts, self.pods, self.housekeeping_s = speed, load, core_bursts, 15, 10
         self.limits, self.pinned, self.full, self.lines = {}, {}, set(), []
         self.has_pods_weight = self.kubelet_resets_weight = False
@@ -58,6 +62,9 @@ class Machine(FakeDocker):
             end_loop=lambda **_: self.full.clear(),
             run=self._run,
         )
+
+    def info(self):
+        return super().info() | {"NCPU": self.cores}
 
     @property
     def elapsed_s(self):
@@ -128,12 +135,12 @@ def start(monkeypatch, tmp_path):
 
 
 def test_a_steady_machine_is_not_corrected_and_gets_exact_caps_at_once(start):
-    world = start(machine := Machine(speed=1.2))
+    world = start(machine := Machine(cores=ROOMY))
     assert (world.experiment, machine.lines, len(world.events)) == (load_experiment("cascade"), [], 1)
     check = world.settings["machine_check"]
-    assert check["nodes"][APP] == {"cap_cores": 0.21, "period_s": 0.5, "cpus": (0,)}
-    assert check["system_cpu_share"] == pytest.approx(0.139, abs=0.001)
-    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (2.1, 0.417)
+    assert check["nodes"][APP] == {"cap_cores": 0.288, "period_s": 0.5, "cpus": (0,)}
+    assert check["system_cpu_share"] == pytest.approx(0.138, abs=0.001)
+    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (2.4, 0.5)
     assert (machine.full, machine.elapsed_s) == (set(), 61)
 
 
@@ -156,10 +163,10 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
 @pytest.mark.parametrize("seed", range(10))
 def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
     noise = 1 + 0.085 * np.random.default_rng(seed).standard_normal(100)  # The node's use scatters by 6 %, as on the cluster.
-    machine = Machine(load=lambda at_s: noise[int((at_s - 1) // 10)])
+    machine = Machine(speed=0.8, load=lambda at_s: noise[int((at_s - 1) // 10)], cores=ROOMY)
     world = start(machine)
     assert machine.elapsed_s - world.events[0][0] <= 60
-    assert machine.limits[APP][0] == pytest.approx(2.1 * 0.12, rel=0.1)
+    assert machine.limits[APP][0] == pytest.approx(2.4 * 0.15, rel=0.1)
 
 
 def test_a_large_adjustment_starts_the_steady_seconds_again(start):
@@ -204,24 +211,24 @@ def test_the_caps_are_lifted_for_the_backlog_and_come_back_exactly(start):
 
 
 def test_a_throttled_core_node_gets_more_cpu(start):
-    sizing = start(Machine(core_bursts=3)).settings["sizing"]
+    sizing = start(Machine(core_bursts=3, cores=ROOMY)).settings["sizing"]
     assert (sizing["core_cap_cores"], sizing["core_throttled_share"]) == (0.625, 0)
 
 
 def test_a_fast_machine_is_corrected_until_its_kubelets_starve(start):
-    world = start(machine := Machine(speed=5))
+    world = start(machine := Machine(speed=5, cores=ROOMY))
     assert world.settings["corrections"] == {"shape.kubelet_housekeeping_s": 1, "shape.cap_period_s": 1}
     assert world.settings["machine_check"]["system_cpu_share"] <= 0.14
-    assert (machine.limits[APP], machine.limits[CORE]) == ((0.0731, 1.0), (0.1, 0.1)), "the engine rounds 0.0731 up to 0.08"
-    assert "kept 35% of their normal CPU; with shape.kubelet_housekeeping_s=1 and shape.cap_period_s=1" in machine.lines[0]
+    assert (machine.limits[APP], machine.limits[CORE]) == ((0.0835, 1.0), (0.1, 0.1)), "the engine rounds 0.0835 up to 0.09"
+    assert "kept 36% of their normal CPU; with shape.kubelet_housekeeping_s=1 and shape.cap_period_s=1" in machine.lines[0]
 
 
 def test_a_correction_that_does_not_fit_leaves_the_next_run_fewer_pods_and_a_reason(start):
-    machine = Machine(speed=1.2, load=lambda _: 1 if machine.housekeeping_s == 10 else 1.5)
+    machine = Machine(speed=1.2, load=lambda _: 1 if machine.housekeeping_s == 10 else 2.2)
     machine.BONUS_S = 0.002
     with pytest.raises(DoesNotFit):
         start(machine)
-    assert start(machine).experiment.workload.pods < 15
+    assert start(machine).experiment.workload.pods == 5
     assert any("of their normal CPU, so shape.kubelet_housekeeping_s is 2." in line for line in machine.lines)
 
 
@@ -233,9 +240,9 @@ def test_restarted_kubelets_do_not_reset_the_weight_of_the_pods_now_or_later(sta
     assert machine.has_pods_weight
 
 
-@pytest.mark.parametrize(("first", "later"), [(1.2, 5), (5, 1.6)])
+@pytest.mark.parametrize(("first", "later"), [(1, 5), (5, 1.6)])
 def test_later_runs_keep_the_corrections_whatever_they_measure(start, first, later):
-    machine = Machine(speed=first)
+    machine = Machine(speed=first, cores=ROOMY)
     found = start(machine).settings["corrections"]
     machine.speed = later
     assert start(machine, name="baseline").settings["corrections"] == found
@@ -245,7 +252,7 @@ def test_later_runs_keep_the_corrections_whatever_they_measure(start, first, lat
 
 @pytest.mark.parametrize("setting", ["shape.cap_period_s=0.1", "shape.adapt=false", "shape.pods_weight=50"])
 def test_a_users_shape_causes_no_correction(start, setting):
-    world = start(machine := Machine(speed=5), setting)
+    world = start(machine := Machine(speed=5, cores=ROOMY), setting)
     assert world.settings["corrections"] == {}
     assert machine.lines[0].startswith("warning: this run will probably lose no node, because kubelet and runtime keep")
 
@@ -265,7 +272,7 @@ def test_a_copy_of_a_builtin_is_corrected_like_the_builtin(name, tmp_path):
 
 @pytest.mark.parametrize("speed", [1, 4])
 def test_the_cap_of_consuls_servers_follows_the_machines_speed_and_is_stored(start, speed):
-    world = start(machine := Machine(speed=speed))
+    world = start(machine := Machine(speed=speed, cores=ROOMY))
     cap_cores = pytest.approx(load_experiment("cascade").shape.consul_cap_multiple * 0.02 / speed)
     assert [machine.limits[f"pod{number}"][0] for number in range(3)] == [cap_cores] * 3
     assert world.settings["caps"]["consul_cap_cores"] == world.settings["machine_check"]["nodes"]["consul-2"]["cap_cores"] == cap_cores
@@ -291,7 +298,13 @@ def test_a_machine_that_is_far_slower_than_expected_gets_fewer_pods_in_its_next_
     assert refused.value.next_step.startswith("run it again")
     workload = start(machine, "shape.cap_multiple=1.4").experiment.workload
     assert workload.pods < 15
-    assert (workload.requests_per_s / workload.pods, workload.watches) == (0.4, 3000)
+    assert (workload.requests_per_s / workload.pods, workload.watches / workload.pods) == (0.4, 200)
+
+
+@pytest.mark.parametrize(("use_ratio", "pods"), [(0.8, 15), (1.1, 10), (1.3, 10), (1.5, 5)])
+def test_two_pods_on_each_node_are_kept_as_long_as_a_run_would_accept_their_caps(use_ratio, pods):
+    cascade = load_experiment("cascade")
+    assert fit_pods(cascade, 5, 2, (use_ratio, use_ratio)).apply(cascade).workload.pods == pods
 
 
 def test_pods_are_kept_on_a_machine_that_is_a_little_slower_than_expected(start):
@@ -302,10 +315,15 @@ def test_pods_are_kept_on_a_machine_that_is_a_little_slower_than_expected(start)
 @pytest.mark.parametrize("setting", ["workload.pods=50", "shape.cap_multiple=3"])
 def test_what_the_user_asked_for_is_refused_before_the_pods_start_unless_the_machine_is_known_to_be_fast(start, setting):
     with pytest.raises(DoesNotFit, match=r"leave only 1\.60, by an estimate"):
-        start(machine := Machine(speed=3), setting)
+        start(machine := Machine(speed=4), setting)
     assert machine.elapsed_s == 0
     start(machine)
     assert start(machine, setting).settings["sizing"]
+
+
+@pytest.mark.parametrize("setting", ["workload.pods=15", "shape.adapt=false"])
+def test_a_first_cascade_on_two_cores_may_keep_all_its_pods(start, setting):
+    assert start(Machine(speed=1.2), setting).experiment.workload.pods == 15
 
 
 def test_an_experiment_that_ran_with_caps_above_the_cores_for_them_runs_again(start):
