@@ -16,7 +16,7 @@ recovery_stable_s: 60   # This is longer than the time from a starved node to an
 metastable_after_s: 60
 
 workload:
-  pods: 15                # Two slow cores can run them with some spare CPU.
+  pods: 15                # The lab runs 10 on two slow cores.
   services: per-pod
   watches: 3000           # One pod's change wakes 200 of these blocking queries.
   requests_per_s: 6
