@@ -50,7 +50,7 @@ def _move(items: list[pytest.Item], module: str, behind: str) -> None:
 
 BRIEF = ("outage_s=15", "flood_s=15", "recovery_s=30", "metastable_after_s=20", "shape.cap_multiple=1.8")
 BRIEF += (f"workload.pods={PODS}", "workload.requests_per_s=4")
-"""This takes 90 s instead of 560 s. It has more CPU, because a shared machine can slow down by half, which would fire link 2."""
+"""This takes 90 s instead of 570 s. It has more CPU, because a shared machine can slow down by half, which would fire link 2."""
 
 
 @pytest.fixture(scope="session", autouse=True)
