@@ -44,7 +44,7 @@ _REQUEST_TIMEOUT_S: Final = 30.0
 """This limits one request. Starting a container takes seconds on a busy host."""
 DEFAULT_CPU_SHARES: Final = 1024
 """This is the engine's default CPU weight for a container."""
-AGENT_CPU_SHARES: Final = 16 * DEFAULT_CPU_SHARES
+AGENT_CPU_SHARES: Final = 64 * DEFAULT_CPU_SHARES
 """The agent outweighs seven nodes together."""
 _CAUSE_CHARS_MAX: Final = 300
 

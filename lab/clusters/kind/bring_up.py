@@ -7,7 +7,7 @@ import contextlib
 import hashlib
 import json
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -34,8 +34,9 @@ READY_TIMEOUT_S = 180.0
 """Becoming ready takes 20 s on 2 idle cores."""
 API_POLL_S = 1.0
 """The API server answers about 20 s after kind starts, and is polled at this interval until then."""
-HIGH_CPU_SHARES = 8 * DEFAULT_CPU_SHARES
-"""The control plane and the core node get this CPU weight while the pods start."""
+HIGH_CPU_SHARES = 16 * DEFAULT_CPU_SHARES
+"""The control plane and the core node stand for machines of their own, so they must not wait for the app nodes. While Kafka waits for a
+core, the loggers wait for Kafka, and leave their CPU to the kubelets. With cgroup v2, runc turns this into 6 to 9 times a node's weight."""
 COLLAPSED_STAMP = "collapsed"
 EARLY_KUBECONFIG = paths.STATE / "early-kubeconfig"
 ENDPOINTS = {
@@ -99,8 +100,10 @@ def up(
 
 
 def start_pods(progress: Progress, cluster: KindCluster, pods: int, overlay: overlays.Overlay) -> None:
-    """Start the workload on unused services. These get the CPU first, because each logger wastes CPU on retries until Kafka is up."""
-    with contextlib.closing(cluster.kube()) as kube, _with_higher_cpu_weight(cluster.docker, cluster.control, cluster.core):
+    """Start the workload on unused services. From now on, these and the control plane get the CPU first."""
+    for node in (cluster.control, cluster.core):
+        cluster.docker.set_cpu_weight(node, HIGH_CPU_SHARES)
+    with contextlib.closing(cluster.kube()) as kube:
         reset_platform(cluster, kube, progress, pods, overlay)
 
 
@@ -214,18 +217,6 @@ def create_with_manifests(
         with contextlib.closing(cluster.kube()) as kube:  # The early manifests lack the Secret, and nothing has recorded their objects.
             overlays.apply_overlay(first, kube, cluster.apply if first.components else lambda _: None)
     cluster.mark_pristine(0)
-
-
-@contextlib.contextmanager
-def _with_higher_cpu_weight(docker: Docker, *nodes: str) -> Iterator[None]:
-    """Give these nodes a higher CPU weight, and restore it on exit."""
-    for node in nodes:
-        docker.set_cpu_weight(node, HIGH_CPU_SHARES)
-    try:
-        yield
-    finally:
-        for node in nodes:
-            docker.set_cpu_weight(node, DEFAULT_CPU_SHARES)
 
 
 def _apply_manifests_early(cluster: KindCluster, first: overlays.Overlay) -> bool:
