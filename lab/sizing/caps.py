@@ -17,6 +17,8 @@ CAP_CORES_MIN = 0.01
 """The kernel refuses a quota below 1 ms in a period of 100 ms."""
 EXCESS_SHARE_MAX = 0.2
 """Once the pods run, their caps may exceed the cores for them by this share, because their use was only estimated before."""
+EXCESS_SHARE_PLANNED = 0.1
+"""The core node uses only half of its cap. With this excess, a tenth of two cores is still idle during the flood."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +48,11 @@ def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
 def plan_consul_cap(use: CpuUse, multiple: float, core_cap_cores: float) -> float:
     """Return the cap of each Consul server, or 0 for none. On cgroup v1 it must not exceed that of its node."""
     return min(core_cap_cores, max(CAP_CORES_MIN, round(multiple * use.consul_cores, 4))) if multiple and use.consul_cores else 0.0
+
+
+def largest_multiple(use: CpuUse, app_nodes: int, room_cores: float) -> float:
+    """Return the multiple above which full app nodes would leave the machine too little idle time."""
+    return ((1 + EXCESS_SHARE_PLANNED) * room_cores - CORE_MULTIPLE_MIN * use.core_cores) / (app_nodes * use.app_cores)
 
 
 def plan_caps(

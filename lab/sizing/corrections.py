@@ -19,6 +19,9 @@ from lab.experiments.traits import calibration_key
 CACHE_FILE = "sizing.json"
 PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
 CAP_PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
+MULTIPLE = "shape.cap_multiple"
+MULTIPLE_SHARE_MIN = 0.8
+"""A slow machine gets at least this share of the multiple of `cascade`. With less, `ordinary-day` may not hold."""
 STARVATION_STEPS = ((HOUSEKEEPING, 2.0), (HOUSEKEEPING, 1.0), (CAP_PERIOD, 1.0))
 """These are tried in order while kubelet and runtime keep too much CPU on a full node. More frequent housekeeping gives the kubelet the
 periodic work of a node with more pods. The kernel favours the kubelet once in each period, and allows periods of at most 1 s."""
@@ -79,6 +82,12 @@ def may_correct(experiment: Experiment, path: str) -> bool:
 def may_lower_pods(experiment: Experiment) -> bool:
     """Return whether the lab may run fewer pods. A multiple above that of `cascade` keeps them, so that it stays comparable."""
     return may_correct(experiment, PODS) and experiment.shape.cap_multiple <= reference_shape().cap_multiple
+
+
+def multiple_min(experiment: Experiment) -> float:
+    """Return the lowest multiple that the experiment may get on a machine with too few cores."""
+    asked = experiment.shape.cap_multiple
+    return round(MULTIPLE_SHARE_MIN * asked, 2) if may_correct(experiment, MULTIPLE) else asked
 
 
 def core_cores_min(experiment: Experiment) -> float:

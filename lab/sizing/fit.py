@@ -11,7 +11,7 @@ APP_NODE_CORES, APP_CORES_PER_POD = 0.048, 0.0165
 CORE_NODE_CORES, CORE_CORES_PER_POD = 0.165, 0.007
 """The nodes use this much with the load of `cascade` on two shared cores of an AMD EPYC, which stand for a slow machine."""
 PODS_PER_NODE_KEPT = 2
-"""Caps for this many pods may exceed the cores as in a run. With one pod less, a node would have only half of the backlog."""
+"""To keep this many pods, the lab lowers the multiple and exceeds the cores as in a run. A single logger does not starve its node."""
 
 
 def reference_use(pods: int, app_nodes: int) -> CpuUse:
@@ -43,8 +43,9 @@ def fit_pods(experiment: Experiment, app_nodes: int, host_cores: int, use_ratios
         expected = CpuUse(use_ratios[0] * use.app_cores, core_cores=use_ratios[1] * use.core_cores)
         room_cores, core_cores_min = cores_for_caps(experiment, host_cores), corrections.core_cores_min(experiment)
         may_exceed = not may_lower or pods <= PODS_PER_NODE_KEPT * app_nodes
+        multiple = corrections.multiple_min(experiment) if may_exceed else shape.cap_multiple
         try:
-            plan_caps(expected, shape.cap_multiple, app_nodes, room_cores, core_cores_min, may_exceed=may_exceed)
+            plan_caps(expected, multiple, app_nodes, room_cores, core_cores_min, may_exceed=may_exceed)
         except DoesNotFit as error:
             return error
         return None

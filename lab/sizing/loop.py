@@ -1,6 +1,5 @@
 """Adjusts the nodes' caps under the run's own load until they are the multiple of their use that the experiment asks for."""
 
-import contextlib
 import math
 from collections.abc import Callable, Collection
 from dataclasses import asdict, dataclass, replace
@@ -13,7 +12,7 @@ from lab.core.progress import Progress, Step
 from lab.experiments.experiment import Experiment, Shape
 from lab.platform.cluster import ManagedCluster
 from lab.sizing import check, corrections, fit
-from lab.sizing.caps import CpuCaps, DoesNotFit, cores_for_caps, plan_caps, plan_consul_cap
+from lab.sizing.caps import CpuCaps, cores_for_caps, largest_multiple, plan_caps, plan_consul_cap
 from lab.sizing.corrections import Corrections
 from lab.sizing.measure import WINDOW_S, CpuUse, Wait, is_level, mean_use, measure_window
 
@@ -118,9 +117,8 @@ class SizingLoop:
         windows = [self._measure()]
         while len(windows) < WARM_UP_WINDOWS_MAX:
             windows.append(self._measure())
-            with contextlib.suppress(DoesNotFit):
-                if is_level(*windows[-2:]) and self._plan(windows[-1], may_exceed=False):
-                    break
+            if is_level(*windows[-2:]) and self._largest_multiple(windows[-1]) >= corrections.multiple_min(self.requested):
+                break
         return windows[-1]
 
     def _check_starvation(self, use: CpuUse, caps: CpuCaps, *, may_correct: bool) -> float:
@@ -204,7 +202,7 @@ class SizingLoop:
                     del measured[0]
 
     def _describe_miss(self, caps: CpuCaps, use: CpuUse) -> str | None:
-        multiple, asked = caps.app_cap_cores / use.app_cores, self.shape.cap_multiple
+        multiple, asked = caps.app_cap_cores / use.app_cores, self._multiple(use)
         if abs(multiple / asked - 1) > MULTIPLE_TOLERANCE:
             return f"the app nodes' cap is {multiple:.2f} times their use instead of {asked:g} times"
         wanted_cores = plan_consul_cap(use, self.shape.consul_cap_multiple, caps.core_cap_cores)
@@ -214,9 +212,16 @@ class SizingLoop:
             return f"the core node is throttled in {use.core_throttled_share:.0%} of its periods"
         return None
 
-    def _plan(self, use: CpuUse, *, may_exceed: bool = True) -> CpuCaps:
+    def _largest_multiple(self, use: CpuUse) -> float:
+        return largest_multiple(use, len(self.cluster.app_nodes), cores_for_caps(self.requested, self.host_cores))
+
+    def _multiple(self, use: CpuUse) -> float:
+        """Return the experiment's multiple, or a lower one if this machine needs that and the experiment allows it."""
+        return max(corrections.multiple_min(self.requested), min(self.shape.cap_multiple, round(self._largest_multiple(use), 2)))
+
+    def _plan(self, use: CpuUse) -> CpuCaps:
         room_cores, app_nodes = cores_for_caps(self.requested, self.host_cores), len(self.cluster.app_nodes)
-        caps = plan_caps(use, self.shape.cap_multiple, app_nodes, room_cores, self._core_cores_min, may_exceed=may_exceed)
+        caps = plan_caps(use, self._multiple(use), app_nodes, room_cores, self._core_cores_min, may_exceed=True)
         return replace(caps, consul_cap_cores=plan_consul_cap(use, self.shape.consul_cap_multiple, caps.core_cap_cores))
 
     def _set_caps(self, caps: CpuCaps, use: CpuUse) -> None:
@@ -230,7 +235,7 @@ class SizingLoop:
             "app_use_cores": round(use.app_cores, 4),
             "core_use_cores": round(use.core_cores, 4),
             "consul_use_cores": round(use.consul_cores, 4),
-            "asked_multiple": self.shape.cap_multiple,
+            "asked_multiple": self._multiple(use),
             "achieved_multiple": round(caps.app_cap_cores / use.app_cores, 3),
             "core_throttled_share": round(use.core_throttled_share, 3),
         }
