@@ -132,13 +132,16 @@ class KindWorld:
         finally:
             if not self._given:
                 corrections.save_corrections(machine_key(self.cluster), self._requested, loop.corrections)
+        asked, planned = fitted.shape.cap_multiple, found["sizing"]["asked_multiple"]
+        is_lowered = planned < asked and not self._given
+        lowered = [f"the multiple is {planned:g} instead of {asked:g}, because more would need too many cores"] if is_lowered else []
         self._checked |= {
             **found,
             "corrections": {**self._fewer_pods.values, **loop.corrections.values},
-            "correction_reasons": [*self._fewer_pods.reasons, *loop.corrections.reasons],
+            "correction_reasons": [*self._fewer_pods.reasons, *loop.corrections.reasons, *lowered],
             "cpu_weights": self.cluster.cpu_weights(),
         }
-        for reason in loop.corrections.reasons[len(self._corrections.reasons) :]:
+        for reason in (*loop.corrections.reasons[len(self._corrections.reasons) :], *lowered):
             self._console.text(f"Adapted to this machine: {reason}.")
         self._experiment = loop.corrections.apply(fitted)
         share = self._checked["machine_check"].get("system_cpu_share", 0.0)
