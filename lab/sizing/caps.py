@@ -17,8 +17,6 @@ CAP_CORES_MIN = 0.01
 """The kernel refuses a quota below 1 ms in a period of 100 ms."""
 EXCESS_SHARE_MAX = 0.2
 """Once the pods run, their caps may exceed the cores for them by this share, because their use was only estimated before."""
-EXCESS_SHARE_PLANNED = 0.1
-"""The core node uses only half of its cap. With this excess, a tenth of two cores is still idle during the flood."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +49,8 @@ def plan_consul_cap(use: CpuUse, multiple: float, core_cap_cores: float) -> floa
 
 
 def largest_multiple(use: CpuUse, app_nodes: int, room_cores: float) -> float:
-    """Return the multiple above which full app nodes would leave the machine too little idle time."""
-    return ((1 + EXCESS_SHARE_PLANNED) * room_cores - CORE_MULTIPLE_MIN * use.core_cores) / (app_nodes * use.app_cores)
+    """Return the multiple whose caps take all of `room_cores`. With more, the flood can saturate the machine and void the verdict."""
+    return (room_cores - CORE_MULTIPLE_MIN * use.core_cores) / (app_nodes * use.app_cores)
 
 
 def plan_caps(

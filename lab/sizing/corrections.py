@@ -20,8 +20,8 @@ CACHE_FILE = "sizing.json"
 PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
 CAP_PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
 MULTIPLE = "shape.cap_multiple"
-MULTIPLE_SHARE_MIN = 0.8
-"""A slow machine gets at least this share of the multiple of `cascade`. With less, `ordinary-day` may not hold."""
+MULTIPLE_SHARE_MIN = 0.7
+"""A slow machine gets at least this share of the multiple of `cascade`. With less, the backlog can outlast the run."""
 STARVATION_STEPS = ((HOUSEKEEPING, 2.0), (HOUSEKEEPING, 1.0), (CAP_PERIOD, 1.0))
 """These are tried in order while kubelet and runtime keep too much CPU on a full node. More frequent housekeeping gives the kubelet the
 periodic work of a node with more pods. The kernel favours the kubelet once in each period, and allows periods of at most 1 s."""

@@ -224,7 +224,7 @@ def test_a_fast_machine_is_corrected_until_its_kubelets_starve(start):
 
 
 def test_a_correction_that_does_not_fit_leaves_the_next_run_fewer_pods_and_a_reason(start):
-    machine = Machine(speed=1.2, load=lambda _: 1 if machine.housekeeping_s == 10 else 2.8)
+    machine = Machine(speed=1.2, load=lambda _: 1 if machine.housekeeping_s == 10 else 3.4)
     machine.BONUS_S = 0.002
     with pytest.raises(DoesNotFit):
         start(machine)
@@ -301,15 +301,16 @@ def test_a_machine_that_is_far_slower_than_expected_gets_fewer_pods_in_its_next_
     assert (workload.requests_per_s / workload.pods, workload.watches / workload.pods) == (0.4, 200)
 
 
-@pytest.mark.parametrize(("use_ratio", "pods"), [(0.8, 15), (1.1, 10), (1.5, 10), (1.6, 5)])
+@pytest.mark.parametrize(("use_ratio", "pods"), [(0.8, 15), (1.1, 10), (1.6, 10), (1.7, 5)])
 def test_two_pods_on_each_node_are_kept_as_long_as_a_run_would_accept_their_caps(use_ratio, pods):
     cascade = load_experiment("cascade")
     assert fit_pods(cascade, 5, 2, (use_ratio, use_ratio)).apply(cascade).workload.pods == pods
 
 
-@pytest.mark.parametrize(("speed", "multiple"), [(0.8, 2.4), (0.7, 2.1), (0.62, 1.92)])
+@pytest.mark.parametrize(("speed", "multiple"), [(0.9, 2.4), (0.75, 2.03), (0.62, 1.68)])
 def test_a_slow_machine_gets_a_lower_multiple_and_keeps_two_pods_on_each_node(start, speed, multiple):
     machine = Machine(speed=speed)
+    machine.BONUS_S = 0
     for _ in ("without", "with the stored use"):
         world = start(machine)
         assert (world.experiment.workload.pods, world.settings["sizing"]["achieved_multiple"]) == (10, multiple)
@@ -317,7 +318,7 @@ def test_a_slow_machine_gets_a_lower_multiple_and_keeps_two_pods_on_each_node(st
 
 
 def test_a_multiple_of_the_user_is_not_lowered(start):
-    assert start(Machine(speed=0.72), "shape.cap_multiple=2.4").settings["sizing"]["achieved_multiple"] == 2.4
+    assert start(Machine(speed=0.75), "shape.cap_multiple=2.4").settings["sizing"]["achieved_multiple"] == 2.4
 
 
 def test_pods_are_kept_on_a_machine_that_is_a_little_slower_than_expected(start):
