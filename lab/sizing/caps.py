@@ -49,8 +49,8 @@ def plan_consul_cap(use: CpuUse, multiple: float, core_cap_cores: float) -> floa
 
 
 def largest_multiple(use: CpuUse, app_nodes: int, room_cores: float) -> float:
-    """Return the multiple whose caps take all of `room_cores`. With more, the flood can saturate the machine and void the verdict."""
-    return (room_cores - CORE_MULTIPLE_MIN * use.core_cores) / (app_nodes * use.app_cores)
+    """Return the multiple that leaves the core node its full cap. With more, the flood can saturate the machine and void the verdict."""
+    return (room_cores - CORE_MULTIPLE * use.core_cores) / (app_nodes * use.app_cores)
 
 
 def plan_caps(

@@ -125,6 +125,7 @@ class SizingLoop:
         """Return the share of their normal CPU that kubelet and runtime keep on a full node, after correcting a share that is too high.
 
         Only the shape of `cascade`, or a tighter one, finds corrections. In any other, they would undo the change that the user is testing.
+        A slow machine gets only the first one: its caps cannot grow, so more housekeeping would take the nodes' spare CPU.
         """
         reference = corrections.reference_shape()
         is_reference = self.shape.cap_multiple <= reference.cap_multiple and self.shape.pods_weight == reference.pods_weight
@@ -136,7 +137,7 @@ class SizingLoop:
             return share
         finding = f"on a full node, kubelet and runtime kept {first:.0%} of their normal CPU"
         for path, value in corrections.STARVATION_STEPS:
-            if share <= SYSTEM_CPU_SHARE_MAX:
+            if share <= SYSTEM_CPU_SHARE_MAX or (changes and self._largest_multiple(use) < reference.cap_multiple):
                 break
             changes[path] = value
             self.corrections = known.extended(changes, f"{finding}, so {path} is {value:g}")

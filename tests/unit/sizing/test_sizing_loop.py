@@ -195,8 +195,8 @@ def test_the_kubelets_share_is_measured_once_for_the_shape_of_cascade_and_each_t
 
 def test_a_backlog_that_does_not_fit_the_nodes_disk_is_refused_before_the_pods_start(start):
     machine = Machine()
-    machine.free_kib = 400_000
-    with pytest.raises(Refused, match="the logs of 15 minutes"):
+    machine.free_kib = 250_000
+    with pytest.raises(Refused, match="the logs of 10 minutes"):
         start(machine)
     assert machine.elapsed_s == 0
 
@@ -307,7 +307,7 @@ def test_two_pods_on_each_node_are_kept_as_long_as_a_run_would_accept_their_caps
     assert fit_pods(cascade, 5, 2, (use_ratio, use_ratio)).apply(cascade).workload.pods == pods
 
 
-@pytest.mark.parametrize(("speed", "multiple"), [(0.9, 2.4), (0.75, 2.03), (0.62, 1.68)])
+@pytest.mark.parametrize(("speed", "multiple"), [(0.9, 2.4), (0.75, 1.88), (0.62, 1.68)])
 def test_a_slow_machine_gets_a_lower_multiple_and_keeps_two_pods_on_each_node(start, speed, multiple):
     machine = Machine(speed=speed)
     machine.BONUS_S = 0
@@ -315,6 +315,14 @@ def test_a_slow_machine_gets_a_lower_multiple_and_keeps_two_pods_on_each_node(st
         world = start(machine)
         assert (world.experiment.workload.pods, world.settings["sizing"]["achieved_multiple"]) == (10, multiple)
     assert any(f"the multiple is {multiple} instead of 2.4" in line for line in machine.lines) == (multiple < 2.4)
+
+
+def test_a_slow_machine_gets_only_the_first_correction_of_its_kubelets(start):
+    machine = Machine(speed=0.9)
+    machine.BONUS_S = 0.005
+    world = start(machine)
+    assert world.settings["machine_check"]["system_cpu_share"] > 0.14
+    assert (world.experiment.shape.kubelet_housekeeping_s, world.experiment.shape.cap_period_s) == (2, 0.5)
 
 
 def test_a_multiple_of_the_user_is_not_lowered(start):
