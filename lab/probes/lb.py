@@ -14,9 +14,10 @@ SERIES_TARGET = "balancer"
 def balancer_answers(balancer: Balancer, clock: Clock) -> Probe:
     """Time a page request through the balancer to any pod.
 
-    The interval is 1 s because link 8 is judged over 20 requests. The time-out is that of the users' requests.
+    Link 8 is judged over about 20 requests. The interval is not 1 s, because the probe shares the balancer's round robin with the users:
+    at 4 requests a second, it would take every turn of two pods in ten, which then log nothing. The time-out is that of the users.
     """
-    return latency("lb_answer_ms", SERIES_TARGET, balancer.request_page, clock, interval_s=1.0, timeout_s=10.0)
+    return latency("lb_answer_ms", SERIES_TARGET, balancer.request_page, clock, interval_s=0.9, timeout_s=10.0)
 
 
 def balancer_config(balancer: Balancer, catalog: Consul, clock: Clock) -> Probe:
