@@ -1,5 +1,6 @@
 """Adjusts the nodes' caps under the run's own load until they are the multiple of their use that the experiment asks for."""
 
+import contextlib
 import math
 from collections.abc import Callable, Collection
 from dataclasses import asdict, dataclass, replace
@@ -12,7 +13,7 @@ from lab.core.progress import Progress, Step
 from lab.experiments.experiment import Experiment, Shape
 from lab.platform.cluster import ManagedCluster
 from lab.sizing import check, corrections, fit
-from lab.sizing.caps import CpuCaps, cores_for_caps, largest_multiple, plan_caps, plan_consul_cap
+from lab.sizing.caps import CpuCaps, DoesNotFit, cores_for_caps, largest_multiple, plan_caps, plan_consul_cap
 from lab.sizing.corrections import Corrections
 from lab.sizing.measure import WINDOW_S, CpuUse, Wait, is_level, mean_use, measure_window
 
@@ -117,8 +118,9 @@ class SizingLoop:
         windows = [self._measure()]
         while len(windows) < WARM_UP_WINDOWS_MAX:
             windows.append(self._measure())
-            if is_level(*windows[-2:]) and self._largest_multiple(windows[-1]) >= corrections.multiple_min(self.requested):
-                break
+            with contextlib.suppress(DoesNotFit):
+                if is_level(*windows[-2:]) and self._plan(windows[-1], may_exceed=False):
+                    break
         return windows[-1]
 
     def _check_starvation(self, use: CpuUse, caps: CpuCaps, *, may_correct: bool) -> float:
@@ -220,9 +222,9 @@ class SizingLoop:
         """Return the experiment's multiple, or a lower one if this machine needs that and the experiment allows it."""
         return max(corrections.multiple_min(self.requested), min(self.shape.cap_multiple, round(self._largest_multiple(use), 2)))
 
-    def _plan(self, use: CpuUse) -> CpuCaps:
+    def _plan(self, use: CpuUse, *, may_exceed: bool = True) -> CpuCaps:
         room_cores, app_nodes = cores_for_caps(self.requested, self.host_cores), len(self.cluster.app_nodes)
-        caps = plan_caps(use, self._multiple(use), app_nodes, room_cores, self._core_cores_min, may_exceed=True)
+        caps = plan_caps(use, self._multiple(use), app_nodes, room_cores, self._core_cores_min, may_exceed=may_exceed)
         return replace(caps, consul_cap_cores=plan_consul_cap(use, self.shape.consul_cap_multiple, caps.core_cap_cores))
 
     def _set_caps(self, caps: CpuCaps, use: CpuUse) -> None:

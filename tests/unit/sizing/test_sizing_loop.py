@@ -322,7 +322,7 @@ def test_a_slow_machine_gets_only_the_first_correction_of_its_kubelets(start):
     machine.BONUS_S = 0.005
     world = start(machine)
     assert world.settings["machine_check"]["system_cpu_share"] > 0.14
-    assert (world.experiment.shape.kubelet_housekeeping_s, world.experiment.shape.cap_period_s) == (2, 0.5)
+    assert [world.settings["corrections"].get(path) for path in (corrections.HOUSEKEEPING, corrections.CAP_PERIOD)] == [2, None]
 
 
 def test_a_multiple_of_the_user_is_not_lowered(start):
