@@ -90,7 +90,7 @@ def up(  # one parameter an option; Typer reads them from the signature
     console.text("The lab is running." if made else "The lab was already running.")
     for name, place in bring_up.ENDPOINTS.items():
         console.text(f"  {name:<22}{place}")
-    console.text("Next: lab run cascade (about 12 minutes) or lab run baseline. To remove it: lab down")
+    console.text("Next: lab run cascade (about 10 minutes) or lab run baseline. To remove it: lab down")
 
 
 @register_command("lab down", "lab down --all", "lab down --context staging", exits=ABORT_EXIT_CODES, see=("lab status", "lab heal"))
