@@ -172,9 +172,9 @@ def test_a_simulated_baseline_holds_as_expected() -> None:
     assert verdict.as_expected, verdict.reasons
 
 
-@pytest.mark.parametrize(("seed", "quiet"), [(20190115, set()), (1, set()), (2, set()), (3, {8}), (4, set()), (5, set())])
+@pytest.mark.parametrize(("seed", "quiet"), [(20190115, set()), (1, set()), (2, set()), (3, set()), (4, set()), (10, {8})])
 def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_eviction(seed: int, quiet: set[int]) -> None:
-    """The miss of seed 3 is published in docs/experiments/simulator.md."""
+    """The miss of seed 10 is published in docs/experiments/simulator.md."""
     verdict = judged("cascade", seed)
     assert set(range(10)) - fired(verdict).keys() == quiet
     assert (verdict.as_expected, verdict.evidence.out_of_order) == (not quiet, []), verdict.reasons

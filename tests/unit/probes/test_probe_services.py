@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 
+import numpy as np
 import pytest
 from probe_fakes import answers, over_time, sampled
 
@@ -71,3 +72,11 @@ def test_logins_go_to_the_instances_in_turn_and_give_their_tokens_back(clock):
     assert [sampled(probe) for _ in range(3)] == [{"vault_login_ms a": 0}, {"vault_login_ms b": 250}, {"vault_login_ms a": "timed out"}]
     assert revoked == ["token"]
     assert sampled(vault_logins([first], None, clock)) == {"vault_login_ms a": NO_CREDENTIALS_REASON}
+
+
+@pytest.mark.parametrize("pods", [5, 10, 15])
+def test_the_balancers_probe_leaves_each_pod_its_share_of_the_round_robin(clock, pods):
+    interval_s, requests_per_s = lb.balancer_answers(SimpleNamespace(request_page=None), clock).interval_s, 0.4 * pods
+    users = [(at_s, True) for at_s in np.arange(0.01, 60, 1 / requests_per_s)]
+    turns = [is_user for _, is_user in sorted(users + [(at_s, False) for at_s in np.arange(0, 60, interval_s)])]
+    assert [sum(turns[pod::pods]) for pod in range(pods)] == pytest.approx([24] * pods, abs=4)
