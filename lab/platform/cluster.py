@@ -127,12 +127,8 @@ class PlatformCluster(Cluster):
 
         Weights only count between processes that wait for the same core. With an idle one next to the pods, the kubelet gets its CPU
         whatever they weigh, which it would not on a host whose cores are all busy.
-
-        If one of two cores gets an app node less, it also gets the core node. The kernel would spread that node over both, and leave the
-        fuller core no idle time in the flood.
         """
-        is_uneven = len(self.app_nodes) % 2 and len(self.nodes.cpu_settings(self.core).machine_cpus) == 2
-        for number, node in enumerate([*self.app_nodes, self.core] if is_uneven else self.app_nodes):
+        for number, node in enumerate(self.app_nodes):
             self.pin_node(node, number)
 
     def pin_node(self, node: str, number: int | None) -> None:
@@ -221,6 +217,6 @@ class ManagedCluster(PlatformCluster, ABC):
         self.cap(dict.fromkeys(self.nodes_with_role("app", "core"), 0.0))
         with contextlib.suppress(Unavailable):
             self.cap_consul_servers(0.0)
-        for node in self.nodes_with_role("app", "core"):
+        for node in self.app_nodes:
             with contextlib.suppress(Unavailable):  # a stopped node is replaced anyway
                 self.pin_node(node, None)

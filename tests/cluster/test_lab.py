@@ -156,12 +156,10 @@ def test_app_nodes_get_one_core_and_all_of_them_back(up: Callable[[], None]) -> 
         up()
     cluster = open_main()
     inits = [psutil.Process(cluster.docker.inspect(node)["State"]["Pid"]) for node in cluster.app_nodes]
-    core = psutil.Process(cluster.docker.inspect(cluster.core)["State"]["Pid"])
     cluster.pin_app_nodes()
-    assert core.cpu_affinity() == inits[1].cpu_affinity() if cluster.cores == 2 else len(core.cpu_affinity()) == cluster.cores
     assert {len(init.cpu_affinity()) for init in inits} == {1}
     cluster.remove_cpu_limits()
-    assert {len(init.cpu_affinity()) for init in (*inits, core)} == {cluster.cores}
+    assert {len(init.cpu_affinity()) for init in inits} == {cluster.cores}
 
 
 @pytest.mark.parametrize(
