@@ -11,7 +11,7 @@ APP_NODE_CORES, APP_CORES_PER_POD = 0.048, 0.0165
 CORE_NODE_CORES, CORE_CORES_PER_POD = 0.165, 0.007
 """The nodes use this much with the load of `cascade` on two shared cores of an AMD EPYC, which stand for a slow machine."""
 PODS_PER_NODE_KEPT = 2
-"""To keep this many pods, the lab lowers the multiple and exceeds the cores as in a run. A single logger does not starve its node."""
+"""To keep this many pods, the lab lowers the multiple and exceeds the cores as in a run. A single logger may not starve its node."""
 
 
 def reference_use(pods: int, app_nodes: int) -> CpuUse:
