@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import threading
 from collections.abc import Sequence
 from functools import partial
 
@@ -69,6 +70,11 @@ def _time_login(instance: Vault, deployer: AppRoleCredentials, clock: Clock) -> 
     tokens: list[SecretStr] = []
     reading = timed(clock, "vault_login_ms", instance.name, lambda: tokens.append(instance.login(deployer)))
     for token in tokens:
-        with contextlib.suppress(Unavailable):  # The token expires within a minute anyway.
-            instance.revoke(token)
+        # Waiting for this would record a successful login among later failures, and link 7 counts failures in a row.
+        threading.Thread(target=_revoke, args=(instance, token), name="vault-revoke", daemon=True).start()
     return reading
+
+
+def _revoke(instance: Vault, token: SecretStr) -> None:
+    with contextlib.suppress(Unavailable):  # The token expires within a minute anyway.
+        instance.revoke(token)

@@ -1,5 +1,7 @@
 """Tests the probes of Kafka, Consul, Vault and the balancer, with and without an answer."""
 
+import queue
+import threading
 from types import SimpleNamespace
 
 import numpy as np
@@ -66,12 +68,24 @@ def test_each_vault_has_its_own_state(health, expected):
 
 
 def test_logins_go_to_the_instances_in_turn_and_give_their_tokens_back(clock):
-    revoked = []
-    first = SimpleNamespace(name="a", login=answers("token", silent), revoke=revoked.append)
+    revoked = queue.SimpleQueue()
+    first = SimpleNamespace(name="a", login=answers("token", silent), revoke=revoked.put)
     probe = vault_logins([first, SimpleNamespace(name="b", login=lambda _: clock.sleep(0.25), revoke=silent)], "deployer", clock)
     assert [sampled(probe) for _ in range(3)] == [{"vault_login_ms a": 0}, {"vault_login_ms b": 250}, {"vault_login_ms a": "timed out"}]
-    assert revoked == ["token"]
+    assert revoked.get(timeout=5) == "token"
+    assert revoked.empty()
     assert sampled(vault_logins([first], None, clock)) == {"vault_login_ms a": NO_CREDENTIALS_REASON}
+
+
+def test_a_slow_revocation_neither_delays_a_login_behind_later_failures_nor_stops_the_logins(clock):
+    released = threading.Event()
+    vault = SimpleNamespace(name="a", login=answers(*["token"] * 5, *[silent] * 3), revoke=lambda _: released.wait(30))
+    probe = vault_logins([vault], "deployer", clock)
+    try:
+        for expected in [0] * 5 + ["timed out"] * 3:
+            assert sampled(probe) == {"vault_login_ms a": expected}
+    finally:
+        released.set()
 
 
 @pytest.mark.parametrize("pods", [5, 10, 15])
