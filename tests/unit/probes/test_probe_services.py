@@ -78,12 +78,13 @@ def test_logins_go_to_the_instances_in_turn_and_give_their_tokens_back(clock):
 
 
 def test_a_slow_revocation_neither_delays_a_login_behind_later_failures_nor_stops_the_logins(clock):
-    released = threading.Event()
-    vault = SimpleNamespace(name="a", login=answers(*["token"] * 5, *[silent] * 3), revoke=lambda _: released.wait(30))
+    released, revoked = threading.Event(), []
+    vault = SimpleNamespace(name="a", login=answers(*["token"] * 5, *[silent] * 3), revoke=lambda _: revoked.append(released.wait(5)))
     probe = vault_logins([vault], "deployer", clock)
     try:
         for expected in [0] * 5 + ["timed out"] * 3:
             assert sampled(probe) == {"vault_login_ms a": expected}
+            assert not revoked, "the login was recorded only after a revocation"
     finally:
         released.set()
 
