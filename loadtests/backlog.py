@@ -10,8 +10,9 @@ from shared import DURATION_S, FURTHER_HOSTS, Paced, run, users_for
 
 LINES = math.ceil(int(os.environ["LOAD_BACKLOG_LINES"]) / (1 + len(FURTHER_HOSTS)))
 """This number is per host."""
-REQUESTS_PER_S = 60
-"""Each pod then gets many small requests, so that all get about the same number of lines."""
+REQUESTS = 2520
+"""Each pod then gets many small requests, so that all get about the same number of lines. More would take CPU from the shippers."""
+REQUESTS_PER_S = min(60.0, max(10.0, REQUESTS / DURATION_S))
 LINES_EACH_MAX = 50_000
 """The app refuses more (images/workload/app.py)."""
 MARGIN_S = 4.0
