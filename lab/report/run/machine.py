@@ -30,7 +30,7 @@ def describe_machine(history: History) -> list[str]:
 
 
 def _describe_sizing(sizing: Mapping[str, Any]) -> list[str]:
-    origin = "the caps were those of the run that it is compared with" if sizing["fixed"] else f"{sizing['asked_multiple']:g} was asked"
+    origin = "the caps were those of the run that it is compared with" if sizing["fixed"] else f"the aim was {sizing['asked_multiple']:g}"
     app = f"an app node used {sizing['app_use_cores']:.3f} cores, so its cap was {sizing['achieved_multiple']:.2f} times its use"
     core = f"{sizing['core_use_cores']:.3f} cores, and was throttled in {sizing['core_throttled_share']:.0%} of its periods"
     consul = f"A Consul server used {sizing.get('consul_use_cores', 0):.3f} of its {sizing.get('consul_cap_cores', 0):.3f} cores."
