@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from lab.checkers.shippers import Logs, ShipperResult
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.report.recovery_count import recovered_after_s
@@ -76,9 +77,18 @@ def _logs_behind_s(verdict: Verdict) -> float | None:
     return math.inf if logs.recovered_at_s is None else logs.recovered_at_s - logs.fired_at_s
 
 
+def _line_counts(verdict: Verdict) -> ShipperResult | Logs | None:
+    """Return the counts of the user's own shipper if there is one, because the stock shippers next to it would hide its result."""
+    return next((result for result in verdict.shippers[:1] if is_users_shipper(result.shipper)), verdict.logs)
+
+
+def _lost_lines_share(verdict: Verdict) -> float | None:
+    logs = _line_counts(verdict)
+    return logs.lost / logs.written if logs and logs.written else None
+
+
 def _undelivered_lines_share(verdict: Verdict) -> float | None:
-    """Return the share of the user's own shipper if there is one, because the stock shippers next to it would hide its result."""
-    logs = next((result for result in verdict.shippers[:1] if is_users_shipper(result.shipper)), verdict.logs)
+    logs = _line_counts(verdict)
     return (logs.written - logs.delivered - logs.filtered) / logs.written if logs and logs.written else None
 
 
@@ -131,4 +141,6 @@ SYSTEM_CPU_FIGURE = Figure(
 """This figure is a ratio, so it can be compared between hosts."""
 OTHER_NODES_FIGURE = Figure("nodes lost besides the injected ones", "other_nodes_lost", "", _other_nodes_lost)
 """Only a run whose fault takes nodes down on purpose has this figure."""
-FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES, OTHER_NODES_FIGURE, *OUTAGE_FIGURES, RECOVERY_FIGURE)
+LOST_LINES_FIGURE = Figure("lines lost", "lines_lost_share", "share", _lost_lines_share)
+"""This figure leaves out the lines that still wait, so it tells a slow shipper from one that drops lines."""
+FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES, OTHER_NODES_FIGURE, *OUTAGE_FIGURES, RECOVERY_FIGURE, LOST_LINES_FIGURE)

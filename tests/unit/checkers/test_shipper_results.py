@@ -135,3 +135,9 @@ def test_report_lists_what_the_lab_changed_in_a_deployment():
     history.header.fields["deployment"] = {"substitutions": ["<b>broker</b> leads to the lab"], "left_out": ["ServiceMonitor x"]}
     section = render_report(history, verdict).partition('id="deployment"')[2].partition("</section>")[0]
     assert ("&lt;b&gt;broker" in section, "<li>ServiceMonitor x</li>" in section) == (True, True)
+
+
+def test_sweep_figures_tell_lost_lines_from_waiting_ones():
+    verdict = run(row("otel-collector", dropped=3000, backlog=6000))[1]
+    values = {figure.name: figure.of(verdict) for figure in FIGURES}
+    assert (values["lines_lost_share"], values["lines_undelivered_share"]) == (0.1, 0.3)

@@ -129,7 +129,7 @@ def test_the_page_names_arms_and_links_to_their_reports(is_simulated: bool) -> N
 
 def test_each_shipper_has_its_own_loss() -> None:
     def result(name, delivered):
-        return ShipperResult.model_construct(shipper=name, written=100, delivered=delivered)
+        return ShipperResult.model_construct(shipper=name, written=100, delivered=delivered, lost=100 - delivered)
 
     runs = {("a",): [BASELINE.model_copy(update={"shippers": [result("own", 60), result("filebeat", 100)]})]}
     assert "| own | 40 % |\n| filebeat | 0 % |" in container_runs_markdown(["arm"], runs).replace(NBSP, " ")
