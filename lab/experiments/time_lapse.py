@@ -12,7 +12,7 @@ from lab.faults.stop_broker import StopBroker
 REST_S = 18.0
 """The writing ends this long before Kafka returns, so that shippers with a disk queue finish reading and the nodes come to rest."""
 SPEED_UP_MAX = 20.0
-"""The pods write at most this multiple of their usual lines on top of them. Two cores can put that many into the Collector's disk queue."""
+"""The pods write at most this multiple of their usual lines on top of them. On two slow cores, a disk queue can need a longer pause."""
 WRITING_S_MIN = 10.0
 """The writing needs this long at least, because Locust takes seconds to start."""
 LINE_BYTES = 200
