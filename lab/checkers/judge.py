@@ -43,7 +43,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     recovery = judge_recovery(history, links, requests, logs.lost if logs else None)
     taken = recovery.actions if recovery else []
     limited = limits.check_limits(history, times, requests)
-    decisive_doubts = [*_fault_doubts(history, times), *actions.inconclusive_reasons(taken)] if times else []
+    decisive_doubts = [*_fault_doubts(history, times, links), *actions.inconclusive_reasons(taken)] if times else []
     backlog_doubts, backlog_failures = _backlog_reasons(links, expected) if has_kafka(history) else ([], [])
     doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *decisive_doubts, *backlog_doubts]
     broken = [*limits.broken_reasons(limited), *backlog_failures]
@@ -135,8 +135,12 @@ def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: Expected
     return expected.neighbour == "unasked" or (neighbour is not None and neighbour.condition == expected.neighbour)
 
 
-def _fault_doubts(history: History, times: RunTimes) -> list[str]:
-    return [*time_lapse.unknown_reasons(history, times), *blast_radius.unknown_reasons(history, times)]
+def _fault_doubts(history: History, times: RunTimes, links: Sequence[LinkResult]) -> list[str]:
+    return [
+        *time_lapse.unknown_reasons(history, times),
+        *blast_radius.unknown_reasons(history, times),
+        *trust.why_chain_unfinished(history, times, links),
+    ]
 
 
 def _model_warnings(history: History, links: Sequence[LinkResult]) -> list[str]:

@@ -11,8 +11,8 @@ from pydantic import Field
 
 from lab.checkers import lost_port
 from lab.checkers.headroom import headroom_warnings
-from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names
-from lab.checkers.result import VerdictPart
+from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names, ready_intervals
+from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.saturation import describe_saturation
 from lab.checkers.series import present_values, read_series
@@ -118,6 +118,21 @@ def _saturation_warnings(history: History, times: RunTimes) -> list[str]:
     if not doubtful or _untrusted_node_loss_reasons(history):
         return []
     return [f"the machine itself was saturated before it lost {join_names(doubtful)}, so the number of lost nodes may be too high"]
+
+
+def why_chain_unfinished(history: History, times: RunTimes, links: Sequence[LinkResult]) -> list[str]:
+    """Return a reason if an expected link is quiet while lost nodes, short of CPU through steal time, have not returned.
+
+    The later links fire when these nodes return and end their pods, so such a run does not show whether they would.
+    """
+    expected = history.header["experiment"]["expected"]["links"]
+    if not any(result.status == "quiet" and result.link in expected for result in links):
+        return []
+    states, injected = ready_intervals(history, times.end_s), injected_nodes(history)
+    away = [node for node in first_loss_times_s(history, times) if node not in injected and states[node][-1].ready != "True"]
+    if not away or not _steal_time_warnings(history):
+        return []
+    return [f"steal time was high and {join_names(away)} never returned, so the quiet links prove nothing"]
 
 
 def explain_surviving_nodes(share: float) -> str:

@@ -126,6 +126,26 @@ def test_saturation_only_warns_of_later_losses_and_of_nodes_without_caps():
         assert f"the machine itself was saturated before it lost {node}, so" in " ".join(story.verdict().warnings)
 
 
+@pytest.mark.parametrize(
+    ("stolen", "returns", "links", "result"),
+    [
+        (0.18, False, [3, 4, 6], ("unknown", False)),
+        (0.06, False, [3, 4, 6], ("deviated", False)),
+        (0.18, True, [3, 4, 6], ("deviated", False)),
+        (0.18, False, [3], ("deviated", True)),
+    ],
+    ids=["all three", "little steal time", "the node returned", "no link is missing"],
+)
+def test_a_quiet_link_proves_nothing_if_steal_time_was_high_and_a_node_never_returned(stolen, returns, links, result):
+    story = domino().asking(expected={"verdict": "deviated", "links": links})
+    story.series("host_stolen_ratio", "host", histories.constant(stolen))
+    if returns:
+        story.add(SECOND_LOST_S + 30, "node", node=SECOND, ready="True")
+    judged = story.verdict()
+    assert (judged.verdict, judged.as_expected) == result
+    assert (f"{SECOND} never returned" in judged.reasons[0]) == (judged.verdict == "unknown")
+
+
 def test_an_edge_search_over_falling_caps_counts_only_the_other_nodes():
     def answer_for(*runs):
         return describe_result(
