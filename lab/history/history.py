@@ -191,13 +191,21 @@ def _read_events(path: Path) -> Iterator[Event]:
         ValueError: a line other than the last one is not an event; the message names it.
     """
     with open_stored(path) as file:
-        number = 0
-        while lines := list(islice(file, PARSE_BATCH_LINES)):
+        number, unread = 0, _lines_written_so_far(file)
+        while lines := list(islice(unread, PARSE_BATCH_LINES)):
             try:
                 yield from _parse_batch(lines)
             except ValueError:
-                yield from _parse_line_by_line(lines, number, is_end=not file.peek(1))
+                yield from _parse_line_by_line(lines, number)
             number += len(lines)
+
+
+def _lines_written_so_far(file: Iterable[bytes]) -> Iterator[bytes]:
+    """Stop after a line without an end. A run in progress may append its rest, which would be read as another line."""
+    for line in file:
+        yield line
+        if not line.endswith(b"\n"):
+            return
 
 
 def _require_written_order(events: list[Event]) -> list[Event]:
@@ -230,7 +238,7 @@ def _parse_batch(lines: Sequence[bytes]) -> list[Event]:
     return [_validated_event(raw) for raw in objects]
 
 
-def _parse_line_by_line(lines: Sequence[bytes], before: int, *, is_end: bool) -> Iterator[Event]:
+def _parse_line_by_line(lines: Sequence[bytes], before: int) -> Iterator[Event]:
     """Parse lines one by one, to find an invalid or empty one. An incomplete last line is ignored."""
     for number, line in enumerate(lines, 1):
         if line.isspace():
@@ -238,7 +246,7 @@ def _parse_line_by_line(lines: Sequence[bytes], before: int, *, is_end: bool) ->
         try:
             yield parse_event(line)
         except ValueError as error:
-            if is_end and before + number > 1 and number == len(lines) and not line.endswith(b"\n"):
+            if before + number > 1 and not line.endswith(b"\n"):
                 return
             raise ValueError(f"line {before + number} is not an event: {error}") from error
 

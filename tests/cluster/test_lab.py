@@ -338,8 +338,8 @@ def _await_phase(folder: Path, phase: str, run: subprocess.Popen[bytes]) -> None
     give_up_s = CLOCK.now_s() + 400
     wanted = ("fault", "change", "witnessed") if phase == "outage" else ("phase", "phase", phase)
     while CLOCK.now_s() < give_up_s and run.poll() is None:
-        lines = history.read_text(encoding="utf-8").splitlines() if history.exists() else []
-        events = [json.loads(line) for line in lines if line.endswith("}")]
+        lines = history.read_text(encoding="utf-8").splitlines(keepends=True) if history.exists() else []
+        events = [json.loads(line) for line in lines if line.endswith("\n")]
         if any(event["kind"] == wanted[0] and event.get(wanted[1]) == wanted[2] for event in events):
             return
         CLOCK.sleep(0.5)

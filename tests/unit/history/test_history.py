@@ -1,5 +1,6 @@
 """Tests that a history keeps complete lines in order, also after disk errors."""
 
+import io
 import json
 import threading
 from pathlib import Path
@@ -7,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab.core.errors import Refused
-from lab.history.history import HISTORY_BYTES_MAX, Event, History, HistoryWriter
+from lab.history.history import HISTORY_BYTES_MAX, PARSE_BATCH_LINES, Event, History, HistoryWriter
 from tests.support.fakes import FakeClock, largest_file
 
 
@@ -74,6 +75,22 @@ def test_a_last_line_cut_short_is_dropped_and_a_broken_one_before_it_is_refused(
     path.write_text('{"seq":1,"at_\n' + whole)
     with pytest.raises(Refused, match="line 1 is not an event"):
         History.read(path)
+
+
+@pytest.mark.parametrize("complete", [1, PARSE_BATCH_LINES - 1, PARSE_BATCH_LINES])
+def test_a_line_that_is_completed_during_the_read_is_left_for_the_next_read(complete, path, monkeypatch):
+    text = "".join(json.dumps({"seq": seq, "at_s": 0, "kind": "lab", "cause": None}) + "\n" for seq in range(complete + 1))
+
+    class GrowsAtItsEnd(io.FileIO):
+        def readinto(self, buffer):
+            if not (size := super().readinto(buffer)):
+                path.write_text(text)
+            return size
+
+    path.write_text(text[:-10])
+    monkeypatch.setattr("lab.history.history.open_stored", lambda file: io.BufferedReader(GrowsAtItsEnd(file)))
+    assert len(History.read(path).events) == complete
+    assert len(History.read(path).events) == complete + 1
 
 
 @pytest.mark.parametrize("line", ["[1]", "7", '{"seq":0}', "nonsense"])
