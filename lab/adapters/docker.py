@@ -11,7 +11,7 @@ from typing import Any, Final
 import requests
 import urllib3
 from docker import APIClient
-from docker.errors import DockerException, NotFound
+from docker.errors import APIError, DockerException, ImageNotFound, NotFound
 from docker.transport import UnixHTTPAdapter
 from docker.types import IPAMConfig, IPAMPool
 
@@ -46,7 +46,6 @@ DEFAULT_CPU_SHARES: Final = 1024
 """This is the engine's default CPU weight for a container."""
 AGENT_CPU_SHARES: Final = 64 * DEFAULT_CPU_SHARES
 """The agent outweighs seven nodes together."""
-_CAUSE_CHARS_MAX: Final = 300
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +85,7 @@ class Docker:
         try:
             self._api = APIClient(base_url or address().unencrypted_host, version="auto", timeout=timeout_s)  # type: ignore[arg-type]
         except DockerException as error:
-            raise Refused("reach the container engine", str(error)[:_CAUSE_CHARS_MAX], "lab doctor") from error
+            raise Refused("reach the container engine", str(error), "lab doctor") from error
         if not base_url and address().unencrypted_host != address().host:
             self._api.mount("http+docker://", _SharedPoolAdapter(f"http+{address().unencrypted_host}"))
 
@@ -182,6 +181,22 @@ class Docker:
             self._api.start(made["Id"])
         return AGENT_CONTAINER
 
+    def offers_device(self, path: str) -> bool | None:
+        """Return whether a privileged container gets this device, or None if the node agent's image is not there to try it with."""
+        with _translate_errors(f"look for {path} in a container"):
+            settings = self._api.create_host_config(privileged=True, network_mode="none", userns_mode="host")
+            try:
+                self._api.inspect_image(AGENT_IMAGE)  # type: ignore[no-untyped-call]
+            except ImageNotFound:
+                return None
+            labels = dict([_PART_OF_LABEL.split("=")])
+            made = self._api.create_container(AGENT_IMAGE, ["test", "-c", path], labels=labels, host_config=settings)["Id"]
+            try:
+                self._api.start(made)
+                return {0: True, 1: False}.get(self._api.wait(made, timeout=round(_REQUEST_TIMEOUT_S))["StatusCode"])
+            finally:
+                self._api.remove_container(made, force=True)
+
     def has_agent(self) -> bool:
         """Return whether the node agent's container or volume exists."""
         with _translate_errors("look for the node agent"):
@@ -230,8 +245,8 @@ class Docker:
             opened: Any = self._api.exec_start(started, socket=True)
             theirs = opened._sock  # docker-py's wrapper would keep the socket open after `close`.
             ours = theirs.dup()
+            opened._response.close()  # Otherwise its finalizer flushes the closed socket, and Python 3.13 and later print that error.
             theirs.close()
-            opened.close()
             return ours, started
 
     def exec_is_running(self, program: str) -> bool:
@@ -336,6 +351,8 @@ def _translate_errors(tried: str) -> Iterator[None]:
     except (requests.Timeout, TimeoutError, urllib3.exceptions.TimeoutError) as error:
         raise Unavailable(tried, "timed out") from error
     except NotFound as error:
-        raise Unavailable(tried, f"not found: {error.explanation}"[:_CAUSE_CHARS_MAX]) from error
+        raise Unavailable(tried, f"not found: {error.explanation}") from error
+    except APIError as error:  # The message is not shortened, because Docker puts the cause last.
+        raise Unavailable(tried, str(error.explanation or error), "lab doctor") from error
     except (DockerException, requests.RequestException, urllib3.exceptions.HTTPError, OSError, KeyError) as error:
-        raise Unavailable(tried, f"{type(error).__name__}: {error}"[:_CAUSE_CHARS_MAX]) from error
+        raise Unavailable(tried, f"{type(error).__name__}: {error}") from error

@@ -38,7 +38,7 @@ def look_up(image: str, architecture: str, timeout_s: float, *, through_engine: 
     except (requests.ConnectionError, requests.Timeout):
         return Answer("no answer", f"no connection to {split_image_name(image)[0]} within {timeout_s:.0f} s")
     except (DockerException, requests.RequestException) as error:
-        cause = " ".join(str(getattr(error, "explanation", None) or error).split())[:300]
+        cause = " ".join(str(getattr(error, "explanation", None) or error).split())
         if _NOT_FOUND.search(cause) and "no such host" not in cause:
             return Answer("missing", f"its registry does not offer it: {cause}")
         return Answer("login", f"its registry wants a login: {cause}") if needs_login(cause) else Answer("no answer", cause)
@@ -82,7 +82,7 @@ def why_image_unavailable(image: str, timeout_s: float) -> str | None:
     try:
         _platforms_from_engine(image, timeout_s)
     except (DockerException, requests.RequestException) as error:
-        return str(getattr(error, "explanation", None) or error)[:300]
+        return str(getattr(error, "explanation", None) or error)
     return None
 
 

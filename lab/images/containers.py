@@ -128,7 +128,10 @@ def temporary_tar_path(name: str) -> Iterator[Path]:
 
 
 def _pack_build_context(path: Path, folder: Path, extra: Mapping[str, Path]) -> None:
-    """Pack a folder and the extra files with fixed owners and times, so that the builder can use its cache."""
+    """Pack a folder and the extra files with fixed owners and times, so that the builder can use its cache.
+
+    An extra file that is a link is packed as its target, which the context would lack. Fedora's certificate bundle is such a link.
+    """
 
     def normalize(member: tarfile.TarInfo) -> tarfile.TarInfo | None:
         if "__pycache__" in member.name:
@@ -142,7 +145,7 @@ def _pack_build_context(path: Path, folder: Path, extra: Mapping[str, Path]) -> 
         for entry in sorted(folder.iterdir()):
             tar.add(entry, entry.name, filter=normalize)
         for name, source in sorted(extra.items()):
-            tar.add(source, name, filter=normalize)
+            tar.add(source.resolve(), name, filter=normalize)
 
 
 @contextlib.contextmanager

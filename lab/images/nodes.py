@@ -5,7 +5,6 @@ its images while it boots (images/node-core).
 """
 
 import contextlib
-import re
 import shutil
 import tarfile
 from collections.abc import Iterator, Mapping, Sequence
@@ -15,7 +14,8 @@ from typing import Any
 
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
-from lab.core.errors import LabError, Unavailable
+from lab.adapters.image_import import explain_missing_layer, require_complete
+from lab.core.errors import Unavailable
 from lab.core.paths import cache, project
 from lab.experiments.runtime import DOCKERD
 from lab.images import containers, golang, versions
@@ -33,9 +33,6 @@ NODE_IMAGE_CHANGES = (
 )
 IMPORT_TIMEOUT_S = 600.0
 """Importing 1 GB takes 20 s on 2 cores."""
-
-MISSING_LAYER_ERROR = "Docker's containerd image store did not download a layer that another image had unpacked, so `docker save` lacks it"
-MISSING_LAYER_FIX = "lab images build; or upgrade to a Docker that has the fix moby/moby#53615, then: lab down --all && lab up"
 
 CONTAINERD_TIMEOUT_S = 60.0
 DYNAMIC_LOADER = Path("/lib64/ld-linux-x86-64.so.2")
@@ -71,7 +68,15 @@ REMOVE_CONTAINER_HOOK = "cd /etc/containerd && jq 'del(.hooks)' cri-base.json >n
 REMOVE_VOLUME_PROVISIONER = "rm -f /kind/manifests/default-storage.yaml"
 """This script removes kind's volume provisioner, which the lab does not need and which could run on a capped node."""
 
-ADAPT_NODE = f"{DROP_RESOURCE_LIMITS}\n{REMOVE_FUSE_SNAPSHOTTER}\n{REMOVE_VOLUME_PROVISIONER}"
+SET_OPEN_FILES_LIMIT = r"""
+mkdir -p /etc/systemd/system/containerd.service.d
+printf '[Service]\nLimitNOFILE=524288\n' >/etc/systemd/system/containerd.service.d/open-files.conf
+"""
+"""This script lets containerd, and so the pods, open as many files as systemd's default hard limit allows. If the host allows fewer,
+systemd sets the host's limit. Without it, pods get 1,024. Built nodes need no such setting, because Debian's containerd passes its hard
+limit on."""
+
+ADAPT_NODE = f"{DROP_RESOURCE_LIMITS}\n{SET_OPEN_FILES_LIMIT}\n{REMOVE_FUSE_SNAPSHOTTER}\n{REMOVE_VOLUME_PROVISIONER}"
 """This script applies the lab's changes to a published node image."""
 IMAGE_ARCHIVE_PATH, PAUSE_IMAGE_NAME_PATH = "/kind/docker-images.tar", "/kind/pause-image"
 """images/node-dockerd/lab-cri-dockerd reads these files."""
@@ -152,14 +157,10 @@ def import_images(
         context.step.set_detail(f"importing {len(tags)} images, log {context.log}")
         # --all-platforms would fail: the archive of a pulled image lists platforms whose layers the engine does not have.
         importer = ["docker", "exec", "--interactive", *ctr[2:], "import", "--no-unpack", "--digests", "-"]
-        try:
+        tried = f"copy {', '.join(tags)} into a node image"
+        with explain_missing_layer(tried):
             shell.pipe(["docker", "save", *tags], importer, timeout_s=IMPORT_TIMEOUT_S, log=context.log)
-        except LabError as failed:
-            if layer := re.search(r"content digest (\S+): not found", failed.cause):
-                raise Unavailable(
-                    f"copy {', '.join(tags)} into a node image", f"{MISSING_LAYER_ERROR}: {layer[1]}", MISSING_LAYER_FIX
-                ) from failed
-            raise
+        require_complete(ctr, [f"docker.io/{tag}" for tag in tags], tried)
         for tag, name in (names or {}).items():
             shell.run([*ctr, "tag", f"docker.io/{tag}", name], timeout_s=60)
         stored = shell.run([*ctr, "list", "--quiet"], timeout_s=60).split()

@@ -10,6 +10,8 @@ from packaging.markers import Marker
 from lab.core.paths import project
 
 PLATFORMS = [("linux", "x86_64"), ("linux", "aarch64"), ("darwin", "arm64"), ("darwin", "x86_64")]
+PYTHON_MINORS = {"linux": (11, 12, 13, 14), "darwin": (12, 13, 14)}
+"""scripts/bootstrap accepts these versions of Python 3."""
 
 
 @pytest.fixture(scope="module")
@@ -28,20 +30,26 @@ def runtime_packages(locked, environment):
     return [package for name, package in found.items() if name != "cascade-lab"]
 
 
-def has_wheel(package, system, machine):
+def has_wheel(package, system, machine, minor):
     family = "macosx" if system == "darwin" else "manylinux"
     tags = [wheel["url"].removesuffix(".whl").split("-")[-3:] for wheel in package.get("wheels", [])]
     return any(
-        platform == "any" or (abi in ("cp313", "abi3", "none") and family in platform and (machine in platform or "universal2" in platform))
+        platform == "any"
+        or (abi in (f"cp3{minor}", "abi3", "none") and family in platform and (machine in platform or "universal2" in platform))
         for _, abi, platform in tags
     )
 
 
-@pytest.mark.parametrize(("system", "machine"), PLATFORMS)
-def test_every_runtime_package_has_a_wheel_for_python_3_13(locked, system, machine):
-    environment = {"sys_platform": system, "platform_machine": machine, "python_full_version": "3.13.1", "python_version": "3.13"}
+@pytest.mark.parametrize(("system", "machine", "minor"), [(*each, minor) for each in PLATFORMS for minor in PYTHON_MINORS[each[0]]])
+def test_every_runtime_package_has_a_wheel_for_each_supported_python(locked, system, machine, minor):
+    environment = {
+        "sys_platform": system,
+        "platform_machine": machine,
+        "python_full_version": f"3.{minor}.1",
+        "python_version": f"3.{minor}",
+    }
     packages = runtime_packages(locked, environment)
-    assert [package["name"] for package in packages if not has_wheel(package, system, machine)] == []
+    assert [package["name"] for package in packages if not has_wheel(package, system, machine, minor)] == []
     assert ("numba" in {package["name"] for package in packages}) == ((system, machine) != ("darwin", "x86_64"))
 
 

@@ -180,7 +180,7 @@ def _why_agents_not_ready(kube: ScopedKube, expected: int) -> str | None:
     # A policy may admit the user's trial pod and still refuse a controller's pod, as OpenShift does. Only an event reports that.
     events = kube.get(f"{NAMESPACE_PATH}/events", {"fieldSelector": "reason=FailedCreate"})["items"] if len(pods) < expected else []
     latest = max(events, key=lambda event: event.get("lastTimestamp") or "", default=None)
-    return f"{ready} of {expected} ready{waiting_reasons(pods)}" + (f"; {latest['message'][:400]}" if latest else "")
+    return f"{ready} of {expected} ready{waiting_reasons(pods)}" + (f"; {latest['message']}" if latest else "")
 
 
 def _find_lab_namespace(kube: ScopedKube) -> Object | None:

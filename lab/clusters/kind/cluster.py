@@ -5,6 +5,7 @@ The lab's main cluster and its small neighbours are instances of the same class,
 
 import contextlib
 import os
+import shutil
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from lab.adapters.clock import NodesClock
 from lab.adapters.docker import CLUSTER, Docker
 from lab.adapters.node_agent import NodeAgent
 from lab.agent.commands import Handlers
-from lab.clusters.kind import engine, host, network, node_images
+from lab.clusters.kind import engine, failed_start, host, network, node_images
 from lab.clusters.kind.config import NEIGHBOURS_MAX, KindConfig, main_config, neighbour_config
 from lab.core import paths
 from lab.core.clock import Clock
@@ -27,6 +28,8 @@ from lab.platform.cluster import ManagedCluster
 
 CREATE_TIMEOUT_S = 300.0
 """Seven nodes take 40 s on 2 idle cores, and four times as long on a busy machine."""
+EXPORT_LOGS_TIMEOUT_S = 30.0
+"""Chosen: the error waits for the logs, and kind writes each file as soon as it has it."""
 AGENTS_NODE_PORT = 30501
 """This is the NodePort of the service for the pods' Consul agents (manifests/workload)."""
 DELETE_TRIES = 5
@@ -76,7 +79,7 @@ class KindCluster(ManagedCluster):
 
         Raises:
             Refused: another cluster, not the lab's, has this name.
-            Aborted: kind failed; the message has its last lines and the path of the log.
+            LabError: kind failed, or a kubelet keeps exiting; the message has the cause, and the folder with the nodes' logs.
         """
         if strangers := self.docker.foreign_nodes(self.name):
             raise Refused(
@@ -89,20 +92,39 @@ class KindCluster(ManagedCluster):
         log.unlink(missing_ok=True)
         layout = self.config.with_runtime(runtime).with_counters(self.docker.counters_folder())
         config = (layout.with_light_images() if light else layout).write()
-        # With any such variable kind adds its own exceptions to the proxies that the docker command gives to every container.
-        direct = ",".join(filter(None, [os.environ.get("NO_PROXY") or os.environ.get("no_proxy"), host.LAB_ADDRESS_RANGE]))
         with progress.step(f"kind create cluster {self.name}", CREATE_TIMEOUT_S) as step:
             step.set_detail(f"log {log}")
             try:
-                shell.run(
-                    [require_kind_binary(), "create", "cluster", "--config", str(config), "--kubeconfig", str(self.kubeconfig)],
-                    timeout_s=CREATE_TIMEOUT_S,
-                    log=log,
-                    env={"KIND_EXPERIMENTAL_DOCKER_NETWORK": bridge, "NO_PROXY": direct},
-                )
+                self._run_kind_create(config, bridge, log)
             except Exception:
                 self.remove()
                 raise
+
+    def _run_kind_create(self, config: Path, bridge: str, log: Path) -> None:
+        """Run kind, and end it as soon as a kubelet keeps exiting, because kubeadm would wait four minutes for that kubelet."""
+        argv = [require_kind_binary(), "create", "cluster", "--retain", "--config", str(config), "--kubeconfig", str(self.kubeconfig)]
+        # With any such variable kind adds its own exceptions to the proxies that the docker command gives to every container.
+        direct = ",".join(filter(None, [os.environ.get("NO_PROXY") or os.environ.get("no_proxy"), host.LAB_ADDRESS_RANGE]))
+        try:
+            with failed_start.watch_kubelets(self.nodes, list(self.roles), self._kill_kind_create) as kubelet_error:
+                shell.run(argv, timeout_s=CREATE_TIMEOUT_S, log=log, env={"KIND_EXPERIMENTAL_DOCKER_NETWORK": bridge, "NO_PROXY": direct})
+        except LabError as failed:
+            output = log.read_text(errors="replace") if log.exists() else ""
+            cause = kubelet_error.result() if kubelet_error.done() else failed_start.kind_error(output)
+            if not cause and not isinstance(failed, Unavailable):  # kind was interrupted, so nobody waits for the logs.
+                raise
+            raise self._error_with_node_logs(cause or failed.cause, log) from failed
+
+    def _error_with_node_logs(self, cause: str, log: Path) -> LabError:
+        """Save the nodes' logs beside kind's own, and return the error of the failed start."""
+        folder, nodes = log.with_name(f"{log.stem}-nodes"), self.docker.nodes(self.name)
+        shutil.rmtree(folder, ignore_errors=True)
+        with contextlib.suppress(LabError):  # kind fails if a node has stopped, but writes what it can read.
+            shell.run([require_kind_binary(), "export", "logs", "--name", self.name, str(folder)], timeout_s=EXPORT_LOGS_TIMEOUT_S)
+        if stopped := next((node.name for node in nodes if node.state == "exited"), None):
+            cause += f"\n{failed_start.stopped_node_error(stopped, folder)}"
+        node_logs = f", and the nodes' logs in {folder}" if folder.exists() else ""
+        return LabError(f"create the cluster {self.name}", cause.replace("\n", "\n         "), f"lab doctor; read {log}{node_logs}")
 
     def remove(self) -> None:
         """Remove the cluster and keep the network. Idempotent.
@@ -110,8 +132,7 @@ class KindCluster(ManagedCluster):
         Raises:
             LabError: a node still exists after `DELETE_TRIES`; the message has the engine's answer.
         """
-        for pid in self.kind_create_pids():
-            local_processes.kill_process_tree(pid)
+        self._kill_kind_create()
         forwarder.stop(self.name)
         for node in self.docker.nodes(self.name):
             self.docker.cap(node.name, 0)
@@ -127,6 +148,10 @@ class KindCluster(ManagedCluster):
                 self.nodes.send(Handlers.thaw, node=node.id)
         if nodes:
             shell.run(["docker", "rm", "--force", "--volumes", *(node.id for node in nodes)], timeout_s=120)
+
+    def _kill_kind_create(self) -> None:
+        for pid in self.kind_create_pids():
+            local_processes.kill_process_tree(pid)
 
     def kind_create_pids(self) -> list[int]:
         """Return the pids of the lab's `kind create cluster` for this cluster. They can outlive a killed lab and keep creating nodes."""
@@ -209,7 +234,7 @@ class KindCluster(ManagedCluster):
         return {node.name: node.id for node in self.docker.nodes(self.name)}
 
 
-def open_all() -> list[KindCluster]:
+def open_clusters() -> list[KindCluster]:
     """Open the main cluster and its possible neighbours. They share one connection to the node agent.
 
     A forwarder of ports that has ended, with a laptop's sleep for example, is started again.
@@ -231,7 +256,7 @@ def open_all() -> list[KindCluster]:
 
 def open_main() -> KindCluster:
     """Open the main cluster. The watchdog calls this by name."""
-    return open_all()[0]
+    return open_clusters()[0]
 
 
 def require_kind_binary() -> str:

@@ -20,6 +20,7 @@ from lab.adapters.engine_address import address
 from lab.adapters.forwarder import is_port_free
 from lab.adapters.packages import Distribution
 from lab.clusters.kind import memory
+from lab.clusters.kind.engine import KERNEL_LOG, has_kernel_log
 from lab.clusters.kind.obstacles import Obstacle, is_remote
 from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS
@@ -32,6 +33,13 @@ OPEN_FILES_NEEDED = 8192
 """containerd and the kubelet open fewer than 2,000 files each; containers inherit dockerd's limit."""
 REQUIRED_PORTS = (16443, *sorted(DEFAULT_ENDPOINTS.services))
 """kind-config.yaml publishes these ports on the host."""
+REQUIRED_CONTROLLERS = {
+    "cpu": ("CpuCfsQuota", "CPUShares"),
+    "cpuset": ("CPUSet",),
+    "memory": ("MemoryLimit",),
+    "pids": ("PidsLimit",),
+}
+"""The nodes need these cgroup controllers. If the engine lacks one, these fields of `docker info` are false."""
 
 Level = Literal["ok", "warn", "missing"]
 
@@ -52,6 +60,7 @@ class Host:
     empty.
 
     `cgroup` is v1 or v2, or "" if no engine is running. `obstacle` is why the lab can neither use the selected engine nor start its own.
+    `has_kernel_log` says whether the nodes get /dev/kmsg, and is None if that is not known yet.
     `conflicts` are foreign containers, networks and routes that are in the lab's way, as `network NAME`.
     `disk_to_pull` and `disk_to_build` are the disk space for the cluster and the missing images, if these are pulled or built.
     """
@@ -62,6 +71,8 @@ class Host:
     memory: int
     disk_free: int
     cgroup: str
+    controllers_missing: tuple[str, ...]
+    has_kernel_log: bool | None
     capabilities_withheld: tuple[int, ...]
     open_files: int
     engine: str
@@ -106,6 +117,8 @@ def read_host(
         memory=_memory_bytes(engine_info),
         disk_free=shutil.disk_usage(_nearest_existing_path(paths.cache())).free,
         cgroup=f"v{engine_info['CgroupVersion']}" if engine_info.get("CgroupVersion") else "",
+        controllers_missing=missing_controllers(engine_info),
+        has_kernel_log=lab_is_up or (has_kernel_log(engine_info) if engine_info and not obstacle else None),
         capabilities_withheld=() if is_remote(engine_info) else tuple(missing_capabilities()),
         open_files=_hard_open_files(),
         engine=str(engine_info.get("ServerVersion") or ("" if "dockerd" in tools_missing else "installed")),
@@ -136,6 +149,7 @@ def check_host(host: Host, *, light: bool = False) -> list[Finding]:
         _check_tools(host),
         *_check_kubectl(host),
         _check_cgroup(host),
+        _check_kernel_log(host),
         _check_capabilities(host),
         _check_open_files(host),
         _check_ports(host),
@@ -163,6 +177,11 @@ def require_memory(experiment: Experiment, engine_info: Mapping[str, Any]) -> No
     if finding.level == "missing":
         fewer = "or run fewer pods with --set workload.pods=N"
         raise Refused(f"run {experiment.name} with {experiment.workload.pods} pods", f"memory: {finding.saw}", f"{finding.fix}, {fewer}")
+
+
+def missing_controllers(engine_info: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the cgroup controllers that the nodes need, and that the engine reports as missing on its machine."""
+    return tuple(name for name, fields in REQUIRED_CONTROLLERS.items() if any(engine_info.get(field) is False for field in fields))
 
 
 def _memory_bytes(engine_info: Mapping[str, Any]) -> int:
@@ -275,9 +294,29 @@ def _check_tools(host: Host) -> Finding:
 def _check_cgroup(host: Host) -> Finding:
     if not host.cgroup:
         return Finding("cgroups", "ok", "known once Docker is running")
+    if host.controllers_missing:
+        return Finding(
+            "cgroups",
+            "missing",
+            f"Docker's machine lacks these controllers of cgroup {host.cgroup}: {', '.join(host.controllers_missing)}",
+            "enable them on the kernel's command line (cgroup_enable=NAME), or delegate them to the container that Docker runs in",
+        )
     return Finding(
         "cgroups", "ok", f"cgroup {host.cgroup}" + (": works by default with Kubernetes up to 1.34" if host.cgroup == "v1" else "")
     )
+
+
+def _check_kernel_log(host: Host) -> Finding:
+    if host.has_kernel_log is None:
+        return Finding("kernel log", "ok", "known once Docker is running and has the lab's images")
+    if not host.has_kernel_log:
+        return Finding(
+            "kernel log",
+            "missing",
+            f"Docker's machine has no device {KERNEL_LOG}, without which no kubelet starts",
+            f"in an LXC container, pass the host's {KERNEL_LOG} in; elsewhere: sudo mknod {KERNEL_LOG} c 1 11",
+        )
+    return Finding("kernel log", "ok", f"the nodes get {KERNEL_LOG}")
 
 
 def _check_capabilities(host: Host) -> Finding:

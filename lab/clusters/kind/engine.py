@@ -8,6 +8,7 @@ import json
 import os
 import signal
 import sys
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -18,7 +19,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
 from lab.adapters.engine_address import DEFAULT_HOST, SOCKET, address, ping
 from lab.clusters.kind import firewall
-from lab.clusters.kind.obstacles import find_engine_obstacle
+from lab.clusters.kind.obstacles import find_engine_obstacle, is_remote
 from lab.core.clock import Clock
 from lab.core.errors import Refused, Unavailable
 from lab.core.files import write_atomically
@@ -36,6 +37,9 @@ NETWORK_POOL = "base=198.19.184.0/21,size=24"
 
 PARENT_CGROUP = "docker"
 """dockerd leaves this parent cgroup behind (Docker's reference, dockerd, "Default cgroup parent")."""
+
+KERNEL_LOG = Path("/dev/kmsg")
+"""The kubelet reads OOM kills from this device, and exits without it."""
 
 START_TIMEOUT_S = 60.0
 """dockerd answers after 1 to 3 s, but much later on a busy disk."""
@@ -121,6 +125,15 @@ def read_engine_info(running: Engine | None) -> dict[str, Any]:
         return {}
     with contextlib.closing(Docker()) as docker:
         return docker.info()
+
+
+def has_kernel_log(info: Mapping[str, Any]) -> bool | None:
+    """Return whether the nodes of this running engine would get `KERNEL_LOG`, or None if that cannot be found out yet."""
+    if not is_remote(info):
+        return KERNEL_LOG.is_char_device() and not KERNEL_LOG.is_symlink()  # Docker passes no links on to a container.
+    with contextlib.suppress(Unavailable), contextlib.closing(Docker()) as docker:
+        return docker.offers_device(str(KERNEL_LOG))
+    return None
 
 
 def find_name_conflicts() -> list[str]:

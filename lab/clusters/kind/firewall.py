@@ -44,15 +44,18 @@ def docker_bridge_address() -> str | None:
 
 
 def routes_into_range(cidr: str) -> list[str]:
-    """Return the routes into an address range, from all routing tables. Much wider routes, such as a VPN's default route, do not count."""
-    wanted, overlapping = ipaddress.IPv4Network(cidr), []
+    """Return the first route of each interface into an address range, from all routing tables. The kernel adds a local and a broadcast
+    route to each network. Much wider routes, such as a VPN's default route, do not count.
+    """
+    wanted, by_interface = ipaddress.IPv4Network(cidr), dict[str, str]()
     listed = shell.run_unchecked(["ip", "-4", "route", "show", "table", "all"], timeout_s=10).out if shell.which("ip") else ""
     for line in listed.splitlines():
         to = next((word for word in line.split()[:2] if word[0].isdigit()), "0.0.0.0/0")
         network = ipaddress.IPv4Network(to)
         if network.overlaps(wanted) and network.prefixlen >= wanted.prefixlen - 1:
-            overlapping.append(line.strip())
-    return overlapping
+            interface = re.search(r" dev (\S+)", line)
+            by_interface.setdefault(interface[1] if interface else line, line.strip())
+    return list(by_interface.values())
 
 
 def list_veths() -> list[str]:

@@ -31,7 +31,7 @@ class ClusterGroup(KindCluster):
     Its Kubernetes API, Consul servers and Kafka are those of the first cluster.
 
     Args:
-        replaced: the lab's cluster and its possible neighbours, from `open_all`.
+        replaced: the lab's cluster and its possible neighbours, from `open_clusters`.
         layout: the number of clusters and app nodes.
 
     Attributes:
@@ -132,7 +132,7 @@ class ClusterGroup(KindCluster):
 
 
 def remove_group(progress: Progress, clusters: Sequence[KindCluster]) -> bool:
-    """Remove all of these clusters, from `open_all`, if they belong to a group. Return whether they did."""
+    """Remove all of these clusters, from `open_clusters`, if they belong to a group. Return whether they did."""
     if not paths.CLUSTER_GROUP_MARKER.exists():
         return False
     _remove_in_parallel(progress, clusters)

@@ -10,6 +10,7 @@ from lab.clusters.kind import host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.ledger import Ledger
+from lab.platform.health import Health
 
 WATCHDOG_MODULE = "lab.runner.watchdog"
 LOADTESTS_PREFIX = f"{paths.project() / 'loadtests'}/"
@@ -17,11 +18,15 @@ LOADTESTS_PREFIX = f"{paths.project() / 'loadtests'}/"
 
 @dataclass(frozen=True, slots=True)
 class LabInventory:
-    """Lists what the lab has on this machine. Its `leftovers` belong to no running cluster and no active run."""
+    """Lists what the lab has on this machine. Its `leftovers` belong to no running cluster and no active run.
+
+    `health` is that of the lab's cluster, or the reason why it could not be read, or None without a cluster.
+    """
 
     clusters: Sequence[str]
     open_faults: Sequence[str]
     leftovers: Sequence[str]
+    health: Health | str | None = None
 
 
 def read_status(clusters: Sequence[KindCluster], run_is_alive: bool) -> LabInventory:

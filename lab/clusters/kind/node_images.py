@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters import shell
+from lab.adapters.image_import import explain_missing_layer
 from lab.core import paths
 from lab.core.errors import LabError
 from lab.core.image_names import split_image_name
@@ -85,7 +86,8 @@ def _import_images(
 
         def load(node: str) -> None:
             argv = ["docker", "exec", "--interactive", node, *runtimes[node].import_command]
-            shell.run(argv, timeout_s=timeout_s, stdin=archives[lacking[node]])
+            with explain_missing_layer(f"load {', '.join(lacking[node])} into {node}"):
+                shell.run(argv, timeout_s=timeout_s, stdin=archives[lacking[node]])
 
         step.set_detail("writing the archive")
         list(pool.map(save, archives))

@@ -201,3 +201,26 @@ def test_a_missing_engine_is_reported_with_a_fix():
         port = gone.port
     with pytest.raises(Refused, match="lab doctor"):
         Docker(f"tcp://127.0.0.1:{port}")
+
+
+def test_a_long_error_of_the_engine_keeps_its_cause(engine, docker, agent_of):
+    agent_of()
+    message = "failed to create task for container: " * 10 + "cpu.weight: no such file or directory"
+    engine.routes[f"POST {API}/containers/made/start"] = (500, {"message": message})
+    with pytest.raises(Unavailable) as failed:
+        docker.ensure_agent()
+    assert (failed.value.cause, failed.value.next_step) == (message, "lab doctor")
+
+
+@pytest.mark.parametrize(("code", "offered"), [(0, True), (1, False), (127, None)])
+def test_a_device_is_looked_for_in_a_container_that_is_removed(engine, docker, agent_of, code, offered):
+    agent_of()
+    engine.routes |= {f"POST {API}/containers/made/wait": (200, {"StatusCode": code}), f"DELETE {API}/containers/made": (204, b"")}
+    assert docker.offers_device("/dev/kmsg") is offered
+    assert engine.asked[-1][:2] == ("DELETE", f"{API}/containers/made")
+
+
+def test_no_device_is_looked_for_without_an_image(engine, docker):
+    engine.routes[f"GET {API}/images/{AGENT_IMAGE}/json"] = (404, {"message": f"No such image: {AGENT_IMAGE}"})
+    assert docker.offers_device("/dev/kmsg") is None
+    assert changes(engine) == []

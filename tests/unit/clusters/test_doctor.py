@@ -3,11 +3,12 @@
 import re
 import socket
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from lab.adapters.packages import ARCH, DEBIAN_12, DEBIAN_13, FEDORA, UNKNOWN_DISTRIBUTION
-from lab.clusters.kind import doctor, memory
+from lab.clusters.kind import doctor, engine, memory
 from lab.clusters.kind.doctor import GIB, Host, check_host, require_free_ports
 from lab.clusters.kind.obstacles import Obstacle
 from lab.core.errors import Refused
@@ -20,6 +21,8 @@ HEALTHY = Host(
     memory=32 * GIB,
     disk_free=100 * GIB,
     cgroup="v2",
+    controllers_missing=(),
+    has_kernel_log=True,
     capabilities_withheld=(),
     open_files=1048576,
     engine="28.2.2",
@@ -68,6 +71,9 @@ def test_a_healthy_host_has_only_ok_findings() -> None:
         ({"tools_missing": ("dockerd",), "root": False, "engine": "installed"}, "tools", "missing", "dockerd"),
         ({"cgroup": "v1"}, "cgroups", "ok", "up to 1.34"),
         ({"cgroup": ""}, "cgroups", "ok", "once Docker is running"),
+        ({"controllers_missing": ("cpu", "pids")}, "cgroups", "missing", "cgroup v2: cpu, pids"),
+        ({"has_kernel_log": False}, "kernel log", "missing", "/dev/kmsg"),
+        ({"has_kernel_log": None}, "kernel log", "ok", "known once"),
         ({"capabilities_withheld": (24,)}, "capabilities", "warn", "withholds CAP_SYS_RESOURCE,"),
         ({"open_files": 1024}, "open files", "missing", "1024"),
         (
@@ -177,3 +183,30 @@ def test_kubectl_is_required_only_where_that_of_the_nodes_cannot_run(monkeypatch
     monkeypatch.setattr(doctor.platform, "machine", lambda: "x86_64")
     monkeypatch.setattr(doctor.shell, "which", lambda name: tmp_path / name if installed else None)
     assert doctor._kubectl_missing({"Architecture": engine}) == missing
+
+
+def read_host(info):
+    return doctor.read_host(info, None, conflicts=[], lab_is_up=False, tools_missing=[], images_made=True, disk=(0, 0))
+
+
+@pytest.mark.parametrize(
+    ("fields", "missing"),
+    [({}, ()), ({"CPUShares": False, "CPUSet": True}, ("cpu",)), ({"MemoryLimit": False, "PidsLimit": False}, ("memory", "pids"))],
+)
+def test_only_controllers_that_the_engine_denies_are_missing(monkeypatch, fields, missing) -> None:
+    monkeypatch.setattr(engine, "is_remote", lambda _: False)
+    assert read_host({"CgroupVersion": "2", **fields}).controllers_missing == missing
+
+
+@pytest.mark.parametrize(("name", "found"), [("/dev/null", True), ("absent", False), ("link", False)])
+def test_the_kernel_log_of_a_local_engine_must_be_a_device(monkeypatch, tmp_path, name, found) -> None:
+    (tmp_path / "link").symlink_to("/dev/null")
+    monkeypatch.setattr(engine, "is_remote", lambda _: False)
+    monkeypatch.setattr(engine, "KERNEL_LOG", tmp_path / name)
+    assert read_host({"CgroupVersion": "2"}).has_kernel_log is found
+
+
+def test_the_kernel_log_of_a_remote_engine_is_looked_for_there(monkeypatch) -> None:
+    remote = SimpleNamespace(offers_device={"/dev/kmsg": False}.get, close=lambda: None)
+    monkeypatch.setattr(engine, "Docker", lambda: remote)
+    assert read_host({"Name": "another machine"}).has_kernel_log is False

@@ -87,6 +87,13 @@ def test_only_routes_into_the_range_count(monkeypatch):
     assert [line.split(" dev ")[1].split()[0] for line in firewall.routes_into_range(host.LAB_ADDRESS_RANGE)] == ["fakeip", "tun0"]
 
 
+def test_one_network_is_one_conflict(monkeypatch):
+    network = "198.19.177.0/24 dev docker0 proto kernel scope link src 198.19.177.1"
+    routes = f"{network}\nlocal 198.19.177.1 dev docker0 table local\nbroadcast 198.19.177.255 dev docker0 table local\n"
+    monkeypatch.setattr(firewall, "shell", SimpleNamespace(which=bool, run_unchecked=lambda *_, **__: shell.ExitResult(0, routes, "")))
+    assert firewall.routes_into_range(host.LAB_ADDRESS_RANGE) == [network]
+
+
 @pytest.mark.skipif(os.geteuid() != 0, reason="a network of its own takes root")
 @pytest.mark.parametrize("address", ["172.17.0.1/16", "", None])
 def test_docker_s_bridge_gets_its_address_back(address):

@@ -18,9 +18,6 @@ from lab.logs.pod_specs import pod_template
 from lab.platform import components, overlays
 from lab.runner.lock import run_lock
 from lab.shippers.run import on_kind as shipper_test
-from lab.sizing.caps import CpuCaps
-from lab.sizing.corrections import Corrections
-from lab.sizing.record import Sizing
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress
 from tests.unit.clusters.test_doctor import HEALTHY
@@ -97,7 +94,7 @@ class Machine(FakeDocker):
 def machine(monkeypatch):
     machine = Machine()
     replacements = [
-        (local_lab, "open_all", lambda: clusters(machine)),
+        (local_lab, "open_clusters", lambda: clusters(machine)),
         (local_lab, "Docker", lambda: machine),
         (local_lab, "inspect_host", lambda **_: replace(HEALTHY, memory=int(machine.memory_gib * doctor.GIB))),
         (local_lab.engine, "find_running_engine", object),
@@ -129,8 +126,13 @@ def start_light():
     local_lab.ensure_up_for_shippers(Console(), OVERLAY)
 
 
+def ensure_up(console, experiment):
+    local_lab.ensure_engine_for(console, experiment)
+    local_lab.ensure_cluster_for(console, experiment)
+
+
 def run_cascade(console):
-    local_lab.ensure_up(console, load_experiment("cascade"))
+    ensure_up(console, load_experiment("cascade"))
 
 
 def test_a_light_start_fits_4_gb_needs_no_reset_and_is_reused(machine):
@@ -154,8 +156,7 @@ def test_a_light_lab_is_replaced_for_an_experiment_and_the_full_one_serves_shipp
 
 
 def test_a_new_cluster_is_set_up_for_the_pods_that_will_run(machine):
-    given = Sizing(CpuCaps(0.2, 0.5), Corrections(values={"workload.pods": 10}))
-    local_lab.ensure_up(Console(), load_experiment("cascade"), given)
+    ensure_up(Console(), load_experiment("cascade", ["workload.pods=10"]))
     assert overlays.is_applied(machine.kube, overlays.Overlay.from_experiment(load_experiment("cascade", ["workload.pods=10"])))
 
 
@@ -169,7 +170,7 @@ def test_a_study_and_a_run_with_several_clusters_get_the_missing_images(machine)
     start_light()
     local_lab.ensure_can_build(Console())
     machine.images.remove("full")
-    local_lab.ensure_up(Console(), load_experiment("small-clusters"))
+    ensure_up(Console(), load_experiment("small-clusters"))
     assert machine.events[2:] == ["full images", "full images"]
 
 

@@ -83,3 +83,14 @@ def test_a_failed_import_raises_and_is_tried_again_next_time(machine):
         machine.load("a", CONSUL)
     machine.imports_work = True
     assert machine.load("a", CONSUL) == ["a"]
+
+
+def test_a_missing_layer_is_reported_with_its_remedy(machine, monkeypatch):
+    def run(argv, **options):
+        if argv[1] == "exec":
+            raise LabError("run ctr", "exit 1: ctr: content digest sha256:4f4f: not found")
+        machine.run(argv, **options)
+
+    monkeypatch.setattr(shell, "run", run)
+    with pytest.raises(LabError, match=r"(?s)consul:1.2.3 into a.*sha256:4f4f.*lab images build"):
+        machine.load("a", CONSUL)

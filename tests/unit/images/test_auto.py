@@ -2,6 +2,7 @@
 
 import contextlib
 import re
+import tarfile
 from dataclasses import replace
 from types import SimpleNamespace
 
@@ -140,6 +141,51 @@ def test_an_incomplete_export_of_a_pulled_image_names_the_cause_and_the_remedy(m
     monkeypatch.setattr(shell, "pipe", pipe)
     with pytest.raises(Unavailable, match=r"(?s)kafka:1.*sha256:4f4f.*lab images build"):
         nodes.import_images(parts.BuildContext(FakeStep(), "log", {}), "container", ["kafka:1"])
+
+
+@pytest.mark.parametrize(
+    ("row", "error"),
+    [
+        ("docker.io/kafka:1 manifest sha256:1 complete (3/3) 9.0 MiB/9.0 MiB false", None),
+        ("docker.io/kafka:1 manifest sha256:1 incomplete (0/3) 0.0 B/9.0 MiB false", "(?s)lacks it: docker.io/kafka:1.*lab images build"),
+        ("docker.io/other:1 manifest sha256:1 complete (3/3) 9.0 MiB/9.0 MiB false", "does not list docker.io/kafka:1"),
+    ],
+)
+def test_an_import_that_succeeds_without_layers_is_refused(monkeypatch, row, error):
+    listing = f"REF TYPE DIGEST STATUS SIZE UNPACKED\ndocker.io/etcd:3 manifest sha256:2 incomplete (1/3) 1 B/9 B false\n{row}\n"
+    monkeypatch.setattr(nodes, "running_containerd", lambda container: contextlib.nullcontext(["docker", "exec", container, "ctr"]))
+    monkeypatch.setattr(shell, "run", lambda argv, **_: "")
+    monkeypatch.setattr(shell, "pipe", lambda *_, **__: None)
+    monkeypatch.setattr(shell, "run_unchecked", lambda argv, **_: shell.ExitResult(1, listing, "snapshotter not loaded"))
+    with pytest.raises(LabError, match=error) if error else contextlib.nullcontext():
+        nodes.import_images(parts.BuildContext(FakeStep(), "log", {}), "container", ["kafka:1"])
+
+
+def test_a_certificate_bundle_that_is_a_link_reaches_the_builder_as_a_file(monkeypatch, tmp_path):
+    (tmp_path / "bundle.pem").write_text("certificates")
+    (tmp_path / "link.crt").symlink_to("bundle.pem")
+    packed = []
+
+    def docker_build(argv, *, stdin, **_):
+        with tarfile.open(stdin) as context:
+            packed.append(context.extractfile("host-ca.crt").read())
+
+    monkeypatch.setenv("PIP_CERT", str(tmp_path / "link.crt"))
+    monkeypatch.setattr(shell, "run", docker_build)
+    monkeypatch.setattr(containers, "image_stamp", lambda tag: {"tag": tag})
+    build._build_with_pip("workload", parts.BuildContext(FakeStep(), "log", {}))
+    assert packed == [b"certificates"]
+
+
+def test_a_pulled_node_gives_containerd_a_finite_limit_of_open_files(tmp_path):
+    unit = tmp_path / "etc/systemd/system/containerd.service"
+    for file, text in ((unit, "[Service]\nLimitNOFILE=infinity\n"), (tmp_path / "etc/containerd/config.toml", "")):
+        file.parent.mkdir(parents=True)
+        file.write_text(text)
+    shell.run(["sh", "-c", re.sub(r"(?<=[ >])/(?=etc/|kind/)", f"{tmp_path}/", nodes.ADAPT_NODE)], timeout_s=10)
+    settings = "".join(file.read_text() for file in (unit, *unit.parent.glob("containerd.service.d/*.conf")))
+    (limit,) = re.findall(r"LimitNOFILE=(.*)", settings)
+    assert int(limit) > 16_384, "a patched Fluent Bit may hold one file for each of this many chunks"
 
 
 LIMIT = "toomanyrequests: You have reached your unauthenticated pull rate limit."
