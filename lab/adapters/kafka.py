@@ -38,11 +38,12 @@ keep the listen queue of a frozen broker (50 by default) from filling up.
 class Broker:
     """Holds one connection to one broker, which it opens on demand. It is not thread-safe."""
 
-    def __init__(self, clock: Clock, host: str = HOST, port: int = DEFAULT_ENDPOINTS.kafka) -> None:
+    def __init__(self, clock: Clock, host: str = HOST, port: int = DEFAULT_ENDPOINTS.kafka, client_id: str = "cascade-lab") -> None:
         self._clock = clock
+        self._client_id = client_id
         self._address = (host, port)
         self._socket: socket.socket | None = None
-        self._protocol = _UntypedKafkaProtocol(client_id="cascade-lab")
+        self._protocol = _UntypedKafkaProtocol(client_id=self._client_id)
 
     def check(self, timeout_s: float) -> None:
         """Send a metadata request and wait for the answer.
@@ -120,7 +121,7 @@ class Broker:
         if self._socket is not None and len(self._protocol.in_flight_requests) >= _UNANSWERED_REQUESTS_MAX:
             self.close()
         if self._socket is None:
-            self._protocol = _UntypedKafkaProtocol(client_id="cascade-lab")
+            self._protocol = _UntypedKafkaProtocol(client_id=self._client_id)
             self._socket = socket.create_connection(self._address, timeout_s)
             self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return self._socket

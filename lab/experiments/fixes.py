@@ -29,6 +29,7 @@ class Fix:
 
 FIXES = {
     "sidecar-limit": Fix("a CPU limit on the shippers", "logs arrive late", component="manifests/mitigations/sidecar-limit"),
+    "broker-quota": Fix("a produce quota on Kafka", "logs arrive late, and other producers are slowed too", ("kafka.quota=true",)),
     "rsyslog": Fix("a cheaper shipper", "a kill loses the lines in its memory", ("workload.shipper=rsyslog",)),
     "paced-logger": Fix("a rate limit on the shippers", "logs arrive late", component="manifests/mitigations/paced-logger"),
     "vault-raft": Fix("Vault without Consul", "Vault needs a third instance", ("vault.storage=raft",)),
