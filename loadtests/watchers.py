@@ -7,12 +7,16 @@ They stand for load balancers, templates and monitoring on other machines. The o
 whatever the state of the cluster.
 Source: Consul's API, "Blocking Queries" (index, wait; restart at 0 if the index goes backwards).
 
+The lab counts the queries by the servers' open connections, so a query that is rejected gives up its connection until it tries again.
+Each kind of error is written to standard error once.
+
 LOAD_PARENT_FD is the file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
 A line with a number on that pipe limits the open queries to this number, which is how the action shed-queries works.
 """
 
 import asyncio
 import contextlib
+import functools
 import itertools
 import os
 import resource
@@ -22,11 +26,19 @@ from collections.abc import AsyncIterator, Sequence
 WAIT_S = 600  # This is Consul's maximum; shorter waits time out together during a run, and slow down idle servers.
 RESPONSE_TIMEOUT_S = WAIT_S + WAIT_S / 16 + 20  # The server adds up to a sixteenth of the wait; 20 s more allow for slow servers.
 RETRY_DELAY_S = 1.0  # A watcher pauses this long after an error.
-START_INTERVAL_S = 0.003  # The watchers start this far apart, so that the listen queue of the servers does not overflow.
+START_INTERVAL_S = 0.003  # The watchers start at least this far apart, so that the listen queue of the servers does not overflow.
+# The first start is slower: a connection costs a slow machine over 3 ms of CPU, and the pinned nodes must keep their share.
+RAMP_S, RAMP_INTERVAL_S_MAX = 15.0, 0.008
 SPARE_FILES = 64  # Python itself keeps fewer than ten files open.
 QUERY_ERRORS = (OSError, EOFError, ValueError, KeyError, asyncio.LimitOverrunError)
 
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
+
+@functools.cache
+def report_once(problem: str) -> None:
+    """Write a problem to the log, unless it is there already."""
+    sys.stderr.write(f"a blocking query failed: {problem}\n")
 
 
 @contextlib.asynccontextmanager
@@ -53,7 +65,12 @@ async def send_blocking_query(connection: Connection, service: str, index: int) 
             while chunk_bytes := int(await reader.readline(), 16):
                 await reader.readexactly(chunk_bytes + 2)
             await reader.readline()
-    if status.split()[1:2] != [b"200"]:
+    if (code := status.split()[1:2]) != [b"200"]:
+        report_once(f"Consul answered {status.decode(errors='replace')}")
+        if code != [b"500"]:  # A server without a leader answers 500; any other status rejects the query.
+            writer.write_eof()
+            await reader.read()  # `Watcher.shed` explains why the server's side must end first.
+            raise EOFError
         await asyncio.sleep(RETRY_DELAY_S)  # The connection is kept, because Docker's proxy may have no files left for a second one.
         return 0
     later = int(headers[b"x-consul-index"])
@@ -95,7 +112,9 @@ class Watcher:
                     self._writer = connection[1] if self._admitted.is_set() else None
                     while self._writer:
                         self._index = await send_blocking_query(connection, self._service, self._index)
-            except QUERY_ERRORS:
+            except QUERY_ERRORS as error:
+                if self._admitted.is_set():
+                    report_once(f"its connection ended with {type(error).__name__}")
                 self._writer, self._index, self._delay_s = None, 0, RETRY_DELAY_S
 
 
@@ -109,6 +128,11 @@ async def read_indices(server: str, services: Sequence[str]) -> dict[str, int]:
     return indices
 
 
+def first_interval_s(number: int) -> float:
+    """Return the time between the first starts of this many watchers. Up to 5,000 start within `RAMP_S`."""
+    return max(START_INTERVAL_S, min(RAMP_INTERVAL_S_MAX, RAMP_S / max(1, number)))
+
+
 async def keep_queries_open(number: int, server: str, services: Sequence[str]) -> None:
     """Run as many watchers as the parent's latest line allows, until its pipe closes."""
     limits = asyncio.StreamReader()
@@ -117,15 +141,15 @@ async def keep_queries_open(number: int, server: str, services: Sequence[str]) -
     indices = await read_indices(server, services[:number])
     watchers = [Watcher(server, service, indices.get(service, 0)) for service in itertools.islice(itertools.cycle(services), number)]
     tasks = [asyncio.create_task(watcher.run()) for watcher in watchers]
-    admitted, limit = 0, number
+    admitted, limit, interval_s = 0, number, first_interval_s(number)
     while True:
         for watcher in watchers[limit:admitted]:
             watcher.shed()
         for place, watcher in enumerate(watchers[admitted:limit]):
-            watcher.admit(place * START_INTERVAL_S)
+            watcher.admit(place * interval_s)
         if not (line := await limits.readline()):
             break
-        admitted, limit = limit, min(number, int(line))
+        admitted, limit, interval_s = limit, min(number, int(line)), START_INTERVAL_S
     for task in tasks:
         task.cancel()
 

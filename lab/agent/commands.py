@@ -3,6 +3,7 @@
 Undo files on disk contain the names and parameters of commands, so commands that a fault's `heal` can send must keep both.
 """
 
+import contextlib
 import os
 import signal
 import time
@@ -12,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, is_dataclass
 from typing import Any
 
-from . import machine, nodes, processes, runtimes
+from . import machine, nodes, processes, runtimes, sockets
 from .claim import ClientLock
 from .failure import CommandFailed
 from .logs import AgentLogs
@@ -93,6 +94,22 @@ class Handlers:
     def cpu_weights(self, node: str, groups: Sequence[str]) -> dict[str, float]:
         return {group: self._node(node).cpu_weight(group) for group in groups}
 
+    @command()
+    def cpu_weights_by_node(self, nodes: Sequence[str], groups: Sequence[str]) -> list[dict[str, float]]:
+        """Return the weights in each of these nodes. A cgroup that is gone, as while its service restarts, is left out."""
+        found: list[dict[str, float]] = [{} for _ in nodes]
+        for container, weights in zip(nodes, found, strict=True):
+            with contextlib.suppress(CommandFailed):
+                node = self._node(container)
+                for group in groups:
+                    with contextlib.suppress(CommandFailed):
+                        weights[group] = node.cpu_weight(group)
+        return found
+
+    @command()
+    def write_cpu_weight(self, node: str, group: str, weight: float) -> None:
+        self._node(node).write_cpu_weight(group, weight)
+
     @command(on_existing=True)
     def cpu_left(self, node: str) -> dict[str, float]:
         """Return the node's `cores`, and the `kept_cores` that kubelet and runtime keep when the pods want all of them."""
@@ -130,6 +147,10 @@ class Handlers:
     def idle_cpu_by_core(self) -> dict[str, tuple[float, float]]:
         return machine.idle_and_total_cpu_seconds()
 
+    @command()
+    def fixed_work_cpu_s(self) -> float:
+        return machine.fixed_work_cpu_s()
+
     # These commands observe what runs in the nodes.
 
     @command(on_existing=True, wait_s=1.0, skip_on_exit=True)
@@ -143,6 +164,12 @@ class Handlers:
     @command(on_existing=True, merge=_concatenate_replies)
     def consul_agents(self) -> list[str]:
         return list(self._agents.running())
+
+    @command(on_existing=True, merge=sum)
+    def count_connections(self, nodes: Sequence[str], program: str, port: int) -> int:
+        """Return the connections that a program has accepted on a port, in all pods of these nodes together."""
+        pid_by_pod = {process.pod: process.pid for process in processes.find_by_program(self._cgroup_markers(nodes), program)}
+        return sum(sockets.count_accepted_connections(pid, port) for pid in pid_by_pod.values())
 
     @command(on_existing=True, merge=_concatenate_replies)
     def pods(self, nodes: Sequence[str]) -> list[str]:

@@ -7,6 +7,7 @@ import os
 import socket
 import struct
 import sys
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -85,6 +86,13 @@ def has_blackhole(cidr: str) -> bool:
     first = ipaddress.IPv4Network(cidr).network_address.packed[::-1].hex().upper()
     routes = (line.split() for line in (PROC / "net/route").read_text(encoding="ascii").splitlines())
     return any(route[:2] == ["*", first] for route in routes)
+
+
+def fixed_work_cpu_s() -> float:
+    """Return the CPU time of a loop that takes a few milliseconds. The time that it waits for a core does not count."""
+    before_s = time.thread_time()
+    sum(number * number for number in range(20_000))
+    return time.thread_time() - before_s
 
 
 def set_niceness(pid: int, started_s: float, niceness: int) -> None:

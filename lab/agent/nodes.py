@@ -212,6 +212,11 @@ class Node:
         weight = int(_read_cgroup_file(self._folder / group / ("cpu.shares" if self._v1 else "cpu.weight")))
         return weight * 100 / 1024 if self._v1 else float(weight)
 
+    def write_cpu_weight(self, group: str, weight: float) -> None:
+        """Write the weight of a cgroup within the node, in the units of `cpu_weight`."""
+        name, value = ("cpu.shares", weight * 1024 / 100) if self._v1 else ("cpu.weight", weight)
+        (self._folder / group / name).write_text(str(round(value)), encoding="ascii")
+
     def pin(self, number: int | None) -> None:
         """Pin the node to one of the cores that containers may use, or unpin it for None. Numbers beyond the last core wrap around."""
         cores = self._effective_cpus(self._cpuset.parent)

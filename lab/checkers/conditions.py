@@ -7,6 +7,7 @@ from typing import Any
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, first_target_to_reach, latest_time_s, peak_value, recovery_time_s
+from lab.core.reasons import ReasonCode
 from lab.history.history import Event, Sample
 
 
@@ -71,4 +72,4 @@ def consecutive_failures(points: Series) -> list[Sample]:
 
 def is_unanswered(sample: Event, _: LinkResult) -> bool:
     """Return whether the sample is a request that got no answer. The signature fits `Link.shown_if`."""
-    return sample["value"] is None and not (sample.get("reason") or "").startswith("not asked")
+    return sample["value"] is None and sample.reason_code != ReasonCode.NOT_ASKED

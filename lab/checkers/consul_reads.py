@@ -6,17 +6,16 @@ from operator import attrgetter
 
 from lab.checkers.lost_port import reads_at_servers
 from lab.checkers.series import Series, attempted_samples, present_values, sliding_windows
+from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
-from lab.history.history import History, Sample
+from lab.history.history import Event, History, Sample
 
-NO_AGENT_REASONS = ("connection refused", "connection reset", "closed connection", "no route to host", "unreachable", "broken pipe")
-"""A read that fails with one of these texts found no agent behind the Service, so Consul was not asked."""
 READ_TIMEOUT_S = TIMED_OUT_MS["agent_read_ms"] / 1000
 
 
-def found_no_agent(reason: str | None) -> bool:
-    """Return whether a read failed for this reason because its pod or agent was gone."""
-    return any(words in (reason or "").lower() for words in NO_AGENT_REASONS)
+def found_no_agent(read: Sample | Event) -> bool:
+    """Return whether a read failed because its pod or agent was gone, so that Consul was not asked."""
+    return read.reason_code in (ReasonCode.REFUSED, ReasonCode.DISCONNECTED)
 
 
 def reads_that_reached_consul(history: History, slow_ms: float, window_s: float) -> list[Sample]:
@@ -34,7 +33,7 @@ def reads_that_reached_consul(history: History, slow_ms: float, window_s: float)
     def is_bad(read: Sample) -> bool:
         return read.value is None or read.value >= slow_ms
 
-    reads = [read for read in attempted_samples(history, "agent_read_ms") if not found_no_agent(read.reason)]
+    reads = [read for read in attempted_samples(history, "agent_read_ms") if not found_no_agent(read)]
     bad_at_servers = [read for read in reads_at_servers(history) if is_bad(read)]
     changing = _changing_pod_share(history)
 

@@ -3,10 +3,11 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from lab.checkers import actions, blast_radius, limits, time_lapse, trust
+from lab.checkers import actions, blast_radius, cpu_weights, limits, quota, sight, speed, time_lapse, trust
 from lab.checkers.claims import compute_claims
-from lab.checkers.links import log_flood, metastable, nodes_not_ready
+from lab.checkers.links import log_flood, metastable
 from lab.checkers.links.table import LINKS
+from lab.checkers.missed_links import explain_missed_links
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
 from lab.checkers.order import fired_in_number_order, out_of_order_reasons, simulated_order_warnings, with_causes_and_lags
 from lab.checkers.pool import measure_pool_recovery
@@ -56,7 +57,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     neighbour = judge_neighbour(history, times) if times else None
     sound = status == "completed" and not doubts and not broken and neighbour_as_expected(neighbour, expected)
     findings = (
-        [*_link_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *_missed_link_reasons(history, links, expected)]
+        [*_link_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *explain_missed_links(history, times, links)]
         if times
         else []
     )
@@ -68,12 +69,13 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "expected": expected,
             "as_expected": sound and as_expected(answer, links, expected),
             "reasons": [*doubts, *broken, *actions.other_reasons(taken), *findings],
-            "warnings": [*trust.collect_warnings(history, times, cost), *_model_warnings(history, links)],
+            "warnings": _warnings(history, times, links, cost),
             "links": links,
             "limits": limited,
             "metastable": _metastable_verdict(history, links),
             "recovery": recovery,
             "backlog": time_lapse.measure_backlog(history),
+            "quota": quota.measure_quota(history, times, links) if times else None,
             "logs": logs,
             "shippers": shipper_results(history, times),
             "requests": None if requests is None else summarize_requests(requests, history, times),
@@ -103,7 +105,9 @@ def check_all_links(history: History, times: RunTimes | None) -> list[LinkResult
 def check_link(link: Link, history: History, times: RunTimes) -> LinkResult:
     """Judge one link that has a check of its own, without its cause and lag."""
     is_measured = (history.targets(link.series) or not link.series) and (has_consul(history) or link.number not in CONSUL_LINKS)
-    return link.check(history, times) if link.check and is_measured else link.result("unmeasured", "the run has no probe for it")
+    if not (link.check and is_measured):
+        return link.result("unmeasured", "the run has no probe for it")
+    return sight.require_sight(link, link.check(history, times), history, times)
 
 
 def hypothesis_links(links: Sequence[LinkResult], experiment: Mapping[str, Any]) -> list[LinkResult]:
@@ -137,9 +141,22 @@ def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: Expected
 
 def _fault_doubts(history: History, times: RunTimes, links: Sequence[LinkResult]) -> list[str]:
     return [
+        *sight.unknown_reasons(history, times),
+        *cpu_weights.unknown_reasons(history),
         *time_lapse.unknown_reasons(history, times),
         *blast_radius.unknown_reasons(history, times),
+        *quota.unknown_reasons(history),
         *trust.why_chain_unfinished(history, times, links),
+        *speed.unknown_reasons(history, times, links),
+    ]
+
+
+def _warnings(history: History, times: RunTimes | None, links: Sequence[LinkResult], cost: trust.LabCost) -> list[str]:
+    return [
+        *trust.collect_warnings(history, times, cost),
+        *cpu_weights.restored_warnings(history),
+        *(speed.speed_warnings(history, times, links) if times else ()),
+        *_model_warnings(history, links),
     ]
 
 
@@ -169,16 +186,6 @@ def _neighbour_reasons(neighbour: NeighbourVerdict | None, expected: ExpectedVer
 def _link_reasons(links: Sequence[LinkResult]) -> list[str]:
     words = {"fired": "fired", "unknown": "is unknown"}
     return [f"link {r.link} ({r.title}) {words[r.status]}: {r.reason}" for r in links if r.status in words] or ["no link fired"]
-
-
-def _missed_link_reasons(history: History, links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
-    words = {"quiet": "did not", "unmeasured": "was not measured"}
-    why = {nodes_not_ready.LINK.number: "".join(f": {reason}" for reason in trust.why_not_starved(history))}
-    return [
-        f"link {result.link} was expected to fire and {words[result.status]}{why.get(result.link, '')}"
-        for result in links
-        if result.status in words and result.link in expected.links
-    ]
 
 
 def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metastable:

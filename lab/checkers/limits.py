@@ -8,10 +8,20 @@ from typing import Literal
 from pydantic import Field
 
 from lab.checkers import shippers
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.requests import phase_period_s, requests_as_samples
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import attempted_samples, has_enough_samples, latencies_ms, percentile, present_values, samples_between
+from lab.checkers.series import (
+    attempted_samples,
+    has_enough_samples,
+    latencies_ms,
+    percentile,
+    present_values,
+    samples_between,
+    steady_samples,
+)
+from lab.checkers.sight import describe_gaps
 from lab.core.formatting import number
 from lab.core.requests import LoadRequest
 from lab.core.series import REQUEST_SERIES_HELP, SHIPPER_TOTALS_HELP, STATISTICS, TIMED_OUT_MS, split_statistic, unit_of
@@ -62,7 +72,8 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, request
     if limit.series in SHIPPER_TOTALS_HELP and times:
         return result(*_judge_total(limit, shippers.worst_shipper_total(limit.series, history, times)))
     series, statistic = split_statistic(limit.series)
-    points = samples_between(_samples_to_check(series, history, requests), *when)
+    samples = _samples_to_check(series, history, requests)
+    points = samples_between(samples, *when)
     numbers = present_values(points)
     if not numbers:
         return result("unknown", None, f"there is no value of {series} {_describe_period(limit)}")
@@ -73,11 +84,14 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, request
     sentence = f"{limit.series} was {value:g}{unanswered} {_describe_period(limit)}; allowed is {_describe_bounds(limit)}"
     if _breaks_limit(limit, value):
         first = next((point.at_s for point in points if point.value is not None and _breaks_limit(limit, point.value)), None)
-        return result("broken", value, sentence if statistic or first is None else f"{sentence}; first at {first - history.origin_s:.0f} s")
+        when_first = "" if statistic or first is None else f"; first at {IncidentClock.from_history(history).describe(first)}"
+        return result("broken", value, sentence + when_first)
+    unseen = None
     if not has_enough_samples(points):
-        missing = len(points) - len(numbers)
-        return result("unknown", value, f"{missing} of {len(points)} samples of {series} are missing {_describe_period(limit)}")
-    return result("kept", value, sentence)
+        unseen = f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {_describe_period(limit)}"
+    elif times and steady_samples(samples, times):  # A series such as container_status_ms has no samples while all is well.
+        unseen = describe_gaps(history, times, series, when, samples if series in REQUEST_SERIES_HELP else None)
+    return result("unknown", value, unseen) if unseen else result("kept", value, sentence)
 
 
 def _judge_total(limit: Limit, total: tuple[float, bool] | None) -> tuple[Literal["kept", "broken", "unknown"], float | None, str]:

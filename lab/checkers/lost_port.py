@@ -2,7 +2,9 @@
 
 from itertools import takewhile
 
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.series import attempted_samples
+from lab.core.reasons import ReasonCode
 from lab.history.history import History, Sample
 
 REFUSED_READS_MIN = 3
@@ -20,13 +22,13 @@ def unknown_reasons(history: History) -> list[str]:
     """Return a sentence if the port was closed, because the blocking queries and the deploys then did not reach Consul either."""
     if not (refused := _count_refused(history)):
         return []
-    since_s = attempted_samples(history, "consul_read_ms")[-refused].at_s
+    closed = IncidentClock.from_history(history).describe(attempted_samples(history, "consul_read_ms")[-refused].at_s)
     cause = "Docker's proxy for it has probably ended, as it does without enough open files"
-    return [f"{UNKNOWN_REASON}: from {since_s:.0f} s on its port on this machine was closed, so {cause}; run `lab down`, then run again"]
+    return [f"{UNKNOWN_REASON}: its port on this machine was closed at {closed}, so {cause}; run `lab down`, then run again"]
 
 
 def _count_refused(history: History) -> int:
     """Count the refused reads at the end. While the proxy runs, it accepts a connection even if no server is behind it."""
     latest_first = reversed(attempted_samples(history, "consul_read_ms"))
-    count = sum(1 for _ in takewhile(lambda read: "connection refused" in (read.reason or "").lower(), latest_first))
+    count = sum(1 for _ in takewhile(lambda read: read.reason_code == ReasonCode.REFUSED, latest_first))
     return count if count >= REFUSED_READS_MIN else 0

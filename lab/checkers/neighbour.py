@@ -15,6 +15,7 @@ from lab.checkers.links import consul_slow, gossip_churn, node_starved, nodes_no
 from lab.checkers.pool import Pool, measure_pool_recovery
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
+from lab.checkers.sight import require_sight
 from lab.experiments.neighbour import NAME_PREFIX, ObservedState, is_neighbour, series_prefix
 from lab.history.history import Event, History
 
@@ -45,7 +46,8 @@ def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | Non
 
 def _judge_one_neighbour(history: History, times: RunTimes, pool: Literal["shared", "own"], number: int) -> NeighbourVerdict:
     own_history = neighbour_history(history, number)
-    links = [check(own_history, times) for check in (node_starved.check, nodes_not_ready.check, gossip_churn.check, consul_slow.check)]
+    checked = (node_starved.LINK, nodes_not_ready.LINK, gossip_churn.LINK, consul_slow.LINK)
+    links = [require_sight(link, link.check(own_history, times), own_history, times) for link in checked if link.check]
     condition, reason = _state_and_reason(links)
     return NeighbourVerdict(
         pool=pool,

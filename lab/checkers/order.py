@@ -18,7 +18,7 @@ LINKS_AFTER_EVICTIONS = range(5, 10)
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
-    """Add to each fired link the latest of its causes that did not fire after it, and the seconds between them.
+    """Add to each fired link its main cause or else the latest of its causes that did not fire after it, and the seconds between them.
 
     Logs that wait for Kafka harm nothing until it is back, so the seconds since then count (`flood_at_s`).
     """
@@ -72,5 +72,5 @@ def _with_cause_and_lag(result: LinkResult, fired: dict[int, float], floods: dic
     earlier = [(fired[cause], cause) for cause in causes if cause in fired and fired[cause] <= at_s]
     if not earlier:
         return result
-    cause_s, cause = max(earlier)
+    cause_s, cause = max(earlier, key=lambda pair: (pair[1] == LINKS[result.link].main_cause, pair))
     return result.model_copy(update={"after": cause, "lag_s": round(at_s - cause_s, 3)})

@@ -15,7 +15,9 @@ from lab.checkers.links.metastable import LINK_NUMBER, LINKS_THAT_MUST_RECOVER
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import samples_after_steady, trailing_samples
+from lab.checkers.sight import UNSEEN_AT_END, describe_gaps_at_end
 from lab.core.formatting import join_with_and
+from lab.core.reasons import ReasonCode
 from lab.core.requests import LoadRequest
 from lab.experiments.experiment import Experiment
 from lab.faults.operator_action import LoadShedding
@@ -24,6 +26,8 @@ from lab.history.history import History
 
 Conditions = Mapping[str, float | None]
 """This maps each possible problem, as a clause, to the time since which it has been absent, or to None if it is present at the end."""
+NOT_MEASURED = "was not measured"
+"""A problem that ends with these words neither confirms a recovery nor rules it out."""
 
 
 class LinkRecovery(VerdictPart):
@@ -83,7 +87,9 @@ def platform_conditions(history: History, times: RunTimes) -> Conditions:
     )
     conditions = {"the faults were not over": times.from_release_s if history.phase_span_s("recovery") else None}
     for problem, series, target, is_steady in checks:
-        if samples := history.samples(series, target):
+        if (samples := history.samples(series, target)) and describe_gaps_at_end(history, times, series):
+            conditions[f"{series} {NOT_MEASURED}"] = None
+        elif samples:
             later = samples_after_steady(samples, times)
             good = trailing_samples(later, times.steady_end_s, is_steady)
             conditions[problem] = good[0].at_s if good else None
@@ -94,9 +100,14 @@ def platform_conditions(history: History, times: RunTimes) -> Conditions:
 
 
 def link_conditions(links: Sequence[LinkResult]) -> Conditions:
-    """Return a condition for each fired link that must recover."""
-    fired = (link for link in links if link.status == "fired" and link.link in LINKS_THAT_MUST_RECOVER)
-    return {f"link {link.link} ({link.title}) was out of its steady range": link.recovered_at_s for link in fired}
+    """Return a condition for each link that must recover, if it has fired or was not measured at the end."""
+    conditions: dict[str, float | None] = {}
+    for link in (link for link in links if link.link in LINKS_THAT_MUST_RECOVER):
+        if UNSEEN_AT_END in link.evidence:
+            conditions[f"link {link.link} ({link.title}) {NOT_MEASURED}"] = None
+        elif link.status == "fired":
+            conditions[f"link {link.link} ({link.title}) was out of its steady range"] = link.recovered_at_s
+    return conditions
 
 
 def recovered_at_s(conditions: Conditions, end_s: float, stable_s: float) -> float | None:
@@ -159,14 +170,15 @@ def _ended_early(history: History) -> bool:
 
 def was_stopped_early(history: History) -> bool:
     """Return whether `stop_early` ended the run during the failure, so that it says nothing about a recovery."""
-    return any(str(event.get("state")).startswith("stopped early") for event in history.events_of("recovery"))
+    return any(event.reason_code == ReasonCode.STOPPED_EARLY for event in history.events_of("recovery"))
 
 
 def _status_and_reason(
     conditions: Conditions, links: Sequence[LinkResult], end_s: float, stable_s: float
 ) -> tuple[Literal["recovered", "not recovered", "unknown"], str]:
     if problems := [problem for problem, since_s in conditions.items() if since_s is None]:
-        return "not recovered", f"at the end, {join_with_and(problems)}"
+        is_unseen = all(problem.endswith(NOT_MEASURED) for problem in problems)
+        return "unknown" if is_unseen else "not recovered", f"at the end, {join_with_and(problems)}"
     steady_s = end_s - max(since_s or 0.0 for since_s in conditions.values())
     if steady_s < stable_s:
         return "unknown", f"it was steady at full load only for the last {steady_s:.0f} s, and {stable_s:g} s are needed"

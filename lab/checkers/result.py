@@ -1,6 +1,6 @@
 """Defines a link of the chain and the result of its check."""
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
@@ -57,8 +57,10 @@ class Link:
         short: in the live view, at most 10 characters.
         measure, unit: of the steady range and the peak.
         causes: numbers of the links that can cause it.
+        main_cause: the cause that is named whenever it fired earlier, even if another one fired after it.
         ruled_out: returns those of the causes that the evidence of a result excludes.
         series: without any sample of it, the run did not measure the link, which does not affect the verdict; "" if every run measures it.
+        sources: series that must have no gaps for the link to be quiet. The first is that of its measure; a run may lack the others.
         shown_by: kinds of events, or series, that show that it fired.
         shown_if: the same by series, if only some of the samples show it.
         check: judges a history; None for link 10, which is judged from the others.
@@ -71,8 +73,10 @@ class Link:
     measure: str
     unit: str
     causes: Collection[int]
+    main_cause: int | None = None
     ruled_out: Callable[[LinkResult], Collection[int]] = lambda _: ()
     series: str = ""
+    sources: Sequence[str] = ()
     shown_by: Collection[str] = ()
     shown_if: Mapping[str, Callable[[Event, LinkResult], bool]] = field(default_factory=dict)
     check: Callable[[History, RunTimes], LinkResult] | None

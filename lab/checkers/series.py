@@ -1,7 +1,6 @@
 """Computes percentiles, ranges, durations and recovery from samples. Missing samples stay missing."""
 
 import math
-import re
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -51,14 +50,13 @@ def with_timeouts_as_values(points: Iterable[Sample], timeout_ms: float, *, refu
 
     Args:
         points: latencies in ms.
-        timeout_ms: the probe's time-out, if the reason does not name it ("timed out after 10 s").
+        timeout_ms: the probe's time-out, if the sample does not have it.
         refused: also give the time-out to requests that failed at once, so that failures cannot improve a latency figure.
     """
 
     def counted(point: Sample) -> Sample:
         if point.timed_out:
-            named = re.search(r"after ([0-9.]+) s\b", point.reason or "")
-            return replace(point, value=float(named[1]) * 1000 if named else timeout_ms)
+            return replace(point, value=point.timeout_s * 1000 if point.timeout_s else timeout_ms)
         return replace(point, value=timeout_ms) if refused and point.value is None and point.asked else point
 
     return list(map(counted, points))

@@ -143,12 +143,6 @@ def explain_surviving_nodes(share: float) -> str:
     )
 
 
-def why_not_starved(history: History) -> list[str]:
-    """Return what the check before the fault says about nodes that should have been lost and were not."""
-    share = prepared_settings(history).get("machine_check", {}).get("system_cpu_share", 0.0)
-    return [explain_surviving_nodes(share)] if share > SYSTEM_CPU_SHARE_MAX else []
-
-
 def _wrong_weight_reasons(history: History) -> list[str]:
     """Check the pods' CPU weight. Unless it is much larger than the kubelet's, a flood of logs starves the pods and not the node."""
     weights = prepared_settings(history).get("cpu_weights")

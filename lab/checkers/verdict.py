@@ -11,6 +11,7 @@ from lab.checkers.limits import LimitResult
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
+from lab.checkers.quota import QuotaResult
 from lab.checkers.recovery import Recovery
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult, VerdictPart
@@ -81,6 +82,7 @@ class Verdict(VerdictPart):
     backlog: Backlog | None = Field(
         None, exclude_if=lambda found: found is None, description="missing unless the experiment has workload.backlog_s"
     )
+    quota: QuotaResult | None = Field(None, exclude_if=lambda found: found is None, description="missing unless Kafka had a quota")
     logs: Logs | None
     shippers: list[ShipperResult] = Field(
         default_factory=list, exclude_if=lambda found: not found, description="shippers that were measured from outside; missing if none"

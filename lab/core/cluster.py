@@ -1,5 +1,6 @@
 """Defines what faults, probes and the runner may know about a cluster of any kind."""
 
+from dataclasses import dataclass
 from typing import Literal, Protocol
 
 from lab.core.clock import Clock
@@ -33,6 +34,36 @@ class Redeployment(Protocol):
         """Return the number of pods replaced so far."""
 
 
+@dataclass(frozen=True, slots=True)
+class Producers:
+    """Holds the client ids of the shipper that sends the most per id, and the normal rate of one of them."""
+
+    client_ids: tuple[str, ...]
+    bytes_per_s: float
+
+
+class BrokerQuota(Protocol):
+    """Controls Kafka's default produce quota for each client id. All methods raise `Unavailable` if the broker does not answer."""
+
+    def start_measuring(self) -> None:
+        """Make the broker record its producers."""
+
+    def finish_measuring(self) -> Producers | None:
+        """Return the producers since `start_measuring`, or None if they sent too rarely to have a rate."""
+
+    def set(self, bytes_per_s: int) -> None:
+        """Set the quota. The broker applies it shortly afterwards."""
+
+    def read(self) -> float | None:
+        """Return the quota that the broker has, in bytes per second, or None."""
+
+    def remove(self) -> None:
+        """Remove the quota and end the measurement. The call is idempotent."""
+
+    def throttle_s(self, client_id: str) -> float:
+        """Return the delay that the broker now imposes on this client id."""
+
+
 class Cluster(Protocol):
     """Represents a cluster that runs the lab's platform.
 
@@ -58,6 +89,9 @@ class Cluster(Protocol):
 
     def broker_answers(self, timeout_s: float) -> bool:
         """Return whether Kafka answers a metadata request within `timeout_s`."""
+
+    def broker_quota(self) -> BrokerQuota:
+        """Return the object that controls Kafka's quota."""
 
     def redeployment(self) -> Redeployment:
         """Return the object that redeploys the cluster's Consul agents."""

@@ -41,11 +41,23 @@ def seconds(value: float | None) -> str:
     return "-" if value is None else f"{value:.1f}{NBSP}s"
 
 
+def offset(value_s: float | None, decimals: int = 0) -> str:
+    """Format the time from an event with its sign, as `+21 s` or `-58 s`."""
+    if value_s is None:
+        return "-"
+    return f"{value_s:+.{decimals}f}{NBSP}s" if round(value_s, decimals) else f"{0:.{decimals}f}{NBSP}s"
+
+
 def long_duration(duration_s: float) -> str:
     """Format a duration with two digits, as `90 s`, `8 minutes` or `2.5 hours`."""
     if duration_s < 120:
         return f"{duration_s:.0f} s"
     return f"{duration_s / 60:.2g} minutes" if duration_s < 5970 else f"{duration_s / 3600:.2g} hours"
+
+
+def format_minutes_seconds(duration_s: float) -> str:
+    """Format a duration as `2:05`. A negative duration is shown as 0."""
+    return "{}:{:02}".format(*divmod(max(round(duration_s), 0), 60))
 
 
 def join_with_and(parts: Sequence[str]) -> str:

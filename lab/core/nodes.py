@@ -157,6 +157,14 @@ class Nodes:
         """Return the CPU weights of cgroups in a node, in systemd's CPUWeight units (default 100)."""
         return self.send_to(node, Handlers.cpu_weights, list(groups))
 
+    def cpu_weights_by_node(self, nodes: Sequence[str], groups: Iterable[str]) -> dict[str, dict[str, float]]:
+        """Return `cpu_weights` of several kind nodes with one command, without the cgroups that cannot be read."""
+        return dict(zip(nodes, self.send(Handlers.cpu_weights_by_node, self._ids_of(nodes), list(groups)), strict=True))
+
+    def write_cpu_weight(self, node: str, group: str, weight: float) -> None:
+        """Write a weight directly to a cgroup in a kind node. Unlike `systemctl`, this needs no CPU of the node."""
+        self.send_to(node, Handlers.write_cpu_weight, group, weight)
+
     def cgroup_cpu(self, node: str, group: str) -> CpuCounters:
         """Return the CPU counters of a cgroup in a kind node."""
         return self.send_to(node, Handlers.cgroup_cpu, group)
@@ -192,6 +200,10 @@ class Nodes:
         """Return the number of gossip messages that the Consul agents on a node have dropped."""
         return self.send_to(node, Handlers.dropped_messages)
 
+    def count_connections(self, nodes: Sequence[str], program: str, port: int) -> int:
+        """Return the open TCP connections that a program has accepted on a port, in all pods of these nodes together."""
+        return self.send(Handlers.count_connections, self._ids_of(nodes), program, port)
+
     def running_pod_uids(self, nodes: Sequence[str]) -> set[str]:
         """Return the uids of the pods with running processes in these nodes, including pods that Kubernetes has deleted."""
         return set(self.send(Handlers.pods, self._ids_of(nodes)))
@@ -203,6 +215,10 @@ class Nodes:
     def idle_cpu_by_core(self) -> dict[str, tuple[float, float]]:
         """Return the idle and the total CPU seconds of the nodes' machine (`cpu`) and of each of its cores (`cpu0`)."""
         return self.send(Handlers.idle_cpu_by_core)
+
+    def fixed_work_cpu_s(self) -> float:
+        """Return the CPU time that the nodes' machine now needs for a fixed piece of work."""
+        return self.send(Handlers.fixed_work_cpu_s)
 
     def consul_agents(self) -> set[str]:
         """Return the names of all Consul agents that have a running process."""

@@ -5,12 +5,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
+from lab.core.reasons import ReasonCode
+
 
 @dataclass(frozen=True, slots=True)
 class Reading:
     """Holds one value of a series, or None and the reason why the value is missing.
 
-    `span_s` has the start and the end of a measurement that ran in the background, on the system's monotonic clock.
+    `span_s` has the start and the end of a measurement that ran in the background, on the system's monotonic clock. `code`
+    is what verdicts read instead of the reason; without it, the lab chooses one by the text.
     """
 
     series: str
@@ -18,6 +21,7 @@ class Reading:
     value: float | None
     reason: str | None = None
     span_s: tuple[float, float] | None = field(default=None, compare=False)
+    code: ReasonCode | None = field(default=None, compare=False)
 
 
 class Probe(Protocol):

@@ -4,6 +4,8 @@ import re
 import textwrap
 from collections.abc import Sequence
 
+from lab.core.invocation import with_program
+
 COLUMNS = 100
 LINES = 40
 """These sizes are chosen so that a result fits into a laptop's terminal without scrolling."""
@@ -11,7 +13,8 @@ COMMAND_COLUMNS = 48
 """The purposes of suggested commands are aligned after this many columns."""
 
 _PROGRAMS = "lab make git helm helmfile kustomize kubectl kind docker sudo systemctl apt-get pip uv export unset cp rm less iconv expand ss"
-_TRAILING_COMMAND = re.compile(rf"(?:^|(?<=[:;,] ))(?:{_PROGRAMS.replace(' ', '|')})(?!.*(?:[;,.] | the | an? )) .*$")
+_LAB_BY_PATH = r"\S*/lab|'[^']*/lab'"
+_TRAILING_COMMAND = re.compile(rf"(?:^|(?<=[:;,] ))(?:{_LAB_BY_PATH}|{_PROGRAMS.replace(' ', '|')})(?!.*(?:[;,.] | the | an? )) .*$")
 """This matches a command that ends a line. Punctuation or an article shows that the words are a sentence instead."""
 _QUOTED_OR_PLAIN_WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\S)+""")
 
@@ -21,11 +24,12 @@ def wrap(text: str, hang: int = 2, columns: int = COLUMNS) -> list[str]:
 
     Words are never broken, and a command can still be pasted.
     """
-    return [part for line in text.split("\n") for part in _wrap_line(line, hang, columns)]
+    return [part for line in with_program(text).split("\n") for part in _wrap_line(line, hang, columns)]
 
 
 def wrap_command(command: str, indent: str = "", columns: int = COLUMNS) -> list[str]:
     """Break a shell command with backslashes, so that it can be pasted. An option stays on the line of its value."""
+    command = with_program(command)
     groups: list[str] = []
     for word in _QUOTED_OR_PLAIN_WORD.findall(command):
         if groups and groups[-1].startswith("-") and " " not in groups[-1] and not word.startswith("-"):
@@ -84,7 +88,8 @@ def first_lines(lines: Sequence[str], count: int, indent: str = "  ") -> list[st
 def next_steps(*steps: tuple[str, str], columns: int = COLUMNS) -> list[str]:
     """Return the last lines of a screen. Each step is a command and its purpose, which is shown as a shell comment."""
     lines = ["Next:"] if steps else []
-    for command, purpose in steps:
+    for written, purpose in steps:
+        command = with_program(written)
         candidates = (f"  {command:<{COMMAND_COLUMNS}}  # {purpose}", f"  {command}  # {purpose}")
         fitting = [line for line in candidates if len(line) <= columns]
         lines += fitting[:1] or [shorten(f"  # {purpose}", columns), *wrap_command(command, "  ", columns)]

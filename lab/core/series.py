@@ -8,6 +8,7 @@ STATISTICS = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99.9": 0.999, 
 SERIES_HELP = {
     "kafka_answer_ms": "Duration of a metadata request to the Kafka broker.",
     "kafka_end_offset": "End offset of the log topic.",
+    "kafka_throttle_s": "Delay that Kafka's quota imposes on a producer; the samples take the client ids in turn. Only with kafka.quota.",
     "shipped_lines_per_s": "Log lines per second that reached the broker.",
     "log_backlog_bytes": "Log bytes on a node that have not reached the broker yet.",
     "log_backlog_bytes_max": "The largest log backlog of a single pod.",
@@ -24,6 +25,7 @@ SERIES_HELP = {
     "node_cpu_cores": "CPU cores used by a node.",
     "system_services_cpu_cores": "CPU cores used by a node's kubelet and container runtime; on kind, by all but its pods.",
     "node_throttled_ratio": "Share of scheduler periods in which a node was CPU-throttled.",
+    "pods_cpu_weight": "CPU weight of all pods of an app node, where the kubelet has 100; only on capped kind nodes.",
     "lease_gap_s": "Time since the kubelet last renewed its node's lease.",
     "cri_latency_ms": "Duration of a call to a node's container runtime.",
     "container_status_ms": "Time that the runtime of a node took to tell the state of a container that is being stopped.",
@@ -48,6 +50,7 @@ SERIES_HELP = {
     "consul_read_ms": "Duration of a consistent read from the Consul servers.",
     "consul_write_ms": "Duration of a write to the Consul servers.",
     "agent_read_ms": "Duration of a read through a pod's own Consul agent.",
+    "consul_open_queries": "Open HTTP connections at the Consul servers: one per blocking query, and a few of other clients.",
     "consul_cpu_cores": "CPU cores used by a Consul server; only on kind.",
     "consul_throttled_ratio": "Share of scheduler periods in which a Consul server's own cap throttled it; only on kind.",
     "leader_changes": "Changes of the Consul leader since the start of the run.",
@@ -69,6 +72,7 @@ SERIES_HELP = {
     "deploys_failed": "Failed canary deploys since the start of the run.",
     "host_idle_ratio": "Idle share of this machine's CPU time, in all and on each core that a node is pinned to; only on kind.",
     "host_stolen_ratio": "Share of this machine's CPU time that the hypervisor gave to other machines (steal time).",
+    "host_work_ms": "CPU time that this machine needs for a fixed piece of work; only on kind with caps.",
 }
 """This describes each series in the history. A name ends with its unit."""
 
@@ -94,6 +98,9 @@ KAFKA_SERIES = frozenset(
 )
 """An experiment without Kafka lacks these series."""
 
+THROTTLE_SERIES = "kafka_throttle_s"
+"""Only an experiment with a quota has this series."""
+
 RUNTIME_SERIES = frozenset(
     {"container_status_ms", "kubelet_list_age_s", "runtime_cpu_cores", "kubelet_cpu_cores", "pods_not_stopped", "pods_not_started"}
 )
@@ -104,7 +111,8 @@ LOG_FILE_SERIES = frozenset({"gossip_handoff_dropped"})
 
 NOT_SIMULATED = frozenset(
     {"system_services_cpu_cores", "host_idle_ratio", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
-    | {"consul_cpu_cores", "consul_throttled_ratio"}
+    | {"consul_cpu_cores", "consul_throttled_ratio", THROTTLE_SERIES}
+    | {"consul_open_queries", "pods_cpu_weight", "host_work_ms"}
     | RUNTIME_SERIES
     | LOG_FILE_SERIES
     | SHIPPER_SERIES

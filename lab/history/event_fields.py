@@ -18,16 +18,20 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "sample": ("series", "target"),
     "node": ("node", "ready"),
     "pod": ("pod", "change"),
+    "cpu_weight": ("node", "group", "change"),
     "kube_event": ("object", "reason", "message"),
     "member_change": ("member", "state"),
     "locust": ("change",),
     "backlog": ("state",),
+    "quota": ("change",),
     "end": ("status",),
 }
 """Each kind of event requires these text fields."""
 COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "accounting": ("written", "delivered", "backlog", "gone_with_pod", "unaccounted", "duplicates", "dropped"),
+    "sample": ("timeout_s",),
     "backlog": ("written",),
+    "quota": ("bytes_per_s", "normal_bytes_per_s"),
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
 }
 """These optional fields must be numbers of at least 0."""
@@ -42,17 +46,20 @@ def validation_error(kind: object, at_s: object, fields: dict[str, Any]) -> str 
     for name in TEXT_FIELDS.get(kind, ()):
         if type(fields.get(name)) is not str:
             return f"{kind} events need {name}, as text"
-    if kind == "sample":
-        value = fields.setdefault("value", None)
-        if value is not None and not _is_number(value):
-            if not isinstance(value, int | float):
-                return "the value of a sample must be a number or null"
-            fields["value"] = None
-            fields.setdefault("reason", "not a number")
     for name in COUNT_FIELDS.get(kind, ()):
         if (value := fields.get(name)) is not None and not (_is_number(value) and value >= 0):
             return f"{name} must be a number of at least 0"
-    return None if kind == "sample" else _nested_fields_error(kind, fields)  # Most events are samples.
+    return _sample_error(fields) if kind == "sample" else _nested_fields_error(kind, fields)
+
+
+def _sample_error(fields: dict[str, Any]) -> str | None:
+    value = fields.setdefault("value", None)
+    if value is not None and not _is_number(value):
+        if not isinstance(value, int | float):
+            return "the value of a sample must be a number or null"
+        fields["value"] = None
+        fields.setdefault("reason", "not a number")
+    return None if type(fields.get("reason") or "") is str else "the reason of a sample must be text"
 
 
 def _is_number(value: object) -> bool:
@@ -90,6 +97,8 @@ def _nested_fields_error(kind: str, fields: Mapping[str, Any]) -> str | None:
         return "the experiment of a run must be an object whose times are numbers"
     if kind == "accounting" and not (isinstance(rows := fields.get("shippers", []), list) and all(map(_is_shipper_row, rows))):
         return "each of the shippers of an accounting must have a name, whole counts, and missing_periods of three numbers"
+    if kind == "quota" and not _is_list_of_names(fields.get("client_ids", [])):
+        return "the client_ids of a quota must be a list of names"
     if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request_row, rows))):
         return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
     return _action_error(fields) if kind == "action" else _cluster_group_error(kind, fields)

@@ -19,6 +19,7 @@ from pydantic_core import from_json
 
 from lab.core.clock import Clock
 from lab.core.errors import Refused
+from lab.core.reasons import ReasonCode, code_of, named_timeout_s
 from lab.core.stored import find_stored, open_stored, uncompressed_bytes
 from lab.history.event_fields import validation_error
 from lab.history.header import FORMAT, complete_header
@@ -38,7 +39,7 @@ class Event:
         seq: 0, 1, 2 ... in the order of writing.
         at_s: run clock in seconds; 0 is the opening of the history.
         kind: `run`, `phase`, `step`, `fault`, `action`, `recovery`, `sample`, `node`, `pod`, `kube_event`, `member_change`,
-            `locust`, `accounting`, `lab`, `requests`, `end`.
+            `cpu_weight`, `locust`, `accounting`, `lab`, `requests`, `end`.
         cause: `seq` of the event that caused this one, if known.
         fields: depend on the kind.
     """
@@ -56,13 +57,19 @@ class Event:
         """Return the field `name`, or `default`."""
         return self.fields.get(name, default)
 
+    @property
+    def reason_code(self) -> str:
+        """Return the `ReasonCode` of a sample or a recovery event. Older histories have only the text."""
+        return self.get("reason_code") or code_of(str(self.get("reason") or self.get("state") or ""))
+
 
 @dataclass(slots=True, unsafe_hash=True)  # Like an event, it is created too often to be frozen.
 class Sample:
     """A sample has a probe's value, or None and the reason. Samples that are computed from others have no target.
 
     A missing value is neither zero nor healthy. `at_s` is the start of the probe's tick. A measurement that an earlier tick began has
-    `started_s` and `ended_s`; for any other, `ended_s` is the end of the tick, if the history has it.
+    `started_s` and `ended_s`; for any other, `ended_s` is the end of the tick, if the history has it. `stored_code` and
+    `stored_timeout_s` are None in older and simulated histories, whose reasons have only the text.
     """
 
     at_s: float
@@ -71,16 +78,28 @@ class Sample:
     target: str = ""
     started_s: float | None = field(default=None, compare=False)
     ended_s: float | None = field(default=None, compare=False)
+    stored_code: str | None = field(default=None, compare=False)
+    stored_timeout_s: float | None = field(default=None, compare=False)
+
+    @property
+    def reason_code(self) -> str:
+        """Return the `ReasonCode` of the reason."""
+        return self.stored_code or code_of(self.reason or "")
+
+    @property
+    def timeout_s(self) -> float | None:
+        """Return the time-out of a request that timed out, if the history has it."""
+        return self.stored_timeout_s if self.stored_code else named_timeout_s(self.reason or "")
 
     @property
     def timed_out(self) -> bool:
         """Return whether the request timed out. Its duration is then at least the time-out."""
-        return self.value is None and any(words in (self.reason or "").lower() for words in ("timed out", "timeout", "time-out"))
+        return self.value is None and self.reason_code == ReasonCode.TIMED_OUT
 
     @property
     def asked(self) -> bool:
         """Return False if the probe skipped the request, because earlier requests were still waiting or it lacks the permission."""
-        return not (self.reason or "").startswith(("not asked", "this lab has no"))
+        return self.reason is None or self.reason_code != ReasonCode.NOT_ASKED
 
 
 _encode_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
@@ -282,6 +301,8 @@ class History:
         for event in samples:
             fields = event.fields
             sample = Sample(event.at_s, fields["value"], fields.get("reason"), fields["target"], *_measurement_span_s(event))
+            if "reason_code" in fields:
+                sample.stored_code, sample.stored_timeout_s = fields["reason_code"], fields.get("timeout_s")
             self._series.setdefault(fields["series"], {}).setdefault(sample.target, []).append(sample)
 
     @classmethod

@@ -1,4 +1,6 @@
-"""Measures link 6: Consul's latency at the servers and through the pods' agents, its leader changes, and its servers' CPU use."""
+"""Measures link 6: Consul's latency at the servers and through the pods' agents, its leader changes, and its servers' load and CPU use."""
+
+from collections.abc import Sequence
 
 from lab.adapters.consul import Consul
 from lab.core.clock import Clock
@@ -8,6 +10,7 @@ from lab.core.protocols import Probe, Reading
 from lab.probes.polling import FIRST_READING, SimpleProbe, latency, measured, polling_probe, reason
 
 PROBE_KV_KEY = "lab/probe"
+HTTP_PORT = 8500
 SERIES = ("consul_cpu_cores", "consul_throttled_ratio")
 
 
@@ -52,6 +55,19 @@ def leader_changes(client: Consul) -> Probe:
     return polling_probe(
         "consul_leader", lambda: [measured("leader_changes", "servers", count)], interval_s=2.0, timeout_s=5.0, max_in_flight=1
     )
+
+
+def open_queries(nodes: Nodes, core_nodes: Sequence[str]) -> Probe:
+    """Count the HTTP connections that the servers on these nodes hold. Each blocking query has one, and a rejected query has none.
+
+    Consul 1.2 has no such metric, and answering would use the servers' capped CPU, so the node agent reads their socket tables. That takes
+    tens of milliseconds for thousands of connections, hence the long interval.
+    """
+
+    def measure() -> list[Reading]:
+        return [measured("consul_open_queries", "servers", lambda: nodes.count_connections(core_nodes, "consul", HTTP_PORT))]
+
+    return polling_probe("consul_queries", measure, interval_s=10.0, timeout_s=8.0, max_in_flight=1, wait_share=0.2)
 
 
 def consul_cpu_probe(nodes: Nodes, core: str, clock: Clock) -> Probe:

@@ -17,6 +17,7 @@ from lab.adapters.vault import Vault
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Unavailable
 from lab.core.protocols import Reading
+from lab.core.reasons import ReasonCode
 from lab.probes.polling import Poller, reason
 from lab.probes.vault import NO_CREDENTIALS_REASON
 
@@ -77,7 +78,7 @@ class DeployProbe:
         """Return `deploy_ms` up to the first response (missing if a step failed), and the total `deploys_failed` for each step."""
         deployer, instance = self.deployer, next(self._names)
         if deployer is None:
-            return [Reading("deploy_ms", CANARY, None, NO_CREDENTIALS_REASON)]
+            return [Reading("deploy_ms", CANARY, None, NO_CREDENTIALS_REASON, code=ReasonCode.NOT_ASKED)]
         return self._poller.poll(lambda: self._run_deploy(instance, deployer), self.name)
 
     def _run_deploy(self, instance: str, deployer: AppRoleCredentials) -> Sequence[Reading]:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from lab.adapters.consul import Consul
 from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
+from lab.core.reasons import ReasonCode
 from lab.probes.polling import missing, polling_probe, reason
 
 HEALTHY_SCORE = 0
@@ -36,7 +37,7 @@ def agent_views(agents: Consul, running_agents: Callable[[], set[str]]) -> Probe
         )
         return [
             Reading("gossip_fp", SERIES_TARGET, false_positives),
-            Reading("gossip_fp_minus", SERIES_TARGET, None if why else false_positives, why),
+            Reading("gossip_fp_minus", SERIES_TARGET, None if why else false_positives, why, code=ReasonCode.NOT_ASKED if why else None),
         ]
 
     return polling_probe("gossip_views", measure, interval_s=5.0, timeout_s=10.0, max_in_flight=2, wait_share=0.4)

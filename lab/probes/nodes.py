@@ -200,6 +200,15 @@ def runtime_latency(nodes: Sequence[str], answer_s: Callable[[str, float], float
     return polling_probe("cri", measure, interval_s=interval_s, timeout_s=timeout_s, max_in_flight=math.ceil(timeout_s / interval_s))
 
 
+def speed_probe(fixed_work_cpu_s: Callable[[], float]) -> Probe:
+    """Return a probe of the CPU time that the machine needs for a fixed piece of work."""
+
+    def sample() -> list[Reading]:
+        return [measured("host_work_ms", "host", lambda: 1000 * fixed_work_cpu_s())]
+
+    return SimpleProbe("speed", interval_s=INTERVAL_S, timeout_s=INTERVAL_S, sample=sample)
+
+
 def idle_cpu_probe(read_counters: Callable[[], Mapping[str, Sequence[float]]], pinned_cores: Iterable[int]) -> Probe:
     """Return a probe of the idle share since its last sample, for the whole machine (`host`) and for each of these cores (`cpu0`).
 

@@ -53,6 +53,7 @@ class ProbeContext:
         running_agents: returns the names of the Consul agents whose processes run.
         canary: gives the address at which the balancer reaches the canaries.
         endpoints: the local ports of the cluster's services.
+        core_nodes: names the nodes that may have Consul's servers.
     """
 
     clock: Clock
@@ -69,6 +70,7 @@ class ProbeContext:
     running_agents: Callable[[], set[str]] = set
     canary: tuple[str, int] = balancer.CANARY_ADDRESS
     endpoints: Endpoints = DEFAULT_ENDPOINTS
+    core_nodes: Sequence[str] = ()
 
     def __post_init__(self) -> None:
         self.pods = PodWatch(self.kube.pods_collection())
@@ -126,6 +128,7 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
         consul.server_writes(servers, clock),
         consul.agent_reads(agents, clock),
         consul.leader_changes(Consul(endpoints.consul_servers, timeout_s=5.0)),
+        consul.open_queries(nodes, context.core_nodes),
         health_scores(Consul(endpoints.consul_servers, timeout_s=10.0), agents),
         agent_views(agents, context.running_agents),
         vault_health(vaults),

@@ -13,6 +13,7 @@ from lab.adapters.vault import Vault
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
+from lab.core.reasons import ReasonCode
 from lab.experiments.vault import ACTIVE_STATUS
 from lab.probes.polling import Poller, SimpleProbe, missing, reason, timed
 
@@ -60,7 +61,7 @@ def vault_logins(instances: Sequence[Vault], deployer: AppRoleCredentials | None
     def sample() -> list[Reading]:
         instance = next(rotation)
         if deployer is None:
-            return [Reading("vault_login_ms", instance.name, None, NO_CREDENTIALS_REASON)]
+            return [Reading("vault_login_ms", instance.name, None, NO_CREDENTIALS_REASON, code=ReasonCode.NOT_ASKED)]
         return poller.poll(lambda: [_time_login(instance, deployer, clock)], "vault_login")
 
     return SimpleProbe("vault_login", interval_s, timeout_s=10.0, sample=sample)

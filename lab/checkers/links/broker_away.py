@@ -60,6 +60,7 @@ LINK = Link(
     measure="seconds since the broker last answered",
     unit="s",
     causes=(),
+    sources=("kafka_answer_ms",),
     shown_by=("kafka_answer_ms",),
     check=check,
     describe=None,

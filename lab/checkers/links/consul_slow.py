@@ -22,6 +22,7 @@ from lab.checkers.series import (
     present_values,
     recovery_time_s,
     samples_after_steady,
+    samples_between,
     series_percentile,
     sliding_windows,
     steady_values,
@@ -94,26 +95,35 @@ def check(history: History, times: RunTimes) -> LinkResult:
     least_ms, longer_ms = _throttling_allowance_ms(history)
     bound = max(SLOW_P99_FACTOR * (usual.high - longer_ms), least_ms)
     evidence = {"threshold_ms": round(bound, 1), **_collect_evidence(history, times, reached, steady_ms)}
-    common = {"steady": usual, "peak": peak_value([*agents.judged_p99, *servers.judged_p99]), "evidence": evidence}
+    peak_ms = peak_value([*agents.judged_p99, *servers.judged_p99])
+    common = {"steady": usual, "peak": peak_ms, "evidence": evidence}
     bad = [(reads, at_s) for reads in (agents, servers) if (at_s := reads.confirmed_at_s(bound)) is not None]
     if not bad:
         if max(len(agents.failing), len(servers.failing)) < WINDOW_READS_MIN:
             return LINK.result("unknown", "too few reads after the steady phase", **common)
         left_out = evidence["reads_left_out"]
         note = f", without {pluralize(left_out, 'read')} of pods that were gone, ending or starting" if left_out else ""
-        return LINK.result("quiet", f"the p99 stayed below {bound:.0f} ms{note}", **common)
+        return LINK.result("quiet", f"the p99 stayed below {number(bound, 'ms')}{note}", **common)
     confirmed_s = min(at_s for _, at_s in bad)
     back_s = latest_time_s([reads.recovered_at_s(max(RECOVERED_P99_FACTOR * usual.high, least_ms / 2), confirmed_s) for reads, _ in bad])
-    if slow := next((reads for reads, _ in bad if (peak_value(reads.p99) or 0) >= bound), None):
-        reason = (
-            f"at least {SLOW_READS_MIN} reads {slow.place} within {READ_WINDOW_S} s took {peak_value(slow.p99) or 0:,.0f} ms or longer; "
-            f"the steady p99 was {capped_p99(steady_values(slow.samples, times) or steady_ms):,.0f} ms"
-        )
-    else:  # The p99 of the answered reads would look fine.
-        failed = bad[0][0]
-        reason = f"up to {100 * (peak_value(failed.failing) or 0):.0f} % of the reads {failed.place} within {READ_WINDOW_S} s failed"
+    reason = f"the {_describe_rise(usual.high, peak_ms)}; {_describe_bad_reads([reads for reads, _ in bad], bound)}"
     onset_s = max(min(failures_onset_s(reads.samples, READ_WINDOW_S, at_s, bound) for reads, at_s in bad), times.steady_end_s)
     return LINK.result("fired", reason, fired_at_s=onset_s, recovered_at_s=back_s, **common)
+
+
+def _describe_rise(steady_ms: float | None, peak_ms: float | None) -> str:
+    return f"p99 rose from {number(steady_ms, 'answer ms')} to {number(peak_ms, 'answer ms')}"
+
+
+def _describe_bad_reads(bad: Sequence[_Reads], threshold_ms: float) -> str:
+    """Say where the reads were slow, and how many failed if that alone fires the link."""
+    slow = [reads.place for reads in bad if (peak_value(reads.p99) or 0) >= threshold_ms]
+    failed = [
+        f"up to {number(share, 'share')} of the reads {reads.place} within {READ_WINDOW_S} s failed"
+        for reads in bad
+        if (share := peak_value(reads.failing) or 0) >= FAILED_SHARE_MIN
+    ]
+    return "; ".join([*([f"it passed the threshold of {number(threshold_ms, 'ms')} {' and '.join(slow)}"] if slow else []), *failed])
 
 
 def agent_reads(history: History) -> list[Sample]:
@@ -122,9 +132,24 @@ def agent_reads(history: History) -> list[Sample]:
 
 
 def judged_p99(samples: Series) -> list[Sample]:
-    """Return the sliding p99 that tiles and charts show. A window whose failures alone fire the link has the value of the time-out."""
+    """Return the sliding p99 that charts show. A window whose failures alone fire the link has the value of the time-out."""
     reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"])
     return _with_failures(sliding_p99(reads), failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN))
+
+
+def slowest_p99(history: History, times: RunTimes | None) -> list[Sample]:
+    """Return the higher `judged_p99` of the agents and the servers at each read. Its peak after the steady phase is that of the link.
+
+    Reads from before the load had settled are left out, as they are in the steady p99.
+    """
+    since_s = min(times.settled_s, times.steady_end_s - READ_WINDOW_S) if times else 0.0
+    places = (judged_p99(samples_between(reads, since_s, math.inf)) for reads in (agent_reads(history), reads_at_servers(history)))
+    newest: dict[int, Sample] = {}
+    slowest = []
+    for place, point in sorted(((place, point) for place, p99 in enumerate(places) for point in p99), key=lambda pair: pair[1].at_s):
+        newest[place] = point
+        slowest.append(Sample(point.at_s, peak_value([other for other in newest.values() if point.at_s - other.at_s < READ_WINDOW_S])))
+    return slowest
 
 
 def _with_failures(p99: Series, failing: Series) -> list[Sample]:
@@ -179,8 +204,7 @@ def _collect_evidence(history: History, times: RunTimes, reached: Series, steady
 
 
 def _describe_slowdown(result: LinkResult, _: RunTimes) -> str:
-    before_ms, after_ms = result.steady.high if result.steady else None, result.peak
-    return f"Consul's p99 rose from {number(before_ms, 'answer ms')} to {number(after_ms, 'answer ms')}"
+    return f"Consul's {_describe_rise(result.steady.high if result.steady else None, result.peak)}"
 
 
 def _is_bad_read(sample: Event, result: LinkResult) -> bool:
@@ -194,8 +218,9 @@ LINK = Link(
     measure="p99 of reads through a pod's own agent or at the servers, over a sliding window",
     unit="ms",
     causes=(2, 4, 5),
+    sources=("agent_read_ms", "consul_read_ms"),
     shown_if={
-        "agent_read_ms": lambda sample, result: _is_bad_read(sample, result) and not found_no_agent(sample.get("reason")),
+        "agent_read_ms": lambda sample, result: _is_bad_read(sample, result) and not found_no_agent(sample),
         "consul_read_ms": _is_bad_read,
     },
     check=check,

@@ -17,8 +17,9 @@ from lab.checkers.series import (
     steady_samples,
 )
 from lab.core.formatting import pluralize
+from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
-from lab.history.history import History
+from lab.history.history import History, Sample
 
 CONSECUTIVE_FAILURES = 2
 """This many consecutive failures fire the link, because users retry once and two failures in a row are not chance."""
@@ -26,15 +27,14 @@ STEADY_DEPLOYS_MIN = 3
 """The steady phase must have this many deploys; the shortest one has six."""
 FAILURE_PREFIX = "failed at "
 """The reason of a failed deploy starts with this text, followed by the step and a colon (lab/probes/deploys.py)."""
+NOT_STARTED = (ReasonCode.NOT_ASKED, ReasonCode.PROBE_FAILED)
 STEPS_BY_CAUSE = {7: ("token", "revoke"), 8: ("serve",)}
 """Vault and the load balancer can only make these steps fail."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when `CONSECUTIVE_FAILURES` deploys in a row fail at any step."""
-    started = [
-        point for point in history.samples("deploy_ms") if point.value is not None or (point.reason or "").startswith(FAILURE_PREFIX)
-    ]
+    started = started_deploys(history)
     before, later = steady_samples(started, times), samples_after_steady(started, times)
     if len(before) < STEADY_DEPLOYS_MIN or not later or not present_values(before):
         return LINK.result("unknown", f"only {pluralize(len(before), 'deploy')} in the steady phase and {len(later)} after it")
@@ -49,6 +49,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
     reason = f"up to {peak_value(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
     first_s = max(turned_bad_at_s(later[reached - CONSECUTIVE_FAILURES + 1]), times.steady_end_s)
     return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=recovery_time_s(failed, 0, first_s), **common)
+
+
+def started_deploys(history: History) -> list[Sample]:
+    """Return the deploys that succeeded or failed, without those that the probe could not start."""
+    return [point for point in history.samples("deploy_ms") if point.reason_code not in NOT_STARTED]
 
 
 def _failures_by_step(deploys: Series) -> Counter[str]:
@@ -84,7 +89,8 @@ LINK = Link(
     causes=(2, 6, 7, 8),
     ruled_out=_ruled_out_causes,
     series="deploy_ms",
-    shown_if={"deploy_ms": lambda sample, _: sample["value"] is None and (sample.get("reason") or "").startswith(FAILURE_PREFIX)},
+    sources=("deploy_ms",),
+    shown_if={"deploy_ms": lambda sample, _: sample["value"] is None and sample.reason_code not in NOT_STARTED},
     check=check,
     describe=lambda result, _: f"{result.evidence['failed']} of {result.evidence['deploys']} deploys failed",
 )

@@ -252,6 +252,7 @@ LINK = Link(
     measure="members that failed, left or joined in the last 20 s, as a share of the steady pool",
     unit="share",
     causes=(2, 4),  # a starved node affects its agents at once
+    sources=("members_alive", "members_failed"),
     shown_by=("member_change", "members_failed", "members_left", "joins_per_s"),
     check=check,
     describe=_describe_churn,

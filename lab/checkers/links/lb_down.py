@@ -108,6 +108,7 @@ LINK = Link(
     unit="s",
     causes=(2, 4, 5, 6),  # it follows every change of the catalog
     series="lb_config_age_s",
+    sources=("lb_config_age_s", "lb_backends_live", "lb_answer_ms"),
     shown_if={
         "lb_config_age_s": lambda sample, _: (sample["value"] or 0) >= STALE_CONFIG_AGE_S,
         "lb_backends_live": lambda sample, result: (

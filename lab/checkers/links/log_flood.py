@@ -99,7 +99,12 @@ def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
 def broker_heal_events(history: History) -> list[Event]:
     """Return the events that heal a fault of the broker."""
     healed = (event for event in history.events_of("fault") if event["change"] == "healed")
-    return [event for event in healed if event["fault"] in FAULTS and FAULTS[event["fault"]].target == "broker"]
+    return [event for event in healed if is_broker_fault(event["fault"])]
+
+
+def is_broker_fault(name: str) -> bool:
+    """Return whether this fault takes Kafka away. A history of another version may name faults that do not exist."""
+    return name in FAULTS and FAULTS[name].target == "broker"
 
 
 def broker_release_s(history: History, times: RunTimes) -> float | None:
@@ -144,6 +149,7 @@ LINK = Link(
     measure="log bytes on all nodes that have not reached the broker yet",
     unit="B",
     causes=(0,),
+    sources=("log_backlog_bytes", "shipped_lines_per_s"),
     shown_by=("log_backlog_bytes", "shipped_lines_per_s"),
     check=check,
     describe=None,

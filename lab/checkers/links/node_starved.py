@@ -254,6 +254,7 @@ LINK = Link(
     measure="seconds since the kubelet renewed its node's lease",
     unit="s",
     causes=(1,),
+    sources=("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"),
     shown_if={
         "lease_gap_s": lambda sample, _: (sample["value"] or 0) > MISSED_RENEWAL_GAP_S,
         "node_throttled_ratio": lambda sample, _: (sample["value"] or 0) >= THROTTLED_RATIO_MIN,

@@ -142,6 +142,7 @@ LINK = Link(
     measure="nodes that are not Ready",
     unit="nodes",
     causes=(2,),
+    sources=("nodes_not_ready",),
     shown_by=("node",),
     check=check,
     describe=_describe_losses,

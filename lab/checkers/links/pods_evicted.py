@@ -107,6 +107,7 @@ LINK = Link(
     measure="pods evicted since the steady phase",
     unit="pods",
     causes=(3,),
+    sources=("evictions_total",),
     shown_by=("pod",),
     check=check,
     describe=_describe_evictions,

@@ -19,6 +19,7 @@ from lab.checkers.series import (
     steady_range,
     steady_samples,
 )
+from lab.core.formatting import NBSP
 from lab.experiments.vault import ACTIVE_STATUS
 from lab.history.history import History, Sample
 
@@ -40,7 +41,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     led = any(point.value == ACTIVE_STATUS for point in steady_samples(health, times))
     if usual is None or not led or not present_values(later):
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
-    evidence = {**_collect_evidence(history, times), "outage_s": _outage_s(history, times, later)}
+    outage_s = round(sum(end_s - begin_s for begin_s, end_s in outage_periods_s(history, times)), 1)
+    evidence = {**_collect_evidence(history, times), "outage_s": float(outage_s)}
     common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
     calm = "an instance was active the whole time, and logins worked"
     return judge_conditions(LINK, _failure_conditions(history, times, later), times, calm, **common)
@@ -83,18 +85,23 @@ def _first_failed_login_at_s(logins: Series, failures: Sample) -> float:
     return min(map(turned_bad_at_s, earlier[-max(FAILED_LOGINS_MIN, same_tick) :]))
 
 
-def _outage_s(history: History, times: RunTimes, silence: Series) -> float:
-    """Return the seconds in which no instance was active or logins kept failing. Interruptions below the link's thresholds do not count."""
+def outage_periods_s(history: History, times: RunTimes) -> list[tuple[float, float]]:
+    """Return the periods in which no instance was active or logins kept failing. Interruptions below the link's thresholds do not count."""
+    silence = samples_after_steady(
+        seconds_since_good_value(history.samples("vault_health_code"), lambda code: code == ACTIVE_STATUS), times
+    )
     periods = [(point.at_s - point.value, point.at_s) for point in silence if point.value and point.value >= NO_ACTIVE_INSTANCE_S]
     failed = samples_after_steady(consecutive_failures(history.samples("vault_login_ms")), times)
     for index, (login, following) in enumerate(pairwise([*failed, Sample(times.end_s, 0.0)])):
         if (login.value or 0) >= FAILED_LOGINS_MIN:
             periods.append((failed[max(0, index + 1 - FAILED_LOGINS_MIN)].at_s, following.at_s))
-    total_s, counted_until_s = 0.0, times.steady_end_s
+    merged: list[tuple[float, float]] = []
     for begin_s, end_s in sorted(periods):
-        total_s += max(0.0, end_s - max(begin_s, counted_until_s))
-        counted_until_s = max(counted_until_s, end_s)
-    return round(total_s, 1)
+        if merged and begin_s <= merged[-1][1]:
+            merged[-1] = (merged[-1][0], max(end_s, merged[-1][1]))
+        elif end_s > times.steady_end_s:
+            merged.append((max(begin_s, times.steady_end_s), end_s))
+    return merged
 
 
 def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
@@ -110,8 +117,9 @@ def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
 
 def _describe_outage(result: LinkResult, _: RunTimes) -> str:
     """Describe the failure. Vault only counts as down if a login failed."""
-    first = result.reason.partition(";")[0].replace("an instance", "a Vault instance").replace("no instance", "no Vault instance")
-    return "Vault was down" if result.evidence["logins_failed_after"] else first
+    if not (outage_s := result.evidence.get("outage_s")):
+        return result.reason.partition(";")[0].replace("an instance", "a Vault instance").replace("no instance", "no Vault instance")
+    return f"Vault {'was down' if result.evidence['logins_failed_after'] else 'had no active instance'} for {outage_s:.0f}{NBSP}s"
 
 
 LINK = Link(
@@ -121,7 +129,9 @@ LINK = Link(
     measure="seconds since a Vault instance was last active",
     unit="s",
     causes=(2, 5, 6),  # it loses its lock if Consul is slow, or marks the member with its session as failed
+    main_cause=6,
     series="vault_health_code",
+    sources=("vault_health_code", "vault_login_ms"),
     shown_if={
         "vault_health_code": lambda sample, result: is_unanswered(sample, result) or (sample["value"] or 0) >= 500,
         "vault_sealed": lambda sample, _: sample["value"] == 1,

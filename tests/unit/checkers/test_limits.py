@@ -44,7 +44,7 @@ def slow_reads() -> Story:
         ({"series": "lb_answer_ms_p90", "max": 500}, "broken", 10_000, "was 10000 (no answer)"),
         ({"series": "requests_failed_ratio", "max": 0.01, "during": "recovery"}, "broken", 2 / 110, "in the recovery phase"),
         ({"series": "requests_failed_ratio", "max": 0.01, "from_s": 1, "to_s": 40}, "kept", 0, "from 1 s to 40 s after the steady phase"),
-        ({"series": "consul_read_ms", "max": 500}, "broken", 10_000, "first at 90 s"),
+        ({"series": "consul_read_ms", "max": 500}, "broken", 10_000, "first at 0\u00a0s from the start of the flood phase"),
         ({"series": "consul_read_ms_p50", "max": 500, "during": "recovery"}, "kept", 2, "was 2"),
         ({"series": "consul_read_ms_mean", "max": 500, "during": "steady"}, "kept", 2, "was 2"),
         ({"series": "pods_running", "min": 51}, "broken", 50, "allowed is at least 51"),

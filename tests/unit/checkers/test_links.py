@@ -71,7 +71,7 @@ def test_a_cascade_fires_each_link_after_its_cause_and_does_not_recover() -> Non
     story = aging(vault(cascade().with_platform(), (130, END), None), "lb_config_age_s", "balancer", (125, END))
     links = no_deploys(story, (140, END)).verdict().links
     assert [links[number].fired_at_s for number in (0, 1, 3, 4, 5, 10)] == [50, 52, 112, 122, 121, 230]
-    assert [link.after for link in links] == [None, 0, 1, 2, 3, 2, 2, 5, 4, 8, 9]
+    assert [link.after for link in links] == [None, 0, 1, 2, 3, 2, 2, 6, 4, 8, 9]
     assert (links[4].lag_s, links[0].recovered_at_s, links[10].evidence["still_out"]) == (10, FLOOD, [3, 4, 5, 6, 7, 8, 9])
     assert {link.recovered_at_s for link in links[2:]} == {None}
 
@@ -101,7 +101,7 @@ HARMLESS = {
     "a configuration that follows in seconds": lambda s: aging(s, "lb_config_age_s", "balancer", (100, 109)),
     "a fifth of the backends lost": lambda s: s.during("lb_backends_live", "balancer", (100, 160), 40, 50),
     "one failed deploy": lambda s: no_deploys(s, (100, 104)),
-    "deploys that were not tried": lambda s: no_deploys(s, (100, 140), "this lab has no credentials for Vault"),
+    "deploys that were not tried": lambda s: no_deploys(s, (100, 120), "this lab has no credentials for Vault"),
     "a remedy alone": lambda s: s.add(FLOOD, "fault", fault="redeploy-agents", target="agents", change="open"),
 }
 
@@ -130,7 +130,7 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
         (4, lambda s: s.drop("pods_running").add(100, "pod", pod="app-00", **EVICTING), (100, None), "50 ran in the steady state"),
         (5, lambda s: s.members(range(10), 100.5, "alive", 1), (106, 128), "0 members failed or left"),
         (5, lambda s: s.during("members_failed", "pool", (100, 110), 9, 0), (100, 100), "in a pool of 53"),
-        (6, lambda s: reads(s, (100, 104), None), (90.251, 122.5), "took 10,000 ms or longer; the steady p99 was 2 ms"),
+        (6, lambda s: reads(s, (100, 104), None), (90.251, 122.5), "the p99 rose from 2\u00a0ms to >10\u00a0s; it passed the threshold"),
         (6, lambda s: reads(s, (100, 106), None, reason="500 No cluster leader"), (100, 122), "through the agents within 20 s failed"),
         (6, lambda s: reads(s, (280, END), None, reason="500 No cluster leader"), (280, None), "within 20 s failed"),
         (7, lambda s: vault(s, (100, 140), None), (101, 141), "no instance was active for up to 40 s"),

@@ -59,7 +59,11 @@ def test_recovery_needs_the_full_load_for_the_stable_time(ended_s, status, after
 
 @pytest.mark.parametrize(
     ("until_s", "lasted", "ending"),
-    [(200, False, "recovered after 90 s."), (END - 10, None, "may have recovered."), (END + 1, None, "had not recovered by the end.")],
+    [
+        (200, False, "recovered 105\u00a0s after Kafka's return."),
+        (END - 10, None, "may have recovered."),
+        (END + 1, None, "had not recovered by the end."),
+    ],
 )
 def test_a_run_without_actions_needs_the_same_evidence_for_a_recovery(until_s, lasted, ending):
     history, verdict = histories.contained().during("pods_terminating", "lab", (124, until_s), 10, 0).judged()
@@ -70,7 +74,7 @@ def test_a_run_without_actions_needs_the_same_evidence_for_a_recovery(until_s, l
 def test_a_failure_without_a_fault_is_no_recovery():
     history, verdict = histories.baseline().add(100, "node", node=histories.APP_NODES[0], ready="Unknown").judged()
     assert (verdict.link(10).status, verdict.metastable.verdict) == ("unknown", None)
-    assert summarize_run(history, verdict).endswith("the system had not recovered by the end.")
+    assert "the system had not recovered by the end." in summarize_run(history, verdict)
 
 
 def test_a_run_that_was_stopped_early_says_nothing_about_a_recovery():
@@ -78,6 +82,22 @@ def test_a_run_that_was_stopped_early_says_nothing_about_a_recovery():
     assert ">did not recover<" in render_report(*histories.cascade().judged())
     assert ">did not recover<" not in render_report(*stopped.judged())
     assert "recover" not in summarize_run(*stopped.judged())
+
+
+def test_the_runner_learns_the_time_at_which_the_verdict_decides_link_10():
+    history, verdict = histories.cascade().judged()
+    decided_at_s = judge_so_far(history, [], judge_recovery=False).metastable_decided_at_s
+    assert decided_at_s == verdict.metastable.judged_at_s
+    for end_s, fired in ((decided_at_s - 2, []), (decided_at_s + 2, [(10, decided_at_s)])):
+        so_far = judge_so_far(History([event for event in history.events if event.at_s <= end_s]), [10], judge_recovery=False)
+        assert (so_far.fired, so_far.metastable_decided_at_s) == (fired, decided_at_s)
+
+
+def test_the_runner_does_not_wait_for_link_10_where_waiting_cannot_decide_it():
+    calm, cascade = histories.baseline().judged()[0], histories.cascade().judged()[0]
+    unprobed = History([event for event in cascade.events if event.get("series") != "kafka_answer_ms"])
+    for history in (calm, unprobed):
+        assert judge_so_far(history, [], judge_recovery=False).metastable_decided_at_s == history.phase_span_s("steady")[1]
 
 
 def test_a_relapse_moves_the_recovery():

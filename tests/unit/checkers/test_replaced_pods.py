@@ -83,7 +83,7 @@ def test_slow_reads_count_while_all_pods_end_if_the_servers_are_slow_too():
     assert "through the agents" in story.link(6).reason
 
 
-@pytest.mark.parametrize(("latency_ms", "words"), [(4000, "at the servers within 20 s took 4,000 ms"), (None, "at the servers within")])
+@pytest.mark.parametrize(("latency_ms", "words"), [(4000, "threshold of 250\u00a0ms at the servers"), (None, "at the servers within")])
 def test_the_servers_fire_the_link_when_no_pod_is_left_to_ask(latency_ms, words):
     story = agent_reads(platform(), (100, END), None, reason=RESET)
     story.series("consul_read_ms", "servers", between(150, 200, constant(latency_ms), constant(2)), reason="500 No cluster leader")

@@ -1,4 +1,4 @@
-"""Tests the probe of the machine's idle CPU."""
+"""Tests the probes of the machine's idle CPU and speed."""
 
 import os
 
@@ -6,7 +6,7 @@ import pytest
 from probe_fakes import answers, sampled
 
 from lab.agent import machine
-from lab.probes.nodes import idle_cpu_probe
+from lab.probes.nodes import idle_cpu_probe, speed_probe
 from lab.probes.polling import FIRST_READING
 from tests.support.fakes import silent
 
@@ -16,6 +16,12 @@ def test_the_idle_share_is_measured_for_the_machine_and_the_pinned_cores_only():
     probe = idle_cpu_probe(answers(first, silent, later), {1})
     assert [list(sampled(probe).values()) for _ in range(2)] == [[FIRST_READING] * 2, ["timed out"] * 2]
     assert sampled(probe) == {"host_idle_ratio host": 0.25, "host_idle_ratio cpu1": 0}
+
+
+def test_the_speed_is_the_cpu_time_of_fixed_work():
+    probe = speed_probe(answers(0.0025, silent))
+    assert [sampled(probe) for _ in range(2)] == [{"host_work_ms host": 2.5}, {"host_work_ms host": "timed out"}]
+    assert 0 < machine.fixed_work_cpu_s() < 0.5
 
 
 def test_the_cores_of_this_machine_add_up_to_its_counters():

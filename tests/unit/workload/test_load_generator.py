@@ -36,7 +36,7 @@ class Handler(BaseHTTPRequestHandler):
             self.server.queries.append(index)
             self.server.services[index, urlsplit(self.path).path.rpartition("/")[2]] += 1
         if index is None or index in self.server.later:
-            self.send_response(500 if self.server.later.get(index) == "error" else 200)
+            self.send_response({"error": 500, "rejected": 429}.get(self.server.later.get(index), 200))
             self.server.clients.add(index and self.client_address)
             self.send_header("X-Consul-Index", self.server.later.get(index))
             is_chunked = index == "7"  # Consul sends long answers in chunks.
@@ -180,10 +180,24 @@ def test_a_query_that_consul_fails_starts_again_on_the_same_connection(server, s
     assert len(server.clients - {None}) == 2, "one reads the first index, and one is the watcher's"
 
 
+def test_a_rejected_query_gives_up_its_connection_and_is_logged_once(server, start, tmp_path):
+    server.later = {"0": "rejected"}
+    start(watches=1)
+    eventually(lambda: len(server.clients - {None}) >= 3)
+    assert (tmp_path / "locust.log").read_text().count("429") == 1
+
+
 def with_open_files(monkeypatch, option):
     command = locust.watchers_argv
     limited = ["sh", "-c", f'ulimit {option} 16 && exec "$@"', "sh"]
     monkeypatch.setattr(locust, "watchers_argv", lambda *arguments: [*limited, *command(*arguments)])
+
+
+def test_the_blocking_queries_are_opened_slowly_at_first(server, start):
+    server.later, begin_s = {"0": "7"}, time.monotonic()
+    start(watches=200)
+    eventually(lambda: server.queries.count("7") == 200)
+    assert time.monotonic() - begin_s > 199 * 0.008
 
 
 def test_watchers_raise_a_low_open_file_limit(server, start, monkeypatch):

@@ -1,0 +1,96 @@
+"""Finds the periods in which the lab did not see a series. Without this check, a probe or a watch that was lost would look like calm."""
+
+from collections.abc import Sequence
+from itertools import groupby, pairwise
+from operator import attrgetter
+from statistics import median
+
+from lab.checkers.result import Link, LinkResult
+from lab.checkers.run_times import RunTimes, has_kafka
+from lab.checkers.series import MISSING_SHARE_MAX, by_target, peak_value, present_values, samples_between, steady_samples
+from lab.core.reasons import ReasonCode
+from lab.core.series import KAFKA_SERIES, TIMED_OUT_MS
+from lab.history.history import History, Sample
+
+UNSEEN_S_MAX = 30.0
+"""A longer gap in a series can hide a whole event, such as a node that is lost and returns."""
+GAP_INTERVALS_MIN = 3
+"""A pause counts as a gap once it exceeds this many of the series' usual intervals, in addition to the time-out of its probe."""
+INTERVAL_S_MIN = 2.0
+"""No series counts as more frequent than this, so that a short stall of a busy machine is no gap."""
+REQUEST_SERIES = frozenset({*TIMED_OUT_MS, "vault_health_code", "kafka_end_offset", "shipped_lines_per_s"})
+"""In these series, a sample without a value shows that a service did not answer. In all others it shows nothing."""
+KUBERNETES_SERIES = frozenset({"lease_gap_s", "nodes_not_ready", "pods_running", "pods_pending", "pods_terminating", "evictions_total"})
+"""These series come from watches, which keep their last state if the API server hangs."""
+UNSEEN_AT_END = "unseen_at_end"
+"""The evidence of a link has this key if the link was not measured at the end of the run."""
+
+
+def require_sight(link: Link, result: LinkResult, history: History, times: RunTimes) -> LinkResult:
+    """Make a quiet link unknown if one of its sources has gaps, and deny the recovery of a link that was not measured at the end."""
+    sources = [name for name in link.sources if has_kafka(history) or name not in KAFKA_SERIES]
+    sources = [name for name in sources if name == link.sources[0] or any(point.asked for point in history.samples(name))]
+    changes: dict[str, object] = {}
+    if result.status == "quiet":
+        gaps = (describe_gaps(history, times, name, (times.steady_end_s, times.end_s)) for name in sources)
+        if why := next(filter(None, gaps), None):
+            changes = {"status": "unknown", "reason": why}
+    if sources and (why := describe_gaps_at_end(history, times, sources[0])):
+        changes |= {"recovered_at_s": None, "evidence": {**result.evidence, UNSEEN_AT_END: why}}
+    return result.model_copy(update=changes) if changes else result
+
+
+def describe_gaps_at_end(history: History, times: RunTimes, series: str) -> str | None:
+    """Apply `describe_gaps` to the last `UNSEEN_S_MAX` of the run."""
+    return describe_gaps(history, times, series, (max(times.steady_end_s, times.end_s - UNSEEN_S_MAX), times.end_s))
+
+
+def describe_gaps(
+    history: History, times: RunTimes, series: str, period_s: tuple[float, float], samples: Sequence[Sample] | None = None
+) -> str | None:
+    """Return a sentence if a series was not seen for `UNSEEN_S_MAX` in a row within the period, or for most of it.
+
+    Absent samples count like those without a value. `samples` are those of a series that is not in the history.
+    """
+    begin_s, end_s = period_s
+    seen = _seen_samples(history, series, history.samples(series) if samples is None else samples)
+    pause_s_max = GAP_INTERVALS_MIN * _interval_s(steady_samples(seen, times)) + TIMED_OUT_MS.get(series, 0) / 1000
+    moments_s = [times.begin_s, *(point.at_s for point in samples_between(seen, times.begin_s, times.end_s)), times.end_s]
+    gaps = [(max(last_s, begin_s), min(next_s, end_s)) for last_s, next_s in pairwise(moments_s) if next_s - last_s > pause_s_max]
+    if not (gaps := [(from_s, to_s) for from_s, to_s in gaps if from_s < to_s]):
+        return None
+    lengths_s = [to_s - from_s for from_s, to_s in gaps]
+    if max(lengths_s) <= UNSEEN_S_MAX and sum(lengths_s) <= MISSING_SHARE_MAX * (end_s - begin_s):
+        return None
+    return f"{series} was not measured for {sum(lengths_s):.0f} of {end_s - begin_s:.0f} s, first at {gaps[0][0] - history.origin_s:.0f} s"
+
+
+def unknown_reasons(history: History, times: RunTimes) -> list[str]:
+    """Return a sentence if the API server hung. The old leases then fire link 2, although they say nothing about the nodes."""
+    if not (periods := [period for period in _stale_periods(history) if times.is_judged(period[1])]):
+        return []
+    since_s = periods[0][0] - history.origin_s
+    return [f"the lab lost sight of Kubernetes: from {since_s:.0f} s on it saw no node renew its lease, not even one without workload"]
+
+
+def _seen_samples(history: History, series: str, samples: Sequence[Sample]) -> list[Sample]:
+    if series in REQUEST_SERIES:
+        return [point for point in samples if point.asked and point.reason_code != ReasonCode.PROBE_FAILED]
+    stale = _stale_periods(history) if series in KUBERNETES_SERIES else []
+    return [point for point in samples if point.value is not None and not any(first < point.at_s <= last for first, last in stale)]
+
+
+def _stale_periods(history: History) -> list[tuple[float, float]]:
+    """Return the periods in which no lease at all was renewed for over `UNSEEN_S_MAX`. The simulator has only app nodes, and no watch."""
+    peaks_s = [peak_value(history.samples("lease_gap_s", node)) or 0 for node in history.targets("lease_gap_s")]
+    if history.header.get("world") == "simulated" or min(peaks_s, default=0) <= UNSEEN_S_MAX:
+        return []
+    ticks = groupby(history.samples("lease_gap_s"), key=attrgetter("at_s"))
+    newest = [(at_s, min(present_values(points), default=0)) for at_s, points in ticks]
+    stale = [list(row) for is_stale, row in groupby(newest, key=lambda tick: tick[1] > UNSEEN_S_MAX) if is_stale]
+    return [(row[0][0] - row[0][1], row[-1][0]) for row in stale]
+
+
+def _interval_s(steady: Sequence[Sample]) -> float:
+    pauses_s = [later.at_s - earlier.at_s for points in by_target(steady).values() for earlier, later in pairwise(points)]
+    return max(median(pauses_s), INTERVAL_S_MIN) if pauses_s else INTERVAL_S_MIN

@@ -1,0 +1,54 @@
+"""Tests that an expected link that stayed quiet gets a reason and a setting to change."""
+
+import pytest
+
+from lab.checkers.missed_links import explain_missed_links
+from lab.checkers.run_times import RunTimes
+from lab.experiments.load import load_experiment
+from tests.support.histories import STEADY, cascade, contained, with_link
+
+
+def reasons(story, expected, flood_s, quiet=(), **experiment):
+    """Return the reasons if these links were quiet, and the backlog was shipped after this time."""
+    history, verdict = story.asking(expected={"verdict": "deviated", "links": expected}, **experiment).judged()
+    times = RunTimes.from_history(history)
+    verdict = with_link(verdict, 1, recovered_at_s=times.release_s + flood_s)
+    for link in quiet:
+        verdict = with_link(verdict, link, status="quiet", reason="all was well")
+    return explain_missed_links(history, times, verdict.links)
+
+
+@pytest.mark.parametrize(("backlog_s", "flood_s", "wanted_s"), [(240, 36, 600), (600, 30, 1800)])
+def test_a_short_flood_is_named_once_with_settings_that_are_valid(backlog_s, flood_s, wanted_s):
+    first, second = reasons(contained(), [7, 8], flood_s, (7, 8), outage_s=60, workload={"backlog_s": backlog_s})
+    assert f"link 7 was expected to fire and did not: the flood lasted only {flood_s} s" in first
+    assert second.endswith("see link 7")
+    settings = [word.rstrip(",") for word in first.split() if "=" in word]
+    assert load_experiment("cascade", settings).workload.backlog_s == wanted_s
+
+
+def test_a_flood_that_was_long_enough_is_not_blamed():
+    [reason] = reasons(contained(), [7], 85, (7,))
+    assert reason.endswith("all was well; raise workload.watches, or lower shape.consul_cap_multiple")
+
+
+def test_a_short_synthetic_burst_names_its_rate():
+    assert reasons(contained(), [7], 20, (7,), workload={"flood_lines_per_s": 700})[0].endswith("raise workload.flood_lines_per_s")
+
+
+def test_a_later_link_refers_to_the_first_quiet_one():
+    first, second = reasons(contained(), [4, 7], 90, (4, 7))
+    assert ("kubernetes.evict_pods" in first, second.endswith("link 4 before it stayed quiet too")) == (True, True)
+
+
+def test_nodes_that_never_returned_need_a_longer_run():
+    assert "returned; raise recovery_s" in reasons(cascade(), [7], 90, (7,))[0]
+
+
+def test_kubelets_that_kept_their_cpu_come_before_a_short_flood():
+    story = (
+        contained()
+        .drop_kind("node")
+        .add(STEADY, "phase", phase="prepare", state="end", settings={"machine_check": {"system_cpu_share": 0.4}})
+    )
+    assert "kubelet and runtime keep 40%" in reasons(story, [3], 20, (3,))[0]
