@@ -8,6 +8,9 @@ from lab.adapters.local_processes import own_start_time_s
 from lab.agent.commands import Handlers
 from lab.agent.protocol import Transport, send
 
+NICENESS = -15
+"""A run has this priority, because its probes must be on time on a busy machine. They use little CPU."""
+
 
 @contextmanager
 def at_niceness(niceness: int, agent: Transport) -> Iterator[None]:

@@ -63,10 +63,10 @@ def run_experiment(
     from lab.backends.existing import runner as existing_runner  # noqa: PLC0415
     from lab.backends.existing.remote import deployed, without_unavailable_shippers  # noqa: PLC0415
     from lab.backends.kind import runner  # noqa: PLC0415
-    from lab.sizing.record import Sizing  # noqa: PLC0415
+    from lab.sizing.adaptation import Adaptation  # noqa: PLC0415
 
     if target is None:
-        return runner.run(experiment, out, command, console, sizing=Sizing.of_run(caps_of) if caps_of else None)
+        return runner.run(experiment, out, command, console, adaptation=Adaptation.of_run(caps_of) if caps_of else None)
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A bad folder fails before the installation.
     experiment = without_unavailable_shippers(experiment, console)
     with deployed(target, [experiment], console) as cluster:

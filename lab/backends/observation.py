@@ -42,6 +42,7 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube, 
         running_agents=running_agents,
         canary=cluster.canary(),
         endpoints=cluster.endpoints,
+        core_nodes=cluster.nodes_with_role("core"),
     )
 
 

@@ -25,10 +25,10 @@ _NEEDS_KIND = "it creates its own clusters"
 class Clusters(Strict):
     """Configures a run with several clusters. They replace the lab's cluster, and are removed after the run."""
 
-    count: Annotated[int, Traits(simulated=False, calibration=True, needs_kind=_NEEDS_KIND)] = Field(
+    count: Annotated[int, Traits(simulated=False, needs_kind=_NEEDS_KIND)] = Field(
         1, ge=1, le=4, description="clusters, each with a control plane and a gossip pool; Kafka runs in the first; 1 for the usual cluster"
     )
-    app_nodes: Annotated[int, Traits(simulated=False, calibration=True, needs_kind=_NEEDS_KIND)] = Field(
+    app_nodes: Annotated[int, Traits(simulated=False, needs_kind=_NEEDS_KIND)] = Field(
         6, ge=2, le=24, description="app nodes of all clusters together, if there are several"
     )
     split: Annotated[bool, Traits(simulated=False, needs_kind=_NEEDS_KIND)] = Field(

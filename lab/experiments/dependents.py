@@ -15,7 +15,7 @@ PHASE_LENGTH_FIELDS = ("outage_s", "flood_s", "recovery_s")
 BACKLOG = ("workload", "backlog_s")
 _DEFAULT_HEAL_AT_S = Action.model_fields["heal_at_s"].default
 _DEPENDENT_TIME_FIELDS: tuple[tuple[str, str, float | None], ...] = (
-    ("faults", "heal_at_s", _DEFAULT_HEAL_AT_S),
+    ("faults", "heal_at_s", None),
     ("remedies", "inject_at_s", None),
     ("remedies", "heal_at_s", _DEFAULT_HEAL_AT_S),
     ("limits", "from_s", None),

@@ -15,7 +15,7 @@ from lab.core.errors import Refused
 from lab.core.paths import project
 from lab.experiments.experiment import NAME_PATTERN, Experiment
 from lab.experiments.fields import Location
-from lab.experiments.load import SCHEMA_PATH, apply_overrides, read_source, validate_experiment
+from lab.experiments.load import SCHEMA_PATH, ExperimentSource, apply_overrides, read_source, validate_experiment
 from lab.experiments.yaml_source import scalars_as_text_parser
 
 SCHEMA_COMMENT = "# yaml-language-server: $schema="
@@ -23,19 +23,19 @@ SCHEMA_COMMENT = "# yaml-language-server: $schema="
 YAML_LINE_WIDTH = 120
 
 
-def copy_with_overrides(target: Path, base: str, overrides: Sequence[str]) -> str:
+def copy_with_overrides(target: Path, base: str | ExperimentSource, overrides: Sequence[str]) -> str:
     """Return the text of a new experiment at `target`: a copy of `base` with the new name and the overrides. A changed line loses its
     comment, which explains the old value.
 
     Args:
         target: path of the new file; the experiment is named after it (`experiment_name_for`).
-        base: name or path of an existing experiment.
+        base: an existing experiment, or its name or path.
         overrides: `a.b=value`, as for a run.
 
     Raises:
         Refused: `base` does not exist, or the result is not a valid experiment.
     """
-    source = read_source(base)
+    source = read_source(base) if isinstance(base, str) else base
     tree = source.parse_tree()
     tree["name"] = experiment_name_for(target)
     changed = apply_overrides(tree, overrides)

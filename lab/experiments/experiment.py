@@ -1,7 +1,7 @@
 """Defines the data model of an experiment, which is loaded from YAML, validated before anything starts, and stored with the run."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Annotated, Literal
 
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, model_validator
@@ -9,10 +9,19 @@ from pydantic_core import PydanticCustomError
 
 from lab.core.durations import Duration, Seconds
 from lab.core.nodes import CAP_PERIOD_S
-from lab.core.series import KAFKA_SERIES, LOG_FILE_SERIES, RUNTIME_SERIES, SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
+from lab.core.series import (
+    KAFKA_SERIES,
+    LOG_FILE_SERIES,
+    RUNTIME_SERIES,
+    SHIPPER_SERIES,
+    SHIPPER_TOTALS_HELP,
+    THROTTLE_SERIES,
+    split_statistic,
+)
 from lab.core.strict import Strict
 from lab.experiments.clusters import STRESSED_NODES_MAX, SUPPORTED_FAULTS, UNSUPPORTED_FIELDS, Clusters
 from lab.experiments.consul import Consul
+from lab.experiments.kafka import Kafka
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
 from lab.experiments.neighbour import ExpectedState, Neighbour
@@ -34,6 +43,7 @@ WATCHES_MAX = 10_000
 BACKLOG_S_MAX = 6 * 3600
 """The load of `cascade` writes 4 GB in these six hours."""
 NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
+LINKS_THAT_NEED_CONSUL = frozenset(range(5, 10))
 _ACTS_ON_KIND = Traits(simulated=False, needs_kind="actions change the nodes and the control plane")
 
 
@@ -155,8 +165,8 @@ class Shape(Strict):
     )
     adapt: Annotated[bool, SIMULATED] = Field(
         default=True,
-        description="on a machine that is too slow or too fast for pinned nodes, let the lab lower the pods, and change those values of "
-        "the shape that equal cascade's; values from --set always stay",
+        description="with pinned nodes, calibrate this machine once, and let the lab lower the pods and change those values of "
+        "the shape and the time-lapse that equal cascade's; values from --set always stay",
     )
     cap_multiple: Annotated[float, SIMULATED] = Field(
         2.5,
@@ -191,7 +201,7 @@ class Shape(Strict):
             "interval at which a kubelet collects its containers' statistics; a shorter one gives it the periodic work of more pods"
         ),
     )
-    runtime: Annotated[Runtime, Traits(simulated=False, needs_kind="it replaces the nodes")] = Field(
+    runtime: Annotated[Runtime, Traits(simulated=False, calibration=True, needs_kind="it replaces the nodes")] = Field(
         DEFAULT_RUNTIME,
         description="container runtime of the app nodes: containerd, or dockerd (one Docker daemon per node, as in the incident; "
         "its node image is built on first use, and the cluster is recreated)",
@@ -230,6 +240,7 @@ class _ValueOrigin:
     """Records where the values of an experiment came from. Experiments with equal values are equal whatever their origin."""
 
     user_set: frozenset[str] = field(default=frozenset(), compare=False)
+    notices: tuple[str, ...] = field(default=(), compare=False)
 
 
 class Experiment(Strict):
@@ -242,7 +253,8 @@ class Experiment(Strict):
     hypothesis: Annotated[str, SIMULATED]
     hypothesis_links: Annotated[list[Link], SIMULATED] = Field(
         default_factory=list,
-        description="links that must not fire by the hypothesis; the verdict depends only on these; empty for all links",
+        description="links that must not fire by the hypothesis; the verdict depends only on these; empty means all links, "
+        "but if expected.verdict is held, the links that the injected faults fire directly are left out",
     )
     seed: Annotated[int, SIMULATED] = Field(20190115, ge=0, description="seed of every random choice; the same seed makes the same choices")
     steady_s: Annotated[Duration, SIMULATED] = Field(
@@ -260,7 +272,8 @@ class Experiment(Strict):
         30, ge=1, le=3600, description="the platform has recovered once it has been steady at full load for this long"
     )
     stop_early: Annotated[bool, NOT_SIMULATED] = Field(
-        default=False, description="end the recovery phase once the expected links have fired; link 10 may then be unknown; not simulated"
+        default=False,
+        description="end the recovery phase once link 10 is decided and the last expected link fired a minute ago; not simulated",
     )
     hold: Annotated[bool, _ACTS_ON_KIND] = Field(
         default=False, description="allow `lab act`, and stay in the recovery phase until `lab act end`, for at most an hour"
@@ -278,6 +291,7 @@ class Experiment(Strict):
         description="simulator only: number of workload pods, with nodes and traffic in proportion; null for workload.pods",
     )
     kubernetes: Kubernetes = Kubernetes()
+    kafka: Kafka = Field(Kafka(), exclude_if=lambda kafka: not kafka.quota)
     consul: Consul = Consul()
     vault: Vault = Vault()
     neighbour: Neighbour = Neighbour()
@@ -297,6 +311,18 @@ class Experiment(Strict):
     )
     expected: Expected
     _origin: _ValueOrigin = PrivateAttr(_ValueOrigin())
+
+    @model_validator(mode="after")
+    def _end_faults_with_outage(self) -> "Experiment":
+        for number, spec in enumerate(self.faults):
+            if spec.ends_with_outage:
+                if spec.inject_at_s >= self.outage_s:
+                    raise ValueError(
+                        f"faults.{number}.inject_at_s ({spec.inject_at_s:g}) must be before outage_s ({self.outage_s:g}), "
+                        "which ends the fault; set outage_s to the length of the outage"
+                    )
+                self.faults[number] = spec.model_copy(update={"heal_at_s": float(self.outage_s)})
+        return self
 
     @model_validator(mode="after")
     def _check_consistency(self) -> "Experiment":
@@ -372,6 +398,8 @@ class Experiment(Strict):
             raise ValueError(f"workload.flood_lines_per_s ({self.workload.flood_lines_per_s:g}) must be 0 without workload.logging")
         if self.workload.deployment.path:
             raise ValueError("workload.deployment needs workload.logging")
+        if self.kafka.quota:
+            raise ValueError("kafka.quota needs workload.logging, because Kafka does not run without it")
         if [shipper.name for shipper in self.workload.shippers] != [DEFAULT_SHIPPER]:
             raise ValueError(f"workload.shipper ({self.workload.shipper}) needs workload.logging")
         for number, spec in enumerate(self.faults):
@@ -386,7 +414,7 @@ class Experiment(Strict):
             "workload.agents_per_pod": workload.agents_per_pod > 1,
             "neighbour.pods": self.neighbour.pods,
             "remedies": self.remedies,
-            "hypothesis_links": set(self.hypothesis_links) & set(range(5, 10)),
+            "hypothesis_links": set(self.hypothesis_links) & LINKS_THAT_NEED_CONSUL,
             **{f"faults.{number}.fault": spec.target == "agents" for number, spec in enumerate(self.faults)},
         }
         for path in (path for path, needed in needs_consul.items() if needed and not workload.consul_and_vault):
@@ -482,6 +510,7 @@ class Experiment(Strict):
         reads_stdout = any(one.per_node for one in self.workload.shippers)
         needs = (
             ({*KAFKA_SERIES, *SHIPPER_SERIES, *SHIPPER_TOTALS_HELP}, self.workload.logging, "workload.logging"),
+            ({THROTTLE_SERIES}, self.kafka.quota, "kafka.quota"),
             (RUNTIME_SERIES, runtime != DEFAULT_RUNTIME or reads_stdout, "shape.runtime dockerd, or a shipper that reads stdout"),
             (
                 LOG_FILE_SERIES,
@@ -506,7 +535,18 @@ class Experiment(Strict):
     def with_user_set(self, paths: Iterable[str]) -> "Experiment":
         """Return a copy in which `user_set` has these paths."""
         copy = self.model_copy()
-        copy._origin = _ValueOrigin(frozenset(paths))
+        copy._origin = replace(self._origin, user_set=frozenset(paths))
+        return copy
+
+    @property
+    def notices(self) -> tuple[str, ...]:
+        """Return a sentence for each side effect of the overrides that the user may not expect."""
+        return self._origin.notices
+
+    def with_notice(self, notice: str) -> "Experiment":
+        """Return a copy with one more of `notices`."""
+        copy = self.model_copy()
+        copy._origin = replace(self._origin, notices=(*self.notices, notice))
         return copy
 
     @property

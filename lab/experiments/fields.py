@@ -116,7 +116,7 @@ def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> It
 
 def _describe_field(path: str, name: str, owner: Schema) -> FieldDoc:
     part = resolve_ref(owner["properties"][name])
-    default = "" if name in owner.get("required", ()) else _as_yaml(part.get("default", []))
+    default = "" if name in owner.get("required", ()) else part.get("x-default-from") or _as_yaml(part.get("default", []))
     choices = [_as_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
     return FieldDoc(path, describe_allowed(part), default, tuple(choices), part.get("description", ""))
 

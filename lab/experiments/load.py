@@ -23,7 +23,9 @@ from lab.experiments.dependents import BACKLOG, dependent_changes, ends_time_lap
 from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain_errors
 from lab.experiments.fields import Location, allowed_values_at, is_text_field
+from lab.experiments.hypothesis import with_default_hypothesis
 from lab.experiments.links import LINK_MODULES
+from lab.experiments.time_lapse import real_time_notice
 from lab.experiments.yaml_source import (
     FILE_BYTES_MAX,
     PARSER_ERRORS,
@@ -82,8 +84,10 @@ def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = (
     """
     written = read_source(source) if isinstance(source, str) else source
     tree = written.parse_tree()
-    changed = apply_overrides(tree, overrides)
+    changed, dropped_backlog_s = _apply_overrides(tree, overrides)
     experiment = validate_experiment(tree, changed, written.name)
+    if dropped_backlog_s:
+        experiment = experiment.with_notice(real_time_notice(dropped_backlog_s, experiment.faults))
     values = dict(_leaf_values(experiment.model_dump()))
     user_set = {path for path in values if any(path[: len(keys)] == keys[: len(path)] for keys in changed)}
     return experiment.with_user_set(".".join(map(str, path)) for path in user_set)
@@ -122,7 +126,7 @@ def validate_experiment(tree: CommentedMap, changed: Mapping[Location, str], nam
         overridden = [keys[1:] for keys in changed if keys[0] == "workload"]
         locate_shipper_files(values["workload"], expand_user(name).parent, overridden)
     try:
-        return Experiment.model_validate(values, context={"links": LINK_MODULES})
+        return with_default_hypothesis(Experiment.model_validate(values, context={"links": LINK_MODULES}))
     except ValidationError as error:
         wrong = explain_errors(error, written, tree, changed)
         raise Refused(
@@ -195,6 +199,11 @@ def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> dict[Locati
     Raises:
         Refused: it is not FIELD=VALUE, or there is no such field.
     """
+    return _apply_overrides(tree, overrides)[0]
+
+
+def _apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> tuple[dict[Location, str], float]:
+    """Also return the `workload.backlog_s` that the overrides have turned off without naming it, or 0."""
     changed: dict[Location, str] = {}
     named: set[Location] = set()
     first = before = coerce_to_field_types(to_plain_data(tree))
@@ -207,13 +216,15 @@ def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> dict[Locati
         named.add(keys)
         changed[keys] = override
         before = coerce_to_field_types(to_plain_data(tree))
-    if ends_time_lapse(first, before, named):
-        tree["workload"]["backlog_s"] = "0"
-        changed[BACKLOG] = overrides[-1]
-        if ("outage_s",) not in named and (outage_s := outage_needed_s(before)):
-            tree["outage_s"] = f"{outage_s:.12g}"
-            changed["outage_s",] = overrides[-1]
-    return changed
+    if not ends_time_lapse(first, before, named):
+        return changed, 0
+    tree["workload"]["backlog_s"] = "0"
+    changed[BACKLOG] = overrides[-1]
+    if ("outage_s",) not in named and (outage_s := outage_needed_s(before)):
+        tree["outage_s"] = f"{outage_s:.12g}"
+        changed["outage_s",] = overrides[-1]
+    backlog_s = before["workload"]["backlog_s"]
+    return changed, backlog_s if isinstance(backlog_s, int | float) else 0
 
 
 def parse_location(field: str) -> Location:

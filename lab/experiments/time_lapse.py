@@ -9,6 +9,8 @@ from lab.faults.partition_broker import PartitionBroker
 from lab.faults.pause_broker import PauseBroker
 from lab.faults.stop_broker import StopBroker
 
+FLOOD_S = 90.0
+"""The calibration chooses the backlog so that shipping it takes this long. With 40 % of it, runs miss the links 7 to 9."""
 REST_S = 18.0
 """The writing ends this long before Kafka returns, so that shippers with a disk queue finish reading and the nodes come to rest."""
 SPEED_UP_MAX = 20.0
@@ -86,3 +88,13 @@ def check_backlog(backlog_s: float, faults: Sequence[Fault]) -> None:
             f"{field} does not fit Kafka's pause of {pause_s:g} s: the pods need {needed_s} s to write it and to come to rest; "
             f"add --set outage_s={outage.inject_at_s + needed_s:g}"
         )
+
+
+def real_time_notice(backlog_s: float, faults: Sequence[Fault]) -> str:
+    """Say that a change of the outage has turned the time-lapse of `backlog_s` off, and how to keep it if it fits these faults."""
+    notice = f"note: changing Kafka's outage turns the time-lapse off, so the pods do not write a backlog of {backlog_s:g} s"
+    try:
+        check_backlog(backlog_s, faults)
+    except ValueError:
+        return notice
+    return f"{notice}; to keep it, add --set workload.backlog_s={backlog_s:g}"

@@ -1,10 +1,12 @@
 """Defines the traits that each field of an experiment declares: whether it is simulated, affects the calibration, or needs kind."""
 
+import functools
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
 from pydantic import BaseModel
+from pydantic.fields import FieldInfo
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -13,8 +15,8 @@ class Traits:
 
     Args:
         simulated: the simulator accepts any value. If False, it accepts only the default.
-        calibration: the steady CPU use of a node depends on the value, so each value has its own corrections for a machine
-            (`lab.sizing.corrections`).
+        calibration: the steady CPU use of a node depends on the value, so the calibration measures each value once
+            (`lab.sizing.calibration`).
         needs_kind: the reason why an existing cluster accepts only the default, or None if it accepts any value.
     """
 
@@ -51,7 +53,13 @@ def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
             continue
         if traits is None:
             raise TypeError(f"the field {prefix}{name} has no Traits annotation")
-        yield Setting(prefix + name, value, value == field.get_default(call_default_factory=True), traits)
+        yield Setting(prefix + name, value, value == _default_of(field), traits)
+
+
+@functools.cache
+def _default_of(field: FieldInfo) -> object:
+    """Look a default up only once, because Pydantic inspects its factory each time."""
+    return field.get_default(call_default_factory=True)
 
 
 def calibration_key(model: BaseModel) -> str:

@@ -29,13 +29,18 @@ class Action(Strict, ABC):
     """This clause says why the action is refused on an existing cluster. It is empty if the action works there."""
 
     inject_at_s: Seconds = 0
-    heal_at_s: Seconds = Field(45, description="must be after inject_at_s, and for a fault within the outage phase")
+    heal_at_s: Seconds = Field(45, description="must be after inject_at_s")
 
     @model_validator(mode="after")
     def _require_heal_after_inject(self) -> "Action":
-        if self.heal_at_s <= self.inject_at_s:
+        if self.heal_at_s <= self.inject_at_s and not self.ends_with_outage:
             raise ValueError(f"heal_at_s ({self.heal_at_s:g}) must be greater than inject_at_s ({self.inject_at_s:g})")
         return self
+
+    @property
+    def ends_with_outage(self) -> bool:
+        """Return whether the experiment has yet to set `heal_at_s` to the end of its outage phase."""
+        return False
 
     @property
     @abstractmethod
@@ -78,7 +83,19 @@ class Fault(Action):
     `heal` may only send commands through `cluster.nodes`, and must not use their replies: the agent stores them before the injection.
     """
 
+    own_links: ClassVar[tuple[int, ...]] = ()
+    """These links only show the fault itself, so a hypothesis that names no links leaves them out."""
+
+    heal_at_s: Seconds = Field(
+        default_factory=lambda: 45,  # An experiment replaces this value, and a factory keeps it out of the schema.
+        description="must be after inject_at_s, and within the outage phase",
+        json_schema_extra={"x-default-from": "outage_s"},
+    )
     fault: str
+
+    @property
+    def ends_with_outage(self) -> bool:
+        return "heal_at_s" not in self.model_fields_set
 
     @property
     def name(self) -> str:

@@ -18,6 +18,7 @@ class FlapBroker(Fault):
 
     fault: Literal["flap-broker"]
     target = "broker"
+    own_links = (0, 1)
     title = "Kafka flapping"
     away_s: Period = Field(15, description="seconds frozen; the default is longer than the 5 s of silence that count as an outage")
     back_s: Period = Field(

@@ -16,6 +16,7 @@ class KillAgents(Fault):
 
     fault: Literal["kill-agents"]
     target = "agents"
+    own_links = (5,)
     title = "Agents killed"
     agents_lost = "Consul agents were killed"
     share: float = Field(0.5, gt=0, le=1, description="share of each app node's agents to kill each time")

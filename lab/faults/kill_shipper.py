@@ -14,6 +14,7 @@ class KillShipper(Fault):
 
     fault: Literal["kill-shipper"]
     target = "shippers"
+    own_links = (1,)
     title = "Shippers killed"
 
     @property

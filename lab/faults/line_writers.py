@@ -10,10 +10,7 @@ from lab.faults.fault import Fault
 
 WRITER_NAME = "line-writer"
 WRITER_LABEL = "cascade-lab/role"
-"""The pods and their ConfigMap have this label, with `WRITER_NAME` as its value.
-
-The key has no dot. OpenSearch reads a dot as nesting, and rejects `app.kubernetes.io/name` once any pod with the label `app` is indexed.
-"""
+"""The pods and their ConfigMap have this label, with `WRITER_NAME` as its value. The key has no dot, which OpenSearch reads as nesting."""
 ORDERS_FOLDER = "/run/lab-line-writers"
 """Each app node has this folder, with a file for each pod that tells it what to write."""
 KUBECTL_TIMEOUT_S = 25.0

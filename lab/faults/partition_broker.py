@@ -25,6 +25,7 @@ class PartitionBroker(Fault):
 
     fault: Literal["partition-broker"]
     target = "broker"
+    own_links = (0, 1)
     title = "Kafka cut off"
     only_on_kind = "it changes the firewall of a node"
     loss_ratio: float = Field(1.0, gt=0, le=1, description="share of the packets to drop; 1 for all")

@@ -21,6 +21,7 @@ class PauseAgents(Fault):
 
     fault: Literal["pause-agents"]
     target = "agents"
+    own_links = (5,)
     title = "Agents frozen"
     agents_lost = "Consul agents were frozen and resumed"
     share: float = Field(0.5, gt=0, le=1, description="share of each app node's agents to freeze at a time, chosen at random each time")

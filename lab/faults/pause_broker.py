@@ -17,6 +17,7 @@ class PauseBroker(Fault):
 
     fault: Literal["pause-broker"]
     target = "broker"
+    own_links = (0, 1)
     title = "Kafka away"
 
     @property

@@ -16,6 +16,7 @@ class StopBroker(Fault):
 
     fault: Literal["stop-broker"]
     target = "broker"
+    own_links = (0, 1)
     title = "Kafka stopped"
 
     @property

@@ -20,6 +20,7 @@ class StressNode(Fault):
 
     fault: Literal["stress-node"]
     target = "nodes"
+    own_links = (2,)
     title = "Nodes under CPU load"
     nodes: int = Field(1, ge=1, le=50, description="number of app nodes, the first ones by name")
     workers: int = Field(2, ge=1, le=64, description="busy processes per node; the default is more than any node's cap allows")

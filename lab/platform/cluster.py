@@ -22,6 +22,7 @@ from lab.core.progress import Progress
 from lab.experiments.experiment import Shape
 from lab.experiments.vault import Storage
 from lab.platform import overlays, vault
+from lab.platform.quota import KafkaQuota
 from lab.platform.redeploy import RollingRedeployment
 from lab.platform.weights import CPU_WEIGHTS, cpu_weights
 
@@ -117,6 +118,10 @@ class PlatformCluster(Cluster):
             return broker.answers(timeout_s)
         finally:
             broker.close()
+
+    def broker_quota(self) -> KafkaQuota:
+        """Return the object that controls Kafka's quota."""
+        return KafkaQuota(self.clock, self.endpoints.kafka, self.kube)
 
     def redeployment(self) -> RollingRedeployment:
         """Return the rolling redeployment of the cluster's Consul agents."""

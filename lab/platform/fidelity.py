@@ -34,7 +34,7 @@ _CONSUL_NOTES = {
 _COMMON_NOTES = (
     "Real programs: Kubernetes 1.34.3 in kind, {runtime}, Kafka 4.3.1, Consul {consul} ({which}), {shipper} shippers, Locust.",
     (
-        "Scaled down: 5 app nodes and some dozens of pods on one machine; Target had about 2,000 workloads in its largest "
+        "Scaled down: 5 app nodes and {pods} pods on one machine; Target had about 2,000 workloads in its largest "
         "development cluster and about 41,000 agents in one gossip pool."
     ),
     (
@@ -157,6 +157,7 @@ def notes_for_kind(experiment: Experiment) -> list[str]:
     runtime, pods_weight = runtime_for(experiment.shape.runtime, workload.shipper), experiment.shape.pods_weight
     values = {
         "consul": consul,
+        "pods": workload.pods,
         "which": _CONSUL_NOTES[consul],
         "shipper": "your own" if workload.deployment.path else workload.shipper,
         "vault": _VAULT_NOTES[storage],

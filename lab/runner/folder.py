@@ -76,14 +76,6 @@ def _unused_folder_path(folder: Path) -> Path:
     return folder if not folder.exists() else next(name for name in names if not name.exists())
 
 
-def set_aside(folder: Path) -> Path | None:
-    """Rename the folder of a run that is to be repeated, and return its new path. Return None if it cannot be renamed, such as `.`."""
-    try:
-        return folder.rename(_unused_folder_path(folder.with_name(f"aborted-{folder.name}")))
-    except (OSError, ValueError):
-        return None
-
-
 def require_free_space(path: Path) -> None:
     """Check that the disk is not nearly full.
 

@@ -11,10 +11,15 @@ from lab.core.polling import poll
 from lab.faults.operator_action import Targets
 from lab.faults.table import ACTIONS, OPERATOR_ACTIONS, SHIPPER_TEST_FAULTS
 
+SHIPPER_TEST_HEAL_TIMEOUT_S = 120.0
+"""The writers are gone only when their kubelets have ended them, which takes over 30 s beside the 30 shippers of a fix on 2 cores."""
 HEAL_TIMEOUT_S = 30.0
 """Resuming the broker takes milliseconds, but a starved Docker daemon needs seconds to answer."""
 
 POLL_INTERVAL_S = 0.2
+
+BROKER_QUOTA = "broker-quota"
+"""The ledger has Kafka's quota under this name (`lab.runner.quota`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +35,7 @@ def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -
 
     Only the run's own process has `targets`, with the clients that an action may have shed.
     """
-    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS}:
+    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, BROKER_QUOTA}:
         return f"unknown fault {entry.fault!r}"
     heal, is_active = _heal_and_check(entry, targets or Targets(cluster))
 
@@ -46,8 +51,9 @@ def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -
             return f"{type(error).__name__}: {error}"
         return None
 
-    problem = poll(cluster.clock, attempt, HEAL_TIMEOUT_S, POLL_INTERVAL_S)
-    return problem and f"{problem}, after {HEAL_TIMEOUT_S:g} s"
+    timeout_s = SHIPPER_TEST_HEAL_TIMEOUT_S if entry.fault in SHIPPER_TEST_FAULTS else HEAL_TIMEOUT_S
+    problem = poll(cluster.clock, attempt, timeout_s, POLL_INTERVAL_S)
+    return problem and f"{problem}, after {timeout_s:g} s"
 
 
 def _heal_and_check(entry: Entry, targets: Targets) -> tuple[Callable[[], None], Callable[[], bool]]:
@@ -55,6 +61,9 @@ def _heal_and_check(entry: Entry, targets: Targets) -> tuple[Callable[[], None],
 
     The record is not validated, because another version of the lab may have written it. Unknown fields are ignored.
     """
+    if entry.fault == BROKER_QUOTA:
+        quota = targets.cluster.broker_quota()
+        return quota.remove, lambda: quota.read() is not None
     if entry.fault in OPERATOR_ACTIONS:
         action, baseline = OPERATOR_ACTIONS[entry.fault].model_construct(**entry.record["settings"]), entry.record["baseline"]
         return partial(action.undo, targets, baseline), partial(action.is_active, targets, baseline)

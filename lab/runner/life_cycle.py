@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal
+from typing import Literal, TypeVar
 
 from lab.core.clock import Clock
 from lab.core.cluster import Cluster
@@ -22,6 +22,7 @@ from lab.runner.lock import RunLock, run_lock
 from lab.runner.watchdog_client import Watchdog
 
 Status = Literal["completed", "aborted", "interrupted"]
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +54,7 @@ class LifeCycle:
         self._watchdog = watchdog
         self._state = state
         self._interrupts = Interrupts()
+        self._exit: BaseException | None = None
         self.ledger = Ledger(state / FAULT_LEDGER_FILE.name)
 
     @contextmanager
@@ -101,16 +103,21 @@ class LifeCycle:
             run: injects the faults.
             heal: returns the faults that are not confirmed as healed.
             finish: cleans up, and returns any problems that do not fail the run.
+
+        Raises:
+            BaseException: one that ends the program or a test, such as `SystemExit`. It is raised again after the last event.
         """
         status, error = self._run_until_end(run)
         failure, problems = _as_lab_error(status, error), None
         with self._progress.step("Healing") as step:
-            failed = heal()
+            failed = self._call_to_the_end(heal)
             step.set_detail("not healed" if failed else "all faults healed")
         try:
-            problems = finish(status)
-        except LabError as unfinished:
-            failure = unfinished
+            problems = self._call_to_the_end(lambda: finish("interrupted" if self._exit else status))
+        except Exception as unfinished:  # noqa: BLE001  # The history must end after any error.
+            failure = unfinished if isinstance(unfinished, NotHealed) else _as_lab_error("aborted", unfinished)
+        if self._exit and not failure:
+            status, failure = "interrupted", _as_lab_error("interrupted", self._exit)
         failure = not_healed_error(failed) if failed else failure
         status = "aborted" if failure and status == "completed" else status
         reason = "; ".join([*([_describe_failure(failure)] if failure else []), *(problems or ())])
@@ -120,6 +127,9 @@ class LifeCycle:
         except (Aborted, OSError) as full:
             failure = failure or _as_lab_error("aborted", full)
         self._watchdog.end()
+        if self._exit:
+            self._exit.add_note(str(failure) if failed else f"All faults are healed, and the history is in {self.folder}.")
+            raise self._exit
         return RunOutcome(self.folder, status, reason, failure)
 
     def _run_until_end(self, run: Callable[[], None]) -> tuple[Status, BaseException | None]:
@@ -131,10 +141,21 @@ class LifeCycle:
             except Exception as error:  # noqa: BLE001  # The run heals after any error, and reports it afterwards.
                 ended = "aborted", error
             self._interrupts.stop_raising()
-        except Interrupted as interrupted:
-            ended = "interrupted", interrupted
+        except BaseException as interruption:  # noqa: BLE001  # `run_and_heal` raises it again, unless it is the lab's own.
+            ended = "interrupted", interruption
+            self._exit = None if isinstance(interruption, Interrupted) else interruption
         self._interrupts.stop_raising()
         return ended
+
+    def _call_to_the_end(self, clean_up: Callable[[], T]) -> T:
+        """Call an idempotent function, and once more if something like a test's time-out cuts it short."""
+        try:
+            return clean_up()
+        except Exception:
+            raise
+        except BaseException as interruption:  # noqa: BLE001  # `run_and_heal` raises it again.
+            self._exit = self._exit or interruption
+            return clean_up()
 
 
 def _as_lab_error(status: Status, error: BaseException | None) -> LabError | None:
@@ -144,7 +165,8 @@ def _as_lab_error(status: Status, error: BaseException | None) -> LabError | Non
     elif error is None or isinstance(error, LabError):
         return error
     elif status == "interrupted":
-        aborted = Aborted("finish the run", f"interrupted by {error}; all faults are healed", "run it again")
+        by = error if isinstance(error, Interrupted) else type(error).__name__
+        aborted = Aborted("finish the run", f"interrupted by {by}; all faults are healed", "run it again")
     else:
         aborted = Aborted("finish the run", f"{type(error).__name__}: {error}", "lab doctor; then run again")
     aborted.__cause__ = error

@@ -17,6 +17,7 @@ from select import select
 from lab.adapters.child_process import ChildProcess
 from lab.checkers import recovery
 from lab.checkers.judge import check_all_links, check_link
+from lab.checkers.links import metastable
 from lab.checkers.links.table import LINKS
 from lab.checkers.run_times import RunTimes
 from lab.core.clock import Clock
@@ -40,12 +41,14 @@ class Judgement:
         until_s: the time of that event.
         fired: the number and the time of each awaited link that has fired.
         recovered_at_s: the time since which the platform has been steady, or None if it has not recovered.
+        metastable_decided_at_s: the time until which the run must last to decide link 10, or None if that is not known yet.
     """
 
     last_seq: int
     until_s: float
     fired: list[tuple[int, float]]
     recovered_at_s: float | None
+    metastable_decided_at_s: float | None = None
 
 
 def judge_so_far(history: History, awaited: Collection[int], *, judge_recovery: bool) -> Judgement:
@@ -56,13 +59,16 @@ def judge_so_far(history: History, awaited: Collection[int], *, judge_recovery: 
     needs_all = any(LINKS[number].check is None for number in awaited)
     links = check_all_links(history, times) if needs_all else [check_link(LINKS[number], history, times) for number in awaited]
     fired = [(link.link, link.fired_at_s) for link in links if link.link in awaited and link.fired_at_s is not None]
-    if not judge_recovery:
-        return Judgement(last_seq, history.end_s, fired, None)
+    recovered_at_s = _recovered_at_s(history, times) if judge_recovery else None
+    return Judgement(last_seq, history.end_s, fired, recovered_at_s, metastable.decided_at_s(history, times))
+
+
+def _recovered_at_s(history: History, times: RunTimes) -> float | None:
     conditions, stable_s = recovery.platform_conditions(history, times), recovery.stable_time_s(history)
     if recovery.recovered_at_s(conditions, times.end_s, stable_s) is None:
-        return Judgement(last_seq, history.end_s, fired, None)
+        return None
     conditions = {**conditions, **recovery.link_conditions(check_all_links(history, times))}
-    return Judgement(last_seq, history.end_s, fired, recovery.recovered_at_s(conditions, times.end_s, stable_s))
+    return recovery.recovered_at_s(conditions, times.end_s, stable_s)
 
 
 class LinkJudge:

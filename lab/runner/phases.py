@@ -6,6 +6,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
+from lab.checkers.run_times import WARM_UP_S_MAX
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError
 from lab.core.progress import Progress
@@ -15,6 +16,7 @@ from lab.history.recorder import Recorder
 from lab.runner.backlog_writer import BacklogWriter, CappedNodes
 from lab.runner.heal import HealFailure, not_healed_error
 from lab.runner.injector import FaultInjector
+from lab.runner.quota import QuotaRunner
 from lab.runner.response import Response
 from lab.runner.sampling import Sampling
 from lab.runner.steady import SETTLE_TIMEOUT_S, SteadyStateCheck
@@ -82,7 +84,7 @@ class World(CappedNodes, Protocol):
 
 @dataclass(slots=True)
 class Phases:
-    """Runs the experiment. Call `heal` and `finish_recording` once each, even if `run` failed."""
+    """Runs the experiment. Call `heal` and then `finish_recording`, even if `run` failed."""
 
     experiment: Experiment
     world: World
@@ -95,6 +97,7 @@ class Phases:
     load: LoadGenerator
     raise_if_stopped: Callable[[], None]
     """This function raises if there is a reason to stop."""
+    quota: QuotaRunner | None = None
     _phase: str | None = None
     _profile: tuple[str, int] | None = None
     _sampling: Sampling | None = None
@@ -156,24 +159,31 @@ class Phases:
         with self.progress.step(f"Preparing {self.experiment.workload.pods} pods"):
             self.world.reset(self.experiment.workload.pods)
         self.raise_if_stopped()
-        self._sampling = Sampling(self.world.probes(), self.world.watches(), self.recorder, self.clock)
+        probes = [*self.world.probes(), *([self.quota.probe] if self.quota else [])]
+        self._sampling = Sampling(probes, self.world.watches(), self.recorder, self.clock)
         self._end_phase(settings=self.world.facts().get("settings"))
 
     def _run_steady_phase(self) -> None:
         phase = self._begin_phase("steady")
         if self._sampling is not None:
             self._sampling.start()
-        self._start_load("steady", 2 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment), phase)
+        run_s_max = 2 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment)
+        self._start_load("steady", run_s_max + (self.quota.setup_s if self.quota else 0), phase)
         begun_s = self.recorder.now_s()
+        warm_s = begun_s + min(WARM_UP_S_MAX, self.experiment.steady_s)
         while not self.world.logs_arrive(self.recorder.now_s() - begun_s):
             self._wait_until(self.recorder.now_s() + 0.5)
+        if self.quota:  # This comes before the sizing, so that the steady range does not include the measurement's load on the broker.
+            with self.progress.step("Measuring the producers, and setting Kafka's quota"):
+                self.quota.set(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), run_s_max)
+            begun_s = self.recorder.now_s()
+        self._wait_until(warm_s)  # The blocking queries are opened until then, which is not the nodes' steady use.
         self.world.size_nodes(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), partial(self.recorder.record, "sizing"))
         self._wait_until(begun_s + self.experiment.steady_s)
         deadline_s = self.recorder.now_s() + SETTLE_TIMEOUT_S
-        while violations := self.gate.violations(self.recorder.now_s()):
-            if self.recorder.now_s() >= deadline_s:
-                fewer = f"--set workload.pods={max(1, self.experiment.workload.pods * 3 // 4)}"
-                raise Aborted("reach a steady state before the fault", "; ".join(violations), f"lab status; or fewer pods: {fewer}")
+        while self.gate.violations(now_s := self.recorder.now_s()):
+            if now_s >= deadline_s:
+                raise self.gate.failure(now_s)
             self._check_and_sleep(POLL_S)
         self.world.verify_setup()
         self._end_phase(settings=self.world.facts().get("settings"))

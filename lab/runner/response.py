@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError, Refused
+from lab.core.reasons import ReasonCode
 from lab.experiments.experiment import Experiment
 from lab.experiments.runbook import is_possible
 from lab.experiments.runbook_files import parse_manual_action
@@ -20,6 +21,8 @@ START_ATTEMPTS_MAX = 3
 """A step is given up after this many attempts. Each one may wait several seconds for the cluster."""
 UNDO_GRACE_S = 120.0
 """The watchdog undoes an action this long after the planned end of the run. The runner may need 30 s for each of several actions."""
+WATCH_AFTER_LAST_LINK_S = 60.0
+"""With `stop_early`, the run goes on this long after the last expected link, because a link fires at the very start of its damage."""
 
 
 @dataclass(slots=True)
@@ -84,6 +87,7 @@ class Response:
     _undo_by_s: float = 0.0
     _failed_attempts: int = 0
     _is_recovered: bool = False
+    _stop_at_s: float | None = None
 
     def prepare(self) -> None:
         """Start to judge the links, if a trigger or the end of the run depends on them."""
@@ -108,7 +112,7 @@ class Response:
         if (progress := self._progress) is None:
             return
         if self.experiment.stop_early and in_recovery_phase and not self.is_over:
-            self._stop_if_links_fired(progress)
+            self._stop_early_if_due(progress)
         judge_recovery, judgement = in_recovery_phase and self._watches_recovery, None
         if judge_recovery or progress.awaited_links:
             judgement = self.judge.poll(progress.awaited_links, judge_recovery=judge_recovery)
@@ -133,14 +137,24 @@ class Response:
     def _watches_recovery(self) -> bool:
         return self.experiment.recovery_ends_early or self.experiment.hold
 
-    def _stop_if_links_fired(self, progress: RunbookProgress) -> None:
-        """End the run once the expected links have fired. Each is judged only until then, because judging takes CPU from the nodes."""
-        expected = set(self.experiment.expected.links)
-        if judgement := self.judge.poll(expected - progress.fired_at_s.keys(), judge_recovery=False):
-            progress.fired_at_s |= dict(judgement.fired)
-        if expected <= progress.fired_at_s.keys():
-            self.recorder.record("recovery", sync=True, state="stopped early, because the expected links have fired")
+    def _stop_early_if_due(self, progress: RunbookProgress) -> None:
+        """End the run once link 10 is decided and the last expected link fired `WATCH_AFTER_LAST_LINK_S` ago."""
+        if self._stop_at_s is None:
+            self._stop_at_s = self._judge_stop_time_s(progress)
+        if self._stop_at_s is not None and self.recorder.now_s() >= self._stop_at_s:
+            state = "stopped early, because the expected links have fired"
+            self.recorder.record("recovery", sync=True, state=state, reason_code=ReasonCode.STOPPED_EARLY.value)
             self.is_over = True
+
+    def _judge_stop_time_s(self, progress: RunbookProgress) -> float | None:
+        """Return when the run may stop, if that is known. A link is judged only until it fires, because that takes CPU from the nodes."""
+        expected = set(self.experiment.expected.links)
+        if (judgement := self.judge.poll(expected - progress.fired_at_s.keys(), judge_recovery=False)) is None:
+            return None
+        progress.fired_at_s |= dict(judgement.fired)
+        if judgement.metastable_decided_at_s is None or not expected <= progress.fired_at_s.keys():
+            return None
+        return max(judgement.metastable_decided_at_s, max(progress.fired_at_s[link] for link in expected) + WATCH_AFTER_LAST_LINK_S)
 
     def _start_due_steps(self, progress: RunbookProgress) -> None:
         """Start the steps that are due. A step waits while the same action is still in place."""

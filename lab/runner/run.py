@@ -21,6 +21,7 @@ from lab.runner.folder import EXPERIMENT_FILE, make_folder, write_experiment
 from lab.runner.life_cycle import LifeCycle, RunOutcome, Status
 from lab.runner.link_judge import LinkJudge
 from lab.runner.phases import Phases, World
+from lab.runner.quota import QuotaRunner
 from lab.runner.response import Response
 from lab.runner.steady import WINDOW_S, SteadyStateCheck
 from lab.runner.watchdog_client import Watchdog
@@ -94,9 +95,13 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
             phases.run()
 
         def finish(status: Status) -> list[str]:
-            problems = phases.finish_recording(completed=status == "completed")
-            if (requests := requests_for_history(folder)) is not None:
-                phases.record_if_possible("requests", rows=requests)
+            try:
+                problems = phases.finish_recording(completed=status == "completed")
+                if (requests := requests_for_history(folder)) is not None:
+                    phases.record_if_possible("requests", rows=requests)
+            finally:
+                if phases.quota:  # It stays during the count, which would otherwise measure a flood.
+                    phases.quota.remove()
             return problems
 
         return life_cycle.run_and_heal(run, phases.heal, finish)
@@ -104,14 +109,16 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
 
 def _build_phases(request: Request, context: RunContext, life_cycle: LifeCycle) -> Phases:
     experiment, world, clock, folder = request.experiment, context.world, context.clock, life_cycle.folder
-    gate = SteadyStateCheck(experiment.workload.pods, min(WINDOW_S, experiment.steady_s / 2), consul=experiment.workload.consul_and_vault)
+    workload, window_s = experiment.workload, min(WINDOW_S, experiment.steady_s / 2)
+    gate = SteadyStateCheck(workload.pods, window_s, consul=workload.consul_and_vault, queries=workload.watches)
     injector = life_cycle.open_history((gate.observe, *context.observers))
     recorder = life_cycle.recorder
     load = world.load_generator(folder)
     targets = Targets(world.cluster, load if isinstance(load, BlockingQueries) else None, experiment.workload.watches)
     actions = ActionRunner(folder.name, targets, life_cycle.ledger, recorder, context.watchdog)
     response = Response(experiment, clock, recorder, actions, LinkJudge(folder, clock), ControlServer(request.state))
-    return Phases(experiment, world, clock, context.progress, recorder, gate, injector, response, load, life_cycle.check_for_abort)
+    quota = QuotaRunner(experiment, world, life_cycle, context.watchdog) if experiment.kafka.quota else None
+    return Phases(experiment, world, clock, context.progress, recorder, gate, injector, response, load, life_cycle.check_for_abort, quota)
 
 
 def _record_start(request: Request, clock: Clock, life_cycle: LifeCycle, facts: Mapping[str, Any]) -> None:

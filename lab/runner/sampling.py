@@ -9,6 +9,7 @@ from typing import Any
 from lab.core.clock import Clock
 from lab.core.errors import Aborted
 from lab.core.protocols import Probe, Reading, Watch
+from lab.core.reasons import ReasonCode, reason_fields
 from lab.history.recorder import Recorder
 
 LATE_AFTER_INTERVAL_SHARE = 0.2
@@ -45,7 +46,7 @@ class ProbeSampler:
         marks: dict[str, Any] = {"late": True} if late else {}
         for reading in readings:
             value, reason = _value_and_reason(reading)
-            missing: dict[str, Any] = {} if reason is None else {"reason": reason}
+            missing: dict[str, Any] = {} if reason is None else reason_fields(reason, reading.code)
             fields: dict[str, Any] = {"series": reading.series, "target": reading.target, "value": value}
             if reading.span_s is not None and reading.span_s[0] < clock_s:
                 fields["started_s"], fields["ended_s"] = (round(at_s + moment_s - clock_s, 4) for moment_s in reading.span_s)
@@ -56,7 +57,7 @@ class ProbeSampler:
             readings = self.probe.sample()
         except Exception as error:  # noqa: BLE001  # A probe that raises loses only its own samples.
             reason = f"the probe raised {type(error).__name__}: {error}"[:300]
-            return [Reading(series, target, None, reason) for series, target in self._last_series]
+            return [Reading(series, target, None, reason, code=ReasonCode.PROBE_FAILED) for series, target in self._last_series]
         self._last_series = tuple((reading.series, reading.target) for reading in readings) or self._last_series
         return readings
 
@@ -104,7 +105,8 @@ class Sampling:
                 watch.run(self._recorder.emit, self._stop)
             except Exception as error:  # noqa: BLE001  # A watch that raises is restarted.
                 reason = f"the watch raised {type(error).__name__}: {error}"[:300]
-                self._recorder.emit("sample", {"series": f"watch_{watch.name}", "target": "", "value": None, "reason": reason})
+                missing = reason_fields(reason, ReasonCode.PROBE_FAILED)
+                self._recorder.emit("sample", {"series": f"watch_{watch.name}", "target": "", "value": None, **missing})
             self._stop.wait(WATCH_RESTART_DELAY_S)
 
     def _run_probe(self, probe: Probe, offset_s: float) -> None:

@@ -10,6 +10,7 @@ from pathlib import Path
 from select import select
 
 from lab.adapters.child_process import ChildProcess
+from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import Aborted
 
@@ -33,6 +34,10 @@ class WatchdogSpec:
     ledger: Path
     state: Path
     arguments: tuple[str, ...] = ()
+
+
+KIND_WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE)
+"""This watchdog heals the lab's own cluster."""
 
 
 class Watchdog:

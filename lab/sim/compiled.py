@@ -7,6 +7,7 @@ hash of all compiled source files. So a changed file is always compiled again, a
 import atexit
 import hashlib
 import os
+import shlex
 import shutil
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -84,7 +85,7 @@ def _why_folder_is_unusable(folder: Path) -> str | None:
         return f"{folder} cannot be written ({error.strerror}); {CACHE_HINT}"
     if status.st_uid != os.getuid():
         return f"{folder} belongs to another user; {CACHE_HINT}"
-    return f"other users can enter {folder}; try: rm -r {folder}" if status.st_mode & 0o077 else None
+    return f"other users can enter {folder}; try: rm -r {shlex.quote(str(folder))}" if status.st_mode & 0o077 else None
 
 
 def _choose_cache_folder() -> tuple[Path, str | None]:

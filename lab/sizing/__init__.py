@@ -1,5 +1,5 @@
-"""Sets the nodes' CPU caps to a multiple of their use, in a closed loop during a run's steady phase.
+"""Adapts an experiment to a machine, and sets the nodes' CPU caps.
 
-measure -> caps -> loop -> record        `loop` repeats the first two until the multiple holds
-              check, corrections         what the kernel really applies, and what this machine needs changed
+Once for a machine and workload, `calibrator` measures a `calibration`. Before each run, `fit` derives the experiment's `corrections`
+from it. During the run's steady phase, `loop` sets the `caps` to a multiple of the nodes' use, and `check` reads them back.
 """

@@ -3,7 +3,7 @@
 import math
 from dataclasses import dataclass
 
-from lab.core.errors import Refused
+from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
 from lab.sizing.measure import CpuUse
 
@@ -13,10 +13,12 @@ FURTHER_CONTROL_PLANE_CORES = 0.1
 """A further cluster's control plane needs less, because it has only two nodes."""
 CORE_MULTIPLE, CORE_MULTIPLE_MIN = 2.5, 2.0
 """The core node's cap is the first multiple of its use, or at least the second. With less, Consul is slow without any fault."""
+CORE_CAP_STEP = 1.25
+"""A core node that is throttled too often gets this much more."""
 CAP_CORES_MIN = 0.01
 """The kernel refuses a quota below 1 ms in a period of 100 ms."""
 EXCESS_SHARE_MAX = 0.2
-"""Once the pods run, their caps may exceed the cores for them by this share, because their use was only estimated before."""
+"""The caps may exceed the cores for them by this share, because the nodes' use in a run differs from that in the calibration."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,8 +34,8 @@ class DoesNotFit(Refused):
     """The machine has too few cores for the caps."""
 
 
-class NeedsFewerPods(DoesNotFit):
-    """The pods that a run has started use too much CPU, and the next run will start fewer. No fault was injected."""
+class SizingMissed(Aborted):
+    """The nodes' use did not stay steady enough for a calibration, or for the multiple that was asked for. No fault was injected."""
 
 
 def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
@@ -48,15 +50,8 @@ def plan_consul_cap(use: CpuUse, multiple: float, core_cap_cores: float) -> floa
     return min(core_cap_cores, max(CAP_CORES_MIN, round(multiple * use.consul_cores, 4))) if multiple and use.consul_cores else 0.0
 
 
-def largest_multiple(use: CpuUse, app_nodes: int, room_cores: float) -> float:
-    """Return the multiple that leaves the core node its full cap. With more, the flood can saturate the machine and void the verdict."""
-    return (room_cores - CORE_MULTIPLE * use.core_cores) / (app_nodes * use.app_cores)
-
-
-def plan_caps(
-    use: CpuUse, multiple: float, app_nodes: int, room_cores: float, core_cores_min: float, *, may_exceed: bool = False
-) -> CpuCaps:
-    """Return the caps for this use.
+def plan_caps(use: CpuUse, multiple: float, app_nodes: int, room_cores: float, core_cores_min: float) -> CpuCaps:
+    """Return the caps for this use. They take up to `EXCESS_SHARE_MAX` more than `room_cores`, if the lowest caps need that.
 
     Args:
         use: the nodes' steady use.
@@ -64,10 +59,9 @@ def plan_caps(
         app_nodes: the number of app nodes.
         room_cores: the result of `cores_for_caps`.
         core_cores_min: the lowest cap of the core node.
-        may_exceed: allow `EXCESS_SHARE_MAX` more than `room_cores`, if the lowest caps need that.
 
     Raises:
-        DoesNotFit: the caps need more than `room_cores`.
+        DoesNotFit: the caps need more than that.
     """
     app_cap_cores = round(multiple * use.app_cores, 4)
     left_cores = room_cores - app_nodes * app_cap_cores
@@ -75,7 +69,7 @@ def plan_caps(
     if round(left_cores - needed_cores, 6) >= 0:
         return CpuCaps(app_cap_cores, round(min(left_cores, max(needed_cores, CORE_MULTIPLE * use.core_cores)), 3))
     total_cores = app_nodes * app_cap_cores + needed_cores
-    if may_exceed and total_cores <= (1 + EXCESS_SHARE_MAX) * room_cores:
+    if total_cores <= (1 + EXCESS_SHARE_MAX) * room_cores:
         return CpuCaps(app_cap_cores, round(needed_cores, 3))
     smaller = math.floor(round(10 * (room_cores - needed_cores) / (app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.
     shown_cores = math.ceil(round(100 * total_cores, 4)) / 100  # Rounding down could make it equal to the room.

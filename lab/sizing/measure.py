@@ -13,6 +13,8 @@ WINDOW_S = 10.0
 """A window covers one period of the pods' probes and of Consul's checks."""
 LEVEL_SHARE = 0.1
 """The use is level if two windows differ by at most this share of it. Windows of a steady workload differ by up to 6 %."""
+WARM_UP_WINDOWS_MAX = 6
+"""The use is level within a minute after the pods have started."""
 SETTLE_TIMEOUT_S = 120.0
 """Consul's agents and the loggers settle within half a minute after the last pod starts."""
 

@@ -22,11 +22,11 @@ from lab.images.table import IMAGES, image_of_part
 from lab.live.console import LabConsole
 from lab.platform import components
 from lab.platform.overlays import Overlay
-from lab.sizing.loop import SizingMissed
-from lab.sizing.record import Sizing
+from lab.sizing.adaptation import Adaptation
+from lab.sizing.caps import SizingMissed
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.inputs import deployment_digests
-from lab.studies.shared_caps import STEADY_PHASE_ONLY, sizing_from
+from lab.studies.shared_caps import STEADY_PHASE_ONLY, adaptation_from
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun
 
@@ -96,10 +96,10 @@ class ContainerRunner:
         Raises:
             LabError: an input has changed, or the run was refused, aborted or not healed.
         """
-        sizing = None
+        kept = None
         if caps_of is not None and not self._target:
-            sizing = sizing_from(filter(has_conclusive_run, caps_of), experiment) or sizing_from([self._sizing_run()], experiment)
-        verdict = self._execute(experiment, planned.variant.settings, self._study.folder / planned.folder, sizing)
+            kept = adaptation_from(filter(has_conclusive_run, caps_of), experiment) or adaptation_from([self._sizing_run()], experiment)
+        verdict = self._execute(experiment, planned.variant.settings, self._study.folder / planned.folder, kept)
         if verdict.verdict == "unknown":
             self._console.text(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
         return verdict
@@ -112,7 +112,7 @@ class ContainerRunner:
             self._execute(self._loader.load(settings), settings, folder, None)
         return folder
 
-    def _execute(self, experiment: Experiment, settings: Sequence[str], folder: Path, sizing: Sizing | None) -> Verdict:
+    def _execute(self, experiment: Experiment, settings: Sequence[str], folder: Path, kept: Adaptation | None) -> Verdict:
         """Execute a run, and repeat it up to `RUN_ATTEMPTS_MAX` times while its nodes cannot be sized."""
         command = run_command(self._study.plan.experiment, [*self._study.plan.changes, *settings])
         for attempt in range(1, RUN_ATTEMPTS_MAX + 1):
@@ -122,7 +122,8 @@ class ContainerRunner:
                 if self._cluster:
                     existing_runner.run(self._cluster, experiment, folder, f"{command} {self._cluster.context.options}", self._console)
                 else:
-                    kind_runner.run(experiment, folder, command, self._console, sizing=sizing)
+                    arms = list(self._study.experiments.values())
+                    kind_runner.run(experiment, folder, command, self._console, adaptation=kept, arms=arms)
                 break
             except SizingMissed as error:
                 if attempt == RUN_ATTEMPTS_MAX:

@@ -90,22 +90,18 @@ class FixTest:
 
     def _is_unfixed_run(self, folder: Path, experiment: object) -> bool:
         inputs = json.loads((folder / INPUTS_FILE).read_bytes()) if (folder / INPUTS_FILE).exists() else {}
-        if experiment not in self._as_corrected_in(folder) or inputs != user_file_digests([self.unfixed]):
+        if experiment != self._unfixed_as_run_in(folder) or inputs != user_file_digests([self.unfixed]):
             return False
         if self.unfixed.workload.deployment.path:  # `inputs` cannot tell whether its files were edited.
             return False
         verdict = completed_verdict(folder)
         return verdict is not None and verdict.verdict != "unknown"
 
-    def _as_corrected_in(self, folder: Path) -> list[object]:
-        """Return the unfixed experiment as this run's header would have it. Corrections of the shape may have been found only later."""
-        from lab.sizing.corrections import Corrections  # noqa: PLC0415  # A simulated run needs no clients for containers.
-        from lab.sizing.record import Sizing  # noqa: PLC0415
+    def _unfixed_as_run_in(self, folder: Path) -> object:
+        """Return the unfixed experiment with the corrections of this run, as its header would have it."""
+        from lab.sizing.adaptation import Adaptation  # noqa: PLC0415  # A simulated run needs no clients for containers.
 
-        sizing = Sizing.of_run(folder)
-        found = sizing.corrections if sizing else Corrections()
-        of_workload = Corrections(values={path: value for path, value in found.values.items() if path.startswith("workload.")})
-        return [corrections.apply(self.unfixed).model_dump(mode="json") for corrections in (found, of_workload)]
+        return (Adaptation.of_run(folder) or Adaptation()).corrections.apply(self.unfixed).model_dump(mode="json")
 
     def effect(self, unfixed: Sequence[Verdict]) -> FixEffect:
         """Return what the runs with the fixes are compared with."""

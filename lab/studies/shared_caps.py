@@ -7,7 +7,7 @@ from pathlib import Path
 
 from lab.experiments.experiment import Experiment
 from lab.runner.folder import EXPERIMENT_FILE
-from lab.sizing.record import Sizing
+from lab.sizing.adaptation import Adaptation
 
 LOAD_FIELDS = ("workload", "components", "consul", "vault", "neighbour", "clusters")
 LOAD_FIELDS_OF_SHAPE = ("runtime", "kubelet_housekeeping_s")
@@ -32,11 +32,11 @@ def shares_caps(first: Experiment, other: Experiment) -> bool:
     return keeps_caps(first, other) or (first.shape.capped and first.shape == other.shape)
 
 
-def sizing_from(folders: Iterable[Path], experiment: Experiment) -> Sizing | None:
-    """Return the sizing of the first of these runs that has one. Its cap is scaled if the experiment asks for another multiple."""
+def adaptation_from(folders: Iterable[Path], experiment: Experiment) -> Adaptation | None:
+    """Return the corrections and caps of the first of these runs that has caps. Another multiple in the experiment scales the cap."""
     for folder in folders:
-        if sizing := Sizing.of_run(folder):
+        if (stored := Adaptation.of_run(folder)) and stored.caps:
             stored_multiple = json.loads((folder / EXPERIMENT_FILE).read_bytes())["shape"]["cap_multiple"]
-            cap_cores = round(sizing.caps.app_cap_cores * experiment.shape.cap_multiple / stored_multiple, 4)
-            return replace(sizing, caps=replace(sizing.caps, app_cap_cores=cap_cores))
+            cap_cores = round(stored.caps.app_cap_cores * stored.corrections.apply(experiment).shape.cap_multiple / stored_multiple, 4)
+            return replace(stored, caps=replace(stored.caps, app_cap_cores=cap_cores))
     return None

@@ -1,1 +1,1 @@
-"""Generates user traffic and counts the log lines."""
+"""Generates the load: Locust's requests and the blocking queries. The app and its sidecars are in images/workload."""

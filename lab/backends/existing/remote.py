@@ -28,6 +28,7 @@ from lab.images.table import IMAGES, ON_REQUEST_IMAGES
 from lab.images.target import engine_architecture
 from lab.live.console import LabConsole
 from lab.platform import overlays, reset
+from lab.platform.health import read_health_quickly
 from lab.platform.overlays import Overlay
 from lab.runner import heal as healing
 from lab.runner.lock import run_lock
@@ -126,8 +127,9 @@ def status(context: Context, console: LabConsole) -> LabInventory:
     """Return what the lab has on the cluster, and change nothing."""
     with connect(context, console) as kube:
         is_installed, objects = install.find_installation(kube) is not None, install.owned_objects(kube)
+        health = read_health_quickly(lambda: contextlib.nullcontext(kube)) if is_installed else None
     faults = [entry.fault for entry in Ledger(context.state / paths.FAULT_LEDGER_FILE.name).open_entries()]
-    return LabInventory([context.name] if is_installed else [], faults, [] if is_installed else objects)
+    return LabInventory([context.name] if is_installed else [], faults, [] if is_installed else objects, health)
 
 
 def heal(context: Context, console: LabConsole) -> list[str]:

@@ -28,6 +28,7 @@ from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injector import WATCHDOG_GRACE_S, undo_commands
 from lab.runner.timeline import timeline, timeline_end_s
+from lab.sizing.corrections import is_adaptable
 from lab.workload.locust import LoadSettings, locust_argv, locust_environment
 
 EXAMPLE_RUN_FOLDER = Path("runs/UTC-NAME")
@@ -63,6 +64,8 @@ def plan_lines(experiment: Experiment) -> Iterator[str]:
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
     yield from shipper_plan_lines(experiment)
     yield from (f"warning: {sentence}" for sentence in time_lapse.real_time_differences(experiment, deployment_of(experiment)))
+    if is_adaptable(experiment):
+        yield "calibrate this machine unless that was done; it may get fewer pods, another shape and another backlog than these"
     yield from _platform_lines(experiment, cluster)
     unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
     context = observation.probe_context(unchanged, cluster, Kube(_OfflineTransport()))
@@ -150,7 +153,7 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
             yield f"{at} inject {action.name}, which affects at most {action.blast_radius}"
             yield from _undo_lines(experiment, action, cluster)
     if experiment.stop_early:
-        yield "end the recovery phase once the expected links have fired"
+        yield "end the recovery phase a minute after the last expected link, once link 10 is decided"
     for place, planned in enumerate(experiment.runbook):
         lasting = "at the end of the run" if planned.for_s is None else f"from {planned.for_s:g} s later"
         yield f"{planned.wait_s:g} s after {describe_trigger(planned, place)}: {planned.action}, which is undone {lasting}"

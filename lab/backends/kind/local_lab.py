@@ -8,9 +8,8 @@ from lab.adapters import packages
 from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
 from lab.backends.kind import prepare
-from lab.backends.kind.machine import known_corrections
 from lab.clusters.kind import bring_up, doctor, engine, firewall
-from lab.clusters.kind.cluster import open_all
+from lab.clusters.kind.cluster import open_clusters
 from lab.clusters.kind.host import LAB_ADDRESS_RANGE
 from lab.clusters.kind.obstacles import find_engine_obstacle
 from lab.core import paths
@@ -24,7 +23,6 @@ from lab.images.needs import BUILD_REQUIREMENTS, needed_disk_bytes
 from lab.live.console import LabConsole
 from lab.platform.overlays import Overlay
 from lab.runner.lock import run_lock
-from lab.sizing.record import Sizing
 
 
 def is_light() -> bool:
@@ -82,7 +80,7 @@ def _start_cluster(console: LabConsole, runtime: NodeRuntime | None, first: Over
     if runtime is not None:
         build.build_missing(console, build.parts_on_request(console, runtime=runtime))
     with run_lock(paths.LOCK, SystemClock()):
-        clusters = open_all()
+        clusters = open_clusters()
         clusters[0].nodes.acquire_client_lock()
         prepare.remove_temporary_clusters(console, clusters)  # A killed run may have left them.
         return bring_up.up(console, clusters[0], runtime, first, light=light)
@@ -101,31 +99,40 @@ def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registr
         auto.ensure_images(console, mode, registry, light=light)
 
 
-def ensure_up(console: LabConsole, experiment: Experiment, given: Sizing | None = None) -> None:
-    """Start the lab for this experiment, unless it is running, complete and has current images.
-
-    A new cluster is set up for the pods that this machine or the `given` sizing allows, so that the run need not restart its services.
+def ensure_engine_for(console: LabConsole, experiment: Experiment) -> None:
+    """Start the engine and get the images for this experiment, unless the lab is running, complete and has current images.
 
     Raises:
-        LabError: the machine has too little memory for the experiment, or the lab does not start.
+        LabError: the machine has too little memory for the experiment, or the engine or an image cannot be had.
     """
     doctor.require_memory(experiment, engine.read_engine_info(engine.find_running_engine()))
-    registry = os.environ.get(REGISTRY_VARIABLE, "")
     if experiment.clusters.count > 1:
         console.text(
             f"{experiment.clusters.count} clusters replace the lab's cluster, and are removed after the run. To remove the rest: lab down"
         )
-        _ensure_engine_and_images(console, "auto", registry)
-        return
-    if not bring_up.is_up():
+    elif not bring_up.is_up():
         console.text(f"{startup_notice()}. To remove it later: lab down")
-    elif not images.missing_image_share() and not is_light() and not bring_up.why_unusable(open_all()[0]):
+    elif _has_usable_cluster() and not images.missing_image_share():
         return
-    _announce_restart_if_light(console)
-    _ensure_engine_and_images(console, "auto", registry)
-    for correction in known_corrections(open_all()[0], experiment, given):
-        experiment = correction.apply(experiment)
-    _start_cluster(console, prepare.runtime_of(experiment), Overlay.from_experiment(experiment).without_users_objects())
+    else:
+        _announce_restart_if_light(console)
+    _ensure_engine_and_images(console, "auto", os.environ.get(REGISTRY_VARIABLE, ""))
+
+
+def ensure_cluster_for(console: LabConsole, experiment: Experiment) -> None:
+    """Start the cluster after `ensure_engine_for`, unless it is usable or the experiment creates its own clusters.
+
+    A new cluster is set up for the experiment's pods, so that the run need not restart its services.
+
+    Raises:
+        LabError: the cluster does not start.
+    """
+    if experiment.clusters.count == 1 and not _has_usable_cluster():
+        _start_cluster(console, prepare.runtime_of(experiment), Overlay.from_experiment(experiment).without_users_objects())
+
+
+def _has_usable_cluster() -> bool:
+    return bring_up.is_up() and not is_light() and not bring_up.why_unusable(open_clusters()[0])
 
 
 def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:
@@ -137,7 +144,7 @@ def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:
     has_images = not images.missing_image_share(light=True) or not images.missing_image_share()
     if not bring_up.is_up():
         console.text(f"{startup_notice(light=True)}. To remove it later: lab down")
-    elif has_images and not bring_up.why_unusable(open_all()[0]):
+    elif has_images and not bring_up.why_unusable(open_clusters()[0]):
         return
     bring_lab_up(console, registry=os.environ.get(REGISTRY_VARIABLE, ""), runtime=CONTAINERD, first=overlay, light=True)
 
@@ -181,7 +188,7 @@ def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
                 "start the engine, or set DOCKER_HOST as for lab up; then lab down",
             )
         if running is not None:
-            clusters = open_all()
+            clusters = open_clusters()
             if clusters[0].docker.has_agent():
                 with contextlib.suppress(Unavailable):  # A broken agent must not prevent the removal.
                     clusters[0].nodes.acquire_client_lock()

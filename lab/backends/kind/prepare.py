@@ -11,7 +11,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.consul import Consul
 from lab.backends.kind import deployments
 from lab.clusters.kind import bring_up
-from lab.clusters.kind.cluster import KindCluster, open_all
+from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup, remove_group
 from lab.core import paths
 from lab.core.errors import LabError, Refused
@@ -39,7 +39,7 @@ def runtime_of(experiment: Experiment) -> NodeRuntime:
 
 
 def cluster_for(experiment: Experiment, clusters: Sequence[KindCluster]) -> KindCluster:
-    """Return the lab's cluster from the result of `open_all`, or the group that replaces it if the experiment has several clusters."""
+    """Return the lab's cluster from the result of `open_clusters`, or the group that replaces it if the experiment has several clusters."""
     return ClusterGroup(clusters, experiment.clusters) if experiment.clusters.count > 1 else clusters[0]
 
 
@@ -49,7 +49,7 @@ def prebuild_images(progress: Progress, experiments: Iterable[Experiment]) -> No
     Raises:
         Refused: no container engine is running, or a run is active.
     """
-    cluster = open_all()[0]
+    cluster = open_clusters()[0]
     with run_lock(paths.LOCK, SystemClock()):
         for experiment in experiments:
             build_images(progress, cluster, shippers.without_unavailable_shippers(progress, experiment)[0])
@@ -229,7 +229,7 @@ STEPS = (
 
 def remove_temporary_clusters(progress: Progress, clusters: Sequence[KindCluster] | None = None) -> bool:
     """Remove the neighbours that a run has left, or all clusters of a run with several, and return whether there were any."""
-    main, *neighbours = clusters or open_all()
+    main, *neighbours = clusters or open_clusters()
     if remove_group(progress, [main, *neighbours]):
         return True
     left = [cluster for cluster in neighbours if cluster.exists() or cluster.kind_create_pids()]

@@ -12,12 +12,12 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
 from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
-from lab.backends.kind.machine import host_facts, known_corrections, machine_key
+from lab.backends.kind.machine import host_facts
 from lab.backends.shipper_input import deployment_facts
-from lab.checkers import trust
+from lab.checkers import headroom, trust
 from lab.checkers.links import nodes_not_ready
 from lab.clusters.kind import doctor
-from lab.clusters.kind.cluster import KindCluster, open_all
+from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup
 from lab.core.errors import Refused
 from lab.core.protocols import LoadGenerator, Probe, Watch
@@ -31,17 +31,19 @@ from lab.logs.deployment import Deployment
 from lab.logs.table import OWN_SHIPPER
 from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
+from lab.platform.weights import cpu_weights
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.consul import consul_cpu_probe
+from lab.probes.cpu_weights import CpuWeightWatch
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
-from lab.probes.nodes import idle_cpu_probe
+from lab.probes.nodes import idle_cpu_probe, speed_probe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
-from lab.sizing import check, corrections
-from lab.sizing.caps import CpuCaps, DoesNotFit, NeedsFewerPods
-from lab.sizing.corrections import Corrections
+from lab.sizing import check
+from lab.sizing.adaptation import Adaptation
+from lab.sizing.caps import CpuCaps, DoesNotFit
+from lab.sizing.corrections import is_adaptable
 from lab.sizing.loop import SizingLoop
 from lab.sizing.measure import Wait
-from lab.sizing.record import Sizing
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
@@ -52,9 +54,9 @@ class KindWorld:
 
     Args:
         console: shows the steps.
-        experiment: the experiment to run.
+        experiment: the experiment to run, without its corrections.
         clusters: the main cluster and its possible neighbours, or None for those of this machine.
-        given: the caps and corrections of a run to compare with, or None to size the nodes in this run.
+        adaptation: how the run is adapted to this machine, or None for not at all.
         deployment: the loaded `workload.deployment`, if the experiment has one.
     """
 
@@ -63,49 +65,41 @@ class KindWorld:
         console: LabConsole,
         experiment: Experiment,
         clusters: Sequence[KindCluster] | None = None,
-        given: Sizing | None = None,
+        adaptation: Adaptation | None = None,
         deployment: Deployment | None = None,
     ) -> None:
         self._console = console
-        self._requested = self._experiment = experiment
-        self._given = given
+        self._requested = experiment
+        self._adaptation = adaptation or Adaptation()
+        self._experiment = self._adaptation.corrections.apply(experiment)
         self._deployment = deployment
-        self._clusters = clusters or open_all()
+        self._clusters = clusters or open_clusters()
         self.cluster = prepare.cluster_for(experiment, self._clusters)
         self._group = self.cluster if isinstance(self.cluster, ClusterGroup) else None
         self._neighbours = self._clusters[1 : 1 + experiment.neighbour.clusters] if experiment.neighbour.pods else []
         if not self._group and not self.cluster.exists():
             raise Refused("run an experiment", "the lab is not running", "lab up")
-        self._corrections = self._fewer_pods = Corrections()
         self._checked: dict[str, Any] = {}
 
     def prepare_machine(self) -> Experiment:
-        """Build missing images, and return the experiment with the corrections that are known for this machine.
-
-        Raises:
-            DoesNotFit: the caps are expected to need more cores than the machine has.
-        """
-        if self._requested.time_lapse:
+        """Build missing images, and return the experiment with its corrections and without unavailable shippers."""
+        if self._experiment.time_lapse:
             free_kib = self.cluster.nodes.shell(self.cluster.core, "df -Pk /var").split()[-3]
-            time_lapse.require_disk(self._requested, 1024 * int(free_kib))
+            time_lapse.require_disk(self._experiment, 1024 * int(free_kib))
         for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
-        self._requested, left_out = shippers.without_unavailable_shippers(self._console, self._requested)
-        self._experiment = self._requested
+        self._experiment, left_out = shippers.without_unavailable_shippers(self._console, self._experiment)
         for line in left_out:
             self._console.text(line)
         with at_niceness(0, self.cluster.nodes.transport):  # A run has a high priority, but compilers must not starve the cluster.
-            prepare.build_images(self._console, self.cluster, self._requested)
+            prepare.build_images(self._console, self.cluster, self._experiment)
             if not self._group:  # A group removes all other clusters when it starts.
                 prepare.remove_temporary_clusters(self._console, self._clusters)
-        self._fewer_pods, self._corrections = known_corrections(self.cluster, self._requested, self._given)
-        self._experiment = self._corrections.apply(self._fewer_pods.apply(self._requested))
-        if self._experiment != self._requested:
-            reasons = (*self._fewer_pods.reasons, *self._corrections.reasons)
-            self._console.text(*(f"Adapted to this machine: {reason}. To measure again: lab calibrate" for reason in reasons))
-        if kept := sorted(path for path in self._corrections.values if not corrections.may_correct(self._requested, path)):
-            self._console.text(f"Not adapted, because you set it: {', '.join(kept)}.")
+        corrections = self._adaptation.corrections
+        self._console.text(*(f"Adapted to this machine: {reason}." for reason in corrections.describe(self._requested)))
+        for path in corrections.kept_by_user(self._requested):
+            self._console.text(f"warning: {path} stays as you set it; the lab would change it to {corrections.values[path]:g} here")
         return self._experiment
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
@@ -120,30 +114,24 @@ class KindWorld:
         """Cap the nodes under the running load, until they have the multiple that the experiment asks for."""
         if not self._experiment.shape.capped:
             return
-        fitted = self._fewer_pods.apply(self._requested)
-        loop = SizingLoop(self.cluster, fitted, self._corrections, self.cluster.cores, wait, record)
+        adaptation = self._adaptation
+        loop = SizingLoop(self.cluster, self._experiment, self.cluster.cores, wait, record, adaptation.app_use_cores)
         try:
-            found = loop.run(self._console, self._given.caps if self._given else None)
+            found = loop.run(self._console, adaptation.caps, adaptation.system_cpu_share)
         except DoesNotFit as error:
-            if not corrections.may_lower_pods(self._requested):
+            if not is_adaptable(self._experiment):
                 raise
-            next_step = f"run it again, and the lab will start fewer pods; or {error.next_step}"
-            raise NeedsFewerPods(error.tried, error.cause, next_step) from error
-        finally:
-            if not self._given:
-                corrections.save_corrections(machine_key(self.cluster), self._requested, loop.corrections)
-        asked, planned = fitted.shape.cap_multiple, found["sizing"]["asked_multiple"]
-        is_lowered = planned < asked and not self._given
-        lowered = [f"the multiple is {planned:g} instead of {asked:g}, because more would need too many cores"] if is_lowered else []
+            raise DoesNotFit(error.tried, error.cause, f"measure this machine again with lab calibrate; or {error.next_step}") from error
+        if adaptation.app_use_cores:
+            found["sizing"]["calibrated_use_cores"] = adaptation.app_use_cores
         self._checked |= {
             **found,
-            "corrections": {**self._fewer_pods.values, **loop.corrections.values},
-            "correction_reasons": [*self._fewer_pods.reasons, *loop.corrections.reasons, *lowered],
+            "calibrated_values": dict(adaptation.corrections.values),
+            "corrections": dict(adaptation.corrections.allowed_in(self._requested).values),
+            "correction_reasons": list(adaptation.corrections.describe(self._requested)),
             "cpu_weights": self.cluster.cpu_weights(),
         }
-        for reason in (*loop.corrections.reasons[len(self._corrections.reasons) :], *lowered):
-            self._console.text(f"Adapted to this machine: {reason}.")
-        self._experiment = loop.corrections.apply(fitted)
+        self._console.text(*(f"warning: {sentence}" for sentence in headroom.calibration_warnings(found["sizing"])))
         share = self._checked["machine_check"].get("system_cpu_share", 0.0)
         if share > trust.SAFE_SYSTEM_CPU_SHARE and nodes_not_ready.LINK.number in self._experiment.expected.links:
             self._console.text(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
@@ -164,25 +152,30 @@ class KindWorld:
             check.apply_caps(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
 
     def probes(self) -> Sequence[Probe]:
-        """Return the standard probes, those of the machine's idle CPU and of Consul's CPU, and those of the neighbours."""
+        """Return the standard probes, those of the machine and of Consul's CPU, and those of the neighbours."""
         cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
-        idle = idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})
+        machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})]
+        if self._experiment.shape.capped:
+            machine.append(speed_probe(self.cluster.nodes.fixed_work_cpu_s))
         if self._group:
-            return [*group_probes([self._context, *self._further_contexts]), idle]
+            return [*group_probes([self._context, *self._further_contexts]), *machine]
         has_consul = self._experiment.workload.consul_and_vault
         consul = [consul_cpu_probe(self.cluster.nodes, self.cluster.core, self.cluster.clock)] if has_consul else []
         return [
             *standard_probes(self._context),
-            idle,
+            *machine,
             *consul,
             *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other)),
         ]
 
     def watches(self) -> Sequence[Watch]:
-        """Return the standard watches, and those of the neighbours."""
+        """Return the standard watches, that of the CPU weights, and those of the neighbours."""
+        shape = self._experiment.shape
+        weights = [CpuWeightWatch(self.cluster.nodes, self.cluster.app_nodes, cpu_weights(shape.pods_weight))] if shape.capped else []
         if self._group:
-            return group_watches([self._context, *self._further_contexts])
-        return [*standard_watches(self._context), *(watch for other in self._neighbour_contexts for watch in neighbour_watches(other))]
+            return [*group_watches([self._context, *self._further_contexts]), *weights]
+        neighbours = (watch for other in self._neighbour_contexts for watch in neighbour_watches(other))
+        return [*standard_watches(self._context), *weights, *neighbours]
 
     def load_generator(self, folder: Path) -> LoadGenerator:
         """Return Locust, with its log in `folder`."""

@@ -21,7 +21,7 @@ workload:
   watches: 3000           # One pod's change wakes 200 of these blocking queries.
   requests_per_s: 6
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
-  backlog_s: 600          # The nodes starve much longer than an eviction takes. With more, they may return too far apart for link 5.
+  backlog_s: 600          # The calibration changes this, so that the flood lasts about 90 s on any machine.
   through: balancer
 
 shape:

@@ -123,13 +123,26 @@ def test_a_held_run_records_its_recovery_and_a_relapse_but_goes_on(tmp_path):
 
 
 @pytest.mark.parametrize("late_link", [7, 9])
-def test_a_run_stops_early_only_once_every_expected_link_has_fired(tmp_path, late_link):
+def test_a_run_stops_early_a_minute_after_the_last_expected_link(tmp_path, late_link):
     run = ActingRun(tmp_path, "stop_early=true")
     run.judge.fired = {link: 100.0 for link in range(10) if link != late_link}
     run.run_until(230)
     assert not run.response.is_over
-    run.judge.fired[late_link] = 230.0
-    run.run_until(230)
+    run.judge.fired[late_link] = 220.0  # The link is noticed 10 s late.
+    run.run_until(279.5)
+    assert not run.response.is_over
+    run.run_until(280)
+    assert run.response.is_over
+
+
+def test_a_run_does_not_stop_early_before_link_10_is_decided(tmp_path):
+    run = ActingRun(tmp_path, "stop_early=true")
+    run.judge.fired, run.judge.decided_at_s = dict.fromkeys(range(10), 100.0), None
+    run.run_until(200)
+    run.judge.decided_at_s = 250.0
+    run.run_until(249.5)
+    assert not run.response.is_over
+    run.run_until(250)
     assert run.response.is_over
 
 

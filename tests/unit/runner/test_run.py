@@ -124,6 +124,13 @@ def test_a_steady_state_that_does_not_hold_aborts_before_anything_is_injected(ha
     assert list(harness.history.events_of("fault")) == []
 
 
+def test_a_run_without_its_blocking_queries_stops_before_the_fault(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lab.runner.phases.SETTLE_TIMEOUT_S", 0.1)
+    outcome = harness.run(workload=experiment().workload.model_copy(update={"watches": 100}))
+    assert "blocking queries" in outcome.reason
+    assert list(harness.history.events_of("fault")) == []
+
+
 @pytest.mark.parametrize(
     ("phase", "damage", "reason", "opened"),
     [
@@ -216,6 +223,33 @@ def test_a_signal_in_any_phase_heals_and_ends_with_exit_4(harness: Harness, phas
     assert not harness.world.frozen
     assert harness.ledger.open_entries() == []
     assert harness.history.events[-1].kind == "end"
+
+
+@pytest.mark.parametrize("way_out", [SystemExit(3), pytest.fail.Exception("Timeout"), KeyboardInterrupt()], ids=repr)
+@pytest.mark.parametrize("where", ["outage", "healing", "counting"])
+def test_any_other_way_out_heals_ends_the_history_and_is_raised_again(harness: Harness, way_out: BaseException, where: str) -> None:
+    def leave_once(owner: Any, name: str) -> None:
+        def leave(*_: Any, **__: Any) -> None:
+            delattr(owner, name)
+            raise way_out
+
+        setattr(owner, name, leave)
+
+    owner, name = {
+        "outage": (harness.world.generator, "problem"),
+        "healing": (harness.world.agent, "send_signal"),
+        "counting": (harness.world, "count_log_lines"),
+    }[where]
+    harness.at("fault", lambda: leave_once(owner, name), change="witnessed")
+    if where == "healing":
+        harness.at("fault", lambda: setattr(harness.world.generator, "died", "exit code 1"), change="witnessed")
+    with pytest.raises(type(way_out)) as raised:
+        harness.run()
+    assert raised.value is way_out
+    assert (harness.world.frozen, harness.ledger.open_entries(), harness.world.generator.profile) == (False, [], None)
+    assert not [thread for thread in threading.enumerate() if thread.name == "probe-steady"]
+    end = harness.history.events[-1]
+    assert (end.kind, end["status"]) == ("end", "aborted" if where == "healing" else "interrupted")
 
 
 def test_ctrl_c_pressed_again_and_again_does_not_cut_the_healing_short(harness: Harness) -> None:

@@ -29,3 +29,20 @@ def test_violations_within_the_window_are_reported(changed, windows, wrong):
         for at_s, value in values:
             gate.observe(Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value}))
     assert gate.violations(100.0, windows) == wrong
+
+
+@pytest.mark.parametrize(
+    ("counts", "wrong"),
+    [
+        ([(90.0, 40), (95.0, 2700), (99.0, None)], None),
+        ([(90.0, 3010), (95.0, 2010)], "hold at most 2,010 of the 3,000 blocking queries"),
+        ([(60.0, 3010), (95.0, None)], "could not be counted"),
+    ],
+)
+def test_the_servers_must_hold_the_blocking_queries(counts, wrong):
+    gate = SteadyStateCheck(pods=50, queries=3000)
+    for (series, target), values in (GOOD | {("consul_open_queries", "servers"): counts}).items():
+        for at_s, value in values:
+            gate.observe(Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value}))
+    assert [wrong in violation for violation in gate.violations(100.0)] == ([True] if wrong else [])
+    assert ("locust.log" in gate.failure(100.0).next_step) == bool(wrong)

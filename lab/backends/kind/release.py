@@ -1,0 +1,85 @@
+"""Leaves the lab usable after a run: lifts the CPU caps, and waits until the app answers again."""
+
+import contextlib
+from types import TracebackType
+from typing import Self
+
+from lab.adapters.clock import SystemClock
+from lab.clusters.kind import bring_up
+from lab.clusters.kind.cluster import KindCluster
+from lab.clusters.kind.group import ClusterGroup
+from lab.core import paths
+from lab.core.errors import LabError, Refused
+from lab.core.ledger import Ledger
+from lab.history.history import Event
+from lab.live.console import LabConsole
+from lab.platform.health import why_app_is_down
+from lab.platform.wait import wait_until
+from lab.runner.interrupts import Interrupts
+from lab.runner.lock import run_lock
+
+APP_TIMEOUT_S = 120.0
+"""The limit is twice the time that a new cluster takes, so waiting for longer is not worth it."""
+
+
+class Release:
+    """Releases the cluster of one run, however the run ends. Its failures are printed, and never hide the run's result.
+
+    `observe` is an observer of the history. Call `lift_caps` once the history has ended, because a recovery without caps is no part of
+    the run. The end of the block waits for the app, so that the report can be written inside it while the platform recovers.
+    """
+
+    def __init__(self, console: LabConsole) -> None:
+        self._console = console
+        self._has_started = self._is_past_steady = self._lost_nodes = False
+        self._released: KindCluster | None = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _kind: type[BaseException] | None, _error: BaseException | None, _trace: TracebackType | None) -> None:
+        if self._released is not None and not Ledger(paths.FAULT_LEDGER_FILE).open_entries():
+            with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):  # Another run may have the lab by now.
+                await_app(self._console, self._released)
+
+    def observe(self, event: Event) -> None:
+        """Note that the run has started, and whether it lost a node after its steady phase."""
+        self._has_started = True
+        if event.kind == "phase":
+            self._is_past_steady |= (event["phase"], event["state"]) == ("steady", "end")
+        elif event.kind == "node":
+            self._lost_nodes |= self._is_past_steady and event["ready"] != "True"
+
+    def lift_caps(self, cluster: KindCluster) -> None:
+        """Lift the caps, and make the next run recreate a cluster that lost nodes. A signal is delayed until both are done."""
+        if not self._has_started or isinstance(cluster, ClusterGroup):  # The clusters of a group are removed after the run.
+            return
+        interrupts = Interrupts()
+        with interrupts.installed(), interrupts.shielded(), contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
+            if self._lost_nodes:
+                bring_up.mark_collapsed()
+            lift_caps(self._console, cluster)
+            self._released = cluster
+
+
+def lift_caps(console: LabConsole, cluster: KindCluster) -> None:
+    """Remove the caps of the nodes and of Consul's servers, and the pinning. The caller holds the run lock."""
+    try:
+        if _is_running(cluster):
+            cluster.remove_cpu_limits()
+    except LabError as error:
+        console.text(f"warning: the CPU caps are not lifted: {error.cause or error.tried}; try: lab heal")
+
+
+def await_app(console: LabConsole, cluster: KindCluster) -> None:
+    """Wait until the app answers through the balancer, or print what was last seen. The caller holds the run lock."""
+    try:
+        if _is_running(cluster):
+            with contextlib.closing(cluster.kube()) as kube:
+                wait_until(console, cluster.clock, "the app to answer", lambda: why_app_is_down(cluster, kube), APP_TIMEOUT_S)
+    except LabError as error:
+        console.text(f"warning: the app does not answer yet: {error.cause or error.tried}; try: lab status, or lab down && lab up")
+
+
+def _is_running(cluster: KindCluster) -> bool:
+    return [node.state for node in cluster.docker.nodes(cluster.name)] == ["running"] * len(cluster.roles)

@@ -1,0 +1,16 @@
+"""Chooses the links of a hypothesis that names none."""
+
+from lab.experiments.experiment import LINKS_THAT_NEED_CONSUL, Experiment
+from lab.experiments.links import LINK_MODULES
+
+
+def with_default_hypothesis(experiment: Experiment) -> Experiment:
+    """If the experiment expects `held` and names no links, name all but those that only show its own faults.
+
+    The links are stored with the run, so the verdict of a stored run does not depend on this rule.
+    """
+    injected = {link for fault in experiment.faults for link in fault.own_links}
+    if experiment.hypothesis_links or experiment.expected.verdict != "held" or not injected:
+        return experiment
+    left_out = injected if experiment.workload.consul_and_vault else injected | LINKS_THAT_NEED_CONSUL
+    return experiment.model_copy(update={"hypothesis_links": [link for link in LINK_MODULES if link not in left_out]})

@@ -1,0 +1,180 @@
+"""Tests what is left of a kind cluster after a run, however the run ends, and what `lab status` and `lab heal` do with it."""
+
+import json
+import os
+import signal
+import threading
+from types import SimpleNamespace
+from unittest.mock import MagicMock
+
+import pytest
+
+from lab.backends.kind import release
+from lab.backends.kind.release import Release
+from lab.cli import cluster_commands, status_command
+from lab.clusters.kind import bring_up
+from lab.clusters.kind.leftovers import LabInventory
+from lab.core import paths
+from lab.core.errors import Unavailable
+from lab.history.history import Event
+from lab.platform import health
+from lab.runner.lock import run_lock
+from tests.support.fakes import FakeClock, FakeProgress, silent
+
+STEADY_END = Event(0, 0, "phase", None, {"phase": "steady", "state": "end"})
+NODE_LOST = Event(0, 0, "node", None, {"node": "a", "ready": "Unknown"})
+
+
+def ready(name, is_ready=True, **metadata):
+    return {"metadata": {"name": name, **metadata}, "status": {"conditions": [{"type": "Ready", "status": str(is_ready)}]}}
+
+
+class Collapsed:
+    """Fakes a cluster, its API and its balancer. Without caps its node returns after 10 s, a pod runs after 20 s, and is a backend after
+    30 s. Until then an evicted pod answers.
+    """
+
+    name, roles, wanted = "lab", ("a", "b"), 2
+
+    def __init__(self):
+        self.clock, self.lifted_s = FakeClock(), None
+        self.docker = SimpleNamespace(nodes=lambda _: [SimpleNamespace(state="running")] * 2, has_agent=lambda: False)
+
+    def remove_cpu_limits(self):
+        self.lifted_s = self.clock.now
+
+    @property
+    def free_s(self):
+        return 0 if self.lifted_s is None else self.clock.now - self.lifted_s
+
+    def kube(self):
+        return self
+
+    balancer = kube
+
+    def close(self): ...
+    def request_page(self): ...
+
+    def nodes(self):
+        return [ready("a", self.free_s >= 10), ready("b")]
+
+    def pods(self, selector):
+        return [ready("old", deletionTimestamp="now"), ready("new", self.free_s >= 20)]
+
+    def get(self, path):
+        return {"spec": {"replicas": self.wanted}}
+
+    def backends(self):
+        return {"old:app": True, "new:app": self.free_s >= 30}
+
+
+class Console(FakeProgress):
+    said = ""
+
+    def text(self, text):
+        self.said += text
+
+
+@pytest.fixture(autouse=True)
+def state(monkeypatch, tmp_path):
+    for name in ("LOCK", "CLUSTER_STAMP", "FAULT_LEDGER_FILE"):
+        monkeypatch.setattr(paths, name, tmp_path / name)
+
+
+def run(cluster, *events, then=lambda: None):
+    with Release(console := Console()) as released:
+        for event in events:
+            released.observe(event)
+        released.lift_caps(cluster)
+        then()
+    return console.said
+
+
+def test_the_report_is_written_after_the_caps_are_lifted_and_before_the_wait_for_a_pod_that_stays():
+    cluster, seen = Collapsed(), []
+    assert run(cluster, STEADY_END, then=lambda: seen.append((cluster.lifted_s, cluster.free_s))) == ""
+    assert (seen, cluster.free_s) == ([(1000, 0)], 30)
+
+
+def test_the_app_is_awaited_after_an_error_too():
+    with pytest.raises(Unavailable):
+        run(cluster := Collapsed(), STEADY_END, then=silent)
+    assert cluster.free_s == 30
+
+
+@pytest.mark.parametrize(("events", "is_marked"), [((STEADY_END, NODE_LOST), True), ((NODE_LOST, STEADY_END), False)])
+def test_only_a_node_lost_after_the_steady_phase_makes_the_next_run_recreate_the_cluster(events, is_marked):
+    run(Collapsed(), *events)
+    assert (paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text() == bring_up.COLLAPSED_STAMP) == is_marked
+
+
+def test_ctrl_c_waits_until_the_caps_are_lifted():
+    cluster = Collapsed()
+    cluster.remove_cpu_limits = lambda: (os.kill(os.getpid(), signal.SIGINT), Collapsed.remove_cpu_limits(cluster))
+    with pytest.raises(KeyboardInterrupt):
+        run(cluster, STEADY_END)
+    assert cluster.lifted_s
+
+
+@pytest.mark.parametrize(
+    ("broken", "seen"),
+    [
+        ("request_page", "2 of 2 nodes are Ready, 1 of 2 app pods run, but could not ask a silent service: timed out"),
+        ("remove_cpu_limits", "the CPU caps are not lifted: timed out"),
+        ("remove_cpu_limits", "the app does not answer yet: 1 of 2 nodes are Ready, 0 of 2 app pods run"),
+    ],
+)
+def test_an_app_that_does_not_return_is_a_warning_with_what_was_last_seen(broken, seen):
+    setattr(cluster := Collapsed(), broken, silent)
+    assert seen in run(cluster, STEADY_END)
+    assert cluster.clock.now == 1000 + release.APP_TIMEOUT_S
+
+
+def test_an_app_without_pods_is_not_awaited():
+    (cluster := Collapsed()).wanted = 0
+    assert (run(cluster, STEADY_END), cluster.lifted_s, cluster.free_s) == ("", 1000, 0)
+
+
+def test_the_caps_of_another_run_stay():
+    run(refused := Collapsed())
+    with run_lock(paths.LOCK, FakeClock()):
+        run(overtaken := Collapsed(), STEADY_END, NODE_LOST)
+    assert (refused.lifted_s, overtaken.lifted_s, paths.CLUSTER_STAMP.exists()) == (None, None, False)
+
+
+def test_lab_heal_releases_the_cluster_of_a_killed_run(monkeypatch):
+    cluster = Collapsed()
+    monkeypatch.setattr(cluster_commands, "open_clusters", lambda: [cluster])
+    for name in ("deployments", "prepare"):
+        monkeypatch.setattr(cluster_commands, name, MagicMock())
+    cluster_commands.heal()
+    assert cluster.free_s == 30
+
+
+@pytest.fixture
+def status(monkeypatch, capsys):
+    def status(cluster, **options):
+        monkeypatch.setattr(status_command.engine, "find_running_engine", lambda: True)
+        monkeypatch.setattr(status_command, "open_clusters", lambda: [cluster])
+        monkeypatch.setattr(status_command.leftovers, "read_status", lambda *_: LabInventory(["lab"], [], []))
+        status_command.status(**options)
+        return " ".join(capsys.readouterr().out.split())
+
+    return status
+
+
+def test_lab_status_counts_nodes_and_pods(status):
+    assert "1 of 2 nodes are Ready pods 0 of 2 app pods run" in status(Collapsed())
+    counts = {"nodes_ready": 1, "nodes": 2, "pods_running": 0, "pods_wanted": 2}
+    assert json.loads(status(Collapsed(), as_json=True)) == {"clusters": ["lab"], "open_faults": [], "leftovers": [], **counts}
+
+
+def test_lab_status_does_not_wait_for_an_api_server_that_hangs(status, monkeypatch):
+    monkeypatch.setattr(health, "QUICK_TIMEOUT_S", 0.01)
+    cluster, over = Collapsed(), threading.Event()
+    cluster.nodes = lambda: over.wait() and []
+    try:
+        assert "unknown: the API server did not answer" in status(cluster)
+        assert json.loads(status(cluster, as_json=True))["nodes_ready"] is None
+    finally:
+        over.set()
