@@ -1,1 +1,1 @@
-"""Reads a log shipper's deployment, installs it, and counts the lines that arrive. Experiments and `lab shipper` both use it."""
+"""Reads a log shipper's chart, manifests or config, installs it, and counts the lines that arrive. Both products use it."""

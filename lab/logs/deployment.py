@@ -18,6 +18,13 @@ OWNER_LABEL = "cascade-lab/shipper"
 EVERY_LINE = "*"
 OTHER_PROGRAM = "other"
 """This is the program of a shipper whose config the lab does not read."""
+DEPLOYMENT_NOTE_HEADINGS = {
+    "substitutions": "The lab supplied or changed",
+    "left_out": "The lab left out",
+    "filters": "The config drops lines on purpose",
+    "warnings": "Warnings",
+}
+"""Pages list these fields of a deployment under these headings."""
 
 
 class ShipperInput(Strict):

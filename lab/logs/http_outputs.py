@@ -1,11 +1,12 @@
 """Merges the HTTP and gRPC outputs whose lines cannot be told apart. The lab's servers know an output only by its address."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.core.errors import Refused
 from lab.logs.deployment import EVERY_LINE, BrokerAddress, HttpAddress, Output
+from lab.logs.topics import pairs_with_same_lines
 
 
 def check_addresses(label: str, outputs: Sequence[Output], brokers: Sequence[BrokerAddress]) -> None:
@@ -36,15 +37,16 @@ def separate_http_outputs(outputs: Sequence[Output], *, share_lines: bool = Fals
     return tuple(separate)
 
 
-def shared_address_sentences(outputs: Sequence[Output]) -> Iterator[str]:
-    """Yield a sentence for each address at which the lines of one output cannot be told from those of another."""
+def shared_address_sentences(outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    """Yield a sentence for each address at which one output can hide the loss of another, or whose login the lab cannot check."""
+    pairs = pairs_with_same_lines(outputs, lines_by_route)
+    hiding = {place for one, other in pairs for place in {*map(_place, one.addresses)} & {*map(_place, other.addresses)}}
     addresses = [address for output in outputs for address in output.addresses]
     for place in (place for place, count in Counter(map(_place, addresses)).items() if count > 1):
         logins = {address.login for address in addresses if _place(address) == place}
-        yield (
-            f"Several outputs write to {place}, so they are counted together. If they get the same lines, one hides the other's loss; "
-            "for the test, give them different host names." + " Their logins differ, so the lab demands none." * (len(logins) > 1)
-        )
+        hides = " If they get the same lines, one hides the other's loss; for the test, give them different host names."
+        if limits := hides * (place in hiding) + " Their logins differ, so the lab demands none." * (len(logins) > 1):
+            yield f"Several outputs write to {place}, so they are counted together.{limits}"
 
 
 def _place(address: HttpAddress | BrokerAddress) -> str:

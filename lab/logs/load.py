@@ -8,6 +8,7 @@ from lab.adapters.kubeconfig import kubectl as installed_kubectl
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.logs.deployment import OTHER_PROGRAM, OWNER_LABEL, BrokerAddress, Deployment, ShipperInput, ShipperWorkload, redact
+from lab.logs.formats.relabeling import relabeling_routes
 from lab.logs.formats.settings import OtherOutput
 from lab.logs.http_outputs import check_addresses, separate_http_outputs, shared_address_sentences
 from lab.logs.inputs import pod, selection
@@ -26,7 +27,8 @@ from lab.logs.inputs.shapes import WORKLOAD_KINDS
 from lab.logs.inputs.shipper import FoundShipper, NoOutput, find_shipper
 from lab.logs.inputs.variables import LAB_BROKER_HOST, lab_password
 from lab.logs.inputs.wrappers.renderer import FindProgram
-from lab.logs.topics import separate_outputs, topic_pattern
+from lab.logs.inputs.writer_selection import select_writers
+from lab.logs.topics import separate_outputs, shared_topic_sentences, topic_pattern
 from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
 
 
@@ -76,6 +78,8 @@ def adapt_draft(draft: Draft, source: ShipperInput, *, writers: WriterPods = DEF
 
 
 def _set_variables(draft: Draft, source: ShipperInput) -> None:
+    if draft.kind == "chart":  # Helm has applied --set to its values.
+        return
     for workload in (item for item in draft.objects if item["kind"] in WORKLOAD_KINDS):
         for spec in pod_spec(workload)["containers"]:
             pod.set_variables(Container(draft, workload, spec), source.set_values)
@@ -85,16 +89,15 @@ def _set_variables(draft: Draft, source: ShipperInput) -> None:
 def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_only: bool) -> Deployment:
     selection.remove_generated_objects(draft)
     selection.assign_namespaces(draft, source.namespace)
-    if draft.kind != "chart":
-        _set_variables(draft, source)
+    _set_variables(draft, source)
     shipper = find_shipper(draft, source, kafka_only=kafka_only)
     container, settings = shipper.container, shipper.settings
+    writers = writers.for_outputs(settings.http_outputs)
+    settings.untested += shared_topic_sentences(settings.outputs, settings.lines_by_route)
     _collect_secrets(shipper)
     _check_brokers(draft, settings.brokers)
     _stand_in_for_servers(shipper)
-    if source.image:
-        draft.substitutions.append(f"The image {source.image} replaces {container.spec['image']}.")
-        container.spec["image"] = source.image
+    _replace_image(shipper, source.image)
     init_warnings = pod.skip_init_containers(container, source.skip_init_containers, "servers" if settings.http_outputs else "Kafka")
     selection.keep_objects_of(draft, container.workload)
     pod.replace_foreign_volumes(container)
@@ -110,7 +113,9 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
     tested = [path for path in reading if not missing_options(path, writers)]
     needed_options = missing_options(reading[0], writers) if reading and not tested else []
     warnings = [f"No line arrives, because the config selects pods by label. Add {' '.join(needed_options)}"] if needed_options else []
-    warnings += [*draft.warnings, *permission_warnings, *settings.warnings, *init_warnings, *known_losses(shipper)]
+    selected = select_writers(relabeling_routes(shipper.files) if shipper.program == OTHER_PROGRAM else [settings.pod_rules], writers)
+    untested = [*untested_sentences(container, settings, reading, writers), *selected.untested, *settings.untested]
+    warnings += [*selected.warnings, *draft.warnings, *permission_warnings, *settings.warnings, *init_warnings, *known_losses(shipper)]
 
     def sentences(texts: list[str]) -> tuple[str, ...]:
         return tuple(dict.fromkeys(redact(text, draft.secrets) for text in texts))
@@ -139,7 +144,7 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
             *separate_http_outputs(settings.http_outputs, share_lines=settings.outputs_share_lines),
         ),
         tested=sentences([f"{path.pattern} ({path.pattern.where})" for path in tested]),
-        untested=sentences([*untested_sentences(container, settings, reading, writers), *settings.untested, *unmeasured_costs(shipper)]),
+        untested=sentences([*untested, *unmeasured_costs(shipper)]),
         substitutions=sentences(draft.substitutions),
         left_out=sentences(draft.left_out),
         secrets=frozenset(draft.secrets),
@@ -149,8 +154,15 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
         config_files=tuple(file.label for file in shipper.files),
         components=tuple(sorted(settings.components)),
         program_title=shipper.title,
-        needed_options=tuple(needed_options),
+        needed_options=tuple(dict.fromkeys([*needed_options, *selected.options])),
     )
+
+
+def _replace_image(shipper: FoundShipper, image: str | None) -> None:
+    container = shipper.container
+    if image:
+        container.draft.substitutions.append(f"The image {image} replaces {container.spec['image']}.")
+        container.spec["image"] = image
 
 
 def _collect_secrets(shipper: FoundShipper) -> None:
@@ -183,7 +195,7 @@ def _stand_in_for_servers(shipper: FoundShipper) -> None:
     draft, settings = shipper.container.draft, shipper.settings
     check_addresses(draft.label, settings.http_outputs, settings.brokers)
     leave_out_stores(shipper.container, settings.http_outputs)
-    settings.untested += shared_address_sentences(settings.http_outputs)
+    settings.untested += shared_address_sentences(settings.http_outputs, settings.lines_by_route)
     if places := list(dict.fromkeys(f"{one.host}:{one.port}" for output in settings.http_outputs for one in output.addresses)):
         draft.substitutions.append(f"Connections to {join_with_and(places)} lead to a server of the lab.")
         for name, value in (shipper.variables.values(from_secrets=False) | shipper.variables.values(from_secrets=True)).items():

@@ -38,6 +38,8 @@ def nothing_delivered_error(kube: Kube, deployment: Deployment, arrivals: LineAr
     if deployment.program == OTHER_PROGRAM:
         checks.append("that it sends to the address in the plan, which --destination changes")
     advice, rejection = f"check {', and '.join(checks)}", " "
+    if deployment.needed_options:
+        advice = f"add {' '.join(deployment.needed_options)}, without which its config drops the writers"
     if text := arrivals.first_rejection:
         shown = _printable(deployment, text, is_cut=len(text) >= REJECTION_CHARACTERS_MAX)
         rejection = f" the server's first rejection was:\n{indented(shown)}\n"

@@ -1,8 +1,9 @@
 """Matches topics with wildcards, and finds the outputs whose lines cannot be told apart by their topics."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
+from itertools import combinations
 
 from lab.logs.deployment import EVERY_LINE, Output
 
@@ -25,9 +26,23 @@ def separate_outputs(outputs: Sequence[Output], *, share_lines: bool = False) ->
     return tuple(separate)
 
 
-def shared_topic_sentences(output: Output, others: Sequence[Output]) -> Iterator[str]:
-    """Yield a sentence for each topic in which the lines of an output cannot be told from those of another."""
-    for topic in filter(None, (_shared_topic(other, output) for other in others)):
+def lines_of_files(patterns: Iterable[str]) -> list[str]:
+    """Return the entry of `Settings.lines_by_route` for the lines of these files. The kubelet's folders all have the same lines."""
+    folders = ("/var/log/pods/*", "/var/log/containers/*")
+    return ["pods" if any(patterns_overlap(pattern, folder) for folder in folders) else pattern for pattern in patterns]
+
+
+def pairs_with_same_lines(outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]) -> Iterator[tuple[Output, Output]]:
+    """Yield the pairs of outputs that can get the same line."""
+    for pair in combinations(outputs, 2):
+        first, second = (lines_by_route.get(output.route, ["*"]) for output in pair)
+        if any(patterns_overlap(mine, theirs) for mine in first for theirs in second):
+            yield pair
+
+
+def shared_topic_sentences(outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]) -> Iterator[str]:
+    """Yield a sentence for each topic in which one output can hide the loss of another."""
+    for topic in filter(None, (_shared_topic(*pair) for pair in pairs_with_same_lines(outputs, lines_by_route))):
         yield (
             f"Two outputs can write to the topic {topic} of the lab's one broker, so they are counted together. If both get the same "
             "lines, one hides the other's loss; for the test, give them different topics."

@@ -20,7 +20,7 @@ from lab.logs.destinations.destination import Destination
 from lab.logs.no_lines import nothing_delivered_error
 from lab.logs.table import DEFAULT_SHIPPER, SHIPPERS
 from lab.logs.tally import parse_tallies
-from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods
+from lab.logs.writer_pods import CONTAINER_NAME, LAB_NAMESPACE, OWNER_KIND, WORKLOAD_NAME, WriterPods
 from lab.shippers.metrics import metrics_path, parse_metrics
 from lab.shippers.output_arrivals import arrivals_by_shipper
 
@@ -110,28 +110,29 @@ class Testbed:
         self, cluster: Cluster, kube: Kube, destinations: Sequence[Destination], deployments: Sequence[Deployment], writers: WriterPods
     ) -> None:
         self.deployments = {deployment.name: deployment for deployment in deployments}
-        self.writers = writers
+        self.writers = writers.for_outputs(output for deployment in deployments for output in deployment.outputs)
         self.destinations = destinations
         self.arrivals = arrivals_by_shipper(destinations)
         self._namespace_path = f"{NAMESPACES}/{writers.namespace}"
         self._cluster = cluster
         self._kube = kube
+        self._owner_uid = ""
         self._pods: dict[str, tuple[float, list[Object]]] = {}
 
     # These methods concern the pods that write lines.
 
     def install_writer_script(self) -> None:
-        """Store the writers' program in a ConfigMap, and delete the tallies of earlier pods."""
+        """Store the writers' program in the ConfigMap that owns them, and delete the tallies of earlier pods."""
         self._cluster.nodes.delete_counters()
         script = resources.files("lab.shippers.scenarios").joinpath("writer.py").read_text(encoding="utf-8")
-        config_map = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": _metadata(WRITER_NAME), "data": {"writer.py": script}}
-        self._kube.create(f"{self._namespace_path}/configmaps", config_map)
+        config_map = {"apiVersion": "v1", "kind": OWNER_KIND, "metadata": _metadata(WORKLOAD_NAME), "data": {"writer.py": script}}
+        self._owner_uid = self._kube.create(f"{self._namespace_path}/configmaps", config_map)["metadata"]["uid"]
         if self.writers.namespace != LAB_NAMESPACE:
             self._await_service_account()
 
     def create_writer(self, node: str, pod: str) -> None:
         """Create a pod that writes what `order` tells it."""
-        self._kube.create(f"{self._namespace_path}/pods", _writer_pod(node, pod, self.writers))
+        self._kube.create(f"{self._namespace_path}/pods", _writer_pod(node, pod, self.writers, self._owner_uid))
 
     @_retried
     def order(self, node: str, pod: str, order: Order) -> None:
@@ -272,7 +273,7 @@ class Testbed:
             raise Aborted(f"prepare the namespace {self.writers.namespace} for the writers", problem, "lab status; then run again")
 
     def _log_folder(self, pod: str) -> str:
-        return f"/var/log/pods/{self.writers.namespace}_{pod}_*/app"
+        return f"/var/log/pods/{self.writers.namespace}_{pod}_*/{CONTAINER_NAME}"
 
     @_retried
     def _list_pods(self, node: str) -> list[Object]:
@@ -321,11 +322,11 @@ def _metadata(name: str) -> Object:
     return {"name": name, "labels": {WRITER_LABEL: WRITER_NAME}}
 
 
-def _writer_pod(node: str, pod: str, writers: WriterPods) -> Object:
+def _writer_pod(node: str, pod: str, writers: WriterPods, owner_uid: str) -> Object:
     """Return a pod whose log has the same path as that of a workload pod."""
     folders = {"orders": ORDERS_FOLDER, "tally": _TALLY_FOLDER}
     container = {
-        "name": "app",
+        "name": CONTAINER_NAME,
         "image": SHIPPERS[DEFAULT_SHIPPER].image,
         "imagePullPolicy": "Never",
         "command": ["python3", "-S", f"{_SCRIPT_FOLDER}/writer.py", pod, ORDERS_FOLDER, _TALLY_FOLDER],
@@ -340,8 +341,9 @@ def _writer_pod(node: str, pod: str, writers: WriterPods) -> Object:
         "enableServiceLinks": False,
         "terminationGracePeriodSeconds": 5,
         "containers": [container],
-        "volumes": [*volumes, {"name": "script", "configMap": {"name": WRITER_NAME}}],
+        "volumes": [*volumes, {"name": "script", "configMap": {"name": WORKLOAD_NAME}}],
     }
     metadata = _metadata(pod)
-    metadata |= {"labels": {**writers.labels, **metadata["labels"]}, "annotations": dict(writers.annotations)}
+    metadata |= {"labels": {**writers.all_labels, **metadata["labels"]}, "annotations": dict(writers.annotations)}
+    metadata["ownerReferences"] = [{"apiVersion": "v1", "kind": OWNER_KIND, "name": WORKLOAD_NAME, "uid": owner_uid, "controller": True}]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

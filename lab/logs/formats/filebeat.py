@@ -10,6 +10,7 @@ from lab.logs import writer_pods
 from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, in_base64, record_secrets, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
+from lab.logs.formats.pod_rules import beats_condition
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import Text, listed, located, mistake, section, sections, where, yaml_config, yaml_tree
 from lab.logs.formats.tls import tls_settings
@@ -130,16 +131,17 @@ def _input(reader: Reader, settings: dict[str, Any]) -> None:
     _processors(reader, settings.get("processors"))
 
 
-def _processors(reader: Reader, processors: Any) -> None:
+def _processors(reader: Reader, processors: Any, *, is_unconditional: bool = True) -> None:
     for name, settings in (entry for processor in sections(processors) for entry in processor.items()):
         if name not in ("if", "then", "else"):
             reader.settings.components.add(f"processors.{name}")
         if name in _DROPPING_PROCESSORS:
-            reader.drops_lines(f"processor {name}", name, settings)
+            keeps = beats_condition(section(settings).get("when")).negated() if name == "drop_event" and is_unconditional else None
+            reader.drops_lines(f"processor {name}", name, settings, keeps=keeps)
             lines, _, unit = reader.value(section(settings).get("limit"), "tuning").partition("/")
             reader.limits_rate(reader.number(lines, 0.0), reader.seconds(f"1{unit.strip()}", 0.0))
         elif name in ("then", "else"):
-            _processors(reader, settings)
+            _processors(reader, settings, is_unconditional=False)
         elif name == "script":
             for file in [*listed(section(settings).get("file")), *listed(section(settings).get("files"))]:
                 reader.open(_with_paths(file, _HOME), _HOME, parsed=False)

@@ -10,10 +10,12 @@ from lab.logs.deployment import OutputKind
 from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_lines, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in
+from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, yaml_config
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
+from lab.logs.topics import patterns_overlap
 
 Section = tuple[str, Setting]
 """This is a section's kind, such as `input`, and its settings."""
@@ -51,6 +53,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
             _filter(reader, settings, folder)
         for name in (name for key in _FILE_KEYS for name in listed(settings.get(key))):
             reader.open(name, folder, parsed=False)
+    reader.settings.lines_by_route = _lines_by_route(reader, found)
     for parsers in reader.options("-R", "--parser"):
         reader.open(parsers, parsed=False)
     reader.holds_lines(reader.seconds(service.get("flush"), 1.0))
@@ -112,7 +115,7 @@ def _classic_sections(syntax: Syntax, file: TextFile, folder: str) -> list[Secti
             raise mistake(line, "this setting has no value", "write the key and the value on one line, with a space between them")
         else:
             holder, text = found[-1][1], Text(value, line.where)
-            setting, is_repeatable = holder.below(Text(key, line.where)), key.lower() in (*_FILE_KEYS, "header", "rule")
+            setting, is_repeatable = holder.below(Text(key, line.where)), key.lower() in (*_FILE_KEYS, "header", "rule", "regex", "exclude")
             setting.load([*listed(setting.value), text] if is_repeatable else text, holder.file, (*holder.path, key))
     return found
 
@@ -146,10 +149,40 @@ def _filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
     for variable in re.findall(r"os\.getenv\(\s*[\"'](\w+)[\"']\s*\)(?!\s*or\b)", code):
         reader.variables.get(Text(variable, name.where), "", None)
     if name.lower() in _DROPPING_FILTERS or _LUA_DROP.search(code):
-        reader.drops_lines(f"filter {name}", name, [settings, code], samples=name.lower() not in ("grep", "throttle", "throttle_size"))
+        samples, keeps = name.lower() not in ("grep", "throttle", "throttle_size"), _grep(reader, settings)
+        reader.drops_lines(f"filter {name}", name, [settings, code], samples=samples, keeps=keeps)
     if name.lower() == "throttle":
         intervals = reader.number(settings.get("window"), 5.0)
         reader.limits_rate(reader.number(settings.get("rate"), 1.0) * intervals, reader.seconds(settings.get("interval"), 1.0) * intervals)
+
+
+def _grep(reader: Reader, settings: dict[str, Any]) -> PodTest:
+    """Return which pods a filter's `regex` and `exclude` keep. Without `logical_op`, rules after a `regex` make the result unknown."""
+    keep, drop = (
+        [field_matches(*[*reader.value(rule).split(None, 1), "", ""][:2]) for rule in listed(settings.get(key))]
+        for key in ("regex", "exclude")
+    )
+    operator = reader.value(settings.get("logical_op")).lower()
+    if operator in ("and", "or"):
+        combine = all_of if operator == "and" else any_of
+        return combine(keep) if keep else combine(drop).negated()
+    keys = [key for key in settings if key in ("regex", "exclude")]
+    if len(keep) > 1 or keys in ([], ["regex", "exclude"]):
+        return PodTest(fields=all_of([*keep, *drop]).fields)
+    return all_of([*keep, any_of(drop).negated()])
+
+
+def _lines_by_route(reader: Reader, found: Sequence[tuple[str, dict[str, Any]]]) -> dict[str, list[str]]:
+    """Return the tags of the files' lines that each route can get, or nothing if the config can give a line several tags."""
+    plugins = [(reader.value(settings.get("name")).lower(), settings) for _, settings in found]
+    tails = [settings for name, settings in plugins if name == "tail"]
+    rules = [reader.value(rule) for name, settings in plugins if name == "rewrite_tag" for rule in listed(settings.get("rule"))]
+    files = {(str(settings.get("path")), str(settings.get("exclude_path"))) for settings in tails}
+    if len(files) < len(tails) or any(reader.flag("".join(rule.split()[-1:])) for rule in rules):
+        return {}
+    tags = ["*"] if rules else [re.sub(r"<\w+>", "*", reader.value(settings.get("tag"), default="tail.*")) for settings in tails]
+    routes = {_route(reader, settings) for kind, settings in found if kind == "output"} - {""}
+    return {route: [route] if any(patterns_overlap(route, tag) for tag in tags) else [] for route in routes}
 
 
 def _output(reader: Reader, name: Text, settings: dict[str, Any], service: dict[str, Any]) -> None:

@@ -11,6 +11,7 @@ from typing import Any
 from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, in_base64, record_secrets, refuse_logins
 from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in, topic_with_wildcards
+from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import NESTING_MAX, Text, TextFile, listed, mistake, section, where
 from lab.logs.formats.tls import tls_settings
@@ -66,6 +67,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
             _filter(reader, kind, directive)
         elif directive.name in ("buffer", "storage") and (path := directive.settings.get("path")):
             _buffer_path(reader, path)
+    reader.settings.lines_by_route = _lines_by_route(root)
     reader.keeps_state(folder=root.child("system").settings.get("root_dir"))
 
 
@@ -124,10 +126,35 @@ def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
 
 def _filter(reader: Reader, kind: Text, directive: _Directive) -> None:
     settings = directive.settings
-    reader.drops_lines(f"filter {kind}", kind, [rule.settings for rule in directive.descendants()], samples=kind.startswith("sampling"))
+    rules, keeps = [rule.settings for rule in directive.descendants()], _grep(directive) if kind == "grep" else None
+    reader.drops_lines(f"filter {kind}", kind, rules, samples=kind.startswith("sampling"), keeps=keeps)
     if kind == "throttle":
         lines = reader.number(settings.get("group_bucket_limit"), 6000.0)
         reader.limits_rate(lines, reader.seconds(settings.get("group_bucket_period_s"), 60.0))
+
+
+def _grep(directive: _Directive) -> PodTest:
+    """Return which pods a grep filter keeps. A group `<and>` or `<or>` has either `<regexp>` or `<exclude>` rules."""
+    tests = []
+    for part in directive.children:
+        rules = part.children if part.name in ("and", "or") else [part]
+        patterns = [re.sub(r"^/(.*)/(i?)$", lambda m: "(?i)" * bool(m[2]) + m[1], one.settings.get("pattern", "")) for one in rules]
+        matches = [field_matches(one.settings.get("key", ""), pattern) for one, pattern in zip(rules, patterns, strict=True)]
+        test = (any_of if part.name == "or" else all_of)(matches)
+        tests.append(test.negated() if any(one.name == "exclude" for one in rules) else test)
+    return all_of(tests)
+
+
+def _lines_by_route(root: _Directive) -> dict[str, list[str]]:
+    """Return the lines of each route. Only the first `<match>` gets a line, unless the config reads it twice or sends a copy on."""
+    kinds = [(one, one.settings.get("@type") or one.settings.get("type")) for one in root.descendants()]
+    files = [(one.settings.get("path"), one.settings.get("exclude_path")) for one, kind in kinds if kind == "tail"]
+    sends_on = any(
+        kind in ("route", "label_router") or (one.name == "store" and kind in ("relabel", "rewrite_tag_filter")) for one, kind in kinds
+    )
+    if sends_on or len(set(files)) < len(files):
+        return {}
+    return {"": [], **{one.name.where: [one.name.where] for one, kind in kinds if kind == "copy"}}
 
 
 def _buffer_path(reader: Reader, raw: Text) -> None:

@@ -12,7 +12,6 @@ from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import TlsRole
 from lab.logs.formats.text import Text, mistake, where
 from lab.logs.formats.tls import tls_files
-from lab.logs.topics import shared_topic_sentences
 
 DEFAULT_PORT = 9092
 LIBRDKAFKA_TIMEOUT_S = 300.0
@@ -110,9 +109,7 @@ def add_output(reader: Reader, output: KafkaOutput) -> None:
             raise mistake(topic if where(topic) else output.place, cause, "correct the topic")
     settings.topics += map(str, output.topics)
     if output.topics:
-        added = Output(tuple(map(str, output.topics)), output.route)
-        settings.untested += shared_topic_sentences(added, settings.outputs)
-        settings.outputs.append(added)
+        settings.outputs.append(Output(tuple(map(str, output.topics)), output.route))
         settings.line_age_s_max = min(settings.line_age_s_max, output.line_age_s_max or math.inf)
         _warn_of_few_acks(reader, output)
     settings.tls_files += files

@@ -9,10 +9,13 @@ from lab.logs.deployment import OutputKind
 from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, no_stand_in, warn_of_old_protocol
+from lab.logs.formats.pod_expressions import expression_test
+from lab.logs.formats.pod_rules import PodTest, any_of
 from lab.logs.formats.reader import Reader
-from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, where, yaml_config
+from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, strings, where, yaml_config
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
+from lab.logs.topics import lines_of_files
 
 _LOCAL_EXPORTERS = ("debug", "logging", "nop", "file")
 _HTTP_EXPORTERS: dict[str, OutputKind] = {
@@ -59,6 +62,8 @@ def _exporters(reader: Reader, tree: dict[str, Any], logs: Sequence[dict[str, An
     exporters = list(_components(tree, "exporters", logs))
     for kind, name, settings in exporters:
         route = ",".join(str(place) for place, pipeline in enumerate(logs) if name in listed(pipeline.get("exporters")))
+        feeding = [pipeline for pipeline in logs if name in listed(pipeline.get("exporters"))]
+        reader.settings.lines_by_route[route] = _lines_of(reader, tree, feeding)
         if kind == "kafka":
             _kafka(reader, name, settings, route=route)
         elif kind not in _LOCAL_EXPORTERS:
@@ -71,6 +76,14 @@ def _exporters(reader: Reader, tree: dict[str, Any], logs: Sequence[dict[str, An
     for kind, name, settings in _components(tree, "exporters", sections(list(pipelines.values()))):
         if kind == "kafka" and (kind, name, settings) not in exporters:
             _kafka(reader, name, settings, route="")
+
+
+def _lines_of(reader: Reader, tree: dict[str, Any], pipelines: Sequence[dict[str, Any]]) -> list[str]:
+    """Return the lines of the files that these pipelines can get. A connector can bring any."""
+    names = [name for pipeline in pipelines for name in strings(pipeline.get("receivers"))]
+    if any(name in section(tree, "connectors") or name.startswith("receiver_creator") for name in names):
+        return ["*"]
+    return lines_of_files(path for name in names for path in reader.values(section(tree, "receivers", name).get("include"), "logs"))
 
 
 def _load(setting: Setting, file: TextFile) -> None:
@@ -103,16 +116,25 @@ def _receiver(reader: Reader, kind: Text, name: Text, settings: dict[str, Any]) 
         reader.settings.other_inputs.append(name)
     for operator in sections(settings.get("operators")):
         if operator.get("type") == "filter":
-            reader.drops_lines("operator filter", operator, operator, samples="drop_ratio" in operator)
+            reader.drops_lines(
+                "operator filter", operator, operator, samples="drop_ratio" in operator, keeps=_kept(operator.get("expr"), operator)
+            )
 
 
 def _processor(reader: Reader, kind: Text, name: Text, settings: dict[str, Any]) -> None:
     if kind in _DROPPING_PROCESSORS:
-        reader.drops_lines(f"processor {name}", name, settings, samples=kind == "probabilistic_sampler")
+        keeps = _kept([section(settings, "logs").get("log_record"), settings.get("log_conditions")], settings)
+        reader.drops_lines(f"processor {name}", name, settings, samples=kind == "probabilistic_sampler", keeps=keeps)
     elif kind == "batch":
         reader.holds_lines(reader.seconds(settings.get("timeout"), 0.2))
     if variable := section(settings, "filter").get("node_from_env_var"):
         reader.variables.get(reader.value(variable), "", None)
+
+
+def _kept(conditions: Any, settings: dict[str, Any]) -> PodTest | None:
+    """Return which pods a filter keeps that drops a line if any of its conditions is true."""
+    tests = [expression_test(condition) for condition in strings(conditions)]
+    return any_of(tests).negated() if tests and "drop_ratio" not in settings else None
 
 
 def _service(reader: Reader, tree: dict[str, Any]) -> None:

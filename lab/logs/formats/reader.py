@@ -9,6 +9,7 @@ from typing import Any, Literal, Protocol, get_args
 
 from lab.core.durations import parse_duration_s
 from lab.logs.deployment import RateLimit
+from lab.logs.formats.pod_rules import PodRule, PodTest
 from lab.logs.formats.settings import LabelSelectors, LogPath, Settings
 from lab.logs.formats.text import Text, TextFile, listed, mistake, where
 
@@ -35,6 +36,9 @@ class Files(Protocol):
 
     def may_be_in_image(self, path: str) -> bool:
         """Return whether a file that was not found could be a part of the user's image."""
+
+    def missing_object(self, path: str) -> str:
+        """Return the kind and name of the Secret or ConfigMap that is mounted at a path but is not in the input, or an empty text."""
 
 
 class Variables(Protocol):
@@ -97,7 +101,15 @@ class Reader:
         if self.prefers_working_folder and "*" not in path and self._is_in_working_folder(name, path):
             path = self.path(name)
         found = self.files.find(path)
-        if not found and not any(sign in path for sign in "*?") and not any(fnmatchcase(path, own) for own in self.image_files):
+        is_pattern = any(sign in path for sign in "*?")
+        if not found and (missing := self.files.missing_object(path)):
+            lacks, advice = f"the input lacks the {missing} that is mounted there", f"add the manifest of the {missing}: -f FILE"
+            if not is_pattern:
+                raise mistake(name, f"it refers to {path}, but {lacks}", advice)
+            self.settings.warnings.append(
+                f"No file matches {path} ({where(name) or 'the arguments'}), because {lacks}. To test them, {advice}"
+            )
+        if not found and not is_pattern and not any(fnmatchcase(path, own) for own in self.image_files):
             if not self.files.may_be_in_image(path):
                 raise mistake(name, f"it refers to {self.value(name)}, which does not exist", "add that file, or correct its name")
             self.settings.warnings.append(f"The lab could not check {path} ({where(name)}), which must be a part of the image.")
@@ -176,12 +188,15 @@ class Reader:
         """Record the longest pause between the retries of an output."""
         self.settings.retry_pause_s = max(self.settings.retry_pause_s, seconds)
 
-    def drops_lines(self, what: str, place: Any, rule: Any = "", *, samples: bool = False) -> None:
-        """Record a setting that drops lines on purpose. `rule` has its options, and `samples` says that it may be a sampler."""
+    def drops_lines(self, what: str, place: Any, rule: Any = "", *, samples: bool = False, keeps: PodTest | None = None) -> None:
+        """Record a setting that drops lines on purpose.
+
+        `rule` has its options, `samples` says that it may be a sampler, and `keeps` tests whether it keeps a pod's lines.
+        """
         self.settings.filters.append(f"The {what} ({where(place)}) can drop lines on purpose.")
         self.settings.samples |= samples
-        if re.search(r"(?i)namespace|label|annotation", f"{what} {rule}"):
-            self.settings.pod_selectors.append(Text(what, where(place)))
+        if (keeps and keeps.fields) or re.search(r"(?i)namespace|label|annotation", str(rule)):
+            self.settings.pod_rules.append(PodRule(Text(what, where(place)), keeps or PodTest()))
 
     def limits_rate(self, lines: float, window_s: float) -> None:
         """Record a filter that lets this many lines pass in each window."""

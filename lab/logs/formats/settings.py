@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from lab.logs.deployment import BrokerAddress, Output, RateLimit
+from lab.logs.formats.pod_rules import PodRule
 from lab.logs.formats.text import Text
 
 TlsRole = Literal["ca", "certificate", "key"]
@@ -64,6 +65,8 @@ class Settings:
         http_outputs: the HTTP and gRPC outputs for log lines that the lab serves.
         secrets: the passwords, tokens and headers with which these log in.
         outputs_share_lines: whether it gives each line to only one of several outputs, in turn or after a failure.
+        lines_by_route: patterns for the lines that the outputs with a route can get. Outputs whose patterns overlap can get the same
+            lines, and a route that is not listed can get any.
         log_paths: the files that it reads.
         needed_annotation: the annotation that a pod must have set to true for its log to be read.
         follows_links: whether it reads files that are symbolic links.
@@ -74,7 +77,7 @@ class Settings:
         flush_s: the longest time for which it holds a line back.
         discovery_s: the longest time until it notices a new file.
         filters: a sentence for each setting that drops lines on purpose.
-        pod_selectors: those of these settings that look at a pod's namespace, labels or annotations.
+        pod_rules: those of these settings that look at a pod's namespace, labels or annotations.
         samples: whether one of them may drop lines by chance or by a count.
         rate_limits: the limits of those that drop the lines above a rate.
         untested: a sentence for each risk in the config that no scenario can show.
@@ -96,6 +99,7 @@ class Settings:
     http_outputs: list[Output] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set, repr=False)
     outputs_share_lines: bool = False
+    lines_by_route: dict[str, list[str]] = field(default_factory=dict)
     log_paths: list[LogPath] = field(default_factory=list)
     needed_annotation: Text | None = None
     follows_links: bool = True
@@ -106,7 +110,7 @@ class Settings:
     flush_s: float = 0.0
     discovery_s: float = 0.0
     filters: list[str] = field(default_factory=list)
-    pod_selectors: list[Text] = field(default_factory=list)
+    pod_rules: list[PodRule] = field(default_factory=list)
     samples: bool = False
     rate_limits: list[RateLimit] = field(default_factory=list)
     untested: list[str] = field(default_factory=list)

@@ -3,6 +3,7 @@
 import re
 import tomllib
 from collections.abc import Iterator, Sequence
+from fnmatch import fnmatchcase
 from functools import reduce
 from pathlib import PurePosixPath
 from typing import Any
@@ -12,10 +13,12 @@ from lab.logs.deployment import OutputKind
 from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
+from lab.logs.formats.pod_expressions import expression_test
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import LabelSelectors
 from lab.logs.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
 from lab.logs.formats.tls import tls_settings
+from lab.logs.topics import lines_of_files
 
 _SUFFIXES = (".toml", ".yaml", ".yml", ".json")
 _LOCAL_SINKS = ("console", "blackhole", "file", "prometheus_exporter")
@@ -40,6 +43,21 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
                 raise mistake(name, f"the component {name} has no type", "add its `type`")
             step(reader, Text(kind, where(name)), settings)
     reader.keeps_state(folder=tree.get("data_dir") or "/var/lib/vector")
+    for inputs in (reader.values(section(sink).get("inputs")) for sink in section(tree, "sinks").values()):
+        reader.settings.lines_by_route[",".join(sorted(inputs))] = _lines_from(reader, tree, inputs)
+
+
+def _lines_from(reader: Reader, tree: dict[str, Any], inputs: Sequence[str]) -> list[str]:
+    """Return the lines of the files that can reach a sink through these inputs."""
+    components = section(tree, "sources") | section(tree, "transforms")
+    reached: dict[str, dict[str, Any]] = {}
+    patterns = list(inputs)
+    for pattern in patterns:
+        for name in (name for name in components if name not in reached and fnmatchcase(name, pattern.partition(".")[0])):
+            reached[name] = section(components[name])
+            patterns.extend(reader.values(reached[name].get("inputs")))  # The list is the queue of a breadth-first search.
+    paths: list[str] = [path for one in reached.values() if one.get("type") == "file" for path in reader.values(one.get("include"), "logs")]
+    return lines_of_files([*paths, *("/var/log/pods/*" for one in reached.values() if one.get("type") == "kubernetes_logs")])
 
 
 def _trees(reader: Reader, path: str) -> Iterator[dict[str, Any]]:
@@ -109,7 +127,9 @@ def _transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     aborts = kind == "remap" and (re.search(r"\babort\b", "\n".join(code)) or reader.flag(settings.get("drop_on_error")))
     if kind in _DROPPING_TRANSFORMS or aborts:
         rule = [*code, settings.get("condition")]
-        reader.drops_lines(f"transform {kind}", kind, rule, samples=kind in ("sample", "remap") or "random_" in str(rule))
+        condition = reader.value(section(settings, "condition").get("source") or settings.get("condition"))
+        samples, keeps = kind in ("sample", "remap") or "random_" in str(rule), expression_test(condition) if kind == "filter" else None
+        reader.drops_lines(f"transform {kind}", kind, rule, samples=samples, keeps=keeps)
     if kind == "throttle":
         reader.limits_rate(reader.number(settings.get("threshold"), 0.0), reader.seconds(settings.get("window_secs"), 0.0))
 

@@ -58,6 +58,9 @@ class _LocalFiles:
     def may_be_in_image(self, path: str) -> bool:  # noqa: ARG002 - The stock images have only the files that their formats list.
         return False
 
+    def missing_object(self, path: str) -> str:  # noqa: ARG002 - A config that comes alone has no mounts.
+        return ""
+
     def _read(self, pattern: str, start: str) -> list[TextFile]:
         files = []
         try:

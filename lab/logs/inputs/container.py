@@ -94,6 +94,11 @@ class Container:
         """Return whether no Secret or ConfigMap hides the image's own file at this path."""
         return not any(projections(self.mount_of(path)[2]))
 
+    def missing_object(self, path: str) -> str:
+        """Return the kind and name of the Secret or ConfigMap that is mounted at a path but is not in the input, or an empty text."""
+        mounted = projections(self.mount_of(path)[2])
+        return next((f"{kind} {name}" for kind, name, _ in mounted if self.draft.find(kind, self.namespace, name) is None), "")
+
     def provide_file(self, path: str, content: str) -> None:
         """Let the container find this content at a path. It goes into the Secret or ConfigMap that is mounted there, if any."""
         start, mount, volume = self.mount_of(path)

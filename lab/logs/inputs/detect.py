@@ -3,6 +3,7 @@
 import difflib
 import posixpath
 import re
+import shlex
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -138,6 +139,7 @@ def _sort_values_files(source: ShipperInput) -> tuple[list[str], list[TextFile],
             wrappers.append(name)
             continue
         file = read_standard_input() if name == "-" else read_text_file(path, name)
+        _refuse_config_part(file, path)
         if is_helmfile(file) or wrappers_in([file]):
             wrappers.append(name)
         elif has_objects(file) and all({"apiVersion", "kind", "metadata"} <= set(item) for item in objects_in(file)):
@@ -147,6 +149,18 @@ def _sort_values_files(source: ShipperInput) -> tuple[list[str], list[TextFile],
     return wrappers, values, object_files
 
 
+def _refuse_config_part(file: TextFile, path: Path) -> None:
+    """Refuse a file of -f that has another suffix than YAML's and no YAML mapping, such as a config's include or a script."""
+    if path.suffix.lower() in ("", ".json", ".gotmpl", *YAML_SUFFIXES):
+        return
+    with suppress(Refused):
+        if isinstance(yaml_tree(file), dict | None):
+            return
+    create = f"kubectl create configmap NAME --from-file={shlex.quote(file.label)} --dry-run=client -o yaml"
+    cause = "-f takes a chart's values or Kubernetes objects, and this file has neither"
+    raise Refused(f"use -f {file.label}", cause, f"if the shipper mounts it, give the manifest of its ConfigMap, as from: {create}")
+
+
 def _read_chart(renderer: Renderer) -> Draft:
     source, chart = renderer.source, renderer.chart
     label = f"the chart {source.path}"
@@ -154,6 +168,7 @@ def _read_chart(renderer: Renderer) -> Draft:
         renderer.warnings.append("The lab does not read the fleet.yaml of Rancher Fleet in this chart. If it has values, add it with -f.")
     namespaces = {str(section(item, "metadata").get("namespace") or "") for _, item in renderer.repository.objects} - {""}
     release = Release(label, chart, source.release or chart_name(chart), namespaces.pop() if len(namespaces) == 1 else "")
+    release.is_name_guessed = not source.release
     draft = renderer.draft([renderer.render_tested(release)], label)
     if is_local(chart):  # A chart may render random values, so its files make a better digest.
         configs = [text for item in draft.objects if item["kind"] == "ConfigMap" for text in item.get("data", {}).values()]
@@ -199,7 +214,7 @@ def _read_stock_shipper(name: str, renderer: Renderer) -> Draft:
 def _refuse_chart_options(renderer: Renderer) -> None:
     source, name = renderer.source, renderer.wrapper
     if renderer.chart:
-        raise Refused(f"use {name} as values", "it installs no Helm chart", f"give it alone: lab shipper test {name}")
+        raise Refused(f"use {name} as values", "it installs no Helm chart", f"give it alone: lab shipper test {shlex.quote(name)}")
     if renderer.values or source.version:
         cause = f"{'values files are' if renderer.values else 'a version is'} for a Helm chart, and {name} is not one"
         raise Refused(f"use {name}", cause, "give the chart's folder, its archive, REPO/NAME or oci://...")
@@ -241,7 +256,7 @@ def _render_with_kustomization(file: TextFile, kustomization: Path, renderer: Re
     try:
         return render_kustomization(kustomization.parent, shown_path(kustomization.parent), renderer)
     except Refused as error:
-        advice = f"{error.next_step}; or test the file without its kustomization: lab shipper test - < {file.label}"
+        advice = f"{error.next_step}; or test the file without its kustomization: lab shipper test - < {shlex.quote(file.label)}"
         raise Refused(error.tried, error.cause, advice) from None
 
 

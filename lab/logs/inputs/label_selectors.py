@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from lab.logs.formats.settings import LogPath
-from lab.logs.writer_pods import WriterPods
+from lab.logs.writer_pods import LAB_NAMESPACE, LABELLED_NAMESPACE, NAME_LABEL, WriterPods
 
 _NAMESPACE_NAME = "kubernetes.io/metadata.name"
 _REQUIREMENT = re.compile(r"(?:^|,)\s*(?P<key>[\w./-]+)\s*(?:==?\s*(?P<value>[\w.-]*)|\sin\s*\((?P<values>[^)]*)\))?\s*(?=,|$)")
@@ -16,9 +16,12 @@ def missing_options(path: LogPath, writers: WriterPods) -> list[str]:
     """Return the options without which this input skips the writers."""
     if path.selectors is None:
         return []
-    options = [f"--writer-label {shlex.quote(f'{key}={value}')}" for key, value in _unmet(path.selectors.pod, writers.labels)]
-    for key, value in _unmet(path.selectors.namespace, {**writers.namespace_labels, _NAMESPACE_NAME: writers.namespace}):
+    options = [f"--writer-label {shlex.quote(f'{key}={value}')}" for key, value in _unmet(path.selectors.pod, writers.all_labels)]
+    for key, value in _unmet(path.selectors.namespace, writers.all_namespace_labels):
         options.append(f"--writer-namespace {value}" if key == _NAMESPACE_NAME else f"--writer-namespace-label {key}={value}")
+    sets_name = any(option.startswith(f"--writer-label {NAME_LABEL}=") for option in options)
+    if sets_name and writers.namespace == LAB_NAMESPACE and not any(option.startswith("--writer-namespace") for option in options):
+        options.append(f"--writer-namespace {LABELLED_NAMESPACE}")
     return options
 
 

@@ -11,7 +11,7 @@ from lab.logs.inputs.container import Container
 from lab.logs.inputs.globs import fixed_folder, is_within, matches
 from lab.logs.inputs.label_selectors import missing_options
 from lab.logs.inputs.variables import POD_LOG_LINKS, POD_LOGS
-from lab.logs.writer_pods import OPTIONS, WriterPods
+from lab.logs.writer_pods import WriterPods
 
 PODS_FOLDER, LINKS_FOLDER = "/var/log/pods", "/var/log/containers"
 NODE_LOG_FOLDERS = (PODS_FOLDER, LINKS_FOLDER, "/var/lib/docker/containers")
@@ -41,16 +41,11 @@ def connect_pod_logs(container: Container, settings: Settings, pods: WriterPods)
 
 
 def untested_sentences(container: Container, settings: Settings, reading: list[LogPath], pods: WriterPods) -> Iterator[str]:
-    """Yield a sentence for each input that gets none of the writers' lines, and for each filter that treats other pods differently."""
+    """Yield a sentence for each input that gets none of the writers' lines."""
     for path in settings.log_paths:
         if path not in reading or missing_options(path, pods):
             option = " ".join([*([] if path in reading else [_namespace_option(container, path)]), *missing_options(path, pods)]).strip()
             yield f"The path {path.pattern} ({path.pattern.where}) gets no line." + (f" To test it, use {option}." if option else "")
-    for selector in settings.pod_selectors:
-        yield (
-            f"The {selector} ({selector.where}) selects pods, and is tested only with the writers ({pods.describe()}). "
-            f"If it drops those, no line arrives; make them match with {OPTIONS}."
-        )
 
 
 def reads_writers(container: Container, path: LogPath, namespace: str) -> bool:

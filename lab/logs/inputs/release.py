@@ -22,6 +22,7 @@ class Release:
         settings: single values, each as Helm's option and `KEY=VALUE`.
         secrets: the values that came from Secrets.
         advice: what to try if the chart cannot be downloaded.
+        is_name_guessed: whether the lab has named it after its chart, because the input has no name for it.
     """
 
     label: str
@@ -34,6 +35,7 @@ class Release:
     settings: list[tuple[str, str]] = field(default_factory=list)
     secrets: set[str] = field(default_factory=set)
     advice: str = ""
+    is_name_guessed: bool = False
 
     @property
     def is_local(self) -> bool:

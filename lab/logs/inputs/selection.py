@@ -116,7 +116,7 @@ def installable_objects(draft: Draft) -> tuple[Object, ...]:
     for namespace in sorted({identity(item)[1] for item in draft.objects} - {"", *_EXISTING_NAMESPACES}):
         if draft.find("Namespace", "", namespace) is None:
             draft.objects.append(new_object("Namespace", "", namespace))
-    objects = [_clean(draft, item) for item in draft.objects]
+    objects = [_relabel_for_lab(draft, item) for item in draft.objects]
     return tuple(sorted(objects, key=lambda item: _INSTALLED_KINDS.index(item["kind"])))
 
 
@@ -153,7 +153,7 @@ def _leave_out(draft: Draft, reasons: dict[tuple[str, str, str], str]) -> None:
     draft.objects = [item for item in draft.objects if identity(item) not in reasons]
 
 
-def _clean(draft: Draft, item: Object) -> Object:
+def _relabel_for_lab(draft: Draft, item: Object) -> Object:
     old = item["metadata"]
     if item["apiVersion"] != (served := _API_VERSIONS.get(item["kind"], "v1")):
         raise Refused(f"use the {title(item)}", f"the lab's cluster does not serve {item['apiVersion']}", f"write apiVersion: {served}")

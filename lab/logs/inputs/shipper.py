@@ -26,6 +26,11 @@ from lab.logs.inputs.unsupported import needs_operator, no_shipper
 from lab.logs.inputs.variables import ContainerVariables
 
 _OS_LABEL = "kubernetes.io/os"
+_DOCKER_INPUTS = {
+    ("filebeat", "docker"): ("reads Docker's JSON files", "`container` or `filestream` with the path /var/log/containers/*.log"),
+    ("vector", "docker_logs"): ("reads from the Docker daemon", "`kubernetes_logs`"),
+}
+"""This has what an input reads, and the input that reads the same logs under containerd."""
 
 
 class NoOutput(Refused):
@@ -67,8 +72,11 @@ def _check_inputs_and_outputs(settings: Settings, config_format: Format, label: 
         raise NoOutput(f"use {label}", cause, f"give the config with production's output, such as {config_format.output_example}")
     if not settings.log_patterns:
         inputs = list(dict.fromkeys(settings.other_inputs))
+        for name in (name for name in inputs if (config_format.name, name) in _DOCKER_INPUTS):
+            reads, other = _DOCKER_INPUTS[config_format.name, name]
+            raise mistake(name, f"the input {name} {reads}, and the lab's nodes run containerd", f"use the input {other}")
         cause = "the config reads no files" + (f"; its only input is {join_with_and(inputs)}" if inputs else "")
-        cause += ", and the lab's pods write to log files, not to a port or a socket"
+        cause += ", and the lab's pods write only to the container runtime's log files"
         raise mistake(inputs[0] if inputs else label, cause, "test the shipper that reads the pods' log files, or add such an input")
 
 

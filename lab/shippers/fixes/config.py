@@ -9,7 +9,6 @@ from lab.logs.formats.text import TextFile
 from lab.logs.formats.tree import Setting
 from lab.logs.inputs import selection
 from lab.logs.inputs.container import Container
-from lab.logs.inputs.detect import chart_reference
 from lab.logs.inputs.draft import Draft, identity, pod_spec
 from lab.logs.inputs.pod import set_variables
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
@@ -71,6 +70,6 @@ def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
     daemonset: Object = next(item for item in own.objects if identity(item) == identity(found.container.workload))
     spec = next(one for one in pod_spec(daemonset)["containers"] if one["name"] == found.container.spec["name"])
     container, is_config = Container(own, daemonset, spec), draft.kind == "config"
-    has_name = not is_config and bool(source.release or not chart_reference(source.path))
+    has_name = not is_config and not (draft.release and draft.release.is_name_guessed)
     image, is_named = source.image if is_config else spec["image"], has_name and container.namespace != f"shipper-{draft.name}"
     return ShipperConfig(found.program, container, found.files, found.settings, found.variables, found.tree, image, is_named)

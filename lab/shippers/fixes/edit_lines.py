@@ -1,6 +1,6 @@
 """Describes the edits of a fix in short lines, under the names that the user gave the components."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
@@ -32,6 +32,13 @@ def edit_lines(config: ShipperConfig, edit: Edit) -> list[str]:
             return [f"pod: variable {_plain(edit.entry)}"]
         case SetSecurityContext():
             return [f"pod: securityContext.{edit.field} {_plain(edit.value)}"]
+
+
+def changed_settings(config: ShipperConfig, edits: Sequence[Edit]) -> list[str]:
+    """Return the lines of all edits, without those whose value a later edit replaces."""
+    places = [(edit.file, edit.path) if isinstance(edit, ConfigEdit) and edit.action == "set" else None for edit in edits]
+    final = [edit for index, edit in enumerate(edits) if places[index] is None or places[index] not in places[index + 1 :]]
+    return [line for edit in final for line in edit_lines(config, edit)]
 
 
 @lru_cache(maxsize=8)

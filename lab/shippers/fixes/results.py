@@ -68,6 +68,7 @@ class FixResult(_Stored):
         original: the original deployment's name in that test.
         patched: the patched deployment's name in that test, or empty if none ran.
         diff: the text of the patch without secrets, or empty if none is offered.
+        settings: a short line for each setting that the patch changes.
         notes: sentences about the patch, such as that it is a kustomize patch, and why.
         fixes: the fixes that the lab has considered.
         worse: the scenarios in which the patched deployment lost more than the original, or did harm.
@@ -92,6 +93,7 @@ class FixResult(_Stored):
     original: str
     patched: str = ""
     diff: str = ""
+    settings: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
     fixes: tuple[TriedFix, ...] = ()
     worse: tuple[str, ...] = ()

@@ -16,7 +16,9 @@ _TAGS = {
     "otel-collector": r"(?:opentelemetry-collector|otel-collector|otelcol)(?:-contrib|-k8s)?:v?(0\.\d{2,3}(?:\.\d+)?)",
     "filebeat": r"filebeat(?:-oss|-wolfi|-ubi\d*)?:v?((?:[6-9]|\d\d)(?:\.\d+){1,2})",
 }
-"""Other images, such as aws-for-fluent-bit, have their own version numbers."""
+_AWS_TAG = r"aws-for-fluent-bit:(?:init-)?(?:debug-)?(2\.\d+)(?:[.-][\w.-]*)?"
+_FLUENT_BIT_BY_AWS_VERSION = {"2.29": "1.9.10", "2.24": "1.9.3", "2.20": "1.8.7", "2.17": "1.8.1", "2.8": "1.6.0", "2.0": "1.3.3"}
+"""AWS's image has its own version numbers. These are the releases in its changelog that gained a setting of the fixes, newest first."""
 _SINCE: Mapping[str, Mapping[str, str]] = {
     "fluent-bit": {
         "": "1.6.0",
@@ -28,7 +30,6 @@ _SINCE: Mapping[str, Mapping[str, str]] = {
     "otel-collector": {
         "": "0.96.0",
         r"operators": "0.101.0",
-        r"retry\.(?:max_retries|retry_on_status)": "0.112.0",
         r"stanza\.synchronouslogemitter": "0.122.0",
         r"block_on_overflow": "0.123.0",
         r"sending_queue\.(?:sizer|batch)": "0.130.0",
@@ -44,16 +45,32 @@ def parse_version(text: str) -> Version:
 
 
 def image_version(program: str, image: str) -> Version:
-    """Return the program's version in an image of its makers, or in a mirror of one."""
-    match = re.fullmatch(_TAGS.get(program, "(?!)") + r"(?:[-_][\w.-]*)?", image.partition("@")[0].rpartition("/")[2], re.ASCII)
+    """Return the program's version in an image of its makers or of AWS, or in a mirror of one."""
+    name = image.partition("@")[0].rpartition("/")[2]
+    if program == "fluent-bit" and (aws := re.fullmatch(_AWS_TAG, name, re.ASCII)):
+        known = (own for since, own in _FLUENT_BIT_BY_AWS_VERSION.items() if parse_version(aws[1]) >= parse_version(since))
+        return parse_version(next(known))
+    match = re.fullmatch(_TAGS.get(program, "(?!)") + r"(?:[-_][\w.-]*)?", name, re.ASCII)
     return parse_version(match[1]) if match else ()
+
+
+def describe_version(config: ShipperConfig) -> str:
+    """Return the version in the user's image, which must be known. For an old image of AWS, the lab knows only a lower bound."""
+    own = image_version(config.program, config.image)
+    is_bound = re.search(_AWS_TAG, config.image) and _dotted(own) != _FLUENT_BIT_BY_AWS_VERSION["2.29"]
+    return f"{'at least ' if is_bound else ''}{_dotted(own)}"
+
+
+def newest(versions: Iterable[str]) -> str:
+    """Return the newest of these versions, or an empty text if there is none."""
+    return max(versions, key=parse_version, default="")
 
 
 def version_needed(program: str, edits: Iterable[Edit], at_least: str = "") -> str:
     """Return the oldest version that has all these edits."""
     texts = [_as_text(edit).lower() for edit in edits]
     versions = [version for pattern, version in _SINCE[program].items() if any(re.search(pattern, text) for text in texts)]
-    return max([at_least, *versions], key=parse_version)
+    return newest([at_least, *versions])
 
 
 def _as_text(edit: Edit) -> str:
@@ -64,11 +81,11 @@ def _as_text(edit: Edit) -> str:
 
 def version_note(config: ShipperConfig, fixes: Iterable[Fix], tested_image: str) -> str:
     """Return a sentence with the version that these fixes need, unless the lab has run the version that the user deploys."""
-    needed = max((fix.version_min for fix in fixes), key=parse_version, default="")
+    needed = newest(fix.version_min for fix in fixes if fix.edits)
     own, tested = image_version(config.program, config.image), image_version(config.program, tested_image)
     if not needed or (own and own == tested):
         return ""
-    yours = f"Your image has {_dotted(own)}" if own else "The input does not say which version you run"
+    yours = f"Your image has {describe_version(config)}" if own else "The input does not say which version you run"
     lab = f", and the lab's has {_dotted(tested)}" if tested else ""
     return f"These settings need {FORMATS[config.program].title} {needed} or later. {yours}{lab}."
 

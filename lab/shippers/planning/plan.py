@@ -73,7 +73,7 @@ class PlannedTest:
     def _rows(self) -> list[Row]:
         request, limits = self.request, self.request.limits()
         rows = [("Server", text) for text in dict.fromkeys(server.description for one in self.deployments for server in servers_of(one))]
-        rows.append(("Writers", request.writers.describe()))
+        rows.append(("Writers", self._describe_writers()))
         if self.rounds:
             names = dict.fromkeys(one.copy_of or one.name for scenarios in self.rounds for one in scenarios)
             total_s = sum(max(one.duration_s for one in scenarios) for scenarios in self.rounds)
@@ -98,6 +98,9 @@ class PlannedTest:
             for row in (*plan_rows(one, coverage=True), *(Row("Untried", one.redact(text)) for text in untried_sentences(one)))
         ]
         return [*shippers, *(Row(*row) for row in rows)]
+
+    def _describe_writers(self) -> str:
+        return self.request.writers.for_outputs(output for one in self.deployments for output in one.outputs).describe()
 
     def _describe_round(self, scenarios: Sequence[Scenario]) -> str:
         first, duration_s = scenarios[0], max(scenario.duration_s for scenario in scenarios)
@@ -128,7 +131,7 @@ class PlannedTest:
             duplicates_max=self.request.max_duplicates,
             limits=self.request.limits(),
             untried=tuple(scenario.name for scenario in self.selection.untried(self.deployments)),
-            writers=self.request.writers.describe(),
+            writers=self._describe_writers(),
             command=command,
             git=dict(provenance.git_state()),
         )

@@ -23,6 +23,7 @@ TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without fau
     ("syslog-ng", "kafka"): "with faults",
     ("Vector", "opensearch"): "with faults",
     ("vlagent", "json"): "with faults",
+    ("Alloy", "loki"): "with faults",
 }
 """A program has its name in sentences, or else the last part of its image's name. After a run on a cluster, add its pair."""
 

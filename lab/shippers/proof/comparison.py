@@ -44,6 +44,17 @@ class Comparison:
         return bool(self.result.diff) and self.result.outcome in ("fixed", "partly fixed") and not self.result.worse
 
     @property
+    def changed_lines(self) -> list[tuple[LineKind, str]]:
+        """Return the added and the removed lines of the patch."""
+        return [(kind, line) for kind, line in diff_lines(self.result.diff) if kind in ("added", "removed")]
+
+    @property
+    def hidden_settings(self) -> tuple[str, ...]:
+        """Return the changed settings if the diff does not show them well, because it has a new file or mostly copies other lines."""
+        is_copy = "\nnew file mode " in self.result.diff or len(self.changed_lines) > 2 * len(self.result.settings)
+        return self.result.settings if is_copy else ()
+
+    @property
     def kept(self) -> ShipperVerdict | None:
         """Return the verdict on the deployment that the user is left with."""
         return self.sides[-1 if self.has_patch else 0] if self.sides else None

@@ -4,12 +4,12 @@ from collections.abc import Mapping
 from typing import Any
 from urllib.parse import quote
 
-from lab.report.template import render_template
 from lab.shippers.fixes.results import EXIT_CODES
 from lab.shippers.proof import wording
 from lab.shippers.proof.comparison import Comparison, diff_lines
 from lab.shippers.scorecard.page import scorecard_rows
 from lab.shippers.scorecard.wording import COST_TITLES
+from lab.shippers.template import render_template
 
 
 def render_fix_page(comparison: Comparison) -> str:

@@ -1,6 +1,6 @@
 """Finds the fixes that `lab shipper fix` will try, and checks that they can be written. This needs no cluster."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -11,22 +11,25 @@ from lab.live.console import LabConsole
 from lab.logs.deployment import Deployment
 from lab.logs.inputs.detect import read_input
 from lab.logs.inputs.draft import Draft
+from lab.logs.inputs.overlay import overlaid
 from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.logs.load import adapt_draft
 from lab.logs.plan import Row
 from lab.shippers.advice import PATCHED_PROGRAMS
-from lab.shippers.fixes.config import copy_draft, read_config
+from lab.shippers.fixes.config import ShipperConfig, copy_draft, read_config
 from lab.shippers.fixes.copies import separate_copy
-from lab.shippers.fixes.edits import Fix, edits_of
+from lab.shippers.fixes.edits import Edit, Fix, edits_of
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.patch import Patch, make_patch
 from lab.shippers.fixes.rules.table import find_fixes
+from lab.shippers.fixes.user_files import read_user_lines
 from lab.shippers.fixes.versions import version_note
 from lab.shippers.planning.plan import PlannedTest, image_rows, plan_deployments
 from lab.shippers.planning.scenario_selection import ScenarioSelection, select_scenarios
 from lab.shippers.proof.pairs import COMPARED_SCENARIO, ORIGINAL, Versions, first_versions
 from lab.shippers.proof.plan_screen import PlanScreen
 from lab.shippers.proof.request import FixRequest
+from lab.shippers.proof.values_notes import values_notes
 from lab.shippers.scenarios.table import BUSY_NODE, HARM_SCENARIOS, SCENARIOS, find_scenarios
 from lab.shippers.scorecard.stored import judge_folder
 
@@ -44,6 +47,7 @@ class FixPlan:
         stored_name: the deployment's name in the stored test.
         helm: returns the path of helm.
         kubectl: returns the path of kubectl.
+        find: returns all fixes for a rendering of the input, on the user's terms.
     """
 
     request: FixRequest
@@ -54,6 +58,7 @@ class FixPlan:
     stored_name: str
     helm: FindProgram
     kubectl: FindProgram
+    find: Callable[[ShipperConfig], list[Fix]]
 
     @property
     def candidates(self) -> list[Fix]:
@@ -87,12 +92,17 @@ class FixPlan:
         """Return the patch with these fixes.
 
         Raises:
-            Refused: the files cannot express it, or have changed since the plan was made.
+            Refused: the files cannot express it, it depends on a guessed name, or they have changed since the plan was made.
         """
-        source = self.request.source
+        source, names = self.request.source, {fix.name for fix in fixes}
+
+        def find_edits(config: ShipperConfig) -> list[Edit]:
+            return edits_of(fix for fix in self.find(config) if fix.name in names)
+
         if self._adapt(read_input(source, self.helm, self.kubectl)).digest != self.original.digest:
             raise Refused(f"patch {self.draft.label}", "it has changed since the tests began", "run the command again")
-        return make_patch(source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl)
+        patch = make_patch(source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl, find_edits=find_edits)
+        return replace(patch, notes=(*map(self.original.redact, values_notes(self.request, self.draft, patch)), *patch.notes))
 
     def busy_test_of(self, name: str, fixes: frozenset[str], repeated: Collection[str]) -> PlannedTest:
         """Return the test in which the original and the version with these fixes meet a busy node, and repeat these scenarios."""
@@ -122,7 +132,8 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
         Refused: the lab cannot test or patch this input, or the stored test is of another one.
     """
     source, helm, kubectl = request.source, partial(ensure_helm, console), partial(ensure_kubectl, console)
-    draft = read_input(source, helm, kubectl)
+    with overlaid({}) as read:
+        draft = read_input(source, helm, kubectl)
     original = adapt_draft(copy_draft(draft), source, writers=request.test.writers)
     if original.program not in PATCHED_PROGRAMS:
         cause = f"the lab edits only the configs of {', '.join(PATCHED_PROGRAMS)}"
@@ -130,19 +141,21 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     stored_name, failed = "", None
     if request.stored:
         request, stored_name, failed = _reuse(request, original)
-    found = find_fixes(read_config(draft, source), request.choices(), writers=request.test.writers, empty_dir=request.empty_dir)
+    config, lines = read_config(draft, source), read_user_lines(source, draft, read)
+    find = partial(find_fixes, allowed=request.choices(), writers=request.test.writers, empty_dir=request.empty_dir, user_lines=lines)
+    found = find(config)
     selection = _select(request, original, found) if failed is None or failed else select_scenarios(request.test)
     test = plan_deployments(request.test, [original], selection)
     wanted = {one.copy_of or one.name for scenarios in test.rounds for one in scenarios} - set(test.accepted)
     wanted = wanted if failed is None else wanted & failed
     fixes = [fix for fix in found if wanted & set(fix.scenarios)]
     (original,), images = shipper_input.with_checked_images([original], dry_run=dry_run)
-    plan = FixPlan(request, draft, original, fixes, selection, stored_name, helm, kubectl)
+    plan = FixPlan(request, draft, original, fixes, selection, stored_name, helm, kubectl, find)
     patch, rows = plan.patch(plan.candidates) if plan.candidates else None, image_rows(images)
     if patch and plan.has_busy_test:
         rows.append(Row("Last test", f"{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s), with the original and the patch"))
     plan.test_of(first_versions(plan.candidates))
-    shown = PlanScreen(request, replace(test, command=plan.command), fixes, rows)
+    shown = PlanScreen(request, replace(test, command=plan.command), fixes, rows, config)
     if dry_run:
         shown.print_dry_run(console, patch, plan.version_note(plan.candidates))
     else:

@@ -91,7 +91,8 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     write_atomically(folder / PATCH_FILE, patch.diff)
     notes = [*patch.notes, *_where_to_apply(patch)]
     notes += [
-        f"In {FIRST_TEST}, {name} was worse with these fixes. That did not repeat, so it may be a matter of timing." for name in unexplained
+        f"In {FIRST_TEST}, scenario {name} was worse with these fixes. That did not repeat, so it may be a matter of timing."
+        for name in unexplained
     ]
     notes += [f"In {FIRST_TEST}, the result of {name} was unknown with these fixes; its report says why." for name in uncertain]
     if untried := [one for one in plan.selection.untried([plan.original]) if one != BUSY_NODE or not result.busy_test]:
@@ -100,6 +101,7 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     has_cpu_limit, outage = plan.has_cpu_limit(), longest_outage(fixes, result.rate_bytes_per_s)
     update = {
         "diff": patch.shown_diff(plan.original.secrets),
+        "settings": tuple(map(plan.original.redact, patch.settings)),
         "buffer_bytes": min((fix.buffer_bytes for fix in fixes if fix.buffer_bytes), default=0),
         "outage_s": outage.seconds if outage else None,
         "outage_limit": outage.reason if outage else "",

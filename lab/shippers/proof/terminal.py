@@ -10,8 +10,8 @@ from lab.shippers.scorecard.judge import OUTCOMES_WORST_FIRST, ScenarioVerdict, 
 from lab.shippers.scorecard.terminal import STYLES, StyledLine, cost_lines
 from lab.shippers.scorecard.wording import short_result
 
-ANSWER_LINES_MAX, TABLE_LINES_MIN, DIFF_LINES_MAX = 5, 7, 6
-"""These limits are chosen so that the notes on a usual patch fit on the screen too."""
+ANSWER_LINES_MAX, TABLE_LINES_MIN, DIFF_LINES_MAX, NOTE_LINES_MIN = 5, 7, 6, 4
+"""These limits are chosen so that the scorecard of the default scenarios fits, with a part of the patch and the first notes."""
 PATH_LINES = 2
 """The paths of the report and the summary follow the screen."""
 _DIFF_STYLES = {"file": "bold", "hunk": "cyan", "added": "green", "removed": "red", "context": ""}
@@ -52,9 +52,11 @@ def _screen_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
     ending = _next_lines(comparison, columns)
     room = screen.LINES - PATH_LINES - len(answer) - len(ending)
     notes = _wrapped(wording.patch_sentences(comparison) if comparison.has_patch else wording.obstacles(comparison), columns)
-    notes = ["", *screen.first_lines(notes, max(1, room - TABLE_LINES_MIN - 4))] if notes else []
-    table = _short_table(comparison.sides, max(TABLE_LINES_MIN, room - len(notes) - 3), columns)
-    return [*answer, *table, *_patch_start(comparison, room - len(notes) - len(table), columns), *_plain(notes), *ending]
+    reserved = min(len(notes), NOTE_LINES_MIN) + bool(notes)
+    table = _short_table(comparison.sides, max(TABLE_LINES_MIN, room - reserved - 5 * comparison.has_patch), columns)
+    patch = _patch_start(comparison, room - reserved - len(table), columns)
+    notes = ["", *screen.first_lines(notes, max(1, room - len(table) - len(patch) - 1))] if notes else []
+    return [*answer, *table, *patch, *_plain(notes), *ending]
 
 
 def _short_table(sides: Sequence[ShipperVerdict], count: int, columns: int) -> list[StyledLine]:
@@ -90,12 +92,13 @@ def _table(sides: Sequence[ShipperVerdict], rows: Sequence[Sequence[ScenarioVerd
 
 
 def _patch_start(comparison: Comparison, count: int, columns: int) -> list[StyledLine]:
-    """Return at most `count` lines, with the size of the patch and its first changed lines."""
+    """Return at most `count` lines, with the size of the patch and its first changed lines or settings."""
     if not comparison.has_patch or count < 2:
         return []
-    changed = [(kind, line) for kind, line in diff_lines(comparison.result.diff) if kind in ("added", "removed")]
+    settings = comparison.hidden_settings
+    changed = [("added", line) for line in settings] or list(comparison.changed_lines)
     names = ", ".join(fix.name for fix in comparison.result.fixes if fix.state == "offered")
-    heading = f"The patch changes {pluralize(len(changed), 'line')}{f' for {names}' if names else ''}"
+    heading = f"The patch changes {pluralize(len(changed), 'setting' if settings else 'line')}{f' for {names}' if names else ''}"
     shown = changed[: min(DIFF_LINES_MAX, count - 2)]
     lines: list[StyledLine] = [[], [(screen.shorten(heading, columns), "bold")]]
     lines += ([(screen.shorten(f"  {line.expandtabs()}", columns), _DIFF_STYLES[kind])] for kind, line in shown)

@@ -77,16 +77,16 @@ def patch_sentences(comparison: Comparison) -> Iterator[str]:
     if result.written:
         yield "The lab has written the patch to your files."
     yield from filter(None, [result.version_note])
-    yield from _return_sentences(comparison)
+    yield from result.notes
     if result.outage_s is not None:
         yield f"It keeps the lines of an outage of about {_duration(result.outage_s)}. Then {result.outage_limit}."
     elif result.buffer_bytes > 0 and result.rate_bytes_per_s > 0:
         rate = f"at {number(result.rate_bytes_per_s, 'B/s')} on one node"
         full_s = result.buffer_bytes / result.rate_bytes_per_s
         yield f"Its buffer of {number(result.buffer_bytes, 'B')} is full after an outage of about {_duration(full_s)}, {rate}."
+    yield from _return_sentences(comparison)
     if result.untested:
         yield f"The patch leaves out {pluralize(len(result.untested), 'untested edit')}, which the report lists."
-    yield from result.notes
     yield from obstacles(comparison)
     if "***" in result.diff:
         yield f"The diff here has `***` in place of secrets, and {PATCH_FILE} has the real text."
@@ -126,12 +126,12 @@ def _return_sentences(comparison: Comparison) -> Iterator[str]:
 
 def _describe_burst(cost: ReturnCost) -> str:
     patched, original = number(cost.patched_cores, "cores"), number(cost.original_cores)
-    return f"{cost.scenario}, the CPU burst was {patched} with the patch, and {original} without it."
+    return f"scenario `{cost.scenario}`, the CPU burst was {patched} with the patch, and {original} without it."
 
 
 def _burst_length(cost: ReturnCost, rate_bytes_per_s: int) -> str:
     if cost.lines_per_s is None:
-        return "To estimate its length, the lab needs the scenario backlog."
+        return "To estimate its length, the lab needs the scenario `backlog`."
     outage = f"After an hour's outage at {number(rate_bytes_per_s, 'B/s')}"
     speed = f"at the {float(f'{cost.lines_per_s:.2g}'):,.0f} lines a second measured here"
     if (burst_s := cost.burst_s(rate_bytes_per_s)) is None:
@@ -215,4 +215,4 @@ def _describe_pair(pair: Pair) -> str:
     stuck += f", where it also found {pair.harm_without}" if pair.harm_without else ""
     counts = f"{pluralize(pair.missing_with, 'missing line')} with this fix, and {pair.missing_without:,} without it{stuck}"
     busy = " Both ran on a machine that had no CPU to spare for a while." if pair.saturated else ""
-    return f"In {pair.scenario}{f' ({pair.test})' if pair.test else ''}, the lab counted {counts}.{busy}"
+    return f"In scenario `{pair.scenario}`{f' ({pair.test})' if pair.test else ''}, the lab counted {counts}.{busy}"

@@ -7,10 +7,9 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, label_selector
-from lab.adapters.niceness import at_niceness
+from lab.adapters.niceness import NICENESS, at_niceness
 from lab.backends.kind import deployments, local_lab, prepare
-from lab.backends.kind.runner import NICENESS, WATCHDOG
-from lab.clusters.kind.cluster import open_all
+from lab.clusters.kind.cluster import open_clusters
 from lab.core.errors import LabError
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
@@ -23,7 +22,7 @@ from lab.logs.destinations.kafka.installer import uses_kafka
 from lab.platform import overlays, reset
 from lab.runner.folder import choose_folder
 from lab.runner.life_cycle import RunOutcome
-from lab.runner.watchdog_client import Watchdog
+from lab.runner.watchdog_client import KIND_WATCHDOG, Watchdog
 from lab.shippers.planning.plan import PlannedTest
 from lab.shippers.run.execute import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
 from lab.shippers.scorecard.page import render_live_scorecard
@@ -35,7 +34,7 @@ class _KindLab:
     """Implements `lab.shippers.run.execute.ShipperLab`. `resources` closes what it opens."""
 
     def __init__(self, console: LabConsole, test: PlannedTest, resources: contextlib.ExitStack, *, live_page: bool) -> None:
-        self.cluster = open_all()[0]
+        self.cluster = open_clusters()[0]
         self._console = console
         self._shippers, self._writers = test.deployments, test.request.writers
         self._resources = resources
@@ -105,7 +104,7 @@ def execute(test: PlannedTest, out: Path | None, console: LabConsole, *, live_pa
         host = {"cores": engine["NCPU"], "memory_gib": round(engine["MemTotal"] / 2**30, 1), "machine": engine["Architecture"]}
         plan, search_s = test.stored_plan().model_copy(update={"host": host}), 60 * (test.request.explore_minutes or 0)
         request = ShipperTestRequest(plan, test.rounds, test.request.wait_s, out, search=test.search(), search_s=search_s)
-        return execute_shipper_test(request, lab, console, Watchdog(WATCHDOG, clock))
+        return execute_shipper_test(request, lab, console, Watchdog(KIND_WATCHDOG, clock))
 
 
 def _kafka_only() -> Experiment:

@@ -66,26 +66,30 @@ class Rounds:
         self.faults.inject(LineWriters(fault="line-writers", namespace=self.testbed.writers.namespace), TEST_S_MAX)
         self.testbed.install_writer_script()
         for scenarios in rounds:
-            self._add(scenarios)
+            self._create_round(scenarios)
 
     def run(self) -> None:
         """Run all rounds, and record the result of each scenario.
 
         Raises:
-            LabError: a shipper delivers nothing at all, or the cluster does not answer.
+            LabError: a shipper delivers nothing at all, none delivers a line of the control, or the cluster does not answer.
         """
         for number, runs in enumerate(self._rounds, 1):
-            self._run_round(runs, f"Round {number} of {len(self._rounds)}")
+            counted = self._run_round(runs, f"Round {number} of {len(self._rounds)}")
+            for control in (one for one in counted if one.scenario == CONTROL.name and number < len(self._rounds)):
+                counts = [count for one in control.shippers.values() for count in (one.count, *one.outputs.values())]
+                if not any(count.whole or count.cut for count in counts):
+                    raise self.testbed.nothing_delivered_error(next(iter(control.shippers)), control.waited_s)
 
     def run_added(self, scenarios: Sequence[Scenario]) -> list[ScenarioResult]:
         """Add a round to the plan, and run it with new shippers, which find its pods when they start."""
-        runs = self._add(scenarios)
+        runs = self._create_round(scenarios)
         added = AddedRound(scenarios=tuple(scenario.planned(len(self._rounds)) for scenario in scenarios))
         self.recorder.record(results.ROUND_EVENT, **added.model_dump(mode="json"))
         self._disturbed_nodes |= {run.context.node for run in runs}
         return self._run_round(runs, f"Round {len(self._rounds)}")
 
-    def _add(self, scenarios: Sequence[Scenario]) -> list[ScenarioRun]:
+    def _create_round(self, scenarios: Sequence[Scenario]) -> list[ScenarioRun]:
         placed = zip(scenarios, self.cluster.app_nodes, strict=False)
         self._rounds.append(runs := [ScenarioRun(scenario, node, self.testbed, self.faults) for scenario, node in placed])
         for run in runs:

@@ -249,6 +249,7 @@ class ScenarioRun:
     def _outcome(self, name: str, by_output: Mapping[Output, Count]) -> ShipperOutcome:
         count, outputs = max(by_output.values(), key=_severity), self.counts[name]
         proofs, seen = self._proofs[name], self._pods_seen[name]
+        pause_s = self.waits[name].unlikely_pause_s  # The other scenarios of the round can make the wait longer than planned.
         before = seen[0].restarts if seen else 0
         restarts = sum({pod.uid: pod.restarts for pod in seen}.values()) - before
         return ShipperOutcome(
@@ -260,7 +261,7 @@ class ScenarioRun:
             outputs={output.title: one for output, one in by_output.items() if len(outputs) > 1},
             silent_outputs=tuple(output.title for output in outputs if output not in by_output),
             cost=self._meters[name].cost(self._ended_s, self._returned_s),
-            longer_pause_s=self.waits[name].unlikely_pause_s,
+            longer_pause_s=pause_s if self.context.clock.now_s() - self._wait_began_s < pause_s else 0.0,
         )
 
     def _sample(self) -> None:

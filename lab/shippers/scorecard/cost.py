@@ -47,7 +47,7 @@ def _peak(results: Mapping[str, ShipperOutcome], figure: Callable[[Cost], float 
 
 def _bytes(name: Literal["memory", "disk"], peak: tuple[float, str] | None, limit: int | None) -> CostVerdict:
     value = peak[0] if peak else None
-    text = "not measured" if peak is None else number(value, "B") + (f" in {peak[1]}" if value else "")
+    text = "not measured" if peak is None else number(value, "B") + (f" in scenario {peak[1]}" if value else "")
     return _verdict(name, value, text, limit, number(limit, "B"))
 
 
@@ -64,9 +64,9 @@ def _burst(peak: tuple[float, str] | None, rest_cores: list[float], limit: float
     if peak and rest_cores:
         rest = sum(rest_cores) / len(rest_cores)
         value = round(peak[0] / rest, 1)
-        text = f"{value:g} times the use at rest: {number(peak[0], 'cores')} in {peak[1]}, and {number(rest)} in {REST_SCENARIO}"
+        text = f"{value:g} times the use at rest: {number(peak[0], 'cores')} in scenario {peak[1]}, and {number(rest)} in {REST_SCENARIO}"
     elif peak:
-        text = f"{number(peak[0], 'cores')} in {peak[1]}; the use at rest is not measured without {REST_SCENARIO}"
+        text = f"{number(peak[0], 'cores')} in scenario {peak[1]}; the use at rest is not measured without {REST_SCENARIO}"
     return _verdict("burst", value, text, limit, f"{number(limit)} times")
 
 

@@ -5,10 +5,10 @@ from dataclasses import dataclass
 
 from lab.core import screen
 from lab.report.diff.page import DiffRow, DiffTable
-from lab.report.template import render_template
 from lab.shippers.results import Plan
 from lab.shippers.scorecard.judge import Scorecard
 from lab.shippers.scorecard.wording import headline, short_result, summarize
+from lab.shippers.template import render_template
 
 CAVEAT = "One test of each: the size of a loss varies from run to run."
 

@@ -49,7 +49,7 @@ def check_own_metrics(shipper: PlannedShipper, scrapes: Sequence[Scrape], missin
         return MetricsAnswer(admitted="no", sentence="No: the config does not turn its metrics on.")
     if len(scrapes) < 2:
         return MetricsAnswer(admitted="unknown", sentence="Its metrics did not answer at the pod's address.")
-    rises = {name: _rise(scrapes, name) for name in (*metrics.losses, *metrics.warnings)}
+    rises = {name: _counter_increase(scrapes, name) for name in (*metrics.losses, *metrics.warnings)}
     if counter := max((name for name in metrics.losses if rises[name]), key=rises.__getitem__, default=None):
         is_whole = sum(rises[name] for name in metrics.losses) >= ADMITTED_SHARE_MIN * missing
         sentence = f"{'Yes' if is_whole else 'Partly'}: {counter} rose by {rises[counter]:,.0f}. Alert on it."
@@ -62,7 +62,7 @@ def check_own_metrics(shipper: PlannedShipper, scrapes: Sequence[Scrape], missin
     return MetricsAnswer(admitted="no", sentence="No: none of the metrics that the lab read showed a drop, an error or a retry.")
 
 
-def _rise(scrapes: Sequence[Scrape], name: str) -> float:
+def _counter_increase(scrapes: Sequence[Scrape], name: str) -> float:
     """Return how far a metric rose above its first value. It starts at 0 in every later process."""
     peaks: dict[str, float] = {}
     for scrape in scrapes:

@@ -7,16 +7,16 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from lab.core.formatting import format_minutes_seconds
 from lab.history.history import History, Sample
+from lab.logs.deployment import DEPLOYMENT_NOTE_HEADINGS
 from lab.report.panels import NODE_COLOURS, ChartLine, Panel
 from lab.report.run import chain
-from lab.report.run.board import format_minutes_seconds
-from lab.report.run.shippers import DEPLOYMENT_NOTE_HEADINGS
-from lab.report.template import render_template
 from lab.shippers.results import LinesSample, PlannedScenario, ShipperTest
 from lab.shippers.scorecard import wording
 from lab.shippers.scorecard.history import shipper_test_of
 from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict, judge_shipper_test
+from lab.shippers.template import render_template
 
 TIME_AXIS_LABEL = "seconds since the first line"
 LIVE_AXIS_STEP_S = 120

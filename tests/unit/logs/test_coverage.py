@@ -97,7 +97,7 @@ def test_vectors_relative_paths_are_kept(load, pattern):
 
 @pytest.mark.parametrize(("rule", "selects_pods"), [("$kubernetes['namespace_name'] ^(shop|billing)$", True), ("log error", False)])
 def test_filter_that_selects_pods_is_named(load, rule, selects_pods):
-    assert ("--writer-namespace" in "".join(load(tail() + section("FILTER", "grep", f"Regex {rule}") + kafka()).untested)) is selects_pods
+    assert ("--writer-namespace" in "".join(load(tail() + section("FILTER", "grep", f"Regex {rule}") + kafka()).warnings)) is selects_pods
 
 
 def test_filebeat_that_needs_an_annotation_gets_it(load):
@@ -223,6 +223,7 @@ class RecordingKube:
 
     def create(self, path, item):
         self.requests.append(("create", path, item))
+        return {"metadata": {"uid": f"uid of {item['kind']} {item['metadata']['name']}"}}
 
     def delete(self, path):
         self.requests.append(("delete", path, None))
@@ -245,7 +246,54 @@ def test_writers_are_created_found_and_removed_in_their_namespace(load):
         ("delete", "pods/app-x"),
     ]
     metadata = kube.requests[-2][2]["metadata"]
-    assert metadata["labels"] == {"team": "shop", "cascade-lab/role": "line-writer"}  # A key with a dot could block OpenSearch.
+    usual = {"app": "line-writer", "app.kubernetes.io/name": "line-writer"}
+    assert metadata["labels"] == {**usual, "team": "shop", "cascade-lab/role": "line-writer"}
+    (owner,) = metadata["ownerReferences"]  # Kubernetes deletes a pod unless its owner exists with this kind, name and uid.
+    assert (owner["uid"], owner["controller"]) == (f"uid of {owner['kind']} {owner['name']}", True)
     assert "--selector cascade-lab/role=line-writer" in scripts[1]
     assert metadata["annotations"] == SHOP.annotations
     assert ("/var/log/pods/shop_app-x_" in scripts[0], scripts[1].rpartition("--namespace ")[2].split()[0]) == (True, "shop")
+
+
+def test_writers_for_opensearch_have_no_label_that_could_block_its_index(load):
+    kube = RecordingKube()
+    deployments = [load(tail() + kafka()), load(tail() + section("OUTPUT", "es", "Host search.example"))]
+    Testbed(None, kube, [], deployments, SHOP).create_writer("one", "app-x")
+    assert kube.requests[0][2]["metadata"]["labels"] == {"team": "shop", "cascade-lab/role": "line-writer"}
+
+
+def vector_sinks(first, second):
+    sink = "{{type: http, uri: 'http://store.example', inputs: [{}]}}".format
+    sources = "{pods: {type: kubernetes_logs}, node: {type: journald}, audit: {type: file, include: [/var/log/audit/*.log]}}"
+    return f"sources: {sources}\ntransforms: {{parsed: {{type: remap, inputs: [pod*]}}}}\nsinks: {{a: {sink(first)}, b: {sink(second)}}}"
+
+
+def collector_pipelines(second):
+    pipelines = f"{{logs: {{receivers: [filelog], exporters: [kafka]}}, logs/b: {{receivers: [{second}], exporters: [kafka/b]}}}}"
+    receivers = "receivers: {filelog: {include: [/var/log/pods/*/*/*.log]}, k8s_events: {}}"
+    return f"{receivers}\nexporters: {{kafka: &k {{brokers: [b.example], topic: a}}, kafka/b: *k}}\nservice: {{pipelines: {pipelines}}}"
+
+
+TAGGED = tail("*.log", "Tag kube.*")
+
+
+@pytest.mark.parametrize(
+    ("config", "can_hide"),
+    [
+        (TAGGED + kafka(match="kube.a*") + kafka(match="kube.b*"), False),
+        (TAGGED + kafka(match="*") + kafka(match="node.*"), False),
+        (TAGGED + kafka(match="*") + kafka(match="kube.b*"), True),
+        (TAGGED + tail("*.log", "Tag copy.*") + kafka(match="kube.*") + kafka(match="copy.*"), True),
+        (TAGGED + section("FILTER", "rewrite_tag", "Rule $log . new true") + kafka(match="kube.*") + kafka(match="new"), True),
+        (TAGGED + section("FILTER", "rewrite_tag", "Rule $log . new false") + kafka(match="kube.*") + kafka(match="new"), False),
+        (vector_sinks("parsed", "node"), False),
+        (vector_sinks("parsed", "audit"), False),
+        (vector_sinks("parsed", "node, pods"), True),
+        (collector_pipelines("k8s_events"), False),
+        (collector_pipelines("filelog"), True),
+        (fluentd() + fluentd().partition("</source>\n")[2], False),
+        (stores("copy").replace("topic b", "topic a"), True),
+    ],
+)
+def test_only_outputs_that_can_get_the_same_lines_are_said_to_hide_a_loss(load, config, can_hide):
+    assert ("hides the other's loss" in "".join(load(config).untested)) is can_hide

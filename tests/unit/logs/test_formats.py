@@ -239,7 +239,7 @@ def test_computed_topics_become_patterns(tmp_path, program, old, new, topics):
         ("otel-collector", "      sasl:", "      kerberos:", "Kerberos"),
         ("otel-collector", ", kafka/logs]", "]", "line 7\n  cause: no logs pipeline uses the exporter kafka/logs"),
         ("otel-collector", "filter/noise, batch]", "bach]", "line 17\n  cause: it uses bach, which is not defined"),
-        ("otel-collector", "[filelog/pods, otlp]", "[otlp]", "not to a port or a socket"),
+        ("otel-collector", "[filelog/pods, otlp]", "[otlp]", "write only to the container runtime's log files"),
         ("filebeat", "  username: writer", "  kerberos.realm: EXAMPLE", "Kerberos"),
         ("filebeat", "  username: writer", " username: writer", "line 13\n  cause: the indentation"),
         ("filebeat", "  username: writer", "\tusername: writer", "line 13\n  cause: the line is indented with a tab"),

@@ -1,4 +1,5 @@
 import base64
+import csv
 import gzip
 import io
 import json
@@ -11,24 +12,19 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.adapters.kafka_topic import Batch
+from lab.core.paths import project
 from lab.logs.arrivals import LineArrivals
 from lab.logs.destinations.receiver import loki, messages, spool
 from lab.logs.destinations.receiver.messages import BadRequest, Request, read_body
 from lab.logs.destinations.receiver.opensearch import OpenSearch
 from lab.logs.destinations.receiver.server import Receiver, Settings
 from lab.shippers.scenarios.writer import format_line
+from tests.support import loki_pushes
+from tests.support.loki_pushes import field
 
 NOW_S = 1_800_000_000
 RECORDED = sorted((Path(__file__).parents[2] / "recorded" / "requests").glob("*.json"))
 PATHS = {"loki": "/loki/api/v1/push", "splunk": "/services/collector/event", "opensearch": "/_bulk"}
-
-
-def varint(number):
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
-
-
-def field(number, value):
-    return varint(number << 3) + varint(value) if isinstance(value, int) else varint(number << 3 | 2) + varint(len(value)) + value
 
 
 def line(number, size=None):
@@ -36,8 +32,8 @@ def line(number, size=None):
 
 
 def push(*entries, labels=None):
-    """Return a JSON push of entries, each with its age in seconds."""
-    values = [[str((NOW_S - age_s) * 10**9), text] for age_s, text in entries]
+    """Return a JSON push of entries, each with its age in seconds, its line, and perhaps its metadata."""
+    values = [[str((NOW_S - age_s) * 10**9), *rest] for age_s, *rest in entries]
     return json.dumps({"streams": [{"stream": {"job": "a"} if labels is None else labels, "values": values}]}).encode()
 
 
@@ -102,8 +98,8 @@ def test_a_copy_that_loki_drops_still_shows_its_sender():
 def test_only_the_first_rejection_is_kept():
     output = Output("loki")
     assert (output.send(push((0, line(1)))), output.observed()["first_rejection"]) == (204, "")
-    assert output.send(push((0, line(2)), labels={})) == output.send(b"{") == 400
-    expected = "POST /loki/api/v1/push got the status 400; at least one label pair is required per stream"
+    assert output.send(push((0, line(2)), labels={"a.b": "c"})) == output.send(b"{") == 400
+    expected = "POST /loki/api/v1/push got the status 400; couldn't parse labels: invalid name a.b"
     assert output.observed()["first_rejection"] == expected
 
 
@@ -184,13 +180,37 @@ def test_a_page_is_kept_until_the_next_read_confirms_it(monkeypatch):
         (push((0, line(1)), labels={f"label{number}": "a" for number in range(16)}), []),
         (push((0, line(1)), labels={"app.kubernetes.io/name": "a"}), []),
         (push((0, line(1)), labels={"job": "a" * 2049}), []),
-        (push((0, line(1)), labels={"job": ""}), []),
+        (push((0, line(1), {"a": "b" * 65536}), (0, line(2), {"a": "b" * 65535})), [2]),
+        (push((0, line(1), {f"a{number}": "b" for number in range(129)})), []),
     ],
-    ids=["long", "old", "future", "behind", "labels", "name", "value", "unlabelled"],
+    ids=["long", "old", "future", "behind", "labels", "name", "value", "metadata size", "metadata count"],
 )
 def test_loki_rejects_invalid_entries_and_keeps_the_others(body, numbers):
     output = Output("loki")
     assert (output.send(body), output.numbers()) == (400, numbers)
+
+
+@pytest.mark.parametrize("labels", [{"job": ""}, {"service_name": "a", **{f"label{number}": "a" for number in range(15)}}])
+def test_loki_supplies_a_service_name_and_does_not_count_it(labels):
+    output = Output("loki")
+    assert (output.send(push((0, line(1)), labels=labels)), output.numbers()) == (204, [1])
+
+
+def test_loki_rejects_a_whole_push_that_is_empty_or_has_an_invalid_label_name():
+    output = Output("loki")
+    streams = [json.loads(push((0, line(number)), labels={name: "a"}))["streams"][0] for number, name in ((1, "job"), (2, "a.b"))]
+    assert ([output.send(json.dumps({"streams": one}).encode()) for one in (streams, [])], output.numbers()) == ([400, 422], [])
+
+
+def test_loki_keeps_a_line_twice_if_its_metadata_differs():
+    def in_protobuf(pod):
+        entry = field(1, field(1, NOW_S)) + field(2, line(1).encode()) + field(3, field(1, b"pod") + field(2, pod))
+        return bytes(cramjam.snappy.compress_raw(field(1, field(1, b'{job="a"}') + field(2, entry))))
+
+    output = Output("loki")
+    assert output.send(push((0, line(1), {"pod": "a"}))) == 204
+    assert [output.send(in_protobuf(pod), "application/x-protobuf") for pod in (b"a", b"b")] == [204, 204]
+    assert output.lines().duplicates == 1
 
 
 def test_loki_keeps_equal_entries_once():
@@ -212,6 +232,17 @@ def test_loki_limits_the_size_of_a_request_and_the_rate_of_each_node():
     output.now_s += 1
     assert output.send(megabytes(4, 33)) == 204
     assert (output.numbers(), output.rejections()) == (list(range(1, 49)), {"batch-size": 2, "429": 1})
+
+
+def test_the_stand_in_gives_the_answers_and_counts_of_a_real_loki():
+    with (project() / "docs/shippers/results/loki.csv").open(encoding="utf-8") as rows:
+        real = {row["pushes"]: (row["statuses"], int(row["lines"])) for row in csv.DictReader(rows)}
+    own = {}
+    for name, pushes in loki_pushes.cases(NOW_S).items():
+        receiver = Output("loki").receiver
+        answers = [receiver.answer_shipper(0, Request("POST", PATHS["loki"], body, kind, node="one")) for kind, body in pushes]
+        own[name] = " ".join(str(answer.status) for answer in answers), sum(len(answer.records) for answer in answers)
+    assert own == real
 
 
 def test_loki_limits_the_streams(monkeypatch):
@@ -277,5 +308,5 @@ def test_a_bad_request_gets_an_answer_and_a_rejected_line_is_not_counted(kind, b
     for arguments in ((body,), (body, ""), (snappy, "application/x-protobuf", "snappy"), (body, "application/json", encoding)):
         output = Output(kind)
         status = output.send(*arguments)
-        assert status in (200, 204, 400, 413, 415)
+        assert status in (200, 204, 400, 413, 415, 422)
         assert status < 300 or kind == "splunk" or not output.numbers()  # Splunk keeps the events before an invalid one.

@@ -96,7 +96,7 @@ def test_every_program_with_rules_gets_advice():
 
 
 def test_stored_fix_has_no_secret(tmp_path, monkeypatch):
-    def quoting_fix(config, allowed, writers):
+    def quoting_fix(config, **_):
         return [Fix("a", ("outage",), PASSWORD, (ConfigEdit(config.files[0].path, "set", ("service", "a"), [PASSWORD]),), PASSWORD)]
 
     monkeypatch.setattr(shipper_advice, "find_fixes", quoting_fix)

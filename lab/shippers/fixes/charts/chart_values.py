@@ -35,6 +35,10 @@ class ChartValues:
     defaults: dict[str, Any]
     templates: str
 
+    def is_for_subchart(self, path: KeyPath) -> bool:
+        """Return whether a value belongs to a subchart. Helm adds the key `global` to the values of each."""
+        return bool(path) and "global" in section(self.effective, str(path[0]))
+
     def references(self) -> list[KeyPath]:
         """Return the values that the templates name. A chart's values.yaml may leave some of them out."""
         return [tuple(name.split(".")) for name in dict.fromkeys(re.findall(r"\.Values\.(\w+(?:\.\w+)*)", self.templates))]

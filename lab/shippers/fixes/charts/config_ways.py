@@ -1,4 +1,4 @@
-"""Lists the ways in which a chart may express an edit of the config: in a tree of values, in a text value, or in a file."""
+"""Lists the ways in which a chart may express an edit of the config: in a map of the values, in a text value, or in a file."""
 
 import re
 from collections.abc import Iterator
@@ -33,9 +33,23 @@ class ConfigChange:
     def ways(self, values: Values) -> Iterator[Way]:
         """Yield the ways, beginning with the most likely one."""
         tree = parse_config(self.program, self.before)
+        similar, merged = self._similar_ways(tree, values), self._override_ways(tree, values)
+        if values.only_overrides:
+            yield from merged
+            return
+        # Without the first test, a map that earlier edits have filled could be taken for another part of the config.
+        for ways in (similar, merged) if _root(tree, self.edit.path, values.chart.effective) else (merged, similar):
+            yield from ways
+        yield from self._text_ways(values)
+
+    def _similar_ways(self, tree: Any, values: Values) -> Iterator[Way]:
         if root := _root(tree, self.edit.path, values.effective):
             yield from self._tree_ways(tree, *root, values)
-        yield from self._text_ways(values)
+
+    def _override_ways(self, tree: Any, values: Values) -> Iterator[Way]:
+        for override in values.overrides():
+            if (override.file, override.place) == (self.edit.file, self.edit.path[: len(override.place)]):
+                yield from self._tree_ways(tree, len(override.place), override.value, values)
 
     def _tree_ways(self, tree: Any, depth: int, root: KeyPath, values: Values) -> Iterator[Way]:
         action, path, value = self.edit.action, self.edit.path, self.edit.value
@@ -46,14 +60,16 @@ class ConfigChange:
             place = _place(tree, path, depth, root, values, prefers_old_names=prefers_old_names)
             reached = path[: depth + len(place) - len(root)]
             in_values = value_at(values.effective, place) is not None
-            if action == "set" and (reached != path or not in_values):
+            rendered_keys, written_keys = len(existing_part(tree, reached)) - depth, len(existing_part(values.effective, place)) - len(root)
+            repeats = rendered_keys > max(written_keys, 0) and not values.chart.is_for_subchart(place)
+            if action == "set" and (reached != path or not in_values) and not values.only_overrides:
                 yield from ([ValueChange("set", own, value)] for own in _own_values(path, value_at(tree, path), root, values.effective))
             if reached == path and (action != "drop" or in_values):
-                yield [ValueChange(action, place, value)]
+                yield [ValueChange(action, place, value, repeats)]
             if action in ("append", "drop") or (reached != path and not in_values):
-                yield [ValueChange("set", place, value_at(intended, reached))]  # The templates make this list, or add to it.
+                yield [ValueChange("set", place, value_at(intended, reached), repeats)]  # The templates make this list, or add to it.
             elif reached == path and action == "remove":
-                yield [ValueChange("set", place, None)]  # This deletes a default of the chart.
+                yield [ValueChange("set", place, None, repeats)]  # This deletes a default of the chart.
             elif reached == path and self.program == "fluent-bit" and isinstance(key := place[-1], str):
                 # A chart may leave out a key such as `db` unless a switch is on, and Fluent Bit ignores the case of keys.
                 hidden = [ValueChange("remove", place)] if in_values else []

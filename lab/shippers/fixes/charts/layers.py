@@ -1,7 +1,7 @@
 """Writes a change of a chart's values into the right one of the user's values files."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Self
@@ -9,6 +9,7 @@ from typing import Any, Self
 from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
 from lab.shippers.fixes.charts.chart_values import ChartValues
+from lab.shippers.fixes.charts.overrides import Override
 from lab.shippers.fixes.charts.tree_search import dotted, has_path
 from lab.shippers.fixes.text.trees import Action, edit_tree, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
@@ -39,11 +40,15 @@ class Layer:
 
 @dataclass(frozen=True, slots=True)
 class ValueChange:
-    """Changes the values that a chart's templates see, with an action of `ConfigEdit`."""
+    """Changes the values that a chart's templates see, with an action of `ConfigEdit`.
+
+    `repeats_template` says that it names a part of the config that only a template creates, and that other values may turn off.
+    """
 
     action: Action
     path: KeyPath
     value: Any = field(default=None, repr=False)
+    repeats_template: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +74,9 @@ class Values:
         files: the user's other files that may have the config or the pod, such as the templates of their own chart.
         effective: the values that the templates see after the changes so far.
         changes: the changes so far.
+        overrides: returns the values that the chart merges into the config. It may render the chart.
+        only_overrides: whether the config may be edited only through those.
+        repeating_files: the files that have got a change with `repeats_template`.
     """
 
     chart: ChartValues
@@ -77,6 +85,9 @@ class Values:
     files: Sequence[Path]
     effective: dict[str, Any]
     changes: Changes = field(default_factory=dict)
+    overrides: Callable[[], Sequence[Override]] = list
+    only_overrides: bool = False
+    repeating_files: frozenset[Path] = frozenset()
 
     def text_of(self, file: Path) -> str:
         """Return the text of a file after the changes so far."""
@@ -102,6 +113,11 @@ class Values:
             values = values._with_text(change.file, change.text) if isinstance(change, FileChange) else values._with_value(change)
         return values
 
+    def without_file(self, file: Path) -> Self:
+        """Return the values with a file that the lab must not change."""
+        layers = [Layer(layer.label, content=self._content(layer)) if layer.file == file else layer for layer in self.layers]
+        return replace(self, layers=layers)
+
     def _with_text(self, file: Path, text: str) -> Self:
         return replace(self, changes=self.changes | {file: text})
 
@@ -120,6 +136,8 @@ class Values:
                 values = values._write(layer, change)
             return values
         layer = self._target(defining, whole)
+        if change.repeats_template and layer.file:
+            values = replace(values, repeating_files=self.repeating_files | {layer.file})
         if value_at(self._content(layer), whole) is not None or (action == "set" and whole == path):
             return values._write(layer, change)
         current, default = value_at(self.effective, whole), value_at(self.chart.defaults, whole)

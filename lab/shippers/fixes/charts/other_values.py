@@ -1,4 +1,4 @@
-"""Checks that an edit of a chart's own files also works with other values than the tested ones."""
+"""Finds a chart's other values files, and checks that an edit of the chart's own files also works with them."""
 
 import contextlib
 import difflib
@@ -8,15 +8,37 @@ from pathlib import Path
 
 import yaml
 
+from lab.core import paths
 from lab.core.errors import Refused
-from lab.logs.formats.text import TextFile
+from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.manifests import shown_path
+from lab.logs.inputs.overlay import real_path
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
+from lab.shippers.fixes.config import ShipperConfig
+from lab.shippers.fixes.edits import PodEdit
+from lab.shippers.fixes.objects import pod_changes
 
 _KEY = re.compile(r"( *)([\w./-]+)(?::|\s|$)")
 _ONLY_ACTIONS = re.compile(r"\s*(?:\{\{(?:(?!\}\}).)*\}\}\s*)+")
 _BLOCK = re.compile(r"\{\{-?\s*(if|with|range|define|block|end)\b")
 _VALUES_FILES = ("*values*.y*ml", "values/*.y*ml", "ci/*.y*ml")
+_Render = Callable[[Changes, Path], ShipperConfig]
+
+
+def values_files_in(chart: Path | None) -> list[Path]:
+    """Return the values files in the folder of the user's own chart, apart from its defaults."""
+    return sorted({file for pattern in _VALUES_FILES for file in chart.glob(pattern)} - {chart / "values.yaml"}) if chart else []
+
+
+def untested_values_files(source: ShipperInput, chart: Path | None) -> list[Path]:
+    """Return the values files that the input leaves out: those in the chart's folder, and those like its last one beside that."""
+    given = [real_path(paths.expand_user(name)) for entry in source.values for name in (entry, *entry.split(",")) if name]
+    found = values_files_in(chart)
+    for last in given[-1:]:
+        pattern = "*.y*ml" if last.parent.name == "values" else "values*.y*ml" if last.name.startswith("values") else ""
+        found += sorted(last.parent.glob(pattern)) if pattern else []
+    left_out = (*given, chart and chart / "values.yaml")
+    return [file for file in dict.fromkeys(found) if real_path(file) not in left_out and file.is_file()]
 
 
 def check_branches(changes: Changes) -> None:
@@ -51,20 +73,31 @@ def _rival(lines: Sequence[str], number: int, indent: int, key: str) -> str:
     return ""
 
 
-def check_values_files(chart: Path, changes: Changes, render: Callable[[Changes, Path], Sequence[TextFile]]) -> None:
-    """Render the chart with each values file in its folder, before and after the changes. `render` returns the shipper's config.
+def check_values_files(files: Sequence[Path], changes: Changes, render: _Render) -> None:
+    """Render the chart with each of these values files, before and after the changes.
 
     Raises:
         NotExpressible: one of them gave a valid config before, and does not afterwards.
     """
-    for file in sorted({file for pattern in _VALUES_FILES for file in chart.glob(pattern)} - {chart / "values.yaml"}):
+    for file in files:
         if not _is_valid(render, changes, file) and _is_valid(render, {}, file):
             raise NotExpressible(f"the edited chart gives no valid config with {shown_path(file)}")
 
 
-def _is_valid(render: Callable[[Changes, Path], Sequence[TextFile]], changes: Changes, values: Path) -> bool:
+def file_without_pod_edits(files: Sequence[Path], changes: Changes, edits: Sequence[PodEdit], render: _Render) -> Path | None:
+    """Return a values file with which the changed chart has the new config, but not the pod that this config needs."""
+    for file in files if edits else ():
+        with contextlib.suppress(Refused):
+            before, after = render({}, file), render(changes, file)
+            is_changed = [one.text for one in before.files] != [one.text for one in after.files]
+            if is_changed and any(pod_changes(after, edit) for edit in edits):
+                return file
+    return None
+
+
+def _is_valid(render: _Render, changes: Changes, values: Path) -> bool:
     try:
-        return not any(key for file in render(changes, values) for key in _repeated_keys(file.text))
+        return not any(key for file in render(changes, values).files for key in _repeated_keys(file.text))
     except Refused:
         return False
 

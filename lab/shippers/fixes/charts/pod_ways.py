@@ -27,16 +27,17 @@ _CANDIDATES_MAX = 4
 
 @dataclass(frozen=True, slots=True, repr=False)
 class PodChange:
-    """Holds one entry of `pod_changes`. Its path starts at the DaemonSet."""
+    """Holds one entry of `pod_changes`. Its path starts at the DaemonSet. `may_use_values` is false if it must hold for all values."""
 
     action: Action
     path: KeyPath
     value: Any
+    may_use_values: bool = True
 
     def ways(self, values: Values) -> Iterator[Way]:
         """Yield the ways, beginning with the most likely one."""
         depth = next((index for index, key in enumerate(self.path) if key in _NAMES), None)
-        if depth is not None:
+        if depth is not None and self.may_use_values:
             yield from self._value_ways(str(self.path[depth]), self.path[depth + 1 :], values)
         for file in values.files:
             if "templates" in file.parts and re.search(r"(?m)^kind:\W+DaemonSet", text := values.text_of(file)):

@@ -10,24 +10,30 @@ import functools
 import itertools
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import Object, ShipperInput
-from lab.logs.formats.text import TextFile
 from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import is_plain_chart, read_input
-from lab.logs.inputs.overlay import overlaid, real_path
+from lab.logs.inputs.manifests import shown_path
+from lab.logs.inputs.overlay import overlaid
 from lab.logs.inputs.release import Release
 from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact, render_with
 from lab.shippers.fixes.charts.chart_values import read_chart_values
 from lab.shippers.fixes.charts.config_ways import ConfigChange
 from lab.shippers.fixes.charts.layers import Layer, ValueChange, Values, Way
-from lab.shippers.fixes.charts.other_values import check_branches, check_values_files
+from lab.shippers.fixes.charts.other_values import (
+    check_branches,
+    check_values_files,
+    file_without_pod_edits,
+    untested_values_files,
+    values_files_in,
+)
+from lab.shippers.fixes.charts.overrides import find_overrides
 from lab.shippers.fixes.charts.pod_ways import PodChange
 from lab.shippers.fixes.charts.tree_search import as_texts, dotted, nodes
 from lab.shippers.fixes.charts.wrappers import find_layers, wrapper_files
@@ -36,6 +42,7 @@ from lab.shippers.fixes.edits import AddVolume, Edit
 from lab.shippers.fixes.objects import pod_changes
 from lab.shippers.fixes.text.config_text import edit_config, parse_config
 from lab.shippers.fixes.text.trees import edit_tree, value_at
+from lab.shippers.fixes.user_files import own_chart_folder
 
 _Render = Callable[[Changes], ShipperConfig]
 _STATE_SWITCH = re.compile(r"(?i)storage|checkpoint|persist")
@@ -62,33 +69,59 @@ def edit_chart(
     def render(changes: Changes) -> ShipperConfig:
         return read_config(render_with(source, changes, helm=helm, kubectl=kubectl), source)
 
-    def config_with(changes: Changes, file: Path) -> Sequence[TextFile]:
+    def render_alone(changes: Changes, file: Path) -> ShipperConfig:
         alone = ShipperInput(path=str(chart), values=[str(file)], release=source.release, namespace=source.namespace)
-        return read_config(render_with(alone, changes, helm=helm, kubectl=kubectl), alone).files
+        return read_config(render_with(alone, changes, helm=helm, kubectl=kubectl), alone)
 
-    values, chart = _read_values(source, helm, kubectl)
-    changes = _find_changes(values, _steps(config, edits), edits, accepts, render)
-    if chart and (own := {path: text for path, text in changes.items() if path.is_relative_to(chart) and path.exists()}):
-        check_branches({path: text for path, text in own.items() if path in values.files})
-        check_values_files(chart, own, config_with)
+    def render_setting(entries: list[str]) -> ShipperConfig:
+        marked = source.model_copy(update={"set_values": [*source.set_values, *entries]})
+        return read_config(read_input(marked, helm, kubectl), marked)
+
+    def search(steps: Sequence[_Step]) -> Changes:
+        found = _find_changes(values, steps, edits, accepts, render)
+        if chart and chart / "values.yaml" in found.repeating_files:  # As a default, it would stay when a switch removes that part.
+            found = _find_changes(
+                _with_writable_layer(values.without_file(chart / "values.yaml"), source, release), steps, edits, accepts, render
+            )
+        return found.changes
+
+    def own(changes: Changes) -> Changes:
+        return {path: text for path, text in changes.items() if chart and path.is_relative_to(chart) and path.exists()}
+
+    values, release = _read_values(source, helm, kubectl)
+    values = replace(values, overrides=functools.cache(functools.partial(find_overrides, values.chart, config, render_setting)))
+    chart, pod_edits = own_chart_folder(release), [edit for edit in edits if not isinstance(edit, ConfigEdit)]
+    if not own(changes := search(_steps(config, edits))):
+        return changes
+    others = untested_values_files(source, chart) if is_plain_chart(source) else []
+    if file_without_pod_edits(others, own(changes), pod_edits, render_alone):
+        changes = search(_steps(config, edits, pod_may_use_values=False))
+        if file := file_without_pod_edits(others, own(changes), pod_edits, render_alone):
+            raise NotExpressible(f"with {shown_path(file)}, the edited chart has the new config without the changes of the pod")
+    check_branches({path: text for path, text in own(changes).items() if path in values.files})
+    check_values_files(list(dict.fromkeys([*values_files_in(chart), *others])), own(changes), render_alone)
     return changes
 
 
-def _find_changes(values: Values, steps: Sequence[_Step], edits: Sequence[Edit], accepts: Accepts, render: _Render) -> Changes:
+def _find_changes(values: Values, steps: Sequence[_Step], edits: Sequence[Edit], accepts: Accepts, render: _Render) -> Values:
     for switch in _state_switches(values, edits):
         with contextlib.suppress(NotExpressible, Refused):
             switched = values.after([switch])
             rendered = render(switched.changes)
-            if not accepts(changes := _search(switched, [step for step in steps if not step.is_done(rendered)], render)):
-                return changes
-    changes = _search(values, steps, render)
-    if differences := accepts(changes):
-        raise NotExpressible(f"the changed values also change something else ({differences[0].removesuffix('.')})")
-    return changes
+            found = _search(switched, [step for step in steps if not step.is_done(rendered)], render)
+            if not accepts(found.changes):
+                return found
+    found = _search(values, steps, render)
+    if not (differences := accepts(found.changes)):
+        return found
+    with contextlib.suppress(NotExpressible):  # A chart's value for one setting may also go into the config of another workload.
+        found = _search(replace(values, only_overrides=True), steps, render)
+        if not accepts(found.changes):
+            return found
+    raise NotExpressible(f"the changed values also change something else ({differences[0].removesuffix('.')})")
 
 
-def _read_values(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> tuple[Values, Path | None]:
-    """Return the values, and the chart's folder if it is the user's own."""
+def _read_values(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> tuple[Values, Release]:
     with overlaid({}) as read:
         release = read_input(source, helm, kubectl).release
     if release is None:
@@ -97,15 +130,22 @@ def _read_values(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) 
         chart = read_chart_values(release, str(helm()))
     except Refused as error:
         raise NotExpressible(f"the lab cannot {error.tried} to read its values") from None
-    folder = real_path(Path(release.chart))
-    is_own = release.is_local and folder.is_dir() and not folder.is_relative_to(real_path(paths.cache()))
+    folder = own_chart_folder(release)
     files = [] if is_plain_chart(source) else wrapper_files(source)
     layers = find_layers(release, files, read)
-    if is_plain_chart(source) and not any(layer.file for layer in layers):
-        file = folder / "values.yaml" if is_own and not layers else _new_values_file(release)
-        layers.append(Layer(file.name, file))
-    files += _own_files(folder, chart.templates) if is_own else []
-    return Values(chart, layers, release.settings, [file for file in files if _is_text(file)], chart.effective), folder if is_own else None
+    if folder and not layers and is_plain_chart(source):
+        layers.append(Layer("values.yaml", folder / "values.yaml"))
+    files += _own_files(folder, chart.templates) if folder else []
+    values = Values(chart, layers, release.settings, [file for file in files if _is_text(file)], chart.effective)
+    return _with_writable_layer(values, source, release), release
+
+
+def _with_writable_layer(values: Values, source: ShipperInput, release: Release) -> Values:
+    """Add a new values file if a chart without a wrapper has none that the lab may change."""
+    if any(layer.file for layer in values.layers) or not is_plain_chart(source):
+        return values
+    file = _new_values_file(release)
+    return replace(values, layers=[*values.layers, Layer(file.name, file)])
 
 
 def _new_values_file(release: Release) -> Path:
@@ -135,7 +175,7 @@ def _state_switches(values: Values, edits: Sequence[Edit]) -> list[ValueChange]:
     return [ValueChange("set", path, True) for path in turned_off if _STATE_SWITCH.search(dotted(path))]
 
 
-def _steps(config: ShipperConfig, edits: Sequence[Edit]) -> list[_Step]:
+def _steps(config: ShipperConfig, edits: Sequence[Edit], *, pod_may_use_values: bool = True) -> list[_Step]:
     texts, workload = {file.path: file.text for file in config.files}, config.container.workload
     config_changes, of_pod = [], []
     for edit in edits:
@@ -145,7 +185,7 @@ def _steps(config: ShipperConfig, edits: Sequence[Edit]) -> list[_Step]:
                 config_changes.append(ConfigChange(config.program, edit, before, texts[edit.file]))
             continue
         for action, path, value in pod_changes(config, edit):
-            of_pod.append(PodChange(action, path, value))
+            of_pod.append(PodChange(action, path, value, pod_may_use_values))
             workload = edit_tree(workload, action, path, value)
     trees = {path: parse_config(config.program, texts[path]) for path in {change.edit.file for change in config_changes}}
     return [
@@ -174,8 +214,8 @@ def _has_field(change: PodChange, intended: Object, rendered: ShipperConfig) -> 
     return bool(actual == expected)
 
 
-def _search(values: Values, steps: Sequence[_Step], render: _Render) -> Changes:
-    """Return the changes after which the rendered shipper has all steps."""
+def _search(values: Values, steps: Sequence[_Step], render: _Render) -> Values:
+    """Return the values with which the rendered shipper has all steps."""
     failures = [0] * len(steps)
     while True:  # Each round uses up a way, and `_take` raises after the last one.
         states = [values]
@@ -186,7 +226,7 @@ def _search(values: Values, steps: Sequence[_Step], render: _Render) -> Changes:
         else:
             failed = [bisect.bisect_left(states[1:-1], True, key=lambda state: _rendered(state, render) is None)]
         if not (failed and steps):
-            return states[-1].changes
+            return states[-1]
         for index in failed:
             failures[index] += 1
 

@@ -14,13 +14,14 @@ import yaml
 from lab.core.errors import Refused
 from lab.logs.deployment import Object, ShipperInput
 from lab.logs.formats.text import strings
-from lab.logs.inputs.draft import Draft, identity, pod_spec, text_field
+from lab.logs.inputs.draft import Draft, identity, new_object, pod_spec, text_field
 from lab.logs.inputs.manifests import draft_of_files, with_encoded_values
 from lab.logs.inputs.wrappers.kustomization import render_kustomization
 from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer
 from lab.logs.inputs.wrappers.repository import Repository
 from lab.shippers.fixes.changes import Changes, unused_path
 from lab.shippers.fixes.config import ShipperConfig
+from lab.shippers.fixes.patches.names import guessed_names
 from lab.shippers.fixes.patches.secrets import has_secret, secrets_to_keep_out
 from lab.shippers.fixes.text.yaml_text import edit_yaml
 
@@ -30,34 +31,52 @@ RENDERED_FILE = "rendered.yaml"
 def kustomize_patch(source: ShipperInput, original: Draft, expected: Draft, config: ShipperConfig) -> Changes:
     """Return the files of a kustomization, in a new folder, that turns the original objects into the expected ones.
 
+    Kustomize fails if an object is missing, but it skips a patch that has a `target`. Only two kinds of patch therefore get one: a JSON
+    patch, and one for an object whose namespace is unknown. If an object has no other patch, a replacement fails in their place.
+
     Raises:
         Refused: a file would have a secret.
     """
     files: dict[str, Any] = {}
-    patches = []
+    patches: list[Object] = []
+    guards: list[Object] = []
     for item in expected.objects:
-        before = original.find(*identity(item))
-        for name, patch in _patches(before, item) if before and before != item else ():
-            kind, namespace, own_name = identity(item)
-            target = {"kind": kind, "name": own_name}
-            if sum((other["kind"], other["metadata"]["name"]) == (kind, own_name) for other in original.objects) > 1:
-                target["namespace"] = namespace or "default"
-            patches.append({"path": re.sub(r"[^\w.-]", "-", f"{name}-{own_name}.yaml"), "target": target})
-            files[str(patches[-1]["path"])] = patch
+        kind, namespace, name = identity(item)
+        before = original.find(kind, namespace, name)
+        if before is None or before == item:
+            continue
+        has_any_namespace, target, own = namespace == guessed_names(source, original).get("namespace"), _target(original, item), []
+        for prefix, patch in _patches(before, item, "" if has_any_namespace else namespace):
+            file = re.sub(r"[^\w.-]", "-", f"{prefix}-{name}.yaml")
+            files[file] = patch
+            own.append({"path": file, "target": target} if has_any_namespace or isinstance(patch, list) else {"path": file})
+        patches += own
+        if own and all("target" in entry for entry in own):
+            guards.append({"source": target, "targets": [{"select": target, "fieldPaths": ["metadata.name"]}]})
     secrets = secrets_to_keep_out(source, original, config)
     if any(has_secret(text, secrets) for text in strings(files)):
         cause = "only a kustomize patch can express the edits, and it would copy a credential or a value of a Secret into a file"
         raise Refused(f"patch {original.label}", cause, "let the config read that value from a variable, which a Secret sets")
     start = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization", "resources": [RENDERED_FILE]}
-    files = {"kustomization.yaml": start | {"patches": patches}, **files}
+    kustomization = edit_yaml("", "set", (), start | {"patches": patches})
+    if guards:
+        kustomization += "# These change nothing, but make kustomize fail if a patched object is missing.\n"
+        kustomization += edit_yaml("", "set", (), {"replacements": guards})
     folder = unused_path(f"{original.name}-fix")
-    return {folder / name: edit_yaml("", "set", (), tree) for name, tree in files.items()}
+    return {folder / "kustomization.yaml": kustomization} | {folder / name: edit_yaml("", "set", (), tree) for name, tree in files.items()}
 
 
-def _patches(before: Object, after: Object) -> Iterator[tuple[str, Any]]:
+def _target(original: Draft, item: Object) -> dict[str, str]:
+    """Return the selector of an object. It has the namespace only if another object has the same kind and name."""
+    kind, namespace, name = identity(item)
+    has_twin = sum((other["kind"], other["metadata"]["name"]) == (kind, name) for other in original.objects) > 1
+    return {"kind": kind, "name": name} | ({"namespace": namespace or "default"} if has_twin else {})
+
+
+def _patches(before: Object, after: Object, namespace: str) -> Iterator[tuple[str, Any]]:
     """Yield the patches of one object, each with the start of its file's name."""
     kind = after["kind"]
-    start = {"apiVersion": after["apiVersion"], "kind": kind, "metadata": {"name": after["metadata"]["name"]}}
+    start = new_object(kind, namespace, after["metadata"]["name"], after["apiVersion"])
     if kind in ("ConfigMap", "Secret"):
         changed = _changed_fields(before[text_field(kind)], after[text_field(kind)])
         yield kind.lower(), start | ({"data": dict.fromkeys(changed)} if kind == "Secret" else {}) | {text_field(kind): changed}
@@ -121,7 +140,8 @@ def kustomize_notes(original: Draft, changes: Changes, reason: str) -> list[str]
         f"Then apply the output of `kubectl kustomize {folder}`. Or add its patches to your kustomization or to Helm's post-renderer.",
     ]
     if any(path.name.startswith(("configmap-", "secret-")) for path in changes):
-        notes.append("The patch has the whole config, so it overrides later changes of the original. Restart the pods after applying it.")
+        overridden = "other values and later changes of the chart" if original.kind == "chart" else "later changes of the original"
+        notes.append(f"The patch has the whole config, so it overrides {overridden}. Restart the pods after applying it.")
     if any(path.name.startswith("secret-") for path in changes):
         notes.append("The config comes from a Secret, and the patch has it as plain text. Review it before you commit it.")
     return notes

@@ -38,7 +38,9 @@ def _writable(fix: Fix, inputs: list[Setting]) -> Fix:
     """Return the fix with the edits that it needs for settings that are in no file: those of the command line, and built-in ones."""
     own = [edit for edit in fix.edits if isinstance(edit, ConfigEdit)]
     if stuck := [str(edit.path[0]) for edit in own if edit.file == OVERRIDE and edit.action != "set"]:
-        return Fix(fix.name, fix.scenarios, fix.cause, note=f"Remove the option `-E {stuck[0]}`, and run the command again.")
+        return Fix(
+            fix.name, fix.scenarios, fix.cause, note=f"Remove the option `-E {stuck[0]}`, and run the command again.", is_manual=True
+        )
     edits: list[Edit] = [_as_option(edit) if isinstance(edit, ConfigEdit) and edit.file == OVERRIDE else edit for edit in fix.edits]
     for source in (one for one in inputs if not one.is_written and any(edit.path[: len(one.path)] == one.path for edit in own)):
         edits[:0] = [ConfigEdit(source.file, "set", (*source.path, key), value) for key, value in DEFAULT_HINTS_INPUT.items()]
@@ -148,4 +150,4 @@ def _join_long_lines(inputs: list[Setting]) -> Iterator[Fix]:
         yield Fix("join-long-lines", ("long-lines",), cause, edits, note)
     elif lacking:
         note = "Use a `filestream` input with `container` as its first parser, and adapt your other parsers to it."
-        yield Fix("join-long-lines", ("long-lines",), cause, note=note)
+        yield Fix("join-long-lines", ("long-lines",), cause, note=note, is_manual=True)

@@ -29,6 +29,7 @@ from lab.shippers.fixes.rules.storage import (
     storage_as_root,
     unused_name,
 )
+from lab.shippers.fixes.versions import image_version
 
 KAFKA_QUEUE_LINES = 10_000
 """Fluent Bit sleeps for a second when librdkafka's queue is full, so a smaller queue would limit the lines a second."""
@@ -41,6 +42,11 @@ _RETRIES_FIX = "endless-retries"
 _SERVED_OUTPUTS = ("kafka", *BULK_OUTPUTS, "loki", "splunk", "http", "opentelemetry")
 _SMALL_QUEUE_NOTE = "A restart during an outage can still lose the lines in librdkafka's queue."
 _SHORT_PAUSES_NOTE = "All outputs then retry at least once a minute."
+_OPEN_FILES_NOTE = (
+    "Each retry that is due within 10 s takes an open file, and a chunk that gets none is dropped. "
+    "Check that your pods may open more than 1,024 files, which is the default of containerd 2."
+)
+_INODE_NOTE = "`db` identifies a file by its inode, so the start of a new file that reuses one can be skipped. No scenario tests this."
 _ID_NOTE = "With `generate_id`, the server keeps a line only once, so two equal lines with the same time also become one."
 
 
@@ -93,8 +99,11 @@ def _buffers_on_disk(source: Setting, service: Setting) -> bool:
 
 
 def _small_queue(route: _Route) -> list[ConfigEdit]:
-    sizes = [output["rdkafka.queue.buffering.max.messages"] for output in _outputs(route.pods, "kafka")]
-    return [edit for size in sizes for edit in route.scope.limit(size, KAFKA_QUEUE_LINES, unless=0 < size.number(0) <= KAFKA_QUEUE_LINES)]
+    edits: list[ConfigEdit] = []
+    for size in (output["rdkafka.queue.buffering.max.messages"] for output in _outputs(route.pods, "kafka")):
+        lines = size.number(0)
+        edits += route.scope.limit(size, KAFKA_QUEUE_LINES, unless=0 < lines <= KAFKA_QUEUE_LINES, is_default=lines == 100_000)
+    return edits
 
 
 def _memory_limits(pods: Pipeline) -> list[ConfigEdit]:
@@ -130,21 +139,30 @@ def _new_retries(route: _Route) -> tuple[Schedule, dict[Setting, float], list[Co
         return schedule.bulk_retries() if plugin(output) in BULK_OUTPUTS else math.inf
 
     today = schedule_of(route.whole.service)
-    raised = [one for one in served if scope.limit(one["retry_limit"], 0, unless=retries_of(one) >= wanted(one, today))]
+    too_few = [one for one in served if retries_of(one) < wanted(one, today)]
+    raised = [one for one in too_few if not scope.must_keep(one["retry_limit"], is_default=one["retry_limit"].text("tuning") == "1")]
     if not raised:
         return today, {}, []
     schedule, edits = shorter_pauses(scope, route.whole, raised)
     return schedule, {output: wanted(output, schedule) for output in raised}, edits
 
 
+def _chunk_limit(route: _Route) -> OutageLimit:
+    """Return when the tasks run out. Each tag starts a chunk at each flush, and each chunk that waits for a retry holds a task."""
+    pods, config = route.pods, route.scope.config
+    version = image_version(config.program, config.image)
+    tasks, flush_s = 16_384 if version >= (4, 0, 0) else 2_048, pods.service["flush"].seconds(1)
+    tags = sum(BUSY_CONTAINERS if re.search(r"[*<]", source["tag"].text()) else 1 for source in pods.inputs) or 1
+    busy = f" on a node with {BUSY_CONTAINERS} busy containers" if tags >= BUSY_CONTAINERS else ""
+    newer = "" if version else " (16,384 since version 4.0)"
+    reason = f"Fluent Bit retries its maximum of {tasks:,} chunks{newer}{busy}, and all its outputs wait"
+    return OutageLimit(tasks * flush_s / tags, f"{reason}; with a limit of 1,024 open files, it can drop chunks sooner")
+
+
 def _outage_limits(route: _Route) -> tuple[OutageLimit, ...]:
     """Return what ends the outage that a buffer on disk can hold, apart from its size."""
     pods, (schedule, raised, _) = route.pods, _new_retries(route)
-    # Each tag starts a chunk at each flush, and each chunk that waits for a retry holds one of a fixed number of tasks.
-    tasks, flush_s = 16_384 if route.scope.has_version("4.0.0") else 2_048, pods.service["flush"].seconds(1)
-    tags = sum(BUSY_CONTAINERS if re.search(r"[*<]", source["tag"].text()) else 1 for source in pods.inputs) or 1
-    busy = f" on a node with {BUSY_CONTAINERS} busy containers" if tags >= BUSY_CONTAINERS else ""
-    limits = [OutageLimit(tasks * flush_s / tags, f"Fluent Bit retries its maximum of {tasks:,} chunks{busy}, and all its outputs wait")]
+    limits = [_chunk_limit(route)]
     for output in (output for output in pods.outputs if plugin(output) != "kafka"):
         reason, is_raised = f"the output `{plugin(output)}` can reach its `retry_limit`, and drops the chunk", output in raised
         if retries_of(output) < math.inf:
@@ -159,8 +177,9 @@ def _kafka_retries(route: _Route) -> list[ConfigEdit]:
     for output in _outputs(route.pods, "kafka"):
         alias, retries = output["rdkafka.delivery.timeout.ms"], output["queue_full_retries"]
         timeout = alias if alias.exists else output["rdkafka.message.timeout.ms"]
-        if own := route.scope.limit(timeout, 0, unless=timeout.text() == "0"):  # After its last try, it sends the whole chunk again.
-            edits += own + route.scope.limit(retries, 0, unless=retries.text().lower() in ("0", "false"))
+        if own := route.scope.limit(timeout, 0, unless=timeout.text() == "0", is_default=timeout.text() == "300000"):
+            count = retries.text().lower()  # After its last try, it sends the whole chunk again.
+            edits += own + route.scope.limit(retries, 0, unless=count in ("0", "false"), is_default=count == "10")
     return edits
 
 
@@ -176,7 +195,7 @@ def _endless_retries(route: _Route) -> Iterator[Fix]:
         notes.append(
             "The retries of a bulk output end after about 10 minutes or more, because it also repeats what the server never takes."
         )
-    notes += [*([_SHORT_PAUSES_NOTE] if pauses else []), *([_ID_NOTE] if ids else [])]
+    notes += [*([_SHORT_PAUSES_NOTE] if pauses else []), *([_ID_NOTE] if ids else []), *([_OPEN_FILES_NOTE] if is_on_disk else [])]
     others = [one for one in route.whole.inputs if one not in pods.inputs and set(downstream_of([one], route.whole).outputs) & set(raised)]
     if unlimited := [plugin(one) for one in others if not one["mem_buf_limit"].exists and not _buffers_on_disk(one, pods.service)]:
         notes.append(f"Other inputs ({join_with_and(unlimited)}) use the same output, so give them a `mem_buf_limit` too.")
@@ -210,7 +229,7 @@ def _offsets(route: _Route, storage: Storage) -> Iterator[Fix]:
     if edits:
         cause = "A new process starts at the end of each file that it has no offset for, and so skips the lines that were not yet read."
         notes = ["The first start sends the current log files once more."] if storage.is_on_node else []
-        notes += [_SMALL_QUEUE_NOTE] if has_kafka else []
+        notes += [*([_INODE_NOTE] if moved else []), *([_SMALL_QUEUE_NOTE] if has_kafka else [])]
         yield storage.provide(Fix("keep-offsets", RESTARTS, cause, (*edits, *_small_queue(route)), " ".join(notes)), needed=moved)
 
 
@@ -242,7 +261,7 @@ def _disk_buffer(route: _Route, storage: Storage) -> Iterator[Fix]:
         cause = "Too few of the waiting lines are kept on disk, because librdkafka holds them in memory or the buffer is small."
     edits += [*_small_queue(route), *sizes, *_memory_limits(pods)]
     edits += [edit for source in pods.inputs for edit in source["rotate_wait"].set(60, unless=source["rotate_wait"].seconds(5) >= 60)]
-    notes = ["At the buffer's limit, Fluent Bit drops the oldest lines. Each output has its own limit."]
+    notes = ["At the buffer's limit, Fluent Bit drops the oldest lines. Each output has its own limit.", _OPEN_FILES_NOTE]
     notes += [_SMALL_QUEUE_NOTE] if _outputs(pods, "kafka") else []
     hurried = []
     if all(retries_of(output) == math.inf for output in pods.outputs) and (
@@ -276,7 +295,7 @@ def _join_long_lines(pods: Pipeline) -> Iterator[Fix]:
         note = (
             "Your own parsing depends on today's fields. Add `multiline.parser docker, cri`, and adapt the later steps to the field `log`."
         )
-        yield replace(fix, note=note)
+        yield replace(fix, note=note, is_manual=True)
         return
     edits = []
     for source in inputs:

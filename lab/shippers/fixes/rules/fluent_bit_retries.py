@@ -15,6 +15,7 @@ BULK_OUTPUTS = ("es", "opensearch")
 ES_KEEPS_TAKEN_ITEMS = "3.1.7"
 """Since this version, `es` does not send a chunk again if the server has taken one of its lines."""
 _RETRIES_MAX = 10_000
+_DEFAULT_CAP_S = 2000
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +42,7 @@ class Schedule:
 
 def schedule_of(service: Setting) -> Schedule:
     """Return the schedule that a config has today."""
-    return Schedule(service["scheduler.base"].seconds(5), service["scheduler.cap"].seconds(2000))
+    return Schedule(service["scheduler.base"].seconds(5), service["scheduler.cap"].seconds(_DEFAULT_CAP_S))
 
 
 def retries_of(output: Setting) -> float:
@@ -62,5 +63,6 @@ def shorter_pauses(scope: Scope, whole: Pipeline, edited: list[Setting]) -> tupl
     others = [output for output in remote(whole.outputs) if output not in edited]
     is_shortened = any(retries_of(one) < math.inf and old.pause_s_max(retries_of(one)) > PAUSE_S_MAX for one in others)
     is_repeated = any(retries_of(one) == math.inf and makes_duplicates(scope, one) for one in others)
-    edits = scope.limit(whole.service["scheduler.cap"], PAUSE_S_MAX, unless=old.cap_s <= PAUSE_S_MAX or is_shortened or is_repeated)
+    stays = old.cap_s <= PAUSE_S_MAX or is_shortened or is_repeated
+    edits = scope.limit(whole.service["scheduler.cap"], PAUSE_S_MAX, unless=stays, is_default=old.cap_s == _DEFAULT_CAP_S)
     return (replace(old, cap_s=PAUSE_S_MAX) if edits else old), edits

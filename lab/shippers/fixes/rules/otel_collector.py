@@ -18,6 +18,7 @@ from lab.shippers.fixes.rules.storage import (
     storage_as_root,
     unused_name,
 )
+from lab.shippers.fixes.versions import newest
 
 GATE = "stanza.synchronousLogEmitter"
 LINE_BYTES = 524_288
@@ -113,31 +114,31 @@ def _choose_extension(root: Setting, storage: Storage) -> _Extension:
     return _Extension(name, storage, (*edits, ConfigEdit(started.file, "append", started.path, name)))
 
 
-def _endless_retry(pods: PodLogs, retry: Setting, *, is_default: bool) -> list[ConfigEdit]:
+def _endless_retry(pods: PodLogs, retry: Setting, *, is_on_by_default: bool) -> list[ConfigEdit]:
     """Return the edits of a `retry_on_failure`. To turn the retries off is a limit too."""
-    is_on = retry["enabled"].flag(default=is_default)
-    edits = pods.scope.limit(retry["enabled"], True, unless=is_on)
+    is_on, limit_s = retry["enabled"].flag(default=is_on_by_default), retry["max_elapsed_time"].seconds(300)
+    edits = pods.scope.limit(retry["enabled"], True, unless=is_on, is_default=is_on == is_on_by_default)
     if not is_on and not edits:
         return []
-    return edits + pods.scope.limit(retry["max_elapsed_time"], 0, unless=retry["max_elapsed_time"].seconds(300) == 0)
+    return edits + pods.scope.limit(retry["max_elapsed_time"], 0, unless=limit_s == 0, is_default=limit_s == 300)
 
 
 def _elasticsearch_retries(pods: PodLogs, exporter: Setting) -> list[ConfigEdit]:
     """Return the edits of this exporter's own retries, which end with their number, with the time-out, and at any status but 429."""
     scope, retry = pods.scope, exporter["retry"]
-    is_limited = retry["max_requests"].exists or not retry["enabled"].flag(default=True)
-    if is_limited and "change-limits" not in scope.allowed:
+    is_on, count, timeout_s = retry["enabled"].flag(default=True), retry["max_retries"].number(2), exporter["timeout"].seconds(90)
+    if scope.must_keep(retry["enabled"], is_default=is_on) or scope.must_keep(retry["max_requests"]):
         return []
-    edits = retry["enabled"].set(True, unless=retry["enabled"].flag(default=True)) + retry["max_requests"].remove()
-    edits += scope.limit(retry["max_retries"], 1_000_000, unless=retry["max_retries"].number(2) >= 1_000_000)
-    edits += scope.limit(exporter["timeout"], "1h", unless=exporter["timeout"].seconds(90) >= 3600)
+    edits = retry["enabled"].set(True, unless=is_on) + retry["max_requests"].remove()
+    edits += scope.limit(retry["max_retries"], 1_000_000, unless=count >= 1_000_000, is_default=count == 2)
+    edits += scope.limit(exporter["timeout"], "1h", unless=timeout_s >= 3600, is_default=timeout_s == 90)
     return edits + retry["retry_on_status"].add([429, 502, 503, 504])
 
 
 def _retry_edits(pods: PodLogs, queue: Queue) -> list[ConfigEdit]:
     if kind(queue.name) == "elasticsearch":
         return _elasticsearch_retries(pods, queue.exporter)
-    return _endless_retry(pods, queue.exporter["retry_on_failure"], is_default=True)
+    return _endless_retry(pods, queue.exporter["retry_on_failure"], is_on_by_default=True)
 
 
 def _endless_retries(pods: PodLogs) -> Iterator[Fix]:
@@ -148,10 +149,11 @@ def _endless_retries(pods: PodLogs) -> Iterator[Fix]:
     if not edits:
         return
     for receiver in () if _is_shared(pods) else pods.receivers:  # Its retries would go to the healthy exporters again.
-        edits += _endless_retry(pods, receiver["retry_on_failure"], is_default=False)
+        edits += _endless_retry(pods, receiver["retry_on_failure"], is_on_by_default=False)
     cause = "The exporter drops a batch when its retries end, by default after 300 s, and refuses new ones when its queue is full."
     scenarios = (*OUTAGES, *(REJECTIONS if _served(pods) != _served(pods, ["kafka"]) else ()))
-    yield Fix(_RETRIES_FIX, scenarios, cause, tuple(edits), _full_queue_note(pods))
+    version = newest(queue.version_min() for queue in _queues(pods) if _retry_edits(pods, queue))
+    yield Fix(_RETRIES_FIX, scenarios, cause, tuple(edits), _full_queue_note(pods), version_min=version)
 
 
 def _removable_batch_steps(pods: PodLogs) -> Iterator[tuple[Setting, str]]:
@@ -172,7 +174,8 @@ def _batch_in_queue(pods: PodLogs) -> Iterator[Fix]:
     behind = exporters_of([pipeline for pipeline, _ in steps], pods.root)
     processor = pods.root["processors"][steps[0][1]] if steps else None
     edits = [ConfigEdit(pipeline["processors"].file, "drop", pipeline["processors"].path, name) for pipeline, name in steps]
-    for queue in (queue for queue in _queues(pods) if queue.name in behind or kind(queue.name) in ("kafka", *_GRPC)):
+    queues = [queue for queue in _queues(pods) if queue.name in behind or kind(queue.name) in ("kafka", *_GRPC)]
+    for queue in queues:
         edits += queue.batching(processor) + ([] if queue.is_enabled else queue.turned_on())
     notes = ["The exporter's queue forms the batches, and splits those that are too large."]
     if kafka := [queue for queue in _queues(pods) if kind(queue.name) == "kafka"]:
@@ -188,7 +191,8 @@ def _batch_in_queue(pods: PodLogs) -> Iterator[Fix]:
     if edits:
         cause = "A batch is dropped as a whole if it exceeds the destination's limit, or if it is not yet in the queue at a crash."
         scenarios = ("oversized-line", "large-batch", *RESTARTS)
-        yield Fix("batch-in-queue", scenarios, cause, tuple(dict.fromkeys(edits)), " ".join(notes), version_min=BYTE_LIMITS)
+        version = newest([BYTE_LIMITS, *(queue.version_min() for queue in queues)])
+        yield Fix("batch-in-queue", scenarios, cause, tuple(dict.fromkeys(edits)), " ".join(notes), version_min=version)
 
 
 def _outage_limits(pods: PodLogs, queue: Queue) -> Iterator[OutageLimit]:
@@ -216,13 +220,14 @@ def _outage_limits(pods: PodLogs, queue: Queue) -> Iterator[OutageLimit]:
 
 def _disk_queue(pods: PodLogs, extension: _Extension) -> Iterator[Fix]:
     edits: list[ConfigEdit] = []
-    used, queues = [], _queues(pods)
+    used, versions, queues = [], [], _queues(pods)
     for queue in queues:
         storage, waits = queue.settings["storage"], queue.settings["wait_for_result"]
         is_kept = _keeps(pods.root, storage.text(), extension.storage)
         if own := storage.set(extension.name, unless=is_kept) + queue.limited(on_disk=True):
             edits += own + waits.set(False, unless=not waits.flag())
             used.append(storage.text() if is_kept else extension.name)
+            versions.append(queue.version_min(on_disk=True))
     if not edits:
         return
     notes = [f"Each signal of each exporter has its own queue, and together they can take {number(_disk_bytes(pods), 'B')}."]
@@ -238,7 +243,7 @@ def _disk_queue(pods: PodLogs, extension: _Extension) -> Iterator[Fix]:
     cause = "The exporter's queue is in memory or small, so a restart empties it, and a full queue drops lines or stops the reading."
     fix = Fix("disk-queue", (*FULL_BUFFER, "outage", *RESTARTS), cause, tuple(edits), " ".join([*notes, _full_queue_note(pods)]))
     limits = tuple(limit for queue in queues for limit in _outage_limits(pods, queue))
-    fix = replace(fix, buffer_bytes=int(min(queue.disk_bytes() for queue in queues)), outage_limits=limits)
+    fix = replace(fix, buffer_bytes=int(min(queue.disk_bytes() for queue in queues)), outage_limits=limits, version_min=newest(versions))
     yield extension.provide(fix, needed=extension.name in used)
 
 
@@ -322,7 +327,7 @@ def _join_long_lines(pods: PodLogs) -> Iterator[Fix]:
         yield Fix("join-long-lines", ("long-lines",), cause, tuple(edits), " ".join(notes))
     elif any(all(operator["type"].text() != "container" for operator in receiver["operators"]) for receiver in pods.receivers):
         note = "The receiver parses lines in its own way. Put the `container` operator first, and adapt the later operators to it."
-        yield Fix("join-long-lines", ("long-lines",), cause, note=note)
+        yield Fix("join-long-lines", ("long-lines",), cause, note=note, is_manual=True)
 
 
 def _no_topic_ids(pods: PodLogs) -> Iterator[Fix]:

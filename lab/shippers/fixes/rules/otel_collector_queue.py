@@ -15,6 +15,8 @@ DISK_QUEUE_REQUESTS = 10_000
 """A version without limits in bytes gets this many. With 100 lines of 1 KB in each request, they take 1 GB."""
 BLOCKING, BYTE_LIMITS = "0.123.0", "0.130.0"
 """Since these versions a full queue can stop the reading, and a queue on disk can count bytes and form batches."""
+ELASTICSEARCH_RETRIES = "0.148.0"
+"""Before this version, the exporter `elasticsearch` ignores `max_retries`, stops pausing between retries, or sends past its queue."""
 WITHOUT_DEFAULT_QUEUE = ("elasticsearch", "opensearch")
 
 
@@ -43,10 +45,25 @@ class Queue:
         return self.settings["block_on_overflow"].flag() or (self.may_block and self.scope.has_version(BLOCKING))
 
     @property
+    def unit(self) -> str:
+        """Return what its size counts today."""
+        return self.settings["sizer"].text() or "requests"
+
+    @property
+    def has_default_size(self) -> bool:
+        """Return whether its size is the Collector's default for most exporters."""
+        return (self.unit, self.settings["queue_size"].number(0)) == ("requests", 1000) and kind(self.name) != "elasticsearch"
+
+    @property
     def keeps_request_limit(self) -> bool:
         """Return whether the user limits it by requests, so that smaller requests would shrink it."""
-        is_kept = self.settings["queue_size"].exists and "change-limits" not in self.scope.allowed
-        return is_kept and self.settings["sizer"].text() in ("", "requests")
+        return self.unit == "requests" and self.scope.must_keep(self.settings["queue_size"], is_default=self.has_default_size)
+
+    def version_min(self, *, on_disk: bool = False) -> str:
+        """Return the oldest version in which edits of this exporter work together with the settings that it keeps."""
+        if kind(self.name) == "elasticsearch":
+            return ELASTICSEARCH_RETRIES
+        return BYTE_LIMITS if on_disk and self.unit != "requests" else ""
 
     def turned_on(self) -> list[ConfigEdit]:
         """Return the edits that turn it on, and let it stop the reading when it is full."""
@@ -58,12 +75,13 @@ class Queue:
         return self.turned_on() + self._size(on_disk=on_disk)
 
     def _size(self, *, on_disk: bool) -> list[ConfigEdit]:
-        queue, size = self.settings, self.settings["queue_size"]
+        queue, size, is_default = self.settings, self.settings["queue_size"], self.has_default_size
         if not self.scope.has_version(BYTE_LIMITS):
-            return self.scope.limit(size, DISK_QUEUE_REQUESTS, unless=not on_disk or size.number(0) >= DISK_QUEUE_REQUESTS)
-        in_bytes = queue["sizer"].text() == "bytes"
+            is_enough = not on_disk or size.number(0) >= DISK_QUEUE_REQUESTS
+            return self.scope.limit(size, DISK_QUEUE_REQUESTS, unless=is_enough, is_default=is_default)
+        in_bytes = self.unit == "bytes"
         is_enough = in_bytes and size.number(0) >= (DISK_BUFFER_BYTES_MIN if on_disk else REQUEST_BYTES)
-        edits = self.scope.limit(size, DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES, unless=is_enough)
+        edits = self.scope.limit(size, DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES, unless=is_enough, is_default=is_default)
         if not edits or in_bytes:
             return edits
         unit = queue["batch"]["sizer"].add("items") if queue["batch"].exists else []  # The batch would take the queue's new unit.
@@ -72,7 +90,7 @@ class Queue:
     def on_disk(self) -> tuple[str, float]:
         """Return the unit and the size of its limit, once it is on disk."""
         if not self._size(on_disk=True):
-            return self.settings["sizer"].text() or "requests", self.settings["queue_size"].number(1000)
+            return self.unit, self.settings["queue_size"].number(1000)
         return ("bytes", DISK_BUFFER_BYTES) if self.scope.has_version(BYTE_LIMITS) else ("requests", DISK_QUEUE_REQUESTS)
 
     def disk_bytes(self) -> float:
@@ -90,13 +108,15 @@ class Queue:
     def batching(self, processor: Setting | None) -> list[ConfigEdit]:
         """Return the edits that let it form batches, in place of a batch processor whose limit and time-out it takes over."""
         batch, size = self.settings["batch"], self.batch_bytes()
-        may_change, limit = "change-limits" in self.scope.allowed, batch["max_size"].number(0)
-        in_bytes = (batch["sizer"].text() or self.settings["sizer"].text()) == "bytes"
-        if limit and (not may_change or (in_bytes and limit <= size)):
+        limit, in_bytes = batch["max_size"].number(0), (batch["sizer"].text() or self.unit) == "bytes"
+        if limit and (self.scope.must_keep(batch["max_size"]) or (in_bytes and limit <= size)):
             return []
         unit, least = "bytes", 1 if kind(self.name) == "kafka" else size // 3  # Kafka's client joins small messages by itself.
-        if processor and not may_change and (lines := int(processor["send_batch_max_size"].number(0))):
+        lines = int(processor["send_batch_max_size"].number(0)) if processor else 0
+        if processor and lines and self.scope.must_keep(processor["send_batch_max_size"]):
             unit, least, size = "items", min(int(processor["send_batch_size"].number(8192)), lines), lines
+        if unit == self.unit:  # The Collector does not start if the queue cannot hold the smallest batch.
+            least = min(least, int(self.settings["queue_size"].number(1000)))
         timeout = (processor and processor["timeout"].value) or "200ms"  # Only versions since 0.138 have this as the default.
         return [
             *batch["sizer"].set(unit),

@@ -2,7 +2,7 @@
 
 import posixpath
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 from lab.logs.formats.settings import LogPath
@@ -12,6 +12,7 @@ from lab.logs.inputs.globs import fixed_folder, is_within, matches
 from lab.logs.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS, PODS_FOLDER, reads_writers
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Choice
+from lab.shippers.fixes.user_files import sets_limit
 from lab.shippers.fixes.versions import image_version, parse_version
 
 _Input = TypeVar("_Input")
@@ -27,21 +28,28 @@ class Scope:
         allowed: the costs that the user accepts.
         namespace: the namespace of the pods that write the test's lines. If it is empty, the rules edit the paths of all pods' lines.
         empty_dir: whether new state must not be in a folder of the node.
+        user_lines: the result of `read_user_lines`. If it is None, the user has written the whole config.
     """
 
     config: ShipperConfig
     allowed: Collection[Choice]
     namespace: str
     empty_dir: bool = False
+    user_lines: Sequence[str] | None = field(default=None, repr=False)
 
     def has_version(self, version: str) -> bool:
         """Return whether the image has at least this version. An unknown one counts as new, and the result names what it must be."""
         own = image_version(self.config.program, self.config.image)
         return not own or own >= parse_version(version)
 
-    def limit(self, setting: Setting, value: Any, *, unless: bool = False) -> list[ConfigEdit]:
-        """Return the edit of a limit. One that the config already sets stays, unless the user allows a change."""
-        return setting.set(value, unless=unless or (setting.exists and "change-limits" not in self.allowed))
+    def must_keep(self, limit: Setting, *, is_default: bool = False) -> bool:
+        """Return whether the user has chosen a limit, and allows no change. The program's default and a chart's are no choice."""
+        is_chosen = limit.exists and not is_default and (self.user_lines is None or sets_limit(self.user_lines, limit))
+        return is_chosen and "change-limits" not in self.allowed
+
+    def limit(self, setting: Setting, value: Any, *, unless: bool = False, is_default: bool = False) -> list[ConfigEdit]:
+        """Return the edit of a limit, unless it must stay. `is_default` says that the config only repeats the program's default."""
+        return setting.set(value, unless=unless or self.must_keep(setting, is_default=is_default))
 
     def is_served(self, name: object) -> bool:
         """Return whether the output with this name, which is a `Text` of the config, may be edited because the lab has a server for it."""

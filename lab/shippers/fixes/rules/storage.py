@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.text import section
 from lab.logs.inputs.container import Container
+from lab.logs.inputs.draft import dns_label
 from lab.logs.inputs.globs import is_within
 from lab.logs.inputs.pod import state_on_node
 from lab.shippers.fixes.config import ShipperConfig
@@ -104,13 +105,24 @@ def _private_folder(config: ShipperConfig, name: str, mount_path: str) -> tuple[
     if config.is_named:
         path, fields = f"{STATE_ON_NODE}/{container.namespace}/{workload}", {}
     else:  # The same values may be installed several times, so the kubelet fills in the names.
-        path, fields = f"{STATE_ON_NODE}/{workload}", {"STATE_NAMESPACE": "metadata.namespace"}
-        if _RELEASE_LABEL in section(container.workload, "spec", "template", "metadata", "labels"):
-            fields["STATE_RELEASE"] = f"metadata.labels['{_RELEASE_LABEL}']"
+        release = container.draft.release
+        guess = release.name if release and release.is_name_guessed else ""
+        folder = dns_label(f"{config.program}-{workload.replace(guess, '')}") if guess else workload
+        path, fields = f"{STATE_ON_NODE}/{folder}", {"STATE_NAMESPACE": "metadata.namespace"}
+        if label := _release_label(container, guess):
+            fields["STATE_RELEASE"] = f"metadata.labels['{label}']"
     subfolder = "/".join(f"$({variable})" for variable in fields)
     edits: list[PodEdit] = [AddVariable({"name": key, "valueFrom": {"fieldRef": {"fieldPath": value}}}) for key, value in fields.items()]
     edits.append(AddVolume(name, mount_path, {"hostPath": {"path": path, "type": "DirectoryOrCreate"}}, subfolder))
     return edits, f"The state is in the node's {f'{path}/{subfolder}'.rstrip('/')}. If your cluster forbids a hostPath, use --empty-dir."
+
+
+def _release_label(container: Container, guessed_name: str) -> str:
+    """Return the key of a label of the pod that tells one release from another, or an empty text."""
+    if _RELEASE_LABEL in section(container.workload, "spec", "template", "metadata", "labels"):
+        return _RELEASE_LABEL
+    labels = section(container.workload, "spec", "selector", "matchLabels")
+    return max((key for key in labels if guessed_name and guessed_name in str(labels[key])), key=lambda key: "release" in key, default="")
 
 
 def _is_in_volume(container: Container, path: str, kind: str) -> bool:

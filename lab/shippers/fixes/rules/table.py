@@ -1,6 +1,6 @@
 """Lists the programs that have rules. To add one, write its `find_fixes`, add a line here, and list its versions in `versions`."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.logs.formats.table import FORMATS
@@ -11,7 +11,7 @@ from lab.shippers.fixes.edit_lines import edit_lines
 from lab.shippers.fixes.edits import Choice, Fix, edits_of
 from lab.shippers.fixes.rules import filebeat, fluent_bit, otel_collector
 from lab.shippers.fixes.rules.scope import Scope
-from lab.shippers.fixes.versions import version_needed
+from lab.shippers.fixes.versions import describe_version, version_needed
 
 RULES: Mapping[str, Callable[[Scope], Iterable[Fix]]] = {
     "fluent-bit": fluent_bit.find_fixes,
@@ -21,16 +21,22 @@ RULES: Mapping[str, Callable[[Scope], Iterable[Fix]]] = {
 
 
 def find_fixes(
-    config: ShipperConfig, allowed: Collection[Choice], *, writers: WriterPods = DEFAULT_WRITERS, empty_dir: bool = False
+    config: ShipperConfig,
+    allowed: Collection[Choice],
+    *,
+    writers: WriterPods = DEFAULT_WRITERS,
+    empty_dir: bool = False,
+    user_lines: Sequence[str] | None = None,
 ) -> list[Fix]:
     """Return the fixes that a deployment lacks on the path of the writers' lines.
 
     Any subset of the allowed ones is a valid config if it is applied in this order, because a later fix may raise an earlier one's limit.
     The list also has the fixes that need a choice which is not allowed, and fixes without edits for losses that no setting prevents.
+    `Scope` describes the other arguments.
     """
     if config.program not in RULES:
         return []
-    scope = Scope(config, allowed, writers.namespace, empty_dir)
+    scope = Scope(config, allowed, writers.namespace, empty_dir, user_lines)
     fixes = list(_with_limits(scope))
     everywhere = {fix.name: fix for fix in RULES[config.program](replace(scope, namespace=""))}
     edited = {(edit.file, edit.path) for edit in edits_of(fixes) if isinstance(edit, ConfigEdit)}
@@ -66,5 +72,6 @@ def _for_version(scope: Scope, fix: Fix) -> Fix:
     needed = version_needed(scope.config.program, fix.edits, fix.version_min)
     if scope.has_version(needed):
         return replace(fix, version_min=needed)
-    note = f"The settings against this need {FORMATS[scope.config.program].title} {needed} or later. Update the image first."
-    return Fix(fix.name, fix.scenarios, fix.cause, note=note)
+    title, own = FORMATS[scope.config.program].title, describe_version(scope.config)
+    note = f"The settings against this need {title} {needed} or later, and your image has {own}. Update the image first."
+    return Fix(fix.name, fix.scenarios, fix.cause, note=note, version_min=needed)

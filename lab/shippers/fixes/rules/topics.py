@@ -39,7 +39,7 @@ def _prefixed(topic: Setting, prefix: str, default: str = "") -> list[ConfigEdit
 
 
 def _fluent_bit(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
-    """Prefix each listed topic. A `topic_key` then names none of them, so its lines go to the first."""
+    """Prefix each listed topic. Fluent Bit then finds no match for `topic_key`, and uses the first topic."""
     for output in (output for output in read_pipeline(config).outputs if plugin(output) == "kafka"):
         if output["topic_key"].exists and output["dynamic_topic"].flag():
             raise _from_record(config, "dynamic_topic")

@@ -167,3 +167,37 @@ def test_elasticsearch_retries_an_unavailable_server_for_an_hour(tmp_path):
     exporter = original.fixed().tree()["exporters"]["elasticsearch"]
     assert (503 in exporter["retry"]["retry_on_status"], exporter["timeout"]) == (True, "1h")
     assert longest_outage(list(original.usable().values()), 100_000).seconds == 3600
+
+
+@pytest.mark.parametrize("tag", ["0.129.0", "0.147.0", "0.148.0"])
+def test_elasticsearch_gets_its_fixes_only_in_a_version_whose_retries_work(tmp_path, tag):
+    config = collector(exporters={"elasticsearch/logs": {"endpoint": "http://es.example:9200"}})
+    fixes = shipper(tmp_path, config, container={"image": f"otel/opentelemetry-collector-contrib:{tag}"}).fixes()
+    for name in ("endless-retries", "disk-queue", "batch-in-queue"):
+        assert (fixes[name].version_min, bool(fixes[name].edits)) == ("0.148.0", tag == "0.148.0")
+
+
+@pytest.mark.parametrize(
+    ("queue", "lines_max", "least"),
+    [
+        ({"sizer": "items", "queue_size": 5000}, 10_000, 5000),
+        ({"sizer": "items"}, 10_000, 1000),
+        ({"sizer": "bytes", "queue_size": 500_000}, 0, 500_000),
+    ],
+)
+def test_the_smallest_batch_fits_into_the_queue(tmp_path, queue, lines_max, least):
+    config = collector(exporters={"otlp": OTLP | {"sending_queue": queue}})
+    config["processors"]["batch"] = {"send_batch_max_size": lines_max}
+    assert shipper(tmp_path, config).fixed((), "batch-in-queue").tree()["exporters"]["otlp"]["sending_queue"]["batch"]["min_size"] == least
+
+
+def test_a_queue_that_counts_items_goes_on_disk_only_in_a_version_that_can_count_them_there(tmp_path):
+    config = collector(exporters={"otlp": OTLP | {"sending_queue": {"sizer": "items", "queue_size": 5000}}})
+    fix = shipper(tmp_path, config, container={"image": "otel/opentelemetry-collector-contrib:0.125.0"}).fixes()["disk-queue"]
+    assert (fix.edits, fix.version_min) == ((), "0.130.0")
+
+
+def test_a_limit_that_repeats_the_default_is_no_choice(tmp_path):
+    exporter = OTLP | {"sending_queue": {"queue_size": 1000}, "retry_on_failure": {"max_elapsed_time": "5m"}}
+    fixed = shipper(tmp_path, collector(exporters={"otlp": exporter})).fixed().tree()["exporters"]["otlp"]
+    assert (fixed["retry_on_failure"]["max_elapsed_time"], fixed["sending_queue"]["sizer"]) == (0, "bytes")

@@ -159,6 +159,19 @@ def test_own_limits_change_only_if_the_user_allows_it(tmp_path):
     assert not limits.items() & original.fixed(ALL).tree()["pipeline"]["outputs"][0].items()
 
 
+def test_a_limit_that_repeats_the_default_is_no_choice(tmp_path):
+    config = fluent_bit({}, LOKI | {"retry_limit": 1}, service={"scheduler.cap": 2000})
+    fixed = shipper(tmp_path, config).fixed().tree()
+    assert (fixed["pipeline"]["outputs"][0]["retry_limit"], fixed["service"]["scheduler.cap"]) == ("no_limits", "60")
+
+
+def test_the_image_of_aws_gets_the_settings_of_its_old_fluent_bit(tmp_path):
+    config = fluent_bit({}, {"name": "es", "host": "es.example"})
+    original = shipper(tmp_path, config, container={"image": "amazon/aws-for-fluent-bit:2.32.4"})
+    assert "generate_id" in original.fixed().tree()["pipeline"]["outputs"][0]
+    assert longest_outage(list(original.usable().values()), 100_000).seconds == 51.2
+
+
 def test_kafkas_batches_stay_below_the_users_message_limit(tmp_path):
     kafka = {"name": "kafka", "brokers": "b.example:9092", "rdkafka.message.max.bytes": 262_144}
     assert shipper(tmp_path, fluent_bit({}, kafka)).fixed().tree()["pipeline"]["outputs"][0]["rdkafka.batch.size"] == "262144"
@@ -179,6 +192,8 @@ def test_the_writers_namespace_decides_which_output_is_edited(tmp_path, namespac
     [
         ("5.1.1", {}, (), 409.6, "16,384 chunks"),
         ("3.2.10", {}, (), 51.2, "2,048 chunks"),
+        ("latest", {}, (), 51.2, "2,048 chunks"),
+        ("5.1.1", {}, (), 409.6, "1,024 open files"),
         ("5.1.1", {"tag": "kube.pods"}, (), 3600, "Loki"),
         ("5.1.1", {}, ("disk-buffer",), 5, "retry_limit"),
     ],

@@ -13,7 +13,10 @@ OFFICIAL = "otel/opentelemetry-collector-contrib"
     [
         ("fluent-bit", "mirror.example:5000/fluent/fluent-bit:3.2-debug", (3, 2, 0)),
         ("fluent-bit", "fluent/fluent-bit:4.0.1@sha256:abc", (4, 0, 1)),
-        ("fluent-bit", "amazon/aws-for-fluent-bit:2.32.0", ()),
+        ("fluent-bit", "amazon/aws-for-fluent-bit:2.32.0", (1, 9, 10)),
+        ("fluent-bit", "mirror.example/aws-for-fluent-bit:init-2.32.5.20250422", (1, 9, 10)),
+        ("fluent-bit", "amazon/aws-for-fluent-bit:2.9.0", (1, 6, 0)),
+        ("fluent-bit", "amazon/aws-for-fluent-bit:stable", ()),
         ("fluent-bit", "fluent/fluent-bit:20250101", ()),
         ("otel-collector", "otel/opentelemetry-collector-k8s:0.110.0-arm64", (0, 110, 0)),
         ("otel-collector", "team.example/otel-collector:1.4.0", ()),
@@ -21,7 +24,7 @@ OFFICIAL = "otel/opentelemetry-collector-contrib"
         ("filebeat", "elastic/filebeat-oss:7.17.3", (7, 17, 3)),
     ],
 )
-def test_only_the_makers_tags_give_a_version(program, image, version):
+def test_only_known_tags_give_a_version(program, image, version):
     assert image_version(program, image) == version
 
 

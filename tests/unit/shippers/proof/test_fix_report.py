@@ -46,8 +46,8 @@ def test_partial_fix_shows_the_same_facts_everywhere(tmp_path):
         "+ Retry_Limit no_limits",
         f"git apply '{tmp_path}/my fix/fix.patch'",
         "It is a kustomize patch.",
-        "20 MB in outage",
-        "35 MB in outage",
+        "20 MB in scenario outage",
+        "35 MB in scenario outage",
         "rolling-update: 30 lost",
         f"The fix keep-offsets needs --allow root. {CHOICES['root']}",
         "No setting that the lab can change prevents this. librdkafka discards its queue.",
@@ -116,6 +116,16 @@ def test_result_with_many_losses_and_long_notes_fits_on_one_screen(tmp_path, mon
     assert [part for part in expected if part not in "\n".join(lines)] == []
 
 
+def test_scorecard_and_changed_settings_come_before_the_notes(tmp_path):
+    outcomes = {f"scenario-{number}": [outcome(), outcome(lost=200), outcome()] for number in range(9)}
+    diff = "diff --git a/k b/k\nnew file mode 100644\n--- /dev/null\n+++ b/k\n@@ -0,0 +1 @@\n+apiVersion: v1\n"
+    fields = {"diff": diff, "settings": ("exporter otlp: timeout 9",), "notes": ("This caveat is long. " * 9,) * 9}
+    folder = store_fix(tmp_path, outcomes, **fields)
+    for text in [lab("judge", folder).output, *judge(folder)[1][1:]]:
+        places = [text.index(part) for part in (*outcomes, "exporter otlp: timeout 9", "This caveat")]
+        assert places == sorted(places), text
+
+
 def test_version_outage_and_untested_edits_are_shown_everywhere(tmp_path):
     fields = {"version_note": "It needs 4.0.", "outage_s": 3600, "outage_limit": "Loki rejects them", "untested": ("output s3: x 1",)}
     for text in judge(store_fix(tmp_path, **fields))[1]:
@@ -147,12 +157,12 @@ def test_the_burst_on_the_busy_node_is_given_too(tmp_path):
     results = {"busy-node": ScenarioResult(at_s=99, scenario="busy-node", shippers=shippers)}
     busy = SimpleNamespace(lines={}, marks=[Mark(at_s=0, until_s=45, label="", scenarios=("busy-node",))], results=results)
     text = " ".join(patch_sentences(replace(comparison, busy_test=busy)))
-    assert re.search(r"In busy-node, the CPU burst was 0.31.cores with the patch, and 0.15 without it", text)
+    assert re.search(r"In scenario `busy-node`, the CPU burst was 0.31.cores with the patch, and 0.15 without it", text)
 
     original = shippers[comparison.result.original]
     silent = original.count.model_copy(update={"whole": 0, "still_arriving": True})
     results["busy-node"].shippers[comparison.result.original] = original.model_copy(update={"count": silent})
-    assert "In busy-node" not in " ".join(patch_sentences(replace(comparison, busy_test=busy)))
+    assert "In scenario `busy-node`" not in " ".join(patch_sentences(replace(comparison, busy_test=busy)))
 
 
 def test_removed_line_is_not_taken_for_a_header():

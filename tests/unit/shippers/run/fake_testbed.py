@@ -1,8 +1,9 @@
 """Fakes the cluster of a shipper test: pods that follow their orders, shippers with simple habits, and a topic for each shipper."""
 
+from bisect import bisect
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field, replace
-from statistics import mean
+from statistics import fmean
 from types import SimpleNamespace
 
 from lab.adapters.kafka_topic import Partition
@@ -98,7 +99,7 @@ class FakeTestbed:
         first = self.counts[stream] + 1
         self.counts[stream] = min(int(self.due[stream]), order.lines_max or 10**9)
         self.due[stream] = min(self.due[stream], self.counts[stream] + 1 - 1e-6)
-        self.log_bytes[stream] += (self.counts[stream] + 1 - first) * (120 + mean(order.text_bytes or [115]))
+        self.log_bytes[stream] += (self.counts[stream] + 1 - first) * (120 + fmean(order.text_bytes or [115]))
         if 0 < order.crash_after <= self.counts[stream]:
             self.crashes[stream].add(order.crash_after)
         for name, habits in self.habits.items():
@@ -107,9 +108,11 @@ class FakeTestbed:
 
     def _ship(self, name, process, habits, lines_max):
         now_s = self.clock.now_s()
-        waiting = [line for line in process.queue if now_s - line[0] < habits.timeout_s]
-        held = sum(line[0] <= process.away_s for line in waiting) if now_s < process.away_s + habits.late_s else 0
-        sent, process.queue = waiting[held : held + lines_max], waiting[:held] + waiting[held + lines_max :]
+        queue = process.queue  # It is in the order of time.
+        del queue[: bisect(queue, False, key=lambda line: now_s - line[0] < habits.timeout_s)]
+        held = bisect(queue, process.away_s, key=lambda line: line[0]) if now_s < process.away_s + habits.late_s else 0
+        sent = queue[held : held + lines_max]
+        del queue[held : held + lines_max]
         process.sent += len(sent)
         texts = [f"line:{pod}:{number}:2:{'a.' if size <= habits.line_bytes_max else 'a'}" for _, pod, number, size in sent]
         for output, age_s_max in {Output((name,)): habits.timeout_s, **habits.copies}.items():

@@ -77,6 +77,15 @@ def test_loss_says_if_the_config_allows_a_longer_pause_than_the_wait(tmp_path, p
     assert (verdict.outcome, any("--wait 2015" in note for note in verdict.notes)) == ("failed", has_note)
 
 
+def test_a_loss_asks_for_no_longer_wait_if_its_round_has_waited_that_long(tmp_path):
+    it, notes = Habits(timeout_s=30, retry_pause_s=160), []
+    for others in ({}, {"slow": Habits(late_s=190, flush_s=100)}):
+        judged = Lab({"it": it, **others}).run(tmp_path / str(len(others)), "refused")
+        notes.append(any("--wait 175" in note for note in judged.scorecard.shippers[0].scenarios[0].notes))
+    assert judged.test.results["refused"].waited_s > 160
+    assert notes == [True, False]
+
+
 def test_late_retry_is_waited_for_although_new_lines_arrive(tmp_path):
     assert Lab({"it": Habits(late_s=55, retry_pause_s=60)}).run(tmp_path, "refused").scorecard.exit_code == 0
 

@@ -204,6 +204,19 @@ def test_shipper_that_delivers_nothing_aborts_the_test(tmp_path):
     assert (judged.test.status, lab.outcome.error.tried) == ("aborted", "get log lines from the shipper it")
 
 
+def test_control_without_a_line_ends_the_test_although_heartbeats_arrive(tmp_path):
+    lab = Lab({"it": Habits()})
+    ship = lab.testbed._ship
+
+    def ship_heartbeats(name, process, *rest):
+        process.queue = [line for line in process.queue if line[1].endswith(".heartbeat")]
+        ship(name, process, *rest)
+
+    lab.testbed._ship = ship_heartbeats
+    judged = lab.run(tmp_path, "control", "outage")
+    assert (judged.test.status, list(judged.test.results)) == ("aborted", ["control"])
+
+
 def test_interrupt_in_the_outage_heals_everything_and_keeps_earlier_results(tmp_path):
     lab = Lab({"it": Habits()})
     lab.testbed.kill_shippers = lambda _: os.kill(os.getpid(), signal.SIGTERM)
