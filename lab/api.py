@@ -17,6 +17,7 @@ from numpy.typing import NDArray
 
 from lab.backends.judging import JudgedRun
 from lab.backends.stored_result import StoredResult
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
@@ -79,8 +80,13 @@ class Run(JudgedRun):
 
     @property
     def steady_start_s(self) -> float:
-        """Return the `at_s` at which the steady phase began. The report and the summary count their seconds from it."""
+        """Return the `at_s` at which the steady phase began."""
         return self.history.origin_s
+
+    @property
+    def report_zero_s(self) -> float:
+        """Return the `at_s` from which the report and the terminal count their seconds. After an outage, that is Kafka's return."""
+        return IncidentClock.from_history(self.history).zero_s
 
     @property
     def steady_end_s(self) -> float:

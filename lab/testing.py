@@ -11,6 +11,7 @@ import pytest
 
 from lab import api
 from lab.adapters.child_process import ChildProcess
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.table import LINKS
 from lab.core.errors import LabError, Refused
 from lab.report.run.terminal import link_lines
@@ -66,7 +67,7 @@ class CascadeLabFixture:
         except LabError as error:
             raise error.with_traceback(None) from None  # the message is complete, so pytest need not print the lab's code
         if not run.verdict.as_expected:
-            chain = link_lines(run.verdict, run.steady_start_s)
+            chain = link_lines(run.verdict, IncidentClock.from_history(run.history))
             pytest.fail("\n".join([*_failure_reasons(run, quiet), *chain, f"report: {run.report.absolute()}"]), pytrace=False)
         return run
 

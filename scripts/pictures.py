@@ -1,6 +1,6 @@
 """Makes the manual's pictures of a run, a shipper test or a sweep: `.venv/bin/python scripts/pictures.py runs/example`.
 
-For a run of `cascade` it also records the live page for the README. It needs Chromium and the development packages.
+For a run of `cascade` it also takes the overview and records the live page. It needs Chromium and the development packages.
 """
 
 import io
@@ -19,7 +19,7 @@ from lab.core.paths import project
 from lab.results.routes import ReportSite
 from lab.results.run_index import ListedRun, RunIndex
 
-PAGE_WIDTH_PX = 1040
+PAGE_WIDTH_PX, OVERVIEW_WIDTH_PX = 1040, 1160
 TOP_MARGIN_PX = 12
 CHARTS_BY_PICTURE = {
     "cascade": {
@@ -31,8 +31,6 @@ CHARTS_BY_PICTURE = {
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
 """Each picture of an experiment shows these charts of the report."""
-WHOLE_RUN_PICTURES = {"chain-logs"}
-"""These pictures show the whole run. The others begin shortly before Kafka's return, as the report does."""
 PAGE_TOP_PICTURES = {
     "sweep.html": ("sweep.html", "sweep", "main > section"),
     "summary.md": ("report.html", "scorecard", "#scorecard tbody tr:nth-child(4)"),
@@ -40,15 +38,14 @@ PAGE_TOP_PICTURES = {
 """A folder with one of these files gives one picture: the page, the picture's name, and the part with which it ends."""
 KEEP_ONLY_CHARTS_JS = """(names) => {
   const section = document.querySelector("section.zooms");
-  for (const part of [...section.children]) {
-    const wanted = part.matches("#ruler") || names.some((name) => part.id === `panel-${name}` || part.matches(`.${name}`));
-    if (!wanted) part.remove();
-  }
+  const parts = names.map((name) => section.querySelector(`#panel-${name}, #${name}`)).filter(Boolean);
+  section.replaceChildren(section.querySelector("#ruler"), ...parts);
+  lab.charts.filter(({ holder }) => holder.isConnected).forEach(lab.draw);
   section.style.marginTop = "40px";
   for (const button of section.querySelectorAll("button.plain")) button.remove();
 }"""
 RECORDING_BYTES_MAX = 1_000_000
-RECORDING_SPEED = 5
+RECORDING_SPEED = 10
 """Each frame of the recording is this many seconds of the run."""
 FRAME_MS, LAST_FRAME_MS = 300, 4000
 SEEK_ANIMATIONS_JS = (
@@ -119,14 +116,21 @@ def screenshot_page_top(page: Page, report: str, picture: Path, down_to: str) ->
     page.screenshot(path=picture, full_page=True, clip={"x": 0, "y": 0, "width": PAGE_WIDTH_PX, "height": bottom})
 
 
+def screenshot_overview(browser: Browser, report: str, picture: Path) -> None:
+    """Take the summary and the overview, at twice the resolution."""
+    page = browser.new_page(viewport={"width": OVERVIEW_WIDTH_PX, "height": 900}, device_scale_factor=2)
+    page.goto(report)
+    page.locator(".mode").evaluate("button => button.remove()")
+    bottom = _element_bottom_px(page, "#overview") + TOP_MARGIN_PX
+    page.screenshot(path=picture, clip={"x": 0, "y": 0, "width": OVERVIEW_WIDTH_PX, "height": bottom})
+    page.close()
+
+
 def screenshot_charts(page: Page, report: str, folder: Path, pictures: Mapping[str, Sequence[str]]) -> None:
     """Take one picture for each group of charts."""
     for name, charts in pictures.items():
         page.goto(report)
         page.wait_for_load_state("networkidle")
-        if name in WHOLE_RUN_PICTURES:
-            page.locator(f"#panel-{charts[0]} .u-over").dblclick()
-            page.mouse.move(0, 0)
         page.evaluate(KEEP_ONLY_CHARTS_JS, charts)
         top = _element_top_px(page, "section.zooms") - TOP_MARGIN_PX
         size = {"x": 0, "y": top, "width": PAGE_WIDTH_PX, "height": _element_bottom_px(page, "section.zooms") - top}
@@ -143,6 +147,7 @@ def screenshot_folder(page: Page, folder: Path) -> None:
     experiment = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))["experiment"]
     report = (folder / "report.html").as_uri()
     if experiment == "cascade" and page.context.browser:
+        screenshot_overview(page.context.browser, report, pictures / "overview.png")
         record_replay_gif(page.context.browser, folder, pictures / "cascade.gif")
     screenshot_charts(page, report, pictures, CHARTS_BY_PICTURE[experiment])
 

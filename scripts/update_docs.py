@@ -24,7 +24,6 @@ from lab.core.paths import project
 from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
 from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
-from lab.experiments.load import EXPERIMENTS
 from lab.faults.operator_action import TIMING_FIELDS
 from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
 from lab.platform import fidelity
@@ -40,20 +39,11 @@ from lab.shippers.scorecard.wording import short_result
 GENERATED_PART_PATTERN = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 BLOCK_COLUMNS = 80
 """Help texts and scorecards of this width fit into a page without scrolling."""
-SWEEP_COLUMNS = (
-    "nodes_not_ready_after_release",
-    "not_ready_node_s",
-    "vault_outage_s",
-    "requests_failed_share",
-    "requests_ms_p99",
-    "lines_undelivered_share",
-    "achieved_multiple",
-)
+SWEEP_COLUMNS = ("nodes_not_ready_after_release", "requests_failed_share")
 """Every table of a lesson has these columns of `runs.csv`, whether or not they support its answer."""
 SHORT_TITLES = {
     "nodes_not_ready_after_release": ("nodes lost", ""),
     "requests_failed_share": ("failed requests", "share"),
-    "requests_ms_p99": ("p99 of requests", "answer ms"),
 }
 
 StoredRun = dict[str, str]
@@ -128,12 +118,6 @@ def source_file_block(path: str) -> str:
     return f'```{Path(path).suffix.lstrip(".").replace("py", "python").replace("yml", "yaml")} title="{path}"\n{text}\n```'
 
 
-def experiment_block(name: str) -> str:
-    """Return a built-in experiment without its comments."""
-    lines = (re.sub(r"(^| +)#.*", "", line) for line in EXPERIMENTS[name].read_text(encoding="utf-8").splitlines())
-    return "\n".join(["```yaml", *filter(None, lines), "```"])
-
-
 def command_output_block(command: str) -> str:
     """Return what a command prints about the recorded run of `lab example`."""
     with TemporaryDirectory() as folder:
@@ -151,13 +135,10 @@ def scorecard_block(side: str) -> str:
     return "\n".join(["```text", *lines, "```"]).replace(NBSP, " ")
 
 
-def patch_block(numbers: str) -> str:
-    """Return the patch of `lab example --fix`, or only its added lines with these numbers, from 1. Dots mark a gap."""
-    lines = [(place, kind, line) for place, (kind, line) in enumerate(diff_lines(read_result(RECORDED_FIX_FOLDER).diff)) if kind != "file"]
-    added = [(place, line) for place, kind, line in lines if kind == "added"]
-    shown = dict(added[int(number) - 1] for number in numbers.split()) or {place: line for place, _, line in lines}
-    text = "".join(f"{line}\n" if place + 1 in shown else f"{line}\n ...\n" for place, line in shown.items())
-    return "```diff\n" + text.removesuffix(" ...\n") + "```"
+def patch_block() -> str:
+    """Return the patch of `lab example --fix`."""
+    lines = [line for kind, line in diff_lines(read_result(RECORDED_FIX_FOLDER).diff) if kind != "file"]
+    return "\n".join(["```diff", *lines, "```"])
 
 
 def stored_sweep(name: str) -> dict[str, list[StoredRun]]:
@@ -247,7 +228,7 @@ def _field_table(described: Iterable[FieldDoc]) -> str:
 def _verdict_quotation() -> str:
     """Return the verdict and the summary of the recorded run, as a quotation that wraps on a narrow screen."""
     opening = command_output_block("lab judge runs/example").removeprefix("```text").strip().partition("\n\n")[0]
-    answer, *evidence = opening.splitlines()
+    answer, *evidence = opening.partition("\nTimes count from")[0].splitlines()
     return f"> **{answer}** {' '.join(evidence)}"
 
 
@@ -262,13 +243,12 @@ def _markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
     "source": source_file_block,
-    "experiment": experiment_block,
     "output": command_output_block,
     "scorecard": scorecard_block,
-    "patch": patch_block,
     "sweep": sweep_table,
 }
 GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
+    "patch": patch_block,
     "pairs": tried_pairs_table,
     "commands": command_pages,
     "fields": field_tables,

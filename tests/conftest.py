@@ -6,7 +6,7 @@ import signal
 from collections.abc import Iterator
 
 import pytest
-from hypothesis import settings
+from hypothesis import given, settings, strategies
 
 from lab.adapters import engine_address
 from tests.support import programs
@@ -20,7 +20,11 @@ settings.load_profile("any machine")
 
 
 def pytest_collection_finish() -> None:
-    """Exclude the imported modules from garbage collection, which would take a third of the time of tests with histories."""
+    """Exclude the imported modules from garbage collection, which would take a third of the time of tests with histories.
+
+    Hypothesis runs once before that. On Python 3.14 it would not find the frozen owner of its random generator, and warn.
+    """
+    given(strategies.none())(lambda _: None)()
     gc.freeze()
 
 

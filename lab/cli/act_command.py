@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from lab.adapters.clock import SystemClock
+from lab.checkers.incident_clock import IncidentClock
 from lab.cli.help import ABORT_EXIT_CODES, register_command
 from lab.core import paths
 from lab.core.errors import Refused
@@ -76,7 +77,8 @@ def _parse_command(name: str | None, changes: list[str], *, release: bool) -> Co
 def _list_actions() -> None:
     console = terminal()
     try:
-        buttons = buttons_context(History.read(find_held_run(paths.STATE) / HISTORY_FILE))
+        history = History.read(find_held_run(paths.STATE) / HISTORY_FILE)
+        buttons = buttons_context(history, IncidentClock.from_history(history).zero_s)
     except Refused as error:
         console.text(*(f"{name:<16}{kind.__doc__}" for name, kind in OPERATOR_ACTIONS.items()), hang=16)
         console.text(f"You cannot act now, because {error.cause}. Try: {error.next_step}")

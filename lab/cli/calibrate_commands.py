@@ -1,7 +1,6 @@
-"""`lab calibrate` measures the nodes, or with `--sim` fits the simulator to real runs; `lab sim compare` checks that fit."""
+"""`lab calibrate` measures this machine, or with `--sim` fits the simulator to real runs; `lab sim compare` checks that fit."""
 
 import shlex
-import tempfile
 from functools import partial
 from importlib.metadata import version
 from importlib.util import find_spec
@@ -32,8 +31,6 @@ from lab.sim.fit.by_simulation import fit_dynamics
 from lab.sim.fit.equations import Estimate, fit_costs
 from lab.sim.fit.observed import read_observations
 from lab.sim.fit.store import USER_CALIBRATION_FILE, Calibration, FittedRun, current_calibration
-from lab.sizing import corrections
-from lab.sizing.record import stored_settings
 
 READ_TIMEOUT_S, SOLVE_TIMEOUT_S, SIMULATE_TIMEOUT_S = 300.0, 120.0, 3600.0
 """These time limits are several times the duration on two cores."""
@@ -57,36 +54,33 @@ def calibrate(
     pods: Annotated[int, typer.Option(help="workload pods")] = 15,
     requests_per_s: Annotated[float, typer.Option(help="steady requests per second")] = 6,
 ) -> None:
-    """Measure the CPU use of an app node without faults.
+    """Measure this machine, to adapt the experiments to it.
 
-    Every run sizes its own nodes. This command runs only the steady phase of cascade, and finds again what the lab has to correct for
-    this machine, such as its speed. With --sim, fit the simulator's parameters to stored runs instead, and store them with
-    their uncertainty.
+    The first run on a machine does this by itself, and later runs only read the result. Calibrate again if the machine has changed or
+    was busy. It takes about 5 minutes, and the last calibration stays if it fails. With --sim, fit the simulator's parameters to stored
+    runs instead, and store them with their uncertainty.
     """
     if sim:
         _fit_simulator(runs or [], out or paths.cache() / USER_CALIBRATION_FILE, seeds)
     elif runs or out:
         raise Refused("calibrate", "RUN and --out only work with --sim", "lab calibrate --sim RUN..., or lab calibrate without arguments")
     else:
-        _measure_node_cpu(pods, requests_per_s)
+        _calibrate_machine(pods, requests_per_s)
 
 
-def _measure_node_cpu(pods: int, requests_per_s: float) -> None:
-    """Run the steady phase of `cascade` without its stored corrections, and print what it measured."""
-    from lab.backends.kind import runner  # noqa: PLC0415
+def _calibrate_machine(pods: int, requests_per_s: float) -> None:
+    """Replace the calibration of this machine, and print the use under this workload and the corrections of `cascade`."""
+    from lab.backends.kind import calibration  # noqa: PLC0415
 
-    usual, wanted = load_experiment("baseline").workload, {"pods": pods, "requests_per_s": requests_per_s}
-    changes = [f"workload.{field}={value}" for field, value in wanted.items() if value != getattr(usual, field)]
-    experiment = load_experiment("baseline", [*changes, "outage_s=0", "flood_s=0", "recovery_s=0", "metastable_after_s=0"])
+    experiment = load_experiment("cascade", [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"])
     console = terminal()
-    corrections.forget_corrections()
-    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
-        settings = stored_settings(runner.run(experiment, Path(folder), "lab calibrate", console).folder)
-    found, workload = settings["sizing"], settings["workload"]
+    use, corrections = calibration.calibrate_again(console, experiment)
     console.text(
-        f"An app node uses {found['app_use_cores']:.3f} cores without faults, and the core node {found['core_use_cores']:.3f} "
-        f"({workload['pods']} pods, {workload['requests_per_s']:g} requests/s)."
+        f"An app node uses {use.app_cores:.3f} cores without faults, and the core node {use.core_cores:.3f} "
+        f"({use.pods} pods, {requests_per_s * use.pods / pods:.3g} requests/s).",
+        *(f"In cascade, {reason}." for reason in corrections.describe(load_experiment("cascade"))),
     )
+    console.next_steps(("lab run cascade --stop-early", "cause the collapse"))
 
 
 def read_experiment_without_seed(folder: Path) -> Experiment:

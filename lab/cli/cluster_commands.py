@@ -1,6 +1,7 @@
 """Implements `lab doctor`, `lab up`, `lab down` and `lab heal`."""
 
 import os
+import shlex
 import shutil
 from dataclasses import asdict
 from typing import Annotated
@@ -9,13 +10,13 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.backends.existing import remote
-from lab.backends.kind import deployments, local_lab, prepare
+from lab.backends.kind import deployments, local_lab, prepare, release
 from lab.cli.context_options import ContextOption, KubeconfigOption, resolve_context_options, with_context_options
 from lab.cli.help import ABORT_EXIT_CODES, HEAL_EXIT_CODES, register_command
 from lab.cli.image_commands import RegistryOption
 from lab.cli.output import JsonOption
 from lab.clusters.kind import bring_up, doctor, engine
-from lab.clusters.kind.cluster import open_all
+from lab.clusters.kind.cluster import open_clusters
 from lab.core import paths, screen
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
@@ -84,13 +85,16 @@ def up(  # one parameter an option; Typer reads them from the signature
             raise Refused("use --runtime or --images with --context", "they are for the lab's own nodes", "leave them out")
         with remote.deployed(target, [], console):
             options = target.context.options
-            console.text(f"The lab is running. Next: lab run baseline {options}. To remove it: lab down {options}")
+            console.text("The lab is running.")
+            console.next_steps((f"lab run baseline {options}", "run the load without a fault"), (f"lab down {options}", "remove the lab"))
         return
     made = local_lab.bring_lab_up(console, images, registry, runtime_for(runtime, DEFAULT_SHIPPER) if runtime else None)
     console.text("The lab is running." if made else "The lab was already running.")
     for name, place in bring_up.ENDPOINTS.items():
         console.text(f"  {name:<22}{place}")
-    console.text("Next: lab run cascade (about 10 minutes) or lab run baseline. To remove it: lab down")
+    console.next_steps(
+        ("lab run cascade", "cause the collapse"), ("lab run baseline", "run the load without a fault"), ("lab down", "remove the lab")
+    )
 
 
 @register_command("lab down", "lab down --all", "lab down --context staging", exits=ABORT_EXIT_CODES, see=("lab status", "lab heal"))
@@ -135,19 +139,21 @@ def _remove_images_and_cache(console: LabConsole) -> None:
 def heal(context: ContextOption = None, kubeconfig: KubeconfigOption = None) -> None:
     """Heal the faults that a killed run left, and confirm it.
 
-    Also removes the shippers, components and neighbour clusters that it left. Every run does this at its start. The command is refused
-    while a run is active, because that run heals its own faults.
+    Also lifts its CPU caps, removes the shippers, components and neighbour clusters that it left, and waits until the app answers. The
+    command is refused while a run is active, because a run heals its own faults and those of earlier runs.
     """
     console = terminal()
     if there := resolve_context_options(context, kubeconfig):
         console.text(f"healed: {', '.join(healed)}" if (healed := remote.heal(there, console)) else "nothing to heal")
         return
     with run_lock(paths.LOCK, SystemClock()):
-        clusters = open_all()
+        clusters = open_clusters()
         ledger = Ledger(paths.FAULT_LEDGER_FILE)
         healed = healing.claim_and_heal(ledger, clusters[0]) if ledger.open_entries() or clusters[0].docker.has_agent() else []
+        release.lift_caps(console, clusters[0])
         removed = deployments.uninstall_after_run(console, clusters[0])
         alone = not prepare.remove_temporary_clusters(console, clusters) and not removed
+        release.await_app(console, clusters[0])
     console.text(f"healed: {', '.join(healed)}" if healed else "nothing to heal" if alone else "no fault was active")
 
 
@@ -177,5 +183,5 @@ def _check_registry(*, light: bool) -> list[doctor.Finding]:
 
 def _command_log_finding() -> doctor.Finding:
     failed = command_log.last_failed_command_log()
-    fix = f"last failed command: less {failed}" if failed else ""
+    fix = f"last failed command: less {shlex.quote(str(failed))}" if failed else ""
     return doctor.Finding("logs", "ok", f"output of all commands: {command_log.log_folder()}", fix)

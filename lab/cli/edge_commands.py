@@ -13,7 +13,7 @@ import typer
 from lab.backends.dispatch import refuse_unsupported, run_command
 from lab.backends.judging import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
-from lab.cli.experiment_commands import ExperimentArgument, SetOption
+from lab.cli.experiment_commands import ExperimentArgument, SetOption, print_notices
 from lab.cli.help import register_command
 from lab.cli.output import path_option
 from lab.cli.run_commands import ArmOption, FixArmOption, WorldOption
@@ -114,6 +114,7 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
         write_atomically(study.folder / "edge.json", json.dumps(answer.as_json(name, where, searches), indent=1, ensure_ascii=False) + "\n")
         write_atomically(study.folder / "junit.xml", answer.as_junit(name, where, searches, spec.at_least))
 
+    print_notices(*spec.experiments_at(spec.axis.harmful))
     runner = container_runner(study, loader, console, target)
     study.check_folder(console, dry_run=dry_run)
     if dry_run:

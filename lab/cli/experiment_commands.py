@@ -16,11 +16,11 @@ from lab.cli.output import JsonOption
 from lab.core import screen
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
-from lab.experiments.dump import copy_with_overrides, write_new_file, yaml_with_defaults
+from lab.experiments.dump import copy_with_overrides, experiment_name_for, write_new_file, yaml_with_defaults
 from lab.experiments.experiment import Experiment
 from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields, schema_text
 from lab.experiments.limits import Limit
-from lab.experiments.load import EXPERIMENTS, load_experiment
+from lab.experiments.load import EXPERIMENTS, load_experiment, read_source
 from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
 from lab.live.console import terminal
 from lab.runner.timeline import timeline_end_s
@@ -115,6 +115,7 @@ def show_command(experiment: ExperimentArgument, changes: SetOption = None, as_j
     The output is a valid experiment file.
     """
     chosen = load_experiment(experiment, changes or [])
+    print_notices(chosen)
     console = terminal()
     if as_json:
         console.rich.print_json(chosen.model_dump_json())
@@ -144,7 +145,9 @@ def new_command(
         raise Refused(
             f"write the experiment {file}", "the name does not end in .yaml", f"lab experiments new {shlex.quote(f'{file}.yaml')}"
         )
-    write_new_file(file, copy_with_overrides(file, base, changes or []))
+    source = read_source(base)
+    write_new_file(file, copy_with_overrides(file, source, changes or []))
+    print_notices(load_experiment(source, [f"name={experiment_name_for(file)}", *(changes or [])]))
     terminal().text(f"wrote {file}; run it with: lab run {shlex.quote(str(file) if file.is_absolute() else f'./{file}')}")
 
 
@@ -269,3 +272,8 @@ def _format_expected_links(experiment: Experiment) -> str:
 
 def _field_as_json(field: FieldDoc) -> dict[str, object]:
     return {"field": field.path, "allowed": field.allowed, "default": field.default, "description": field.description}
+
+
+def print_notices(*experiments: Experiment) -> None:
+    """Print the side effects of these experiments' overrides on standard error, each once."""
+    terminal(on_stderr=True).text(*dict.fromkeys(notice for experiment in experiments for notice in experiment.notices))

@@ -116,7 +116,7 @@ def push_command(
 
     console = terminal()
     push_images(console, registry)
-    console.line("Next: lab run cascade --context NAME; add --pull-secret FILE if its nodes need a login")
+    console.next_steps(("lab run cascade --context NAME", "add --pull-secret FILE if its nodes need a login"))
 
 
 @register_subcommand("lab images list", see=("lab images ensure",), name="list", verbose=True)

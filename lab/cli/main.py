@@ -1,5 +1,6 @@
 """Runs the `lab` command, and turns errors into messages and exit codes."""
 
+import shutil
 import signal
 import sys
 from pathlib import Path
@@ -10,7 +11,8 @@ import typer
 from lab import __version__
 from lab.cli import streams
 from lab.cli.help import help_epilog
-from lab.cli.on_demand import LazyCommandGroup
+from lab.cli.on_demand import MODULES, LazyCommandGroup
+from lab.core import invocation
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.screen import COLUMNS
 from lab.live import command_log
@@ -67,7 +69,8 @@ def main() -> None:
     signal.signal(signal.SIGTERM, _raise_keyboard_interrupt)
     streams.install_tolerant_streams()
     log_file = command_log.open_log(sys.argv[1:])
-    code = _run_command(log_file)
+    with invocation.started_as_program(invocation.program_to_type(sys.argv[0], shutil.which("lab")), MODULES):
+        code = _run_command(log_file)
     if write_error := streams.stdout_error():
         terminal().error(
             LabError("write all of the output", write_error.strerror or str(write_error), "free disk space, or write to another disk")

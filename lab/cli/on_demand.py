@@ -37,7 +37,7 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, Command]] = {
         "down": Command("cluster_commands", "Heal all faults, then remove the lab.", is_main=True),
         "status": Command("status_command", "Show what the lab has on this machine."),
         "heal": Command("cluster_commands", "Heal the faults that a killed run left, and confirm it."),
-        "calibrate": Command("calibrate_commands", "Measure the CPU use of an app node without faults."),
+        "calibrate": Command("calibrate_commands", "Measure this machine, to adapt the experiments to it."),
         "images": Command("image_commands", "Get and list the lab's images."),
     },
     "Reproduce the cascade": {

@@ -1,6 +1,7 @@
 """Defines `lab why`, `diff`, `export` and `serve`, which only read runs."""
 
 import os
+import re
 from pathlib import Path
 from shlex import quote
 from typing import Annotated
@@ -9,10 +10,13 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite, host_name, listen
+from lab.backends.judging import JudgedRun
+from lab.checkers.incident_clock import IncidentClock
 from lab.cli.completion import DEFAULT_RUNS_FOLDER
 from lab.cli.help import register_command
+from lab.cli.last_run import last_run_folder
 from lab.cli.output import path_option, write_output
-from lab.cli.run_commands import OpenBrowserOption, RunFolderArgument
+from lab.cli.run_commands import LastRunArgument, OpenBrowserOption, RunFolderArgument
 from lab.cli.watch_command import active_run_folders
 from lab.core import screen
 from lab.core.errors import Refused
@@ -34,7 +38,8 @@ EVENT_HELP = "number of an event (4420), a link (link3), or the name of a node, 
 
 
 @register_command(
-    f"lab why {EXAMPLE_RUN_FOLDER}",
+    "lab why",
+    "lab why link7",
     f"lab why {EXAMPLE_RUN_FOLDER} link4",
     f"lab why {EXAMPLE_RUN_FOLDER} worker3",
     f"lab why {EXAMPLE_RUN_FOLDER} 4420",
@@ -42,14 +47,18 @@ EVENT_HELP = "number of an event (4420), a link (link3), or the name of a node, 
     verbose=True,
 )
 def why(
-    run: RunFolderArgument, event: Annotated[str | None, typer.Argument(metavar="EVENT", help=EVENT_HELP, show_default=False)] = None
+    run: LastRunArgument = None,
+    event: Annotated[str | None, typer.Argument(metavar="EVENT", help=EVENT_HELP, show_default=False)] = None,
 ) -> None:
     """Explain what caused an event of a stored run.
 
     Shows the chain of causes back to the step of the timeline that started it. Without EVENT, it shows the first evidence of each link, and
     `--verbose` all their chains. If nodes
-    were lost, it also tells where their pods moved. Seconds count from the start of the steady phase.
+    were lost, it also tells where their pods moved. Seconds count from Kafka's return, as in the report.
     """
+    if run and event is None and re.fullmatch(r"(link|worker)?\d+", str(run)) and not run.exists():
+        run, event = None, str(run)
+    run = run or last_run_folder([JudgedRun])
     require_run(run)
     history, verdict = read_and_judge(run)
     console = terminal()
@@ -64,8 +73,9 @@ def why(
     else:
         answers = [causes.explain_link(history, verdict, link) for link in fired]
     caveat = causes.CAUSE_CAVEAT if any(answer.path for answer in answers) else "no link fired; ask about an event by its number"
-    chains = [line for answer in answers for line in causes.explanation_lines(answer, history.origin_s)]
-    lines = screen.wrap("\n".join([*notice, *chains, caveat, *causes.pod_move_lines(history, event)]), 2, console.columns)
+    clock = IncidentClock.from_history(history)
+    chains = [line for answer in answers for line in causes.explanation_lines(answer, clock.zero_s)]
+    lines = screen.wrap("\n".join([*notice, *chains, f"{clock.note} {caveat}", *causes.pod_move_lines(history, event)]), 2, console.columns)
     console.line(*(lines if console.verbose else screen.first_lines(lines, screen.LINES)))
 
 
@@ -102,8 +112,8 @@ def export(
 ) -> None:
     """Export a stored run to another format.
 
-    junit: build servers. openmetrics: Prometheus. parquet: pandas, polars, DuckDB. csv: everything else. chaostoolkit: experiment and
-    journal. A shipper test has junit and csv.
+    junit: build servers. openmetrics: Prometheus, with a Grafana dashboard. parquet: pandas, polars, DuckDB. csv: everything else.
+    chaostoolkit: experiment and journal. A shipper test has junit and csv.
     """
     folder = out or run / form
     for name, content in open_result(run).export(form).items():
@@ -134,7 +144,7 @@ def serve(
 ) -> None:
     """Show stored, live or replayed runs in the browser.
 
-    Also serves metrics of the active run for Prometheus (/metrics), and a Grafana dashboard for them (/dashboard.json).
+    Also serves metrics of the active run or of a replay for Prometheus (/metrics), and a Grafana dashboard for them (/dashboard.json).
     The site is read-only, and only reachable on 127.0.0.1. Ctrl-C stops it.
     """
     if replay:
@@ -147,9 +157,8 @@ def serve(
         raise Refused(f"serve the runs in {runs}", "there is no such folder", "choose the folder with your runs: lab serve --runs runs")
     if wrong := [host for host in hosts or () if not host_name(host) or "*" in host]:
         raise Refused(f"allow the host {wrong[0]!r}", "it is not a single host name", "lab serve --allow-host lab.example.com")
-    site = LocalSite(
-        ReportSite(RunIndex(runs, SystemClock(), active_run_folders)).answer, listen(port), [host_name(host) for host in hosts or ()]
-    )
+    pages = ReportSite(RunIndex(runs, SystemClock(), active_run_folders), (replay.name, speed) if replay else None)
+    site = LocalSite(pages.answer, listen(port), [host_name(host) for host in hosts or ()])
     terminal().text(f"{site.address} shows the runs in {runs}/; metrics: {site.address}metrics; Ctrl-C stops it")
     address = f"{site.address}runs/{ListedRun(replay.name).url_segment}/replay?speed={speed:g}" if replay else site.address
     if replay:

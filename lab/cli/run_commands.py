@@ -13,15 +13,16 @@ import typer
 from lab.backends.judging import exit_code_of
 from lab.cli import completion
 from lab.cli.context_options import CONTEXT_OPTION_GROUP, OptionalRemoteTarget, with_context_options
-from lab.cli.experiment_commands import ExperimentArgument, SetOption
+from lab.cli.experiment_commands import ExperimentArgument, SetOption, print_notices
 from lab.cli.help import VERDICT_EXIT_CODES, register_command
+from lab.cli.last_run import last_run_folder
 from lab.cli.output import path_option, print_json_result
 from lab.core.errors import Refused
 from lab.experiments.fixes import FIXES
 from lab.experiments.runbook_files import RUNBOOKS, load_runbook, runbook_names, runbook_override
 from lab.live.console import LabConsole, terminal
 from lab.live.monitor import serve_live_page
-from lab.results.table import open_result
+from lab.results.table import KINDS, open_result
 from lab.sim import COMPILE_TIME_TEXT
 from lab.studies.single_run import RunRequest
 
@@ -30,6 +31,15 @@ RunFolderArgument = Annotated[
     typer.Argument(
         metavar="RUN",
         help="folder of a run, such as runs/20260101T120000Z-cascade",
+        show_default=False,
+        autocompletion=completion.complete_run_folder,
+    ),
+]
+LastRunArgument = Annotated[
+    Path | None,
+    typer.Argument(
+        metavar="[RUN]",
+        help="folder of a run; default: the last one in runs/",
         show_default=False,
         autocompletion=completion.complete_run_folder,
     ),
@@ -120,7 +130,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     runbook: RunbookOption = None,
     hold: Annotated[bool, typer.Option("--hold", help="keep the incident going while you act with lab act, until lab act end")] = False,
     stop_early: Annotated[
-        bool, typer.Option("--stop-early", help="end once the expected links have fired, without watching for a recovery")
+        bool, typer.Option("--stop-early", help="end a minute after the last expected link, once link 10 is decided")
     ] = False,
     target: OptionalRemoteTarget,
 ) -> None:
@@ -140,6 +150,7 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     changes += [f"{field}=true" for field, is_set in (("hold", hold), ("stop_early", stop_early)) if is_set]
     _refuse_conflicting_options(world, repeat, dry_run=dry_run)
     request = RunRequest.load(experiment, changes, fixes or (), world, target)
+    print_notices(request.experiment)
     console = terminal(on_stderr=as_json)
     if dry_run:
         request.print_plan(out, console)
@@ -156,31 +167,32 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
         verdicts = {done.folder: done.verdict}
     if open_page and world == "sim":
         typer.launch((next(iter(verdicts)) / "report.html").absolute().as_uri())
-    for folder, verdict in verdicts.items() if as_json else ():
-        print_json_result(folder, verdict)
+    if as_json:
+        for folder, verdict in verdicts.items():
+            print_json_result(folder, verdict)
     raise typer.Exit(exit_code_of(*verdicts.values()))
 
 
 @register_command("lab judge runs/20260101T120000Z-cascade", exits=VERDICT_EXIT_CODES, see=("lab why", "lab report"), verbose=True)
-def judge(run: RunFolderArgument) -> None:
+def judge(run: LastRunArgument = None) -> None:
     """Judge a stored run again and write verdict.json.
 
     Only uses its history, so the verdict is the same on any machine. For a shipper test it prints the scorecard and writes all its files.
     For the folder of a shipper fix it prints the stored result, and exits as that command did.
     """
-    raise typer.Exit(open_result(run).finish(terminal()))
+    raise typer.Exit(open_result(run or last_run_folder(KINDS)).finish(terminal()))
 
 
 @register_command(
-    "lab report runs/20260101T120000Z-cascade", "lab report runs/example --open", see=("lab serve", "lab diff", "lab export"), verbose=True
+    "lab report --open", "lab report runs/20260101T120000Z-cascade", see=("lab serve", "lab diff", "lab export"), verbose=True
 )
-def report(run: RunFolderArgument, open_page: OpenBrowserOption = False) -> None:
+def report(run: LastRunArgument = None, open_page: OpenBrowserOption = False) -> None:
     """Show the result of a stored run, and write its report.
 
     Takes the folder of a run, a shipper test or a shipper fix, and judges it again. The page is a single file and works offline.
     Standard output has only the page's path, unless `--verbose` is given. `lab judge` exits with the verdict's code instead of 0.
     """
-    result, console = open_result(run), terminal()
+    result, console = open_result(run or last_run_folder(KINDS)), terminal()
     result.write_files()
     result.print_result(console if console.verbose else terminal(on_stderr=True))
     console.line(str(result.report))

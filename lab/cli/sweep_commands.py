@@ -10,7 +10,7 @@ from lab.backends.dispatch import refuse_unsupported
 from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.backends.judging import UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import CONTEXT_OPTION_GROUP, OptionalRemoteTarget, with_context_options
-from lab.cli.experiment_commands import ExperimentArgument, SetOption
+from lab.cli.experiment_commands import ExperimentArgument, SetOption, print_notices
 from lab.cli.help import register_command
 from lab.cli.output import path_option
 from lab.cli.run_commands import ArmOption, FixArmOption, WorldOption
@@ -116,15 +116,8 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     common = changes_for_existing_cluster(source, plan.changes) if target else plan.changes
     loader = ExperimentLoader(source, common).continuing(plan, variants, out)
     study = Study("sweep", out, plan, {variant: loader.load(variant.settings) for variant in variants})
-    if world == "kind" and scheduler is not None:
-        instead = "add --world sim, or remove --scheduler"
-        raise Refused(f"run on containers at {scheduler}", "--scheduler only works with --world sim", instead)
-    fields = {parse_location(setting.partition("=")[0]) for variant in variants for setting in (*plan.changes, *variant.settings)}
-    if world == "sim" and ("seed",) in fields:
-        instead = f"lab sweep {shlex.quote(experiment)} --world sim --seed 1"
-        raise Refused("set the seed of simulated runs with --set or --vary", "each round has its own", instead)
-    for variant_experiment in study.experiments.values():
-        refuse_unsupported(variant_experiment, world, existing_cluster=target is not None)
+    _refuse_unsupported_sweep(study, world, scheduler, existing_cluster=target is not None)
+    print_notices(*study.experiments.values())
     console = terminal()
     runner = container_runner(study, loader, console, target)
     study.check_folder(console, dry_run=dry_run)
@@ -146,6 +139,18 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
     if unknown:
         console.text(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {RUN_ATTEMPTS_MAX} attempts.")
         raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
+
+
+def _refuse_unsupported_sweep(study: Study, world: str, scheduler: str | None, *, existing_cluster: bool) -> None:
+    if world == "kind" and scheduler is not None:
+        instead = "add --world sim, or remove --scheduler"
+        raise Refused(f"run on containers at {scheduler}", "--scheduler only works with --world sim", instead)
+    settings = (setting for variant in study.experiments for setting in (*study.plan.changes, *variant.settings))
+    if world == "sim" and ("seed",) in {parse_location(setting.partition("=")[0]) for setting in settings}:
+        instead = f"lab sweep {shlex.quote(study.plan.experiment)} --world sim --seed 1"
+        raise Refused("set the seed of simulated runs with --set or --vary", "each round has its own", instead)
+    for experiment in study.experiments.values():
+        refuse_unsupported(experiment, world, existing_cluster=existing_cluster)
 
 
 def container_runner(study: Study, loader: ExperimentLoader, console: LabConsole, target: OptionalRemoteTarget) -> "ContainerRunner | None":

@@ -123,14 +123,14 @@ class LabConsole:
         self._errors.print(shown)
 
     def _print_finished_step(self, opened: _RunningStep, *, good: bool) -> None:
-        """Print a step in one short line. If it has failed, its time limit and its whole detail are needed."""
-        if good and not self.verbose:
-            took = f"{self._clock.now_s() - opened.started_s:.1f} s"
+        """Print a step. Only a terminal gets a successful step cut to one line, and only a failed step has its time limit."""
+        took = f"{self._clock.now_s() - opened.started_s:.1f} s" if good and not self.verbose else opened.elapsed_text
+        if good and not self.verbose and self.rich.is_interactive:
             title = screen.shorten(escape_control_characters(opened.title), self.columns - len(took) - 3)
             lines = [screen.shorten(escape_control_characters(f"✓ {title} {took} {opened.detail}".rstrip()), self.columns)]
         else:
             title = escape_control_characters(opened.title)
-            whole = f"{'✓' if good else '✗'} {opened.title} {opened.elapsed_text} {opened.detail}"
+            whole = f"{'✓' if good else '✗'} {opened.title} {took} {opened.detail}"
             lines = screen.wrap(escape_control_characters(whole.rstrip()), 4, self.columns)
         shown = Text("\n".join(lines))
         shown.stylize("green" if good else "red", 0, 1)
@@ -167,9 +167,7 @@ class LabConsole:
                 told, told_s = opened.detail, self._clock.now_s()
                 took = opened.elapsed_text if self.verbose else f"{told_s - opened.started_s:.0f} s"
                 state = f"{took}: {told}" if told else took
-                room = max(self.columns - len(state) - 3, self.columns // 2)  # A long title must not hide what has changed.
-                text = f"… {opened.title if self.verbose else screen.shorten(opened.title, room)} {state}"
-                self.line(text if self.verbose else screen.shorten(escape_control_characters(text), self.columns))
+                self.text(f"… {opened.title} {state}", hang=4)
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:

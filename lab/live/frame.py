@@ -201,11 +201,13 @@ def _fault_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
 
 
 def _link_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    """Return the links that the run measures, as many per line as fit."""
+    """Return the links that the run measures, as many per line as fit. A free place shows the present time on their clock."""
     if snapshot.links is None:
         return [[("chain".ljust(LABEL_COLUMNS), "dim"), ("not judged yet", "dim")]]
     per_line = max((canvas.width + 1) // COLUMNS_PER_LINK, 1)
     cells = [_link_cell(link_status, snapshot, canvas.glyphs) for link_status in snapshot.links if link_status.status != "unmeasured"]
+    if len(cells) % per_line and any(link_status.fired_at_s is not None for link_status in snapshot.links):
+        cells.append([(f"now {round(snapshot.at_s - snapshot.clock.zero_s):+}s", "dim")])
     return [
         merge_same_style([piece for cell in cells[start : start + per_line] for piece in cell]) for start in range(0, len(cells), per_line)
     ]
@@ -216,7 +218,7 @@ def _link_cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> S
     if link_status.fired_at_s is None:
         style = "" if link_status.link in snapshot.experiment.get("expected", {}).get("links", ()) else "dim"
         return [(f"{glyphs.quiet} {link_status.link} {name}"[: COLUMNS_PER_LINK - 1].ljust(COLUMNS_PER_LINK), style)]
-    when = f" {link_status.fired_at_s - snapshot.origin_s:.0f}s"
+    when = f" {round(link_status.fired_at_s - snapshot.clock.zero_s):+}s"
     text = f"{glyphs.fired} {link_status.link} {name}"[: COLUMNS_PER_LINK - 1 - len(when)] + when
     return [(text.ljust(COLUMNS_PER_LINK), "bold red" if link_status.recovered_at_s is None else "yellow")]
 

@@ -14,7 +14,7 @@ from rich.segment import Segment, Segments
 from rich.text import Text
 
 from lab.core.errors import Unavailable
-from lab.core.screen import shorten
+from lab.core.screen import wrap
 from lab.history.history import Event
 from lab.live.console import VERBOSE
 from lab.live.frame import Canvas, format_pod_counts, lay_out_frame, sparkline_value_texts
@@ -64,20 +64,25 @@ class TerminalOutput:
 
 
 class PlainLineOutput:
-    """Prints one short line per change, for output that is not a terminal. `--verbose` adds a periodic line with the whole state."""
+    """Prints one line per change, for output that is not a terminal. `--verbose` adds a periodic line with the whole state."""
 
     def __init__(self, model: RunTracker, console: Console) -> None:
         self._tracker = model
         self._console = console
         self._next_s = STATUS_LINE_INTERVAL_S
         self._verbose = VERBOSE.get()
+        self._sizes_nodes = False
         self._told: dict[str, str] = {}
         self._lock = threading.Lock()
 
     def observe(self, event: Event) -> None:
+        if event.kind == "run":
+            self._sizes_nodes = _sizes_nodes(event)
         message = self._tracker.observe(event)
         if message:
             self._print_timed_line(event.at_s, message)
+            if event.kind == "phase" and event["phase"] == "steady" and self._sizes_nodes:
+                self._print_timed_line(event.at_s, "the lab first sizes the nodes, which lengthens this phase by up to a few minutes")
         elif event.at_s >= self._next_s:
             self._next_s = event.at_s + STATUS_LINE_INTERVAL_S
             snapshot = self._tracker.snapshot(event.at_s)
@@ -100,7 +105,14 @@ class PlainLineOutput:
         label = "SIMULATED, " if state.simulated and text.startswith("phase ") else ""
         line = f"{at_s - state.origin_s:6.0f} s  {label}{escape_control_characters(text)}"
         with self._lock:
-            self._console.print(line if self._verbose else shorten(line), markup=False, highlight=False, soft_wrap=True)
+            for part in [line] if self._verbose else wrap(line, len(f"{at_s - state.origin_s:.0f} s    ")):
+                self._console.print(part, markup=False, highlight=False, soft_wrap=True)
+
+
+def _sizes_nodes(header: Event) -> bool:
+    """Return whether the lab caps the nodes of this run. It does not in the simulator or on an existing cluster."""
+    is_on_kind = header.get("world") != "simulated" and "context" not in (header.get("host") or {})
+    return is_on_kind and bool(header.get("experiment", {}).get("shape", {}).get("capped"))
 
 
 class LiveView:

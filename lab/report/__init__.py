@@ -1,1 +1,1 @@
-"""Renders a run's history and verdict as a self-contained HTML page."""
+"""Renders histories and verdicts as self-contained pages, as text for the terminal, and as exports."""

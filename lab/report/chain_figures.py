@@ -9,6 +9,7 @@ from typing import Any
 from lab.checkers.shippers import Logs, ShipperResult
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
+from lab.report.key_figures import KeyFigures
 from lab.report.recovery_count import recovered_after_s
 from lab.report.run.shippers import is_users_shipper
 from lab.report.sweep.order_statistics import MedianWithInterval
@@ -53,6 +54,10 @@ def field_at_path(part: Any, path: str) -> Any:
 
 def _claim_figure(title: str, name: str, unit: str = "") -> Figure:
     return Figure(title, name, unit, partial(field_at_path, path=f"evidence.claims.{name}"))
+
+
+def _key_figure(title: str, name: str, unit: str = "") -> Figure:
+    return Figure(title, name, unit, lambda verdict: getattr(KeyFigures.from_verdict(verdict), name))
 
 
 def _link_evidence(link: int, name: str, verdict: Verdict) -> float | None:
@@ -112,14 +117,14 @@ INCIDENT_FIGURES = (
 
 INCIDENT_FIGURES_WITH_LATENCIES = (
     *INCIDENT_FIGURES[:2],
-    _claim_figure("read p99 at agents, steady", "agent_read_ms_p99_steady", "answer ms"),
-    _claim_figure("read p99 at agents, after the release", "agent_read_ms_p99_after_release", "answer ms"),
+    _key_figure("Consul's p99, steady", "consul_ms_p99_steady", "answer ms"),
+    _key_figure("Consul's p99, peak", "consul_ms_p99_peak", "answer ms"),
     INCIDENT_FIGURES[3],
 )
-"""This variant of `INCIDENT_FIGURES` has both latencies instead of their ratio."""
+"""This variant of `INCIDENT_FIGURES` has Consul's p99 as link 6 measures it, instead of the ratio that sweeps store."""
 OUTAGE_FIGURES = (
     Figure("node-seconds NotReady", "not_ready_node_s", "", partial(_link_evidence, 3, "not_ready_node_s")),
-    Figure("Vault's outage", "vault_outage_s", "s", partial(_link_evidence, 7, "outage_s")),
+    _key_figure("Vault's outage", "vault_outage_s", "s"),
 )
 """These figures say how much of the platform was down, and for how long."""
 RECOVERY_FIGURE = Figure("recovered after", "recovered_after_s", "s", recovered_after_s)
@@ -143,4 +148,21 @@ OTHER_NODES_FIGURE = Figure("nodes lost besides the injected ones", "other_nodes
 """Only a run whose fault takes nodes down on purpose has this figure."""
 LOST_LINES_FIGURE = Figure("lines lost", "lines_lost_share", "share", _lost_lines_share)
 """This figure leaves out the lines that still wait, so it tells a slow shipper from one that drops lines."""
-FIGURES = (*INCIDENT_FIGURES, SYSTEM_CPU_FIGURE, *COST_FIGURES, OTHER_NODES_FIGURE, *OUTAGE_FIGURES, RECOVERY_FIGURE, LOST_LINES_FIGURE)
+QUOTA_FIGURES = (
+    Figure("producers throttled for", "quota_throttled_s", "s", partial(field_at_path, path="quota.throttled_s")),
+    Figure("quota: time to catch up, measured", "quota_catch_up_s", "s", partial(field_at_path, path="quota.catch_up_s")),
+    Figure(
+        "quota: time to catch up, estimated", "quota_catch_up_estimate_s", "s", partial(field_at_path, path="quota.catch_up_estimate_s")
+    ),
+)
+"""Only a run with a quota on Kafka has these figures."""
+FIGURES = (
+    *INCIDENT_FIGURES,
+    SYSTEM_CPU_FIGURE,
+    *COST_FIGURES,
+    OTHER_NODES_FIGURE,
+    *OUTAGE_FIGURES,
+    RECOVERY_FIGURE,
+    LOST_LINES_FIGURE,
+    *QUOTA_FIGURES,
+)

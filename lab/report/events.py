@@ -58,6 +58,7 @@ _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
     "sample": _describe_sample,
     "node": lambda event: f"node {short_node(event['node'])} {_READY_CHANGE_TEXTS.get(event['ready'], event['ready'])}",
     "pod": _describe_pod_event,
+    "cpu_weight": lambda event: f"the CPU weight of {event['group']} on {short_node(event['node'])} changed: {event['change']}",
     "kube_event": "Kubernetes about {0[object]}: {0[reason]}, {0[message]}".format,
     "member_change": lambda event: f"gossip member {event['member']}: {event['state']}",
     "locust": lambda event: f"load generator: {event.get('profile', 'load')} {'starts' if event['change'] == 'start' else 'stops'}",

@@ -3,7 +3,8 @@
 import itertools
 import math
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Literal
@@ -12,7 +13,7 @@ from lab.checkers.consul_reads import found_no_agent
 from lab.checkers.links.consul_slow import agent_reads, judged_p99
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
-from lab.checkers.links.node_starved import LEASE_S, system_cpu_shares
+from lab.checkers.links.node_starved import system_cpu_shares
 from lab.checkers.lost_port import reads_at_servers
 from lab.checkers.run_times import RunTimes
 from lab.checkers.saturation import IDLE_SHARE_MIN
@@ -22,6 +23,7 @@ from lab.checkers.series import (
     by_target,
     latencies_ms,
     peak_value,
+    present_values,
     read_series,
     steady_range,
     with_timeouts_as_values,
@@ -59,15 +61,19 @@ class Panel:
     log: bool = False
     bound: tuple[float, str] | None = None
     tall: bool = False
+    subject: str = ""
 
 
 NODE_COLOURS = ("n1", "n2", "n3", "n4", "n5", "n6")
 """App nodes get these colours in order of name. The control plane and the core node are grey."""
 
 
-THRESHOLD_LINES = {"lease_gap_s": (LEASE_S, "lease duration"), "kubelet_list_age_s": (180.0, "not Ready")}
-"""The charts of these series show the kubelet's thresholds."""
-THRESHOLD_LINES_ON_EXISTING_CLUSTER = {"lease_gap_s": (40.0, "default lease duration")}
+SUBJECTS = ("Kafka and logs", "Shippers", "Nodes", "Pods", "Gossip", "Consul", "Vault", "Load balancer and deploys")
+"""The page folds its charts by these subjects."""
+PLEG_AGE_S_MAX = 180.0
+"""A kubelet reports NotReady once its last list of containers is this old."""
+GRACE_PERIOD_S_ON_EXISTING_CLUSTER = 40.0
+"""Kubernetes' default is 40 s, and 50 s since 1.32."""
 
 
 LATENCY_NOTE = "Log scale. Requests without an answer are shown at their time-out."
@@ -86,18 +92,36 @@ def _node_line_style(node: str) -> LineStyle:
 
 def build_panels(history: History) -> list[Panel]:
     """Return all charts and lines with samples, from cause to effect."""
-    charts = [
-        *_log_panels(history),
-        *_shipper_panels(history),
-        *_node_panels(history),
-        _machine_idle_panel(history),
-        _pod_state_panel(history),
-        *_gossip_panels(history),
-        *_consul_panels(history),
-        *_platform_panels(history),
+    by_subject: tuple[Iterable[Panel], ...] = (
+        _log_panels(history),
+        _shipper_panels(history),
+        [*_node_panels(history), _machine_idle_panel(history)],
+        _pod_panels(history),
+        _gossip_panels(history),
+        _consul_panels(history),
+        [_latency_panel("logins", "Vault logins", _latency_lines(history, "vault_login_ms", "each login"))],
+        _platform_panels(history),
+    )
+    sampled = [
+        replace(panel, subject=subject, lines=[line for line in panel.lines if line.points])
+        for subject, panels in zip(SUBJECTS, by_subject, strict=True)
+        for panel in panels
     ]
-    sampled = [replace(panel, lines=[line for line in panel.lines if line.points]) for panel in charts]
     return [panel for panel in sampled if panel.lines]
+
+
+def split_off_zero_panels(panels: Iterable[Panel], begin_s: float, end_s: float) -> tuple[list[Panel], dict[str, str]]:
+    """Return the charts that show something in this period, and by subject a sentence on those that stay at zero."""
+    charts, zero_titles = [], defaultdict(list)
+    for panel in panels:
+        points = [point for line in panel.lines for point in line.points if begin_s <= point.at_s <= end_s]
+        values = present_values(points)
+        if not values or any(values):
+            charts.append(panel)
+            continue
+        missing = len(points) - len(values)
+        zero_titles[panel.subject].append(panel.title + (f" ({missing:,} of {len(points):,} samples are missing)" if missing else ""))
+    return charts, {subject: f"These stayed at zero: {'; '.join(titles)}." for subject, titles in zero_titles.items()}
 
 
 def legend_rows(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
@@ -106,8 +130,8 @@ def legend_rows(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
 
 
 def legend_row(line: ChartLine, unit: str, times: RunTimes | None) -> dict[str, str]:
-    """Return one row of `legend_rows`."""
-    shown = line.points if line.own is None else line.own
+    """Return one row of `legend_rows`. The peak is that of the judged time; the page's script narrows it to the time shown."""
+    shown = [point for point in (line.points if line.own is None else line.own) if not times or times.begin_s <= point.at_s <= times.end_s]
     steady = format_range(usual.low, usual.high, unit) if times and (usual := steady_range(shown, times)) else "-"
     gaps = " or no answer" if unit == "ms" and any(point.value is None and point.target and point.asked for point in shown) else ""
     return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(peak_value(shown), unit) + gaps}
@@ -170,8 +194,16 @@ def _per_node_panel(history: History, panel_id: str, title: str, unit: str, seri
     ]
     note = f"{note} Timed-out calls are shown at their time-out.".strip() if is_latency else note
     lines.sort(key=lambda line: (line.tone != "grey", line.label))
-    bounds = THRESHOLD_LINES_ON_EXISTING_CLUSTER if "server" in (history.header.get("host") or {}) else THRESHOLD_LINES
+    bounds = {"lease_gap_s": _grace_period_line(history), "kubelet_list_age_s": (PLEG_AGE_S_MAX, "not Ready")}
     return Panel(panel_id, title, unit, lines, note, log=is_latency, bound=bounds.get(series))
+
+
+def _grace_period_line(history: History) -> tuple[float, str] | None:
+    """Return the lease gap after which Kubernetes marks a node NotReady, if the history has it."""
+    if "server" in (history.header.get("host") or {}):
+        return GRACE_PERIOD_S_ON_EXISTING_CLUSTER, "default grace period"
+    grace_s = history.header["experiment"].get("shape", {}).get("node_grace_period_s")
+    return (grace_s, f"NotReady after {grace_s:g} s") if isinstance(grace_s, int | float) else None
 
 
 def _clip_to_node_peak(history: History, cores: dict[str, list[Sample]]) -> dict[str, list[Sample]]:
@@ -180,17 +212,17 @@ def _clip_to_node_peak(history: History, cores: dict[str, list[Sample]]) -> dict
     return {node: [replace(p, value=most[node]) if (p.value or 0) > most[node] else p for p in points] for node, points in cores.items()}
 
 
-def _latency_lines(history: History, name: str, label: str, is_gone: Callable[[str | None], bool] = lambda _: False) -> list[ChartLine]:
+def _latency_lines(history: History, name: str, label: str, is_gone: Callable[[Sample], bool] = lambda _: False) -> list[ChartLine]:
     """Return a dot for each answer, and a ring at the time-out for each request without one.
 
-    `is_gone` tells from the reason of a failure that the request found nobody to ask. No percentile counts such a request.
+    `is_gone` tells that a failed request found nobody to ask. No percentile counts such a request.
     """
     requests = attempted_samples(history, name)
-    failed = [Sample(point.at_s, TIMED_OUT_MS[name], point.reason) for point in requests if point.value is None]
+    failed = [replace(point, value=TIMED_OUT_MS[name], target="") for point in requests if point.value is None]
     return [
         ChartLine(label, "n1", [point for point in requests if point.value is not None], "dots"),
-        ChartLine("failed", "bad", [point for point in failed if not is_gone(point.reason)], "rings"),
-        ChartLine("pod gone, not counted", "grey", [point for point in failed if is_gone(point.reason)], "rings"),
+        ChartLine("failed", "bad", [point for point in failed if not is_gone(point)], "rings"),
+        ChartLine("pod gone, not counted", "grey", [point for point in failed if is_gone(point)], "rings"),
     ]
 
 
@@ -205,6 +237,7 @@ def _log_panels(history: History) -> list[Panel]:
         Panel("kafka", "Kafka's answer", "ms", [line_for("kafka_answer_ms", "metadata request", "ink")], "Gaps: no answer.", log=True),
         Panel("shipped", "Log lines to Kafka", "lines/s", [line_for("shipped_lines_per_s", "per second", "flood")]),
         Panel("backlog", "Log backlog", "B", backlog, "Written, but not at Kafka yet."),
+        Panel("throttle", "Delay by Kafka's quota", "s", [line_for("kafka_throttle_s", "one client id at a time", "ink")]),
     ]
 
 
@@ -236,14 +269,12 @@ def _node_panels(history: History) -> list[Panel]:
             "Lease gap",
             "s",
             "lease_gap_s",
-            "Time since the kubelet last renewed its lease; normally up to a quarter of its duration.",
+            "Time since the kubelet last renewed its lease.",
         ),
         ("cri", "Container runtime's answer", "ms", "cri_latency_ms"),
         ("status", "State of a stopping container", "ms", "container_status_ms", "Time until the runtime reported it."),
         ("listed", "Kubelet's last list of containers", "s", "kubelet_list_age_s", "Time since it started; normally 1 s."),
         ("runtime", "CPU of the container runtime", "cores", "runtime_cpu_cores"),
-        ("late", "Pods that cannot stop", "pods", "pods_not_stopped", "Still running half a minute after they should have ended."),
-        ("unborn", "Pods that cannot start", "pods", "pods_not_started", "Not running half a minute after they were created."),
     )
     return [_per_node_panel(history, *chart) for chart in charts]
 
@@ -262,6 +293,14 @@ def _system_services_note(history: History) -> str:
     got = ", ".join(f"{short_node(node)} {number(share, 'share')}" for node, share in sorted(shares.items()))
     least = f" The least that they got in the flood, or before the node was lost, of what they use at rest: {got}." if got else ""
     return f"What a node uses less what its pods use.{least}"
+
+
+def _pod_panels(history: History) -> list[Panel]:
+    stuck = (
+        ("late", "Pods that cannot stop", "pods", "pods_not_stopped", "Still running half a minute after they should have ended."),
+        ("unborn", "Pods that cannot start", "pods", "pods_not_started", "Not running half a minute after they were created."),
+    )
+    return [_pod_state_panel(history), *(_per_node_panel(history, *chart) for chart in stuck)]
 
 
 def _pod_state_panel(history: History) -> Panel:
@@ -337,17 +376,14 @@ def _consul_panels(history: History) -> list[Panel]:
 
 
 def _platform_panels(history: History) -> list[Panel]:
-    """Return the charts of Vault, the load balancer and the deploys."""
+    """Return the charts of the load balancer and the deploys."""
     line_for = partial(series_line, history)
-    codes = _lines_per_target(history, "vault_health_code")[:2]
     answers = latencies_ms(history, "lb_answer_ms")
     backends = [
         line_for("lb_backends_live", "healthy", "good"),
         line_for("lb_config_differs", "different from the catalog", "bad"),
     ]
     return [
-        Panel("vault", "Vault", "", codes, "Health: 200 is active, 429 standby, 503 sealed. Gaps: no answer."),
-        _latency_panel("logins", "Vault logins", _latency_lines(history, "vault_login_ms", "each login")),
         Panel("config", "Age of the balancer's backends", "s", [line_for("lb_config_age_s", "since they last matched the catalog", "ink")]),
         Panel("backends", "Backends of the load balancer", "backends", backends),
         _latency_panel("answers", "Requests through the load balancer", [ChartLine("a page", "n1", answers, "dots")]),

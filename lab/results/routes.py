@@ -2,20 +2,23 @@
 
 import math
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
+
+from prometheus_client.core import Metric
 
 from lab.core.errors import LabError, Refused
 from lab.core.stored import find_stored, open_stored
 from lab.history.history import HISTORY_FILE, History
 from lab.history.tail import HistoryTail
+from lab.report.exports.dashboard import live_dashboard
 from lab.report.exports.openmetrics import prometheus_text
 from lab.report.folder import display_name
 from lab.report.serve.growing_run import REPLAY_CPU_FACTOR, GrowingRun, Replay
-from lab.report.serve.live_metrics import no_active_run_metrics
+from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
-from lab.report.template import TEMPLATE_FOLDER, render_template
+from lab.report.template import render_template
 from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, RunIndex
 from lab.results.table import kind_of, open_pair, open_result
 
@@ -27,10 +30,17 @@ LIVE_PAGES_MAX = 4
 
 
 class ReportSite:
-    """Serves the runs in a folder. It is thread-safe, and renders stored reports one at a time."""
+    """Serves the runs in a folder. It is thread-safe, and renders stored reports one at a time.
 
-    def __init__(self, index: RunIndex) -> None:
+    Args:
+        index: lists the runs.
+        replay: the name and speed of a replay that the first scrape of `/metrics` starts, unless a viewer has started one.
+    """
+
+    def __init__(self, index: RunIndex, replay: tuple[str, float] | None = None) -> None:
         self._index = index
+        self._first_replay = replay
+        self._replayed: tuple[Replay, LiveMetrics] | None = None
         self._clock = index.clock
         self._lock = threading.Lock()
         self._live: dict[tuple[str, float | None], tuple[LivePage, Replay | None]] = {}
@@ -53,12 +63,9 @@ class ReportSite:
             case [""]:
                 return HttpReply(200, HTML_CONTENT_TYPE, render_template("site.html.j2", None, entries=self._index.list_runs()).encode())
             case ["metrics"]:
-                metrics = self._index.live_metrics()
-                return HttpReply(
-                    200, METRICS_CONTENT_TYPE, prometheus_text(metrics.metric_families() if metrics else no_active_run_metrics())
-                )
+                return HttpReply(200, METRICS_CONTENT_TYPE, prometheus_text(self._metric_families()))
             case ["dashboard.json"]:
-                return HttpReply(200, JSON_CONTENT_TYPE, (TEMPLATE_FOLDER / "dashboard.json").read_bytes())
+                return HttpReply(200, JSON_CONTENT_TYPE, live_dashboard())
             case ["diff"]:
                 return self._diff_reply(query)
             case ["runs", name, "replay"]:
@@ -71,6 +78,19 @@ class ReportSite:
                 return HttpReply(200, HTML_CONTENT_TYPE, _read_run_file(self._inner_folder(name, part), "report.html"))
             case _:
                 return _error_page(f"There is no page {path}.")
+
+    def _metric_families(self) -> Iterator[Metric]:
+        """Return the metrics of the active run, or else of the replay that began last."""
+        if (active := self._index.live_metrics()) and not active.ended:
+            return active.metric_families()
+        if self._first_replay:
+            self._replay_page_for(*self._first_replay, is_poll=True)
+        if self._replayed:
+            replay, metrics = self._replayed
+            metrics.observe(replay.read_due_events())
+            if metrics.ended or not replay.finished:  # The history of a killed run has no end.
+                return metrics.metric_families()
+        return no_active_run_metrics()
 
     def _run_folder(self, name: str) -> Path:
         if (folder := self._index.folder_of(name)) is None:
@@ -104,6 +124,8 @@ class ReportSite:
         run = GrowingRun(started.read_due_events, self._clock, REPLAY_CPU_FACTOR, render=kind_of(folder).render_live)
         live = LivePage(run, lambda: _read_run_file(folder, "report.html") if started.finished else None, f"replay, {speed:g}\u00d7")
         self._cache_live_page((name, speed), live, started)
+        self._first_replay = None
+        self._replayed = None if run.render else (started.second_reader(), LiveMetrics(display_name(name)))
         return live
 
     def _cache_live_page(self, key: tuple[str, float | None], live: LivePage, replay: Replay | None) -> None:

@@ -30,6 +30,13 @@ def open_page(browser: Any, address: str, view: tuple[int, str] = (1280, "light"
     page.close()
 
 
+def unfold_charts(page: Any) -> None:
+    """Open every fold, and wait until its charts have been drawn at their width."""
+    page.evaluate("for (const fold of document.querySelectorAll('.fold')) fold.open = true")
+    page.wait_for_function("() => lab.charts.every(({plot, holder}) => plot.width > 0 && plot.width === holder.clientWidth)")
+    page.evaluate("new Promise((drawn) => requestAnimationFrame(() => setTimeout(drawn)))")
+
+
 def accessibility_violations(page: Any) -> list[str]:
     """Return the serious and critical findings of axe-core, each with its place and reason."""
     found = Axe().run(page).response["violations"]

@@ -8,7 +8,7 @@ import pytest
 from lab.checkers.judge import judge
 from lab.report.diff.page import render_diff_page
 from lab.report.diff.sides import align_run
-from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
+from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, unfold_charts, write_file
 from tests.support import histories
 
 pytestmark = NEEDS_CHROMIUM
@@ -24,6 +24,7 @@ def page_of_two(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def opened(browser, page_of_two: Path, request: pytest.FixtureRequest) -> Iterator:
     with open_page(browser, page_of_two.as_uri(), getattr(request, "param", VIEWS[0])) as page:
+        unfold_charts(page)
         yield page
 
 
@@ -31,6 +32,7 @@ def opened(browser, page_of_two: Path, request: pytest.FixtureRequest) -> Iterat
 def test_diff_page_has_no_console_errors_requests_or_accessibility_violations(opened, page_of_two: Path) -> None:
     charts = opened.locator(".chart").count()
     assert charts >= 20
+    assert opened.locator(".overview").count() == 2
     assert opened.locator(".chart canvas").count() == charts
     assert opened.console_messages == []
     assert opened.requested_urls == [page_of_two.as_uri()]
@@ -41,5 +43,5 @@ def test_diff_page_has_no_console_errors_requests_or_accessibility_violations(op
 def test_the_cursor_tells_both_runs_at_the_same_moment_after_the_release(opened) -> None:
     opened.locator("#panel-pods-2 .chart").focus()
     opened.evaluate("lab.pointAt(60)")
-    assert opened.locator(".clock").first.inner_text() == "at 60.0 s"
+    assert opened.locator(".clock").first.inner_text() == "at +60.0 s"
     assert opened.locator("#panel-pods-2 .value").all_inner_texts() == ["14 pods", "50 pods"]

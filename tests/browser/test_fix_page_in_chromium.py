@@ -20,7 +20,10 @@ def test_page_shows_both_scorecards_and_the_coloured_diff(browser, tmp_path, vie
     with open_page(browser, address(tmp_path, name="<img src=x onerror=alert(1)>"), view) as page:
         states = page.locator("#scorecard td").evaluate_all("cells => cells.map((cell) => cell.className)")
         assert states == ["failed", "passed", *["failed"] * 6]
-        assert page.locator("#cost tbody tr").first.locator("td").all_text_contents() == ["20\u00a0MB in outage", "35\u00a0MB in outage"]
+        assert page.locator("#cost tbody tr").first.locator("td").all_text_contents() == [
+            "20\u00a0MB in scenario outage",
+            "35\u00a0MB in scenario outage",
+        ]
         assert page.locator(".diff").text_content() == DIFF.replace("\r", "")
         assert len({page.locator(f".diff .{kind}").first.evaluate(BACKGROUND) for kind in ("added", "removed", "context")}) == 3
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")

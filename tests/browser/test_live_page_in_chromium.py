@@ -50,7 +50,7 @@ def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
     address, clock, report = replay
     with open_page(browser, address) as page:
         clock.advance(20)
-        page.wait_for_function(f"() => lab.charts.length > 12 && {LAST_POINT} >= 17")
+        page.wait_for_function(f"() => lab.charts.length > 12 && {LAST_POINT} >= -73")
         assert page.locator(".big strong").first.inner_text() == "Steady state"
         assert page.locator("h1").inner_text() == "<img src=x onerror=alert(1)>"
         assert page.locator(".link-list li:not(.waiting), .box.down").count() == 0
@@ -68,7 +68,9 @@ def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
         page.locator("#link-3.active").wait_for()
         assert page.locator("#connection").is_hidden()
         assert page.locator(".box.down .terminating").count() > 0
-        assert page.evaluate(LAST_POINT) >= 127
+        assert page.locator(".big strong").first.inner_text() == "Platform failing"
+        page.locator("#overview .nodes .down").first.wait_for()
+        assert page.evaluate(LAST_POINT) >= 37
         assert accessibility_violations(page) == []
 
         page.set_viewport_size({"width": 390, "height": 844})
@@ -76,7 +78,7 @@ def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
         page.set_viewport_size({"width": 1280, "height": 720})
         page.get_by_role("button", name="Large screen").click()
         page.locator("html.large").wait_for()
-        for last in (".link-list li:last-child", "#panel-agents canvas"):
+        for last in (".link-list li:last-child", "#overview", ".boxes"):
             # An update replaces the list, so the element is found and measured in one call.
             assert 360 < page.evaluate("last => document.querySelector(last).getBoundingClientRect().bottom", last) <= 720
         page.get_by_role("button", name="Full page").click()

@@ -6,7 +6,9 @@ from typing import Any
 
 import pytest
 
+from lab.report.exports.dashboard import stored_run_dashboard
 from lab.report.exports.openmetrics import prometheus_text
+from lab.report.exports.stored import StoredRun
 from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
 from lab.report.template import TEMPLATE_FOLDER
 from tests.foreign.test_accepted import NEEDS_PROMTOOL, ran
@@ -35,6 +37,11 @@ def board() -> dict[str, Any]:
 
 
 def test_grafanas_own_types_know_every_field_of_the_dashboard(board: dict[str, Any]) -> None:
+    assert lost(board, through_grafana(board)) == []
+
+
+def test_grafanas_own_types_know_every_field_of_an_exported_dashboard() -> None:
+    board = json.loads(stored_run_dashboard(StoredRun("x", *histories.baseline().judged())))
     assert lost(board, through_grafana(board)) == []
 
 

@@ -64,14 +64,14 @@ class FakeQueries:
 
 
 class FakeJudge:
-    """Reports the links in `fired`, and the recovery in `recovered_at_s`."""
+    """Reports the links in `fired`, the recovery in `recovered_at_s`, and the time that link 10 needs in `decided_at_s`."""
 
     def __init__(self, recorder):
         self._recorder = recorder
-        self.fired, self.recovered_at_s = {}, None
+        self.fired, self.recovered_at_s, self.decided_at_s = {}, None, 0.0
 
     def poll(self, awaited, *, judge_recovery):
-        return Judgement(0, self._recorder.now_s(), list(self.fired.items()), self.recovered_at_s)
+        return Judgement(0, self._recorder.now_s(), list(self.fired.items()), self.recovered_at_s, self.decided_at_s)
 
     def end(self): ...
 

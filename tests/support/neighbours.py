@@ -15,6 +15,7 @@ def story(pool: str = "shared", expected: str = "poisoned", **opened: object) ->
         run.add(0.5, "neighbour_node", node=node, ready="True")
         run.series("neighbour_lease_gap_s", node, lambda at_s: (at_s * 0.97) % 2.2)
         run.series("neighbour_node_throttled_ratio", node, constant(0.1), 2)
+    run.series("neighbour_nodes_not_ready", "cluster", constant(0))
     run.series("neighbour_members_alive", "pool", constant(33))
     for name in ("members_failed", "members_left", "gossip_false_positives", "gossip_fp", "gossip_fp_minus"):
         run.series(f"neighbour_{name}", "pool", constant(0))

@@ -7,13 +7,15 @@ from typing import Any, NamedTuple
 from lab.checkers.requests import PHASES
 from lab.checkers.result import LinkResult
 from lab.core import screen
-from lab.core.formatting import number
+from lab.core.formatting import NBSP, number
 from lab.history.event_fields import COUNT_FIELDS
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
-from lab.report.diff.sides import AlignedRun, common_axis, overlay_charts
+from lab.report.diff.sides import AlignedRun, build_overviews, common_axis, common_incident_axis, overlay_charts
+from lab.report.key_figures import KeyFigures
+from lab.report.panels import SUBJECTS, split_off_zero_panels
 from lab.report.run import chain
 from lab.report.run.outcome import headline
-from lab.report.run.page import settings_by_group
+from lab.report.run.page import format_peak, settings_by_group
 from lab.report.run.sentence import summarize_run
 from lab.report.template import render_template
 
@@ -74,7 +76,7 @@ def build_diff_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
 
 def format_diff_text(first: AlignedRun, second: AlignedRun) -> list[str]:
     """Format the comparison as text."""
-    output = [f"{run.label}: {run.name}, aligned on {run.aligned_on}" for run in (first, second)]
+    output = [f"{run.label}: {run.name}, aligned on {run.clock.event}" for run in (first, second)]
     every = build_diff_tables(first, second)
     rows = [row for table in every for row in table.rows]
     widths = [min(max(map(len, column)), CELL_CHARACTERS_MAX) for column in zip(*rows, strict=True)]
@@ -90,23 +92,32 @@ def format_diff_text(first: AlignedRun, second: AlignedRun) -> list[str]:
 def render_diff_page(first: AlignedRun, second: AlignedRun) -> str:
     """Render the page deterministically."""
     sides = (first, second)
-    time = common_axis(sides)
-    charts = overlay_charts(sides)
+    time, focus = common_axis(sides), common_incident_axis(sides)
+    overlaid = overlay_charts(sides)
+    charts, zero_sentences = split_off_zero_panels((panel for panel, _ in overlaid), time.begin_s, time.end_s)
+    legends = {panel.id: rows for panel, rows in overlaid}
+    clock = first.clock.axis_label if first.clock.event == second.clock.event else "seconds from each run's zero"
     shades = [shade for run in sides for shade in chain.shaded_periods(run.history, run.times, time, run.origin_s)]
     return render_template(
         "diff.html.j2",
-        chain.chart_data(time, "seconds from the release", shades, (panel for panel, _ in charts)),
+        chain.chart_data(time, clock, shades, charts),
         sides=[(run, summarize_run(run.history, run.verdict)) for run in sides],
         tables=build_diff_tables(first, second),
         marks=[
-            {"link": link.link, "title": link.title, "bars": list(_link_timeline_bars(sides, link.link, time))}
+            {"link": link.link, "title": link.title, "bars": list(_link_timeline_bars(sides, link.link, focus))}
             for link in first.verdict.links
         ],
         caveat=SINGLE_RUN_CAVEAT,
         ticks=time.ticks(),
         phases=chain.phase_spans(first.history, time, first.origin_s),
         shades=shades,
-        charts=charts,
+        charts=[(panel, legends[panel.id]) for panel in charts],
+        subjects=SUBJECTS,
+        zero_sentences=zero_sentences,
+        overviews=build_overviews(sides),
+        clock=clock,
+        focus=None if focus == time else time.period_geometry(focus.begin_s, focus.end_s),
+        focus_ruler=chain.zoomed_ruler(focus, time),
     )
 
 
@@ -155,11 +166,16 @@ def _time_difference_row(title: str, a_s: float | None, b_s: float | None, other
 def _peak_cell(result: LinkResult) -> str:
     """Return the peak, or the reason if the link fired on another condition while its measure stayed in the steady range."""
     by_another = result.status == "fired" and result.steady is not None and (result.peak or 0) <= result.steady.high
-    return result.reason if by_another else number(result.peak, result.unit)
+    return result.reason if by_another else format_peak(result)
 
 
 def _incident_figure_cells(run: AlignedRun) -> dict[str, str]:
-    return {figure.title: number(figure.of(run.verdict), figure.unit) for figure in INCIDENT_FIGURES_WITH_LATENCIES}
+    figures = KeyFigures.from_verdict(run.verdict)
+    cells = {figure.title: number(figure.of(run.verdict), figure.unit) for figure in INCIDENT_FIGURES_WITH_LATENCIES}
+    if figures.vault_outage_s is not None:
+        cells["Vault's outage"] = f"{figures.vault_outage_s:.0f}{NBSP}s"
+    counts = {"users' requests": (figures.requests_failed, figures.requests), "deploys": (figures.deploys_failed, figures.deploys)}
+    return cells | {f"{name} that failed": f"{failed:,} of {total:,}" for name, (failed, total) in counts.items() if total}
 
 
 def _log_count_cells(run: AlignedRun) -> dict[str, str]:
@@ -194,7 +210,7 @@ def _link_timeline_bars(sides: Sequence[AlignedRun], link: int, time: chain.Time
 
 def screen_lines(first: AlignedRun, second: AlignedRun, room: int, columns: int = screen.COLUMNS) -> list[str]:
     """Return at most `room` lines."""
-    sides = [f"{run.label}: {run.name}, aligned on {run.aligned_on}\n  {headline(run.verdict)}" for run in (first, second)]
+    sides = [f"{run.label}: {run.name}, aligned on {run.clock.event}\n  {headline(run.verdict)}" for run in (first, second)]
     opening, caveat = screen.wrap("\n".join(sides), 2, columns), screen.wrap(SINGLE_RUN_CAVEAT, 0, columns)
     rows: list[tuple[str, ...]] = []
     settings: list[tuple[str, ...]] = []

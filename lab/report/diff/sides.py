@@ -1,10 +1,10 @@
-"""Aligns two runs at the release of the fault, so that charts can show both."""
+"""Aligns two runs at Kafka's return, or at what each has instead, so that charts can show both."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
 
-from lab.checkers.links.log_flood import broker_release_s
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, peak_value
 from lab.checkers.verdict import Verdict
@@ -12,7 +12,8 @@ from lab.core.errors import Refused
 from lab.core.formatting import short_node
 from lab.history.history import History, Sample
 from lab.report.panels import ChartLine, Panel, build_panels, legend_row
-from lab.report.run.chain import TimeAxis
+from lab.report.run.chain import STEADY_SHOWN_S, TimeAxis
+from lab.report.run.overview import Overview
 from lab.report.run.sentence import is_simulated
 
 BUCKET_S = 2.0
@@ -28,9 +29,8 @@ class AlignedRun:
     Args:
         label: such as `A cascade`.
         name: of its folder.
-        origin_s: its time that is 0 on the common clock.
-        aligned_on: description of that event.
         times: its times on its own clock.
+        clock: its zero is that of the common clock.
     """
 
     label: str
@@ -38,8 +38,12 @@ class AlignedRun:
     history: History
     verdict: Verdict
     times: RunTimes
-    origin_s: float
-    aligned_on: str
+    clock: IncidentClock
+
+    @property
+    def origin_s(self) -> float:
+        """Return the run's time that is 0 on the common clock."""
+        return self.clock.zero_s
 
     @property
     def axis(self) -> TimeAxis:
@@ -60,20 +64,31 @@ def align_run(letter: str, name: str, history: History, verdict: Verdict) -> Ali
     times = RunTimes.from_history(history)
     if times is None:
         raise Refused(f"compare {name}", "its steady phase never ended, so it cannot be aligned", "choose another run")
-    origin_s, on = times.steady_end_s, "the end of the steady phase, as there was no release"
-    if (released_s := broker_release_s(history, times)) is not None:
-        origin_s, on = released_s, "Kafka's release"
-    elif times.release_s is not None:
-        origin_s, on = times.release_s, "the heal of the last fault"
-    elif flood := history.phase_span_s("flood"):
-        origin_s, on = flood[0], "the start of the flood phase, as there was no release"
+    clock = IncidentClock.from_history(history)
     label = f"{letter} {history.header['experiment']['name']}{' (simulated)' if is_simulated(history) else ''}"
-    return AlignedRun(label, name, history, verdict, times, origin_s, on)
+    return AlignedRun(label, name, history, verdict, times, clock)
 
 
 def common_axis(sides: Sequence[AlignedRun]) -> TimeAxis:
     """Return the axis from the earlier start to the later end."""
     return TimeAxis(min(run.axis.begin_s for run in sides), max(run.axis.end_s for run in sides))
+
+
+def common_incident_axis(sides: Sequence[AlignedRun]) -> TimeAxis:
+    """Return the part of `common_axis` from shortly before the earlier fault."""
+    whole = common_axis(sides)
+    return TimeAxis(max(whole.begin_s, min(run.times.steady_end_s - run.origin_s for run in sides) - STEADY_SHOWN_S), whole.end_s)
+
+
+def build_overviews(sides: Sequence[AlignedRun]) -> list[Overview]:
+    """Return the overview of each run, with the same time axis and the same scales."""
+    time = common_incident_axis(sides)
+    scale_bytes = max(max(link.peak or 0, link.evidence.get("backlog_bound_bytes", 0)) for link in (run.verdict.link(1) for run in sides))
+    axes = (TimeAxis(time.begin_s + run.origin_s, time.end_s + run.origin_s, run.origin_s) for run in sides)
+    return [
+        Overview(run.history, run.verdict.links, run.verdict.requests, run.clock, axis, run.times.end_s, scale_bytes)
+        for run, axis in zip(sides, axes, strict=True)
+    ]
 
 
 def overlay_charts(sides: Sequence[AlignedRun]) -> list[tuple[Panel, list[dict[str, str]]]]:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from lab.checkers.judge import hypothesis_links
 from lab.checkers.limits import LimitResult
 from lab.checkers.result import LinkResult
 from lab.checkers.shippers import ShipperResult
@@ -76,8 +77,9 @@ def build_test_cases(run: StoredRun) -> list[JunitCase]:
     reasons = "; ".join(verdict.reasons)
     outcome: Outcome = "passed" if verdict.as_expected else "error" if verdict.verdict == "unknown" else "failure"
     answer = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}"
+    quiet = [result.link for result in hypothesis_links(verdict.links, run.experiment)] if verdict.expected.verdict == "held" else []
     return [
-        *(_link_case(result, verdict.expected.verdict, verdict.expected.links) for result in verdict.links),
+        *(_link_case(result, verdict.expected.links, quiet) for result in verdict.links),
         *(_limit_case(result) for result in verdict.limits),
         _link_order_case(verdict.evidence.out_of_order),
         _log_accounting_case(run),
@@ -86,9 +88,9 @@ def build_test_cases(run: StoredRun) -> list[JunitCase]:
     ]
 
 
-def _link_case(result: LinkResult, expected: str, links: list[int]) -> JunitCase:
-    """Return a link's test case. An expected link must fire, and if no links are expected, none may fire. Other links always pass."""
-    wanted = "fired" if result.link in links else "quiet" if expected == "held" else None
+def _link_case(result: LinkResult, must_fire: list[int], must_stay_quiet: list[int]) -> JunitCase:
+    """Return a link's test case. A link that is in neither list always passes."""
+    wanted = "fired" if result.link in must_fire else "quiet" if result.link in must_stay_quiet else None
     name = f"link {result.link} {result.title}" + {"fired": ": fires", "quiet": ": stays quiet", None: ""}[wanted]
     message = f"{result.status}: {result.reason}"
     if result.status not in {"fired", "quiet"}:

@@ -1,5 +1,6 @@
 """Maps the lab's series to Prometheus metrics, with base units and full words."""
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
@@ -37,3 +38,13 @@ def metric_for_series(series: str) -> MetricDefinition:
     name = METRIC_NAME_PREFIX + series.removesuffix(ending) + suffix
     unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
     return MetricDefinition(name, factor, counter=False, unit=unit, help=meaning)
+
+
+def build_gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], float | None]]) -> GaugeMetricFamily:
+    """Return a gauge. Samples without a value are skipped, because missing is not zero."""
+    present = [(labels, value) for labels, value in samples if value is not None]
+    unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
+    family = GaugeMetricFamily(METRIC_NAME_PREFIX + name, meaning, labels=list(present[0][0]) if present else [], unit=unit)
+    for labels, value in present:
+        family.add_metric(list(labels.values()), value)
+    return family

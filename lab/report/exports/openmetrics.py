@@ -1,25 +1,33 @@
-"""Exports OpenMetrics in two files: `summary.txt` with the result of the run, and `series.txt` with every sample and its time.
+"""Exports a run for Prometheus and Grafana.
 
-The first is for a push gateway or a textfile collector, the second for importing the run into Prometheus
-(`promtool tsdb create-blocks-from openmetrics series.txt DIR`).
+`summary.txt` has the result of the run, for a push gateway or a textfile collector. `series.txt` has every sample with its time, for
+`promtool tsdb create-blocks-from openmetrics series.txt DIR`. `dashboard.json` shows these series in Grafana.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
 
 from prometheus_client import generate_latest as generate_classic
-from prometheus_client.core import GaugeMetricFamily, Metric
+from prometheus_client.core import Metric
 from prometheus_client.openmetrics.exposition import generate_latest
 from prometheus_client.registry import Collector
 
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.series import by_target, read_series
 from lab.history.event_fields import COUNT_FIELDS
-from lab.report.exports.metrics import METRIC_NAME_PREFIX, metric_for_series
+from lab.report.exports.dashboard import DASHBOARD_FILE, stored_run_dashboard
+from lab.report.exports.metrics import build_gauge, metric_for_series
+from lab.report.exports.state_metrics import state_over_time
 from lab.report.exports.stored import ExportedFiles, StoredRun
+from lab.report.key_figures import KeyFigures
 
 
 def export_openmetrics(run: StoredRun) -> ExportedFiles:
-    """Return `summary.txt` and `series.txt`."""
-    return {"summary.txt": openmetrics_text(summary_metrics(run)), "series.txt": openmetrics_text(series_metrics(run))}
+    """Return `summary.txt`, `series.txt` and `dashboard.json`."""
+    return {
+        "summary.txt": openmetrics_text(summary_metrics(run)),
+        "series.txt": openmetrics_text(series_metrics(run)),
+        DASHBOARD_FILE: stored_run_dashboard(run),
+    }
 
 
 def openmetrics_text(families: Iterable[Metric]) -> bytes:
@@ -30,16 +38,6 @@ def openmetrics_text(families: Iterable[Metric]) -> bytes:
 def prometheus_text(families: Iterable[Metric]) -> bytes:
     """Serialize the metrics in the older text format of Prometheus, which all versions and tools can read."""
     return generate_classic(_StaticCollector(families))
-
-
-def build_gauge(name: str, meaning: str, samples: Iterable[tuple[Mapping[str, str], float | None]]) -> GaugeMetricFamily:
-    """Return a gauge. Samples without a value are skipped, because missing is not zero."""
-    present = [(labels, value) for labels, value in samples if value is not None]
-    unit = next((unit for unit in ("seconds", "bytes") if name.endswith(f"_{unit}")), "")
-    family = GaugeMetricFamily(METRIC_NAME_PREFIX + name, meaning, labels=list(present[0][0]) if present else [], unit=unit)
-    for labels, value in present:
-        family.add_metric(list(labels.values()), value)
-    return family
 
 
 def summary_metrics(run: StoredRun) -> Iterator[Metric]:
@@ -90,12 +88,14 @@ def summary_metrics(run: StoredRun) -> Iterator[Metric]:
             ("recovered_after_seconds", "recovered_after_s", "Time from the end of the steady phase until a cluster had recovered."),
         ):
             yield build_gauge(f"cluster_{name}", meaning, [(labels, getattr(result, field)) for labels, result in clusters])
+    yield from _key_figure_metrics(run, run_labels)
     yield from _request_metrics(run, run_labels)
 
 
 def series_metrics(run: StoredRun) -> Iterator[Metric]:
-    """Yield every sample with a value, with its time in UTC. Equal times are moved by a millisecond, because times must rise."""
+    """Yield the state and every sample with a value, with times in UTC. Equal times are moved by a millisecond, since times must rise."""
     started_ms = round(run.started.timestamp() * 1000)
+    yield from state_over_time(run.history.events, {"experiment": run.verdict.experiment, "run": run.name, "world": run.world}, started_ms)
     for name in sorted({event["series"] for event in run.samples() if event["value"] is not None}):
         metric = metric_for_series(name)
         family = metric.empty_family()
@@ -116,6 +116,25 @@ class _StaticCollector(Collector):
 
     def collect(self) -> Iterable[Metric]:
         return self._families
+
+
+def _key_figure_metrics(run: StoredRun, run_labels: Mapping[str, str]) -> Iterator[Metric]:
+    figures, clock = KeyFigures.from_verdict(run.verdict), IncidentClock.from_history(run.history)
+    for name, meaning, value in (
+        ("report_zero_seconds", "Time from which the report counts, usually Kafka's return.", clock.zero_s),
+        ("log_backlog_peak_bytes", "Largest backlog of logs on all nodes together.", figures.backlog_bytes_max),
+        ("nodes_lost", "Nodes that became NotReady, without those that a fault took down.", figures.nodes_lost),
+        ("consul_read_p99_steady_seconds", "The p99 of Consul's reads in the steady phase.", _ms_to_seconds(figures.consul_ms_p99_steady)),
+        ("consul_read_p99_peak_seconds", "Highest p99 within 20 s; 10 s is no answer.", _ms_to_seconds(figures.consul_ms_p99_peak)),
+        ("consul_read_p99_threshold_seconds", "The p99 at which link 6 fires.", _ms_to_seconds(figures.consul_ms_p99_threshold)),
+        ("vault_outage_seconds", "Time in which Vault had no active instance, or its logins failed.", figures.vault_outage_s),
+    ):
+        yield build_gauge(name, meaning, [(run_labels, value)])
+    if figures.deploys is not None and figures.deploys_failed is not None:
+        counts = {"failed": figures.deploys_failed, "succeeded": figures.deploys - figures.deploys_failed}
+        yield build_gauge(
+            "deploys", "Canary deploys after the steady phase.", [({**run_labels, "outcome": o}, n) for o, n in counts.items()]
+        )
 
 
 def _request_metrics(run: StoredRun, run_labels: Mapping[str, str]) -> Iterator[Metric]:

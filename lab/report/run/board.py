@@ -4,8 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.result import LinkResult
-from lab.core.formatting import NBSP, number, short_node
+from lab.core.formatting import format_minutes_seconds, short_node
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.state import OpenFault, RunState
@@ -14,6 +15,8 @@ NODES_SHOWN_MAX = 12
 """This many nodes fit on a screen. The others are counted, and nodes that are not Ready are shown first."""
 PODS_SHOWN_PER_NODE_MAX = 60
 """This many pods fit into a node's box. The box still says how many there are."""
+STARVED_LINK = 2
+"""From this link on, the platform is affected. The board then says so in place of the phase."""
 PHASE_TITLES = {"start": "Starting", "prepare": "Preparing", "steady": "Steady state", "heal": "Healing"}
 
 
@@ -48,9 +51,10 @@ def status_board_context(history: History, state: RunState, links: Sequence[Link
     }
     app_nodes = [node for node in nodes if state.simulated or not hosts or node.name in hosts or node.ready != "True"]
     shown = app_nodes if len(app_nodes) <= NODES_SHOWN_MAX else sorted(app_nodes, key=lambda node: node.ready == "True")[:NODES_SHOWN_MAX]
-    rows = [_link_row(result, history.origin_s) for result in links if result.status != "unmeasured"]
+    rows, firing = link_rows(links, state.clock), {result.link for result in links if _is_link_firing(result)}
     planned_s = state.planned_s(state.phase)
     return {
+        "alarm": "Platform failing" if max(firing, default=0) > STARVED_LINK else "Nodes starving" if STARVED_LINK in firing else "",
         "phase": PHASE_TITLES.get(state.phase, state.phase.capitalize()),
         "phase_left": None if planned_s is None else format_minutes_seconds(planned_s - state.phase_elapsed_s),
         "left": None if state.left_s is None else format_minutes_seconds(state.left_s),
@@ -62,13 +66,12 @@ def status_board_context(history: History, state: RunState, links: Sequence[Link
         "pods_max": PODS_SHOWN_PER_NODE_MAX,
         "links": rows,
         "latest": max((row for row in rows if row["at_s"] is not None), key=lambda row: row["at_s"], default=None),
-        "gauges": _key_figures(state, app_nodes, {result.link for result in links if _is_link_firing(result)}),
     }
 
 
-def format_minutes_seconds(duration_s: float) -> str:
-    """Format a duration as `2:05`. A negative duration is shown as 0."""
-    return "{}:{:02}".format(*divmod(max(round(duration_s), 0), 60))
+def link_rows(links: Sequence[LinkResult], clock: IncidentClock) -> list[dict[str, Any]]:
+    """Return the list of the links that the run measures."""
+    return [_link_row(result, clock.zero_s) for result in links if result.status != "unmeasured"]
 
 
 def _is_link_firing(result: LinkResult) -> bool:
@@ -125,16 +128,3 @@ def _pods_by_node(history: History, until_s: float) -> dict[str, list[tuple[str,
     for name, (node, state) in pods.items():
         by_node.setdefault(node, []).append((name, state))
     return by_node
-
-
-def _key_figures(state: RunState, nodes: Sequence[NodeBox], active_links: set[int]) -> list[tuple[str, str, bool]]:
-    """Return the current key figures, each with its value, its meaning and whether it is out of its steady state."""
-    ready = sum(node.ready == "True" for node in nodes)
-    backlog = [value for (series, _), value in state.values.items() if series == "log_backlog_bytes"]
-    total = sum(filter(None, backlog)) if backlog and None not in backlog else None
-    return [
-        (number(total, "B"), "log backlog", 1 in active_links),
-        (f"{ready:,}{NBSP}of{NBSP}{len(nodes):,}" if nodes else "-", "app nodes Ready", ready < len(nodes)),
-        (number(state.values.get(("pods_running", "lab"))), "pods running", 4 in active_links),
-        (number(state.p99_ms, "answer ms"), "Consul read p99", 6 in active_links),
-    ]

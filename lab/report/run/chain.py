@@ -1,25 +1,26 @@
 """Lays out the causal timeline, the nodes' strips and the shaded periods, in percent of the time axis."""
 
+import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.actions import action_results
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links import metastable
-from lab.checkers.links.log_flood import broker_heal_events, flood_at_s
+from lab.checkers.links.log_flood import flood_at_s
 from lab.checkers.links.nodes_not_ready import ready_intervals
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.core.formatting import number, short_node
+from lab.core.formatting import number, offset, short_node
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded_chart_data, node_colour
 
-TIME_AXIS_LABEL = "seconds since steady state began"
 ROW_HEIGHT_PX = 38
 """A link's row is this many pixels high, enough for a line of text and a bar."""
-FOCUS_LEAD_S, FOCUS_TAIL_S = 20, 60
-"""The report opens this long before the first effect, to show the state before it, and ends this long after the last link changed."""
+STEADY_SHOWN_S = 30
+"""The report opens on the run from this long before the end of the steady phase. Earlier, the lab may still have been sizing the nodes."""
 NODE_STRIPS_MAX = 24
 """This many strips fit on a screen. A simulated cluster has thousands of nodes."""
 
@@ -50,12 +51,15 @@ class TimeAxis:
         """Return at most twelve round times with their labels."""
         step = next((step for step in (5, 10, 20, 30, 60, 120, 300, 600, 1800) if (self.end_s - self.begin_s) / step <= 12), 3600)
         first = int(-(-(self.begin_s - self.origin_s) // step) * step)
-        return [(self.percent_at(self.origin_s + at_s), f"{at_s} s") for at_s in range(first, int(self.end_s - self.origin_s) + 1, step)]
+        label = offset if self.begin_s < self.origin_s else "{} s".format
+        return [
+            (self.percent_at(self.origin_s + at_s), label(at_s)) for at_s in range(first, math.floor(self.end_s - self.origin_s) + 1, step)
+        ]
 
 
 @dataclass(frozen=True, slots=True)
 class LinkMark:
-    """A mark shows one link in the timeline, with its start, end, cause and label. `began_earlier` says that it starts before the axis."""
+    """A mark shows one link in the timeline, with its start, end, cause and label."""
 
     result: LinkResult
     text: str
@@ -63,28 +67,17 @@ class LinkMark:
     width: float = 0.0
     from_row: int | None = None
     from_x: float = 0.0
-    began_earlier: bool = False
 
 
 def run_time_axis(history: History, times: RunTimes | None) -> TimeAxis:
     """Return the axis from the start of the steady phase to the end of the run."""
-    return TimeAxis(history.origin_s, times.end_s if times else max(history.end_s, history.origin_s + 1), history.origin_s)
+    end_s = times.end_s if times else history.end_s
+    return TimeAxis(history.origin_s, max(end_s, history.origin_s + 1), IncidentClock.from_history(history).zero_s)
 
 
-def focus_axis(history: History, links: Sequence[LinkResult], whole: TimeAxis) -> TimeAxis:
-    """Return the part of the axis in which something happens, or the whole axis if no link fired.
-
-    While Kafka is away, only the backlog grows. So if links from 2 on fired, the part begins with them or with Kafka's return.
-    """
-    fired = [link for link in links if link.fired_at_s is not None]
-    effects = [link for link in fired if link.link >= 2]
-    onsets_s = [link.fired_at_s or 0.0 for link in effects or fired]
-    if not onsets_s:
-        return whole
-    returns_s = [event.at_s for event in broker_heal_events(history)]
-    last_s = max([*onsets_s, *(link.recovered_at_s or 0.0 for link in fired)])
-    begin_s, end_s = max(whole.begin_s, min([*onsets_s, *returns_s]) - FOCUS_LEAD_S), min(whole.end_s, last_s + FOCUS_TAIL_S)
-    return TimeAxis(begin_s, end_s, whole.origin_s)
+def incident_axis(whole: TimeAxis, times: RunTimes | None) -> TimeAxis:
+    """Return the axis from shortly before the first fault to the end of the run."""
+    return TimeAxis(max(whole.begin_s, times.steady_end_s - STEADY_SHOWN_S), whole.end_s, whole.origin_s) if times else whole
 
 
 def zoomed_ruler(focus: TimeAxis, whole: TimeAxis) -> dict[str, Any]:
@@ -105,12 +98,10 @@ def _link_mark(result: LinkResult, links: Sequence[LinkResult], time: TimeAxis, 
         texts = {"unknown": "not judged", "quiet": "did not fire"} if until_s is None else {}
         return LinkMark(result, "not measured" if result.status == "unmeasured" else texts.get(result.status, "has not fired"))
     width = time.width_percent(at_s, (until_s or time.end_s) if result.recovered_at_s is None else max(result.recovered_at_s, at_s))
-    text = f"{at_s - time.origin_s:.0f} s"
-    if at_s < time.begin_s:
-        return LinkMark(result, f"since {text}", 0.0, width, began_earlier=True)
+    text = offset(at_s - time.origin_s)
     if result.after is None or result.lag_s is None or result.link == metastable.LINK_NUMBER:
         return LinkMark(result, text, time.percent_at(at_s), width)
-    text += f", {result.lag_s:+.0f} s after {name_preceding_link(result, links)}"
+    text += f", {result.lag_s:.0f} s after {name_preceding_link(result, links)}"
     return LinkMark(
         result, text, time.percent_at(at_s), width, [link.link for link in links].index(result.after), time.percent_at(at_s - result.lag_s)
     )

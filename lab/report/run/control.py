@@ -12,7 +12,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError
 from lab.core.stored import subfolders_with_file
 from lab.history.history import HISTORY_FILE, History
-from lab.report.chain_figures import FIGURES, format_figure
+from lab.report.chain_figures import FIGURES, INCIDENT_FIGURES, INCIDENT_FIGURES_WITH_LATENCIES, format_figure
 from lab.report.folder import display_name, read_and_judge, read_header
 
 TIME_APART_S_MAX = 24 * 3600.0
@@ -32,7 +32,8 @@ class ControlRun:
 
     def comparison_rows(self, verdict: Verdict) -> list[tuple[str, str, str]]:
         """Return the headline figures of a run and of its control."""
-        pairs = [(figure, figure.of(verdict), figure.of(self.verdict)) for figure in FIGURES]
+        shown = [*INCIDENT_FIGURES_WITH_LATENCIES, *(figure for figure in FIGURES if figure not in INCIDENT_FIGURES)]
+        pairs = [(figure, figure.of(verdict), figure.of(self.verdict)) for figure in shown]
         figures = [
             (figure.title, format_figure(own, figure.unit), format_figure(other, figure.unit))
             for figure, own, other in pairs

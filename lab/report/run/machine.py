@@ -19,7 +19,7 @@ def describe_machine(history: History) -> list[str]:
             node.removeprefix("cascade-lab-")
         )
     share, sizing = check.get("system_cpu_share"), settings.get("sizing")
-    when = " in an earlier run" if check.get("share_from_earlier_run") else ""
+    when = " before this run" if check.get("share_from_earlier_run") else ""
     return [
         f"The machine has {host['cores']} cores, Linux {host['kernel']} and cgroup {host['cgroup']}.",
         *(f"The cap read back from {', '.join(nodes)} was {limits}." for limits, nodes in groups.items()),

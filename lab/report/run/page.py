@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
-from lab.checkers.claims import EVICTED_SHARE_MIN, GONE_MEMBERS_SHARE_MIN, LOST_NODES_MIN
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links import metastable
 from lab.checkers.neighbour import neighbour_history
 from lab.checkers.recovery import was_stopped_early
@@ -17,21 +17,23 @@ from lab.core import formatting
 from lab.history.history import Event, History
 from lab.report.events import describe_event
 from lab.report.fix_effect import FixEffect, cost_notes, cost_rows, describe_effect, growing_backlog_lines
-from lab.report.panels import Panel, build_panels, legend_rows
+from lab.report.panels import SUBJECTS, Panel, build_panels, legend_rows, split_off_zero_panels
 from lab.report.run import chain, clusters, kube_log, machine, shippers
 from lab.report.run import why as causes
-from lab.report.run.board import status_board_context
+from lab.report.run.board import link_rows, status_board_context
 from lab.report.run.control import ControlRun
 from lab.report.run.outcome import headline, plain_outcome
+from lab.report.run.overview import Overview
 from lab.report.run.pod_moves_figure import pod_moves_context
 from lab.report.run.response import buttons_context, recovery_context
 from lab.report.run.sentence import extra_sentences, is_simulated, summarize_run
-from lab.report.run.state import RunState, RunTracker
+from lab.report.run.state import RunState
+from lab.report.run.strips import vault_instance_strips
 from lab.report.template import render_template
 
 _FIELDS_NOT_IN_SETTINGS_TABLE = ("experiment", "fidelity", "cause")
-SHORT_KEY_FIGURE_LABELS = ("nodes NotReady", "of the pods evicted", "Consul read p99", "gossip churn")
-"""The large screen has these labels for the figures of `key_figure_tiles`."""
+LIVE_OVERVIEW_STEP_S = 60
+"""The overview of a run in progress grows in steps of this length, so that the time that is still to come takes little room."""
 
 
 def render_report(history: History, verdict: Verdict, control: ControlRun | None = None, fix: FixEffect | None = None) -> str:
@@ -43,34 +45,27 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
     times = RunTimes.from_history(history)
     time = chain.run_time_axis(history, times)
     neighbour = verdict.evidence.neighbour
-    charts, neighbour_charts = build_panels(history), _neighbour_panels(history) if neighbour else []
-    focus = chain.focus_axis(history, verdict.links, time)
-    timeline = _timeline_context(history, verdict.links, time) | {
-        "marks": chain.link_marks(verdict.links, focus),
-        "focus_ruler": chain.zoomed_ruler(focus, time),
-        "focus": None if focus == time else time.period_geometry(focus.begin_s, focus.end_s),
-    }
+    clock, focus = IncidentClock.from_history(history), chain.incident_axis(time, times)
+    charts, zero_sentences = split_off_zero_panels(build_panels(history), time.begin_s, time.end_s)
+    neighbour_charts = _neighbour_panels(history) if neighbour else []
+    timeline = _timeline_context(history, verdict.links, clock, time, focus)
     log = kube_log.event_rows(history, time)
-    sentence, key_figures = summarize_run(history, verdict), key_figure_tiles(verdict)
     return render_template(
         "page.html.j2",
-        chain.chart_data(time, chain.TIME_AXIS_LABEL, timeline["shades"], [*charts, *neighbour_charts]),
+        chain.chart_data(time, clock.axis_label, timeline["shades"], [*charts, *neighbour_charts]),
         live=None,
         run=history.header,
         experiment=history.header["experiment"],
         verdict=verdict,
         headline=headline(verdict),
         outcome=plain_outcome(verdict),
-        sentence=sentence,
+        sentence=summarize_run(history, verdict),
         stayed_down=verdict.metastable.verdict and verdict.metastable.recovered_at_s is None and not was_stopped_early(history),
         also=extra_sentences(verdict),
-        tiles=key_figures,
-        board=status_board_context(history, _final_state(history, time.end_s), verdict.links),
-        result={
-            "verdict": verdict,
-            "sentence": sentence,
-            "figures": list(zip((tile[0] for tile in key_figures), SHORT_KEY_FIGURE_LABELS, strict=False)),
-        },
+        overview=Overview(history, verdict.links, verdict.requests, clock, focus, time.end_s),
+        clock=clock,
+        stopped_early=was_stopped_early(history),
+        link_list=link_rows(verdict.links, clock),
         shippers=shippers.shipper_rows(verdict.shippers, time),
         deployment_notes=shippers.deployment_notes(history),
         clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
@@ -83,6 +78,8 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         log_total=len(log),
         event_marks=kube_log.event_marks_by_node(log, time),
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
+        subjects=SUBJECTS,
+        zero_sentences=zero_sentences,
         neighbour=neighbour,
         neighbour_charts=[(panel, legend_rows(panel, times)) for panel in neighbour_charts],
         neighbour_links=[_link_table_row(result, neighbour.links, (), time) for result in neighbour.links] if neighbour else [],
@@ -112,20 +109,35 @@ class PartialRun:
     def axis(self) -> chain.TimeAxis | None:
         """Return the axis up to the planned end, so that the charts fill from left to right. There is none before the steady phase."""
         phases, end_s = self.state.phase_schedule()
-        origin_s = self.state.origin_s
-        return chain.TimeAxis(origin_s, origin_s + max(round(end_s - origin_s), 1), origin_s) if phases else None
+        begin_s = self.state.origin_s
+        return chain.TimeAxis(begin_s, begin_s + max(round(end_s - begin_s), 1), self.state.clock.zero_s) if phases else None
+
+    @cached_property
+    def overview(self) -> Overview | None:
+        """Return the overview up to the present time. There is none before the steady phase."""
+        if self.axis is None:
+            return None
+        return Overview(self.history, self.links, None, self.state.clock, self._focus(self.axis), self.state.at_s)
+
+    def _focus(self, whole: chain.TimeAxis) -> chain.TimeAxis:
+        now_s = self.state.at_s
+        steady_end_s = next((begin_s for phase, begin_s in self.state.phase_schedule()[0] if phase != "steady"), now_s)
+        begin_s = max(whole.begin_s, min(steady_end_s, now_s) - chain.STEADY_SHOWN_S)
+        steps = 1 + max(now_s - whole.origin_s + LIVE_OVERVIEW_STEP_S / 4, 0) // LIVE_OVERVIEW_STEP_S
+        return chain.TimeAxis(begin_s, max(min(whole.end_s, whole.origin_s + steps * LIVE_OVERVIEW_STEP_S), begin_s + 1), whole.origin_s)
 
     @cached_property
     def template_variables(self) -> dict[str, Any]:
         """Return the template variables of the parts that change every second."""
-        timeline = _timeline_context(self.history, self.links, self.axis, self.state.at_s) if self.axis else None
+        clock, axis = self.state.clock, self.axis
+        timeline = _timeline_context(self.history, self.links, clock, axis, self._focus(axis), self.state.at_s) if axis else None
         if timeline and self.axis:
             phases, end_s = self.state.phase_schedule()
             ends = [*(begin_s for _, begin_s in phases[1:]), end_s]
             timeline["phases"] = [
                 {"name": name, **self.axis.period_geometry(at_s, to_s)} for (name, at_s), to_s in zip(phases, ends, strict=True)
             ]
-        buttons = buttons_context(self.history) if self.label == "live" else None
+        buttons = buttons_context(self.history, clock.zero_s) if self.label == "live" else None
         experiment = {"name": "", "title": "Waiting for the run", **self.state.experiment}
         board = status_board_context(self.history, self.state, self.links)
         return {
@@ -151,11 +163,14 @@ def render_live_report(run: PartialRun, version: str) -> str:
     layout = repr((header.get("started_utc"), run.axis, [(panel.id, [line.label for line in panel.lines]) for panel in charts]))
     return render_template(
         "page.html.j2",
-        chain.chart_data(run.axis or chain.TimeAxis(0.0, 1.0), chain.TIME_AXIS_LABEL, run.shades, charts),
+        chain.chart_data(run.axis or chain.TimeAxis(0.0, 1.0), run.state.clock.axis_label, run.shades, charts),
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
-        **dict.fromkeys(("result", "tiles", "shippers", "clusters", "control", "moves", "log", "event_marks")),
+        overview=run.overview,
+        subjects=SUBJECTS,
+        zero_sentences={},
+        **dict.fromkeys(("fix", "recovery", "shippers", "clusters", "control", "moves", "log", "event_marks")),
         **run.template_variables,
     )
 
@@ -163,6 +178,11 @@ def render_live_report(run: PartialRun, version: str) -> str:
 def render_live_parts(run: PartialRun) -> str:
     """Render only the parts of the live page that change every second."""
     return render_template("live_parts.html.j2", None, **run.template_variables)
+
+
+def render_live_overview(run: PartialRun) -> str:
+    """Render the overview of the live page, which costs more than the other parts."""
+    return render_template("live_overview.html.j2", None, overview=run.overview)
 
 
 def _fix_context(fix: FixEffect, verdict: Verdict, *, simulated: bool) -> dict[str, Any]:
@@ -174,58 +194,32 @@ def _fix_context(fix: FixEffect, verdict: Verdict, *, simulated: bool) -> dict[s
     }
 
 
-def _timeline_context(history: History, links: Sequence[LinkResult], time: chain.TimeAxis, until_s: float | None = None) -> dict[str, Any]:
-    """Return the graphics that are drawn without a script. `until_s` is the present time of a run in progress."""
+def _timeline_context(
+    history: History,
+    links: Sequence[LinkResult],
+    clock: IncidentClock,
+    time: chain.TimeAxis,
+    focus: chain.TimeAxis,
+    until_s: float | None = None,
+) -> dict[str, Any]:
+    """Return the graphics that are drawn without a script. `focus` is the overview's axis, and `until_s` the time of a run in progress."""
     return {
-        "clock": chain.TIME_AXIS_LABEL,
+        "clock": clock.axis_label,
         "ticks": time.ticks(),
         "phases": chain.phase_spans(history, time),
         "shades": chain.shaded_periods(history, RunTimes.from_history(history), time),
-        "marks": chain.link_marks(links, time, until_s),
-        "focus_ruler": chain.zoomed_ruler(time, time),
-        "focus": None,
+        "marks": chain.link_marks(links, focus, until_s),
+        "focus_ruler": chain.zoomed_ruler(focus, time),
+        "focus": None if focus == time or until_s is not None else time.period_geometry(focus.begin_s, focus.end_s),
         "row_px": chain.ROW_HEIGHT_PX,
         "strips": chain.node_strips(history, time, until_s),
+        "vault_strips": vault_instance_strips(history, time, until_s or time.end_s),
     }
-
-
-def _final_state(history: History, end_s: float) -> RunState:
-    """Return the state at the end of the judged time, before the lab healed and cleaned up."""
-    tracker = RunTracker()
-    for event in (history.header, *history.events_of("phase"), *history.events_of("node")):
-        if event.at_s <= end_s:
-            tracker.observe(event)
-    return tracker.snapshot(end_s)
 
 
 def _neighbour_panels(history: History) -> list[Panel]:
     """Return the charts of the second cluster."""
     return [replace(panel, id=f"neighbour-{panel.id}") for panel in build_panels(neighbour_history(history))]
-
-
-def key_figure_tiles(verdict: Verdict) -> list[tuple[str, str, str]]:
-    """Return the key figures, each with its value, its meaning and its threshold. Consul's figure is the one that link 6 is judged by."""
-    claims, consul = verdict.evidence.claims, verdict.link(6)
-    if claims is None:
-        return []
-    steady_ms, threshold_ms = consul.steady.high if consul.steady else None, consul.evidence.get("threshold_ms")
-    peak, before, threshold = (formatting.number(p99, "answer ms") for p99 in (consul.peak, steady_ms, threshold_ms))
-    since = " after Kafka's return" if verdict.link(0).status == "fired" else ""
-    least = "to match the incident: at least"
-    return [
-        (str(claims.nodes_not_ready_after_release), f"nodes NotReady{since}", f"{least} {LOST_NODES_MIN}"),
-        (_share(claims.pods_evicted_share), "of the pods evicted", f"{least} {_share(EVICTED_SHARE_MIN)}"),
-        (peak, f"highest p99 of Consul's reads within 20 s ({before} in the steady state)", f"Consul counts as slow from {threshold}"),
-        (
-            _share(claims.members_gone_share),
-            "of the gossip pool's size failed or left, replacements included",
-            f"{least} {_share(GONE_MEMBERS_SHARE_MIN)}",
-        ),
-    ]
-
-
-def _share(value: float | None) -> str:
-    return formatting.number(value, "share")
 
 
 def log_accounting_shares(verdict: Verdict) -> list[dict[str, Any]]:
@@ -272,14 +266,19 @@ def _flatten_settings(value: Mapping[str, Any], prefix: str = "") -> list[tuple[
     return rows
 
 
+def format_peak(result: LinkResult) -> str:
+    """Format the peak of a link. A latency at the time-out stands for no answer."""
+    return formatting.number(result.peak, "answer ms" if result.unit == "ms" else result.unit)
+
+
 def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Sequence[Event], time: chain.TimeAxis) -> dict[str, Any]:
     def when(at_s: float | None) -> str:
-        return formatting.seconds(None if at_s is None else at_s - time.origin_s)
+        return formatting.offset(None if at_s is None else at_s - time.origin_s, 1)
 
     unit = result.unit
     steady = result.steady
     lag = (
-        f"{result.lag_s:+.1f} s after {chain.name_preceding_link(result, links)}"
+        f"{result.lag_s:.1f} s after {chain.name_preceding_link(result, links)}"
         if result.lag_s is not None and result.link != metastable.LINK_NUMBER
         else "-"
     )
@@ -292,7 +291,7 @@ def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Seque
         "lag": lag,
         "steady": formatting.format_range(steady.low, steady.high, unit) if steady else "-",
         "n": f"n {steady.n}" if steady else "",
-        "peak": formatting.number(result.peak, unit),
+        "peak": format_peak(result),
         "back": back,
         "reason": result.reason.replace("cascade-lab-", ""),
         "path": [(event.seq, when(event.at_s), describe_event(event)) for event in path],

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from lab.checkers.links.nodes_not_ready import injected_nodes
 from lab.checkers.links.pods_evicted import eviction_times_s
 from lab.checkers.run_times import RunTimes
-from lab.core.formatting import NBSP, join_with_and, pluralize, short_node
+from lab.core.formatting import NBSP, join_with_and, offset, pluralize, short_node
 from lab.history.history import Event, History
 
 LOSSES_DESCRIBED_MAX = 8
@@ -26,6 +26,7 @@ class Replacement:
     node: str = ""
     scheduled_at_s: float = 0.0
     was_unschedulable: bool = False
+    went_to_lost_node: bool = False
 
 
 @dataclass(slots=True)
@@ -90,7 +91,12 @@ class _MoveTracker:
         """Record a replacement's node. Histories without `scheduled` events name it late, so there the pod's creation gives the time."""
         replacement.node, replacement.scheduled_at_s = node, event.at_s if event["change"] == "scheduled" else replacement.created_at_s
         loss = self._latest_loss.get(node)
-        (loss.received if loss and replacement.scheduled_at_s < loss.at_s else self._received[node]).append(replacement)
+        if loss and replacement.scheduled_at_s < loss.at_s:
+            loss.received.append(replacement)
+        elif node in self._not_ready:  # The scheduler only avoids a lost node once it has its taint.
+            replacement.went_to_lost_node = True
+        else:
+            self._received[node].append(replacement)
 
 
 def find_node_losses(history: History) -> list[NodeLoss]:
@@ -113,7 +119,7 @@ def describe_losses(losses: Sequence[NodeLoss], origin_s: float) -> list[str]:
         for loss in losses[:LOSSES_DESCRIBED_MAX]
     ]
     if later := losses[LOSSES_DESCRIBED_MAX:]:
-        lines.append(f"From {_format_time(later[0].at_s - origin_s)} on, a node was lost {pluralize(len(later), 'more time')}.")
+        lines.append(f"From {offset(later[0].at_s - origin_s)} on, a node was lost {pluralize(len(later), 'more time')}.")
     return lines
 
 
@@ -140,7 +146,7 @@ def summarize_injected_loss(losses: Sequence[NodeLoss]) -> str:
 
 def _describe_loss(loss: NodeLoss, origin_s: float, complete_until_s: float) -> str:
     """Say when a node was lost and what it had been given. After `complete_until_s`, the history may lack some of its pods."""
-    opening = f"At {_format_time(loss.at_s - origin_s)}, {short_node(loss.node)} was lost{' again' if loss.is_repeat else ''}"
+    opening = f"At {offset(loss.at_s - origin_s)}, {short_node(loss.node)} was lost{' again' if loss.is_repeat else ''}"
     if loss.is_injected:
         return f"{opening}; that was the fault."
     if not loss.received and loss.at_s > complete_until_s:
@@ -155,8 +161,8 @@ def _describe_loss(loss: NodeLoss, origin_s: float, complete_until_s: float) -> 
 def _describe_evictions(loss: NodeLoss, origin_s: float) -> str:
     if not (count := len(loss.evicted_at_s)):
         return "None of its pods was evicted."
-    evicted = f"At {_format_time(loss.evicted_at_s[0] - origin_s)}, {count:,} of its pods {'was' if count == 1 else 'were'} evicted"
-    by_node = Counter(short_node(replacement.node) for replacement in loss.replacements if replacement.node)
+    evicted = f"At {offset(loss.evicted_at_s[0] - origin_s)}, {count:,} of its pods {'was' if count == 1 else 'were'} evicted"
+    by_node = Counter(short_node(pod.node) + (" (already lost)" if pod.went_to_lost_node else "") for pod in loss.replacements if pod.node)
     places = [f"{pods:,} to {node}" for node, pods in sorted(by_node.items())]
     pending = sum(replacement.was_unschedulable and not replacement.node for replacement in loss.replacements)
     unseen = len(loss.replacements) - by_node.total() - pending

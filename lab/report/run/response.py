@@ -7,7 +7,7 @@ from typing import Any
 from lab.checkers.actions import ActionResult, action_results
 from lab.checkers.recovery import Recovery
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import pluralize
+from lab.core.formatting import offset, pluralize
 from lab.faults.operator_action import TIMING_FIELDS
 from lab.faults.table import OPERATOR_ACTIONS
 from lab.history.history import History
@@ -58,14 +58,14 @@ def recovery_context(history: History, verdict: Verdict) -> dict[str, Any] | Non
     return {"result": recovery, "actions": _action_rows(recovery), "runbook": runbook_yaml(history, verdict), "file": RUNBOOK_FILE}
 
 
-def buttons_context(history: History) -> dict[str, Any] | None:
-    """Return the template variables of the live page's buttons, or None if the run is not held."""
+def buttons_context(history: History, origin_s: float) -> dict[str, Any] | None:
+    """Return the template variables of the live page's buttons, or None if the run is not held. Times count from `origin_s`."""
     header = history.first_event("run")
     if header is None or not header["experiment"].get("hold"):
         return None
     newest = {result.action: result for result in action_results(history, {}) if result.started_at_s is not None}
     rows = [
-        {"action": name, "title": kind.title, "help": kind.__doc__, "state": describe_state(newest.get(name), history.origin_s)}
+        {"action": name, "title": kind.title, "help": kind.__doc__, "state": describe_state(newest.get(name), origin_s)}
         for name, kind in OPERATOR_ACTIONS.items()
         if not kind.needs or _setting(header["experiment"], kind.needs)
     ]
@@ -78,11 +78,11 @@ def describe_state(result: ActionResult | None, origin_s: float) -> str:
     if result is None or result.started_at_s is None:
         return "not started"
     if result.ended_at_s is not None:
-        return f"ended at {result.ended_at_s - origin_s:.0f} s"
+        return f"ended at {offset(result.ended_at_s - origin_s)}"
     if result.released_at_s is not None:
-        return f"being released since {result.released_at_s - origin_s:.0f} s"
+        return f"being released since {offset(result.released_at_s - origin_s)}"
     effect = result.reason if result.status == "effective" else "no effect is visible yet"
-    return f"in place since {result.started_at_s - origin_s:.0f} s; {effect}"
+    return f"in place since {offset(result.started_at_s - origin_s)}; {effect}"
 
 
 def runbook_yaml(history: History, verdict: Verdict) -> str:

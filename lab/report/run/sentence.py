@@ -1,9 +1,10 @@
-"""Summarizes a run in one sentence, after one on the pods that were replaced, if any were."""
+"""Summarizes a run: one sentence on the cluster, and one on Consul and the services that depend on it."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from lab.checkers import lost_port, time_lapse
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.metastable import LINK_NUMBER, first_failure_s, had_fault
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
@@ -13,22 +14,27 @@ from lab.checkers.recovery import measure_recovery, was_stopped_early
 from lab.checkers.run_times import RunTimes
 from lab.checkers.trust import SATURATED_REASON
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import join_with_and, number, pluralize
+from lab.core.formatting import NBSP, join_with_and, number, pluralize
 from lab.history.history import History
+from lab.report.key_figures import KeyFigures
 from lab.report.run.clusters import describe_blast_radius
 from lab.report.run.opening import describe_trigger, first_trigger_s
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
+from lab.report.run.quota import describe_quota
 from lab.report.run.response import describe_outcome, describe_recovery
 from lab.report.run.shippers import describe_missing_lines, missing_line_hints
 
-SUMMARY_WORDS_MAX = 30
+SUMMARY_WORDS_MAX = 32
+"""The sentence on the cluster has at most this many words, without its outcome."""
 REASON_WORDS_MAX = 23
-LINK_PRIORITY = (3, 4, 9, 7, 6, 8, 5, 2)
-"""The summary names as many links as fit, in this order of importance to operators. Links that a user has added come first."""
+LINK_PRIORITY = (3, 4, 5, 2)
+"""The sentence on the cluster names as many links as fit, in this order of importance. Links that a user has added come first."""
+SERVICE_LINKS = (6, 7, 8, 9)
+"""These links have a sentence of their own, so that their figures are never left out."""
 
 
 def summarize_run(history: History, verdict: Verdict) -> str:
-    """Return one sentence from cause to outcome, and one on the shippers if they were measured. A simulated run is labelled.
+    """Return the summary from cause to outcome, and a sentence on the shippers if they were measured. A simulated run is labelled.
 
     The shippers come first, unless nodes were lost or pods evicted.
     """
@@ -56,11 +62,12 @@ def _describe_events(history: History, verdict: Verdict) -> str:
         change for change in find_pod_changes(history) if change.cause in ("update", "outside") and times.is_judged(change.event.at_s)
     ]
     if losses and any(loss.is_injected for loss in losses):
-        effects = f"{summarize_injected_loss(losses)}{_describe_recovery(history, verdict, losses[0].at_s)}."
+        effects = f"{summarize_injected_loss(losses)}{_describe_recovery(history, verdict)}."
+        effects += _as_sentence(_describe_services(verdict, times))
     elif _any_link_fired(verdict):
         effects = _describe_effects(history, times, verdict, changes)
     else:
-        effects = _describe_no_effect(history, times, verdict)
+        effects = _describe_no_effect(history, times, verdict) + _as_sentence(_describe_services(verdict, times))
     return f"{_describe_pod_changes(history, changes)}{effects}"
 
 
@@ -84,13 +91,40 @@ def _describe_effects(history: History, times: RunTimes, verdict: Verdict, chang
         del happened[2]  # The nodes starved before the trigger that the sentence names.
     opening = describe_trigger(history, verdict, times, first_s, [change.event.at_s for change in changes])
     if failed_s is not None:
-        outcome = _describe_recovery(history, verdict, failed_s)
+        outcome = _describe_recovery(history, verdict)
     elif verdict.recovery is not None and verdict.recovery.has_acted:
         outcome = f"; the system {describe_outcome(verdict.recovery)}"
     else:
         outcome = f"; {_describe_other_links(verdict)}" if happened else ""
-    room = SUMMARY_WORDS_MAX - len(f"{opening.rpartition('. ')[2]} and{outcome}".split())
-    return f"{opening} {join_with_and(_descriptions_that_fit(happened, room)) or _describe_other_links(verdict)}{outcome}."
+    room = SUMMARY_WORDS_MAX - len(opening.rpartition(". ")[2].split())
+    cluster = _descriptions_that_fit({link: text for link, text in happened.items() if link not in SERVICE_LINKS}, room)
+    services = _describe_services(verdict, times)
+    if happened.keys().isdisjoint(SERVICE_LINKS):
+        return f"{opening} {join_with_and(cluster) or _describe_other_links(verdict)}{outcome}.{_as_sentence(services)}"
+    if not cluster:
+        return f"{opening} {join_with_and(services)}{outcome}."
+    return f"{opening} {join_with_and(cluster)}.{_as_sentence(services, outcome)}"
+
+
+def _describe_services(verdict: Verdict, times: RunTimes) -> list[str]:
+    """Return the clauses on Consul's latency, and on what failed. The balancer is only named if Vault and the deploys are not."""
+    figures = KeyFigures.from_verdict(verdict)
+    fired = {
+        link: describe(result, times)
+        for link in SERVICE_LINKS
+        if (result := verdict.link(link)).status == "fired" and (describe := LINKS[link].describe)
+    }
+    if 6 not in fired and figures.consul_ms_p99_peak is not None:
+        steady, peak = (number(p99, "answer ms") for p99 in (figures.consul_ms_p99_steady, figures.consul_ms_p99_peak))
+        fired[6] = f"Consul's p99 stayed below its threshold ({steady} before, at most {peak} after)"
+    clauses = [text for link, text in sorted(fired.items()) if link != 8 or not {7, 9} & fired.keys()]
+    return clauses + ([f"{figures.requests_failed:,} of {figures.requests:,} user requests failed"] if figures.requests_failed else [])
+
+
+def _as_sentence(clauses: Sequence[str], ending: str = "") -> str:
+    """Return a space and a sentence, or nothing if there are no clauses."""
+    text = join_with_and(clauses)
+    return f" {text[:1].upper()}{text[1:]}{ending}." if text else ""
 
 
 def _describe_other_links(verdict: Verdict) -> str:
@@ -139,12 +173,13 @@ def describe_neighbour(neighbour: NeighbourVerdict) -> str:
 
 
 def extra_sentences(verdict: Verdict) -> list[str]:
-    """Return sentences on the recovery, missing lines, an existing cluster's CPU margin, the pool after kills and a second cluster."""
+    """Return sentences on a quota, the recovery, missing lines, an existing cluster's CPU margin, the pool and a second cluster."""
     evidence = verdict.evidence
     pool = [] if evidence.pool is None else [describe_pool(evidence.pool)]
     neighbour = [] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)]
     recovery = [] if verdict.recovery is None else [describe_recovery(verdict.recovery)]
-    return [*recovery, *missing_line_hints(verdict.shippers), *_cpu_margin_sentences(verdict), *pool, *neighbour]
+    quota = [] if verdict.quota is None else [describe_quota(verdict.quota, verdict.logs)]
+    return [*quota, *recovery, *missing_line_hints(verdict.shippers), *_cpu_margin_sentences(verdict), *pool, *neighbour]
 
 
 def _cpu_margin_sentences(verdict: Verdict) -> list[str]:
@@ -174,23 +209,24 @@ def _describe_no_effect(history: History, times: RunTimes, verdict: Verdict) -> 
     steady = [
         *([f"{pluralize(nodes, 'node')} stayed Ready"] if 3 in quiet else []),
         *(["no pod was evicted"] if 4 in quiet else []),
-        *(["Consul answered as fast as before"] if 6 in quiet else []),
-        *([f"and {deploys.evidence['deploys']} deploys succeeded"] if 9 in quiet and not deploys.peak else []),
+        *([f"{deploys.evidence['deploys']} deploys succeeded"] if 9 in quiet and not deploys.peak else []),
     ]
     is_certain = all(result.status != "unknown" or result.link == LINK_NUMBER for result in verdict.links)
     opening = f"Nothing {'' if is_certain else 'that could be judged '}left its steady state in {times.end_s - times.steady_end_s:.0f} s"
-    return f"{opening}: {', '.join(steady)}." if steady else f"{opening}."
+    return f"{opening}: {join_with_and(steady)}." if steady else f"{opening}."
 
 
-def _describe_recovery(history: History, verdict: Verdict, first_s: float) -> str:
-    """Say whether the system recovered, and how long after the first effect. Say nothing if the run gave it no chance to."""
+def _describe_recovery(history: History, verdict: Verdict) -> str:
+    """Say whether the system recovered, and when on the report's clock. Say nothing if the run gave it no chance to."""
     recovery = verdict.recovery or measure_recovery(history, verdict.links)
     if recovery is not None and recovery.has_acted:
         return f"; the system {describe_outcome(recovery)}"
     if recovery is None or first_failure_s(verdict.links) is None or not _had_time_to_recover(history):
         return ""
     if recovery.after_s is not None:
-        return f"; the system recovered after {recovery.counted_from_s + recovery.after_s - first_s:.0f} s"
+        clock = IncidentClock.from_history(history)
+        at_s = recovery.counted_from_s + recovery.after_s - clock.zero_s
+        return f"; the system recovered {abs(at_s):.0f}{NBSP}s {'before' if at_s < 0 else 'after'} {clock.event}"
     if was_stopped_early(history):
         return ""
     if recovery.status == "unknown":

@@ -6,20 +6,24 @@ Pass each event to `RunTracker.observe`; `RunTracker.snapshot` returns the state
 import math
 import threading
 from collections import Counter, deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.checkers.consul_reads import found_no_agent
+from lab.checkers.incident_clock import FIRST_FAULT, FLOOD_START, KAFKA_RETURN, LAST_KAFKA_RETURN, STEADY_END, STEADY_START, IncidentClock
+from lab.checkers.links.consul_slow import READ_WINDOW_S, WINDOW_READS_MIN, capped_p99
+from lab.checkers.links.log_flood import is_broker_fault
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import settled_at_s
-from lab.checkers.series import samples_between, series_percentile
+from lab.checkers.series import Series, peak_value, present_values, samples_between
+from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, Sample
 from lab.report.events import describe_event
 
-P99_WINDOW_S = 60.0
-"""A minute has 120 reads, which is enough for a p99."""
+PLAN_TOLERANCE_S = 0.5
+"""The clock keeps its planned zero if Kafka returns this close to it, because a new zero makes every browser rebuild its page."""
 CONSUL_READS_KEPT_MAX = 4000
 """This many reads cover a steady phase of half an hour."""
 STEADY_STEP_S, STEADY_GRACE_S = 60.0, 2.0
@@ -82,7 +86,8 @@ class RunState:
         nodes: for each node, the times and values of its Ready condition.
         rows: for each sparkline, one value per second; seconds without a sample are missing.
         values: newest value of each `(series, target)`.
-        p99_ms, p99_steady_ms: of the reads through agents, in the last minute and in the steady phase.
+        p99_ms, p99_steady_ms: of the reads through agents as link 6 computes it, in its last window and in the steady phase.
+        kafka_returns_s: when the faults of the broker were healed.
         faults: those that are not closed, by name and target.
         links: the links as judged so far; None before the first judgement.
     """
@@ -98,13 +103,32 @@ class RunState:
     values: dict[tuple[str, str], float | None] = field(default_factory=dict)
     p99_ms: float | None = None
     p99_steady_ms: float | None = None
+    kafka_returns_s: tuple[float, ...] = ()
     faults: dict[tuple[str, str], OpenFault] = field(default_factory=dict)
     links: Sequence[LinkStatus] | None = None
 
     @property
     def origin_s(self) -> float:
-        """Return the start of the steady phase, or 0 before it. The views count their seconds from here."""
+        """Return the start of the steady phase, or 0 before it. The elapsed time counts from here."""
         return self.begun.get("steady", 0.0)
+
+    @property
+    def clock(self) -> IncidentClock:
+        """Return the clock of the report. Its zero may still lie ahead, so it is taken from the plan."""
+        phases, end_s = self.phase_schedule()
+        if not phases:
+            return IncidentClock(self.origin_s, STEADY_START)
+        steady_end_s, faults = phases[1][1] if len(phases) > 1 else end_s, self.experiment.get("faults", ())
+        if heals_s := _numbers(fault.get("heal_at_s") for fault in faults if is_broker_fault(fault.get("fault"))):
+            zero_s = steady_end_s + max(heals_s)
+            if len(self.kafka_returns_s) >= len(heals_s) and abs(self.kafka_returns_s[-1] - zero_s) > PLAN_TOLERANCE_S:
+                zero_s = self.kafka_returns_s[-1]
+            return IncidentClock(zero_s, KAFKA_RETURN if len(heals_s) == 1 else LAST_KAFKA_RETURN)
+        if injections_s := _numbers(fault.get("inject_at_s") for fault in faults):
+            return IncidentClock(steady_end_s + min(injections_s), FIRST_FAULT)
+        if self.planned_s("flood"):
+            return IncidentClock(steady_end_s + (self.planned_s("outage") or 0.0), FLOOD_START)
+        return IncidentClock(steady_end_s, STEADY_END)
 
     @property
     def phase_elapsed_s(self) -> float:
@@ -139,6 +163,15 @@ class RunState:
         return None if self.ended or not phases else max(0.0, end_s - self.at_s)
 
 
+def _numbers(values: Iterable[object]) -> list[float]:
+    return [value for value in values if isinstance(value, int | float)]
+
+
+def _p99(reads: Series) -> float | None:
+    """Return the p99 as link 6 computes it. If there are too few reads for that, return the slowest."""
+    return capped_p99(present_values(reads)) if len(reads) >= WINDOW_READS_MIN else peak_value(reads)
+
+
 class RunTracker:
     """Collects the events of a run, and is thread-safe. Each event changes `state`, so drawing must use `snapshot`."""
 
@@ -170,7 +203,7 @@ class RunTracker:
                 case "phase" if event["phase"] == "steady":
                     sized_s = min(self._sized_at_s, event.at_s - state.experiment.get("steady_s", 0.0))
                     settled_s = max(settled_at_s(state.begun.get("steady", 0.0), event.at_s), sized_s)
-                    state.p99_steady_ms = series_percentile(samples_between(self._reads, settled_s, event.at_s), 0.99)
+                    state.p99_steady_ms = _p99(samples_between(self._reads, settled_s, event.at_s))
                 case "sizing":
                     self._sized_at_s = event.at_s
                 case "fault":
@@ -189,7 +222,7 @@ class RunTracker:
             before = {link_status.link for link_status in self.state.links or () if link_status.fired_at_s is not None}
             self.state.links = links
         fired = sorted((status.fired_at_s, status.link, status.title) for status in links if status.fired_at_s is not None)
-        return [f"link {link} ({title}) fired at {at_s - self.state.origin_s:.0f} s" for at_s, link, title in fired if link not in before]
+        return [f"link {link} ({title}) fired at {self.state.clock.describe(at_s)}" for at_s, link, title in fired if link not in before]
 
     def snapshot(self, now_s: float) -> RunState:
         """Return a copy of the state at `now_s` on the run clock, or at the newest event, if that is later."""
@@ -197,14 +230,13 @@ class RunTracker:
             state = self.state
             at_s = state.at_s if state.ended else max(state.at_s, now_s)
             copies = {name: getattr(state, name).copy() for name in ("begun", "nodes", "values", "faults")}
-            p99_ms = series_percentile(samples_between(self._reads, at_s - P99_WINDOW_S, math.inf), 0.99)
+            p99_ms = _p99(samples_between(self._reads, at_s - READ_WINDOW_S, math.inf))
             return replace(state, at_s=at_s, p99_ms=p99_ms, rows={name: dict(row) for name, row in state.rows.items()}, **copies)
 
     def _observe_sample(self, event: Event) -> None:
         series, value = event["series"], event["value"]
         self.state.values[series, event["target"]] = value
-        reason = event.get("reason") or ""
-        if value is None and not reason.startswith("not asked") and not (series == "agent_read_ms" and found_no_agent(reason)):
+        if value is None and event.reason_code != ReasonCode.NOT_ASKED and not (series == "agent_read_ms" and found_no_agent(event)):
             value = TIMED_OUT_MS.get(series)  # No answer counts as the slowest answer.
         if value is None or series not in SPARKLINE_ROW_BY_SERIES:
             return
@@ -216,6 +248,8 @@ class RunTracker:
 
     def _observe_fault(self, name: str, target: str, change: str) -> str:
         faults = self.state.faults
+        if change == "healed" and is_broker_fault(name):
+            self.state.kafka_returns_s += (self.state.at_s,)
         if change == "open":
             faults[name, target] = OpenFault(name, change, self._heal_at_s(name))
             self._opened[name] += 1

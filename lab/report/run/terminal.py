@@ -3,10 +3,11 @@
 import re
 from collections.abc import Iterator
 
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.recovery import Recovery
 from lab.checkers.verdict import Verdict
 from lab.core import screen
-from lab.core.formatting import join_with_and
+from lab.core.formatting import join_with_and, offset
 from lab.history.history import History
 from lab.report.run.response import action_lines, recovery_lines
 from lab.report.run.sentence import extra_sentences, summarize_run
@@ -23,7 +24,7 @@ def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
     yield summarize_run(history, verdict)
     yield from extra_sentences(verdict)
     yield from shipper_text_table(verdict.shippers)
-    yield from link_lines(verdict, history.origin_s)
+    yield from link_lines(verdict, IncidentClock.from_history(history))
     yield from recovery_lines(verdict.recovery)
     yield from _limit_lines(verdict)
     yield verdict_line(verdict)
@@ -39,21 +40,24 @@ def screen_lines(history: History, verdict: Verdict, room: int, columns: int = s
     summary = wrapped(summarize_run(history, verdict), hang=0)
     ending = ["", verdict_line(verdict), *screen.first_lines(wrapped(*_reason_lines(verdict)), REASON_LINES_MAX)]
     shippers = screen.table([re.split(r" {2,}", line.strip()) for line in shipper_text_table(verdict.shippers)], "  ", columns)
+    has_fired = any(link.fired_at_s is not None for link in verdict.links)
     evidence = [
         *wrapped(*extra_sentences(verdict), hang=0),
-        "",
+        *([""] if shippers or not has_fired else []),
         *([*shippers, ""] if shippers else []),
-        *_short_link_lines(verdict, history.origin_s, columns),
+        *_short_link_lines(verdict, IncidentClock.from_history(history), columns),
         *(screen.shorten(line, columns) for line in action_lines(verdict.recovery)),
         *wrapped(*_recovered_links_lines(verdict.recovery), *_limit_lines(verdict)),
     ]
     return [*summary, *screen.first_lines(evidence, room - len(summary) - len(ending)), *ending]
 
 
-def link_lines(verdict: Verdict, origin_s: float) -> Iterator[str]:
-    """Yield one line for each link. Times count from `origin_s` on the run clock."""
+def link_lines(verdict: Verdict, clock: IncidentClock) -> Iterator[str]:
+    """Yield one line for each link."""
+    if any(link.fired_at_s is not None for link in verdict.links):
+        yield f"  {clock.note}"
     for link in verdict.links:
-        when = f"fired at {link.fired_at_s - origin_s:.0f} s: {link.reason}" if link.fired_at_s is not None else link.status
+        when = f"fired at {offset(link.fired_at_s - clock.zero_s)}: {link.reason}" if link.fired_at_s is not None else link.status
         yield f"  link {link.link:<3}{link.title:<34}{when}"
 
 
@@ -64,10 +68,12 @@ def verdict_line(verdict: Verdict) -> str:
     return f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {outcome}{missing}"
 
 
-def _short_link_lines(verdict: Verdict, origin_s: float, columns: int) -> Iterator[str]:
+def _short_link_lines(verdict: Verdict, clock: IncidentClock, columns: int) -> Iterator[str]:
     """Yield a row for each link that fired, with the first clause of its reason, and a line for each other status."""
-    fired = [(link, link.fired_at_s - origin_s) for link in verdict.links if link.fired_at_s is not None]
-    rows = [(f"link {link.link:<3}{link.title}", f"{at_s:4.0f} s", _NOT_NEEDED.sub("", link.reason)) for link, at_s in fired]
+    fired = [(link, link.fired_at_s - clock.zero_s) for link in verdict.links if link.fired_at_s is not None]
+    rows = [(f"link {link.link:<3}{link.title}", offset(at_s).rjust(6), _NOT_NEEDED.sub("", link.reason)) for link, at_s in fired]
+    if rows:
+        yield clock.note
     yield from screen.table(rows, "  ", columns)
     for status in ("quiet", "unknown", "unmeasured"):
         if links := [f"{link.link} ({link.title})" for link in verdict.links if link.status == status]:

@@ -9,13 +9,14 @@ import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.log_flood import BACKLOG_BYTES_MIN, broker_heal_events
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.formatting import seconds, short_node
+from lab.core.formatting import offset, seconds, short_node
 from lab.core.screen import shorten
 from lab.history.history import Event, History
 from lab.report.events import describe_event
@@ -24,6 +25,8 @@ from lab.report.run.pod_moves import describe_losses, find_node_losses
 
 EVENT_DELAY_S_MAX = 1.0
 """A change and the Kubernetes event about it arrive within this time of each other, in any order."""
+FIRST_EFFECT_LINK = 2
+LAB_EVENT_KINDS = {"run", "phase", "step", "fault", "action", "locust"}
 BACKLOG_SERIES = "log_backlog_bytes"
 
 
@@ -113,13 +116,24 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
     if result.fired_at_s is None:
         return Explanation(question, f"{'not judged' if result.status == 'unknown' else 'did not fire'}: {result.reason}", ())
     shown = evidence_event(history, result) or _evidence_of_cause(history, verdict, result)
-    answer = f"fired at {seconds(result.fired_at_s - history.origin_s)}"
+    answer = f"fired at {offset(result.fired_at_s - IncidentClock.from_history(history).zero_s, 1)}"
     if result.after is not None:
-        answer += f", {result.lag_s or 0:+.1f} s after {name_preceding_link(result, verdict.links)} ({verdict.link(result.after).title})"
+        answer += f", {result.lag_s or 0:.1f} s after {name_preceding_link(result, verdict.links)} ({verdict.link(result.after).title})"
     answer += f": {result.reason}"
     if shown and (late_s := shown.at_s - result.fired_at_s) > EVENT_DELAY_S_MAX:
         answer += f". A link dates from its onset; the first sample that proves it came {seconds(late_s)} later"
-    return Explanation(question, answer, cause_chain(history, shown) if shown else ())
+    return Explanation(question, answer, _path_through_links(history, verdict, result, shown) if shown else ())
+
+
+def _path_through_links(history: History, verdict: Verdict, result: LinkResult, shown: Event) -> list[Event]:
+    """Return the causes of a link's evidence. If they jump straight to a step of the lab, follow the link that preceded this one."""
+    path = cause_chain(history, shown)
+    if result.after is None or result.after < FIRST_EFFECT_LINK or any(event.kind not in LAB_EVENT_KINDS for event in path[1:]):
+        return path
+    cause = verdict.link(result.after)
+    if cause.link >= result.link or (earlier := evidence_event(history, cause)) is None:
+        return path
+    return [*([] if earlier is shown else [shown]), *_path_through_links(history, verdict, cause, earlier)]
 
 
 def answer_question(history: History, verdict: Verdict, question: str) -> Explanation:
@@ -145,16 +159,18 @@ def explanation_lines(answer: Explanation, origin_s: float) -> list[str]:
     """Format the explanation as text, each event with its cause below it. Times count from `origin_s`."""
     width = max((len(str(event.seq)) for event in answer.path), default=0)
     head = [f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"]
-    rows = [f"  {f'#{event.seq}':>{width + 1}} {event.at_s - origin_s:9.1f} s  {describe_event(event)}" for event in answer.path]
+    rows = [f"  {f'#{event.seq}':>{width + 1}} {offset(event.at_s - origin_s, 1):>11}  {describe_event(event)}" for event in answer.path]
     return [*head, *(rows or ["  (no event of the history shows it)"])]
 
 
 def overview_lines(history: History, verdict: Verdict, columns: int) -> Iterator[str]:
     """Yield two lines for each link that fired: when and after which link, and the first event that shows it."""
+    clock = IncidentClock.from_history(history)
+    yield clock.note
     for result in (result for result in verdict.links if result.status == "fired"):
         answer = explain_link(history, verdict, result.link)
         yield shorten(f"{answer.question}: {answer.answer.partition(': ')[0]}", columns)
-        yield shorten(explanation_lines(answer, history.origin_s)[1], columns)
+        yield shorten(explanation_lines(answer, clock.zero_s)[1], columns)
 
 
 def pod_move_lines(history: History, question: str | None) -> list[str]:
@@ -163,12 +179,13 @@ def pod_move_lines(history: History, question: str | None) -> list[str]:
     topics = {"link3", "link4", *(name for loss in losses for name in (loss.node, short_node(loss.node)))}
     if not losses or not (question is None or question.lower().replace(" ", "") in topics):
         return []
-    return ["Lost nodes and their pods, in order of time:", *(f"  {line}" for line in describe_losses(losses, history.origin_s))]
+    lines = describe_losses(losses, IncidentClock.from_history(history).zero_s)
+    return ["Lost nodes and their pods, in order of time:", *(f"  {line}" for line in lines)]
 
 
 CAUSE_CAVEAT = (
     "Each line was caused by the one below it. For steps, faults and load this is certain; for events of the cluster, "
-    "the latest earlier event on the same object is shown, which is likely but not proven."
+    "the latest earlier event on the same object or the preceding link is shown, which is likely but not proven."
 )
 """This note is printed below every explanation."""
 

@@ -1,5 +1,6 @@
 """Follows a run whose history is still growing, or a stored run that is replayed, and judges its links as it goes."""
 
+import copy
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -97,6 +98,12 @@ class Replay:
     def finished(self) -> bool:
         """Return whether all events have been handed out."""
         return self._position == len(self._events)
+
+    def second_reader(self) -> "Replay":
+        """Return a replay on the same clock that hands out the events from the first one on."""
+        other = copy.copy(self)
+        other._position = 0
+        return other
 
     def read_due_events(self) -> Sequence[Event]:
         """Return the events that have become due since the last call."""

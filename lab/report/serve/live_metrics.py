@@ -1,4 +1,4 @@
-"""Exposes the latest value of every series of the active run as Prometheus metrics.
+"""Exposes the latest value of every series of an active or replayed run as Prometheus metrics.
 
 Names and units are the same as in the export of a stored run (`lab.report.exports`), so that one dashboard shows both.
 """
@@ -9,8 +9,8 @@ from collections.abc import Iterable, Iterator
 from prometheus_client.core import CounterMetricFamily, Metric
 
 from lab.history.history import Event
-from lab.report.exports.metrics import metric_for_series
-from lab.report.exports.openmetrics import build_gauge
+from lab.report.exports.metrics import build_gauge, metric_for_series
+from lab.report.exports.state_metrics import StateMetrics
 
 
 class LiveMetrics:
@@ -20,16 +20,17 @@ class LiveMetrics:
         self._run_labels = {"experiment": "unknown", "run": run, "world": "containers"}
         self._values: dict[str, dict[str, float | None]] = {}
         self._missing: Counter[str] = Counter()
-        self._nodes: dict[str, str] = {}
-        self._faults: dict[tuple[str, str], bool] = {}
-        self._phase = "start"
-        self._at_s = 0.0
-        self.ended = False
+        self._state = StateMetrics()
+
+    @property
+    def ended(self) -> bool:
+        """Return whether the run is over."""
+        return self._state.ended
 
     def observe(self, events: Iterable[Event]) -> None:
         """Process new events."""
         for event in events:
-            self._at_s = max(self._at_s, event.at_s)
+            self._state.observe(event)
             match event.kind:
                 case "run":
                     self._run_labels["experiment"] = event["experiment"]["name"]
@@ -37,28 +38,12 @@ class LiveMetrics:
                 case "sample":
                     self._values.setdefault(event["series"], {})[event["target"]] = event["value"]
                     self._missing[event["series"]] += event["value"] is None
-                case "node":
-                    self._nodes[event["node"]] = event["ready"]
-                case "phase" if event["state"] == "begin":
-                    self._phase = event["phase"]
-                case "fault":
-                    self._faults[event["fault"], str(event["target"])] = event["change"] != "closed"
-                case "end":
-                    self.ended = True
 
     def metric_families(self) -> Iterator[Metric]:
         """Yield all metrics. A finished run only reports that it is not active."""
-        own = self._run_labels
-        yield build_gauge("run_active", "1 while the run is active.", [(own, float(not self.ended))])
-        if self.ended:
-            return
-        yield build_gauge("run_clock_seconds", "The clock of the run at its latest event.", [(own, self._at_s)])
-        yield build_gauge("run_phase", "1 for the current phase of the run.", [({**own, "phase": self._phase}, 1.0)])
-        nodes = [({**own, "node": node}, float(ready == "True")) for node, ready in sorted(self._nodes.items())]
-        yield build_gauge("node_ready", "1 if the node is Ready.", nodes)
-        faults = [({**own, "fault": fault, "target": target}, float(is_open)) for (fault, target), is_open in sorted(self._faults.items())]
-        yield build_gauge("fault_open", "1 while the fault is active.", faults)
-        yield from self._series_metrics(own)
+        yield from self._state.metric_families(self._run_labels)
+        if not self.ended:
+            yield from self._series_metrics(self._run_labels)
 
     def _series_metrics(self, own: dict[str, str]) -> Iterator[Metric]:
         for name, by_target in sorted(self._values.items()):

@@ -1,8 +1,8 @@
 """Serves the report of a growing run. All work is done once for all viewers, and only when one of them asks.
 
-A viewer loads the page and then long-polls for updates, which come every second or two. An update has the board, the timeline and the
-samples since the page was last rendered in full. It also has that page, if the viewer's is older. So the server only counts its viewers,
-and a viewer that comes late or reconnects needs one request to catch up. The last update is the stored report.
+A viewer loads the page and then long-polls for updates, which come every second or two. An update has the board, the overview, the
+timeline and the samples since the page was last rendered in full. It also has that page, if the viewer's is older. So the server only
+counts its viewers, and a viewer that comes late or reconnects needs one request to catch up. The last update is the stored report.
 """
 
 import json
@@ -17,6 +17,8 @@ from lab.report.serve.growing_run import GrowingRun, LiveRenderer
 
 RENDERING_CPU_SHARE = 0.003
 """Full renderings may use this share of one core. Between them the charts grow by appended samples, which costs much less."""
+OVERVIEW_CPU_SHARE = 0.005
+"""The overview may use this share of one core. It is computed from the whole history, so it is renewed less often as the run grows."""
 OWN_PAGE_CPU_SHARE, OWN_PAGE_PAUSE_S_MAX = 0.02, 10.0
 """A page with its own renderer is rendered again as often as this share of one core allows, but at least every 10 s."""
 VIEWERS_AT_FULL_RATE_MAX = 4
@@ -52,9 +54,9 @@ class LivePage:
         self._second: int | None = None
         self._report: bytes | None = None
         self._page = self._page_json = self._update = b""
-        self._version = ""
+        self._version = self._overview = ""
         self._axis: object = None
-        self._render_at_s = 0.0
+        self._render_at_s = self._overview_at_s = 0.0
         self._charted_events = 0
         self._batches: list[str] = []
         self._polled_at_s: dict[str, float] = {}
@@ -101,11 +103,14 @@ class LivePage:
             self._render_with(run.render, now_s)
             return
         view = page.PartialRun(run.history, run.tracker.snapshot(0.0), run.links, self._label)
-        if now_s >= self._render_at_s or view.axis != self._axis:
+        is_page_due = now_s >= self._render_at_s or view.axis != self._axis
+        if is_page_due or now_s >= self._overview_at_s:
+            self._render_overview(view, now_s)
+        if is_page_due:
             self._render_full_page(view, now_s)
         else:
             self._append_samples(view)
-        parts, shades = json.dumps(page.render_live_parts(view)), json.dumps(view.shades)
+        parts, shades = json.dumps(page.render_live_parts(view) + self._overview), json.dumps(view.shades)
         self._update = f'"version":"{self._version}","parts":{parts},"shades":{shades},"samples":[{",".join(self._batches)}]'.encode()
         self._second = int(now_s)
 
@@ -121,6 +126,11 @@ class LivePage:
         self._update = f'"version":"{self._version}","parts":{json.dumps(parts)},"shades":[],"samples":[]'.encode()
         pause_s = (time.thread_time() - started_s) / (OWN_PAGE_CPU_SHARE * self._run.cpu_factor)
         self._render_at_s = now_s + min(pause_s, OWN_PAGE_PAUSE_S_MAX)
+
+    def _render_overview(self, view: page.PartialRun, now_s: float) -> None:
+        started_s = time.thread_time()
+        self._overview = page.render_live_overview(view)
+        self._overview_at_s = now_s + (time.thread_time() - started_s) / (OVERVIEW_CPU_SHARE * self._run.cpu_factor)
 
     def _render_full_page(self, view: page.PartialRun, now_s: float) -> None:
         started_s = time.thread_time()
@@ -138,5 +148,5 @@ class LivePage:
             end -= 1
         if samples := [event for event in events[self._charted_events : end] if event.kind == "sample"]:
             batch = History([view.history.header, *samples])
-            self._batches.append(json.dumps(points_to_append(batch, view.history.origin_s), separators=(",", ":")))
+            self._batches.append(json.dumps(points_to_append(batch, view.state.clock.zero_s), separators=(",", ":")))
         self._charted_events = end

@@ -4,7 +4,7 @@
 var lab = (() => {
   const config = JSON.parse(document.getElementById("chart-data").textContent);
   const root = document.documentElement;
-  const isLarge = () => location.hash === "#large" && document.getElementById("board") !== null;
+  const isLarge = () => location.hash === "#large" && document.querySelector(".mode") !== null;
   root.classList.toggle("large", isLarge());
   const tone = (name) => getComputedStyle(root).getPropertyValue("--" + name).trim();
   const pixels = (name) => parseFloat(tone(name));
@@ -32,6 +32,8 @@ var lab = (() => {
     if (unit === "share") return Math.round(100 * value) + " %";
     return unit ? short(value) + " " + (value === 1 && one[unit] || unit) : short(value);
   };
+  // An axis that begins before its zero has signed times.
+  const moment = (at, decimals) => (whole[0] < 0 && at > 0 ? "+" : "") + (decimals === undefined ? Number(at.toFixed(1)) : at.toFixed(decimals)) + " s";
   const formatTick = (value, unit) => {
     if (unit === "ms" || unit === "B" || unit === "share") return words(value, unit);
     return value >= 10000 ? short(value / 1000) + " k" : short(value);
@@ -134,16 +136,16 @@ var lab = (() => {
     if (waiting >= 0) found.push(waiting);
     return found;
   };
-  const seriesOf = (panel, scale) => (line, index) => {
+  const seriesOf = (panel) => (line, index) => {
     const last = areaBelow(panel, index) < 0;
     const colour = tone(line.tone);
     const show = !line.hidden;
-    if (line.style === "dots") return { show, stroke: colour, paths: () => null, points: { show: true, size: 3.5 * scale, width: 0, fill: colour } };
+    if (line.style === "dots") return { show, stroke: colour, paths: () => null, points: { show: true, size: 3.5, width: 0, fill: colour } };
     if (line.style === "rings") return { show, stroke: colour, paths: () => null, points: { show: true, size: 8, width: 1.5, fill: "transparent" } };
     const area = line.style === "area";
     const dash = line.style === "dash" ? [4, 3] : undefined;
     const fill = area && last ? tone(line.tone) + "8c" : undefined;
-    return { show, stroke: colour, width: (area ? 1 : 1.4) * scale, fill, dash, points: { show: true, size: 4, width: 0, fill: colour, filter: isolatedPoints } };
+    return { show, stroke: colour, width: (area ? 1 : 1.4), fill, dash, points: { show: true, size: 4, width: 0, fill: colour, filter: isolatedPoints } };
   };
 
   // Each stacked area is filled down to the one under it; the last one to zero.
@@ -176,7 +178,7 @@ var lab = (() => {
 
   const percent = (at) => 100 * (at - whole[0]) / (whole[1] - whole[0]);
   const showAt = (at) => {
-    for (const clock of document.querySelectorAll(".clock")) clock.textContent = at === null ? config.rest : "at " + at.toFixed(1) + " s";
+    for (const clock of document.querySelectorAll(".clock")) clock.textContent = at === null ? config.rest : "at " + moment(at, 1);
     for (const line of document.querySelectorAll(".now")) {
       line.hidden = at === null;
       if (at !== null) line.style.setProperty("--x", percent(at));
@@ -205,15 +207,14 @@ var lab = (() => {
   const shared = new Set(["mousemove", "mouseenter", "mouseleave"]);
   const joined = (panel) => uPlot.join(panel.lines.map((line) => [line.x, panel.log ? line.y.map((value) => (value !== null && value <= 0 ? null : value)) : line.y]));
   const build = (holder, panel) => {
-    const scale = isLarge() ? parseFloat(getComputedStyle(holder).fontSize) / 16 : 1;
     const phone = holder.clientWidth < 560;
-    const height = isLarge() ? holder.clientHeight : panel.height > 100 && phone ? panel.height - 14 : panel.height;
+    const height = panel.height > 100 && phone ? panel.height - 14 : panel.height;
     const grid = { stroke: tone("grid"), width: 1 };
     const options = {
       width: holder.clientWidth,
       height,
       legend: { show: false },
-      padding: [6 * scale, pixels("right"), isLarge() ? 6 * scale : 4, 0],
+      padding: [6, pixels("right"), 4, 0],
       cursor: {
         y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 4 },
         sync: { key: "run", filters: { pub: (type) => shared.has(type) } },
@@ -223,11 +224,11 @@ var lab = (() => {
       axes: [
         { show: false },
         {
-          size: pixels("gutter") * scale, gap: 4, stroke: tone("soft"), font: Math.round(11 * scale) + "px system-ui, sans-serif", grid, ticks: { show: false },
-          values: (plot, ticks) => ticks.map((value) => formatTick(value, panel.unit)), space: 28 * scale, ...(panel.log ? { splits: decades, filter: (plot, ticks) => ticks } : {}),
+          size: pixels("gutter"), gap: 4, stroke: tone("soft"), font: "11px system-ui, sans-serif", grid, ticks: { show: false },
+          values: (plot, ticks) => ticks.map((value) => formatTick(value, panel.unit)), space: 28, ...(panel.log ? { splits: decades, filter: (plot, ticks) => ticks } : {}),
         },
       ],
-      series: [{}, ...panel.lines.map(seriesOf(panel, scale))],
+      series: [{}, ...panel.lines.map(seriesOf(panel))],
       bands: areas(panel),
       hooks: {
         drawClear: [shade],
@@ -247,6 +248,21 @@ var lab = (() => {
   };
   const drawAll = () => charts.forEach(draw);
 
+  // A legend gives the peak of the time shown, because the axis next to it is scaled to that time.
+  const showPeaks = () => {
+    for (const { panel, values } of charts) {
+      values.forEach((place, index) => {
+        if (!place?.matches(".peak")) return;
+        const { x, y } = ownValues(panel.lines[index]);
+        const shown = y.filter((value, at) => x[at] >= view[0] && x[at] <= view[1]);
+        const present = shown.filter((value) => value !== null);
+        const gaps = shown.includes(null) && place.nextElementSibling.textContent.endsWith("no answer") ? " or no answer" : "";
+        place.dataset.rest = present.length ? "peak " + words(Math.max(...present), panel.unit) + gaps : "no sample";
+        if (!place.matches(".live")) place.textContent = place.dataset.rest;
+      });
+    }
+  };
+
   // Sets the time range of everything in a section of class `zooms`.
   const setView = (from, to) => {
     const begin = Math.max(whole[0], Math.min(from, whole[1] - least));
@@ -256,6 +272,7 @@ var lab = (() => {
       part.style.setProperty("--zoom", (whole[1] - whole[0]) / (view[1] - view[0]));
     }
     for (const { plot } of charts) plot.setScale("x", { min: view[0], max: view[1] });
+    showPeaks();
     for (const listener of listeners.view) listener(view);
   };
 
@@ -291,7 +308,7 @@ var lab = (() => {
   const drawStale = () => {
     for (const chart of charts.filter(({ stale }) => stale)) {
       const { top, bottom, width } = chart.holder.getBoundingClientRect();
-      if (width === 0 || bottom < 0 || top > innerHeight) continue;
+      if (width === 0 || chart.holder.closest("details:not([open])") || bottom < 0 || top > innerHeight) continue;
       chart.stale = false;
       stack(chart.panel);
       chart.plot.setData(joined(chart.panel));
@@ -300,6 +317,7 @@ var lab = (() => {
   const refresh = (shades) => {
     config.shades = shades;
     drawStale();
+    showPeaks();
     if (view[0] > whole[0] || view[1] < whole[1]) for (const listener of listeners.ruler) listener();
   };
   addEventListener("scroll", drawStale, { passive: true });
@@ -317,5 +335,5 @@ var lab = (() => {
     charts.push({ panel, figure, values, holder: figure.querySelector(".chart"), plot: null });
   }
   drawAll();
-  return { charts, load, append, refresh, words, nearest, ownValues, showAt, pointAt, setView, draw, drawAll, percent, whole, view: () => view, on: (what, listener) => listeners[what].push(listener) };
+  return { charts, load, append, refresh, words, moment, nearest, ownValues, showAt, pointAt, setView, draw, drawAll, percent, whole, view: () => view, on: (what, listener) => listeners[what].push(listener) };
 })();

@@ -19,7 +19,7 @@
         const value = line.hidden ? undefined : lab.nearest(lab.ownValues(line), at);
         return value === undefined ? "" : line.label + " " + (value === null ? "no sample" : lab.words(value, panel.unit));
       });
-      holder.setAttribute("aria-valuetext", "at " + at.toFixed(1) + " s: " + said.filter(Boolean).join(", "));
+      holder.setAttribute("aria-valuetext", "at " + lab.moment(at, 1) + ": " + said.filter(Boolean).join(", "));
     };
     const zoom = (times) => {
       const [from, until] = lab.view();
@@ -79,7 +79,7 @@
         if (!plot.parentElement.classList.contains("ruler")) return;
         const label = document.createElement("span");
         label.className = place % 2 ? "at odd" : "at";
-        label.textContent = Number(at.toFixed(1)) + " s";
+        label.textContent = lab.moment(at);
         label.style.setProperty("--x", lab.percent(at));
         plot.append(label);
       });
@@ -93,7 +93,7 @@
       const fits = near(from, Math.max(begin, whole[0])) && near(to, Math.min(end, whole[1]));
       button.setAttribute("aria-pressed", String(fits));
     }
-    document.getElementById("shown").textContent = "shown: " + from.toFixed(0) + " s to " + to.toFixed(0) + " s";
+    document.getElementById("shown").textContent = "shown: " + lab.moment(from, 0) + " to " + lab.moment(to, 0);
     drawRuler();
   });
 

@@ -11,6 +11,8 @@
   };
   addEventListener("click", (event) => reveal(event.target.closest?.("a[href^='#']")?.hash.slice(1)));
   addEventListener("hashchange", () => reveal(location.hash.slice(1)));
-  document.getElementById("series")?.closest("details")?.addEventListener("toggle", () => lab.drawAll());
+  for (const fold of document.querySelectorAll("details.fold")) {
+    fold.addEventListener("toggle", () => lab.charts.filter(({ holder }) => fold.open && fold.contains(holder)).forEach(lab.draw));
+  }
   reveal(location.hash.slice(1));
 })();

@@ -11,10 +11,12 @@
   // Replaces the whole document. A reload would not do, because the server ends with the run.
   const replaceDocument = (html) => {
     const top = scrollY;
+    const unfolded = [...document.querySelectorAll(".fold[id][open]")].map(({ id }) => id);
     for (const { plot } of lab.charts.splice(0)) plot.destroy();
     document.open();
     document.write(html);
     document.close();
+    for (const id of unfolded) document.getElementById(id)?.setAttribute("open", "");
     scrollTo(0, top);
   };
 

@@ -13,7 +13,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError
 from lab.experiments.experiment import Experiment
 from lab.report.sweep.tables import SimulatedRun
-from lab.sizing.loop import SizingMissed
+from lab.sizing.caps import SizingMissed
 from tests.support import histories
 
 LOST = histories.cascade().verdict()
@@ -58,8 +58,8 @@ class FakeBackends:
         for name, replacement in replacements.items():
             monkeypatch.setattr(name, replacement)
 
-    def _run_on_kind(self, experiment: Experiment, *arguments, sizing) -> None:
-        if sizing is None:
+    def _run_on_kind(self, experiment: Experiment, *arguments, adaptation, arms) -> None:
+        if (sizing := adaptation) is None:
             self.sized.append(experiment)
         self._run(
             experiment, *arguments, sizing=round(10 * sizing.caps.app_cap_cores, 3) if sizing else len(self.sized), fixed=bool(sizing)

@@ -9,6 +9,8 @@ import pytest
 from lab.backends.kind import local_lab
 from lab.core import paths
 from lab.experiments.load import load_experiment
+from lab.sizing.calibration import WorkloadUse
+from lab.sizing.corrections import Corrections
 from tests.support.command_line import Lab
 
 
@@ -52,11 +54,9 @@ def test_all_also_removes_images_and_cache_but_not_what_the_checkout_needs(
 
 
 def test_the_workload_that_is_calibrated_is_the_one_of_the_cascade(no_engine: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    settings = {"sizing": {"app_use_cores": 0.1, "core_use_cores": 0.2}, "workload": {"pods": 20, "requests_per_s": 8}}
-    monkeypatch.setattr("lab.backends.kind.runner.run", run := Mock())
-    monkeypatch.setattr("lab.cli.calibrate_commands.stored_settings", lambda _: settings)
-    monkeypatch.setattr("lab.sizing.corrections.forget_corrections", forget := Mock())
-    assert "uses 0.100 cores" in lab("calibrate").text
-    measured, cascade = run.call_args.args[0], load_experiment("cascade", ["workload.backlog_s=0"])
-    assert (measured.workload, measured.shape, measured.faults, forget.called) == (cascade.workload, cascade.shape, [], True)
-    assert "workload.pods" not in measured.user_set
+    use = WorkloadUse(pods=10, app_cores=0.1, system_cores=0.05, core_cores=0.2, core_multiple=2.5)
+    calibrate = Mock(return_value=(use, Corrections({"workload.pods": 10})))
+    monkeypatch.setattr("lab.backends.kind.calibration.calibrate_again", calibrate)
+    text = " ".join(lab("calibrate").text.split())
+    assert "uses 0.100 cores without faults, and the core node 0.200 (10 pods, 4 requests/s). In cascade, 10 pods run instead of 15" in text
+    assert calibrate.call_args.args[1] == load_experiment("cascade")

@@ -78,6 +78,15 @@ def test_the_first_fix_makes_the_run_without_it_and_later_ones_reuse_its_caps(la
     assert all(words in last for words in ("with the fix", "lines lost or still waiting", "a kill loses the lines"))
 
 
+def test_another_quota_multiple_reuses_the_run_without_the_fix_and_the_simulator_refuses_a_quota(lab, runs):
+    assert lab("run", "cascade", "--fix", "broker-quota").code == 0
+    assert lab("run", "cascade", "--fix", "broker-quota", "--set", "kafka.quota_multiple=3").code == 0
+    assert [caps_of for _, caps_of in runs] == [None, Path("runs/0"), Path("runs/0")]
+    assert FixTest.load(read_source("cascade"), ["kafka.quota_multiple=3"], ["broker-quota"]).fixed.kafka.quota_multiple == 3
+    answer = lab("run", "cascade", "--fix", "broker-quota", "--world", "sim")
+    assert (answer.code, "simulate kafka.quota" in answer.text) == (2, True)
+
+
 def test_a_taken_folder_is_refused_before_any_run(lab, runs):
     Path("taken").mkdir()
     Path("taken/file").touch()
@@ -102,12 +111,11 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     assert test.find_unfixed_run(None) is None
 
 
-@pytest.mark.parametrize("in_header", [{}, {"shape.cap_period_s": 0.75}])
-def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeypatch, in_header):
+def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     test = FixTest.load(read_source("cascade"), [], ["sidecar-limit"])
     fewer = {"workload.pods": 10, "workload.requests_per_s": 4.0}
-    store_run(Path("runs/adapted"), Corrections(values=fewer | in_header).apply(test.unfixed), LOST)
+    store_run(Path("runs/adapted"), Corrections(values=fewer | {"shape.cap_period_s": 0.75}).apply(test.unfixed), LOST)
     assert test.find_unfixed_run(None) is None  # Without a record of corrections, the user chose these values.
     settings = {"caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5}, "corrections": fewer | {"shape.cap_period_s": 0.75}}
     with Path("runs/adapted/history.jsonl").open("a") as history:

@@ -61,10 +61,10 @@ def run(tmp_path: Path, added: None) -> Path:
 @pytest.mark.parametrize(
     ("command", "expected"),
     [
-        ("judge RUN", ["link 99 Disks fill up", "115 s  a disk was full"]),
-        ("judge RUN --verbose", ["link 99 Disks fill up                     fired at 115 s", "Disks fill up (a disk was full)"]),
-        ("why RUN", ["link 99, Disks fill up: fired at 115.0 s, +68.0 s after link 1", "disk_used_ratio of worker: 100 %"]),
-        ("watch RUN --at 280", ["● 99 disks 115s"]),
+        ("judge RUN", ["link 99 Disks fill up", "+25 s  a disk was full"]),
+        ("judge RUN --verbose", ["link 99 Disks fill up                     fired at +25 s", "Disks fill up (a disk was full)"]),
+        ("why RUN", ["link 99, Disks fill up: fired at +25.0 s, 68.0 s after link 1", "disk_used_ratio of worker: 100 %"]),
+        ("watch RUN --at 280", ["● 99 disks +25s"]),
         ("diff RUN RUN", ["99 Disks fill up"]),
         ("experiments fields --verbose", ["a list of 0, 1, ", " or 99"]),
         ("run cascade --dry-run --set expected.links=[98]", ["expected.links.0 is 98; allowed: 0, 1, ", " or 99"]),

@@ -27,7 +27,7 @@ def run(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_why_tells_the_path_from_a_link_to_its_step(lab: Lab, run: Path) -> None:
     text = lab("why", run, "link4").text
-    assert "link 4, Pods evicted and moved: fired at 117.0" in text
+    assert "link 4, Pods evicted and moved: fired at +27.0" in text
     assert text.index("evicting") < text.index("node worker2 was lost") < text.index("timeline step")
     assert "likely but not proven" in text
 
@@ -35,7 +35,7 @@ def test_why_tells_the_path_from_a_link_to_its_step(lab: Lab, run: Path) -> None
 def test_diff_prints_a_table_and_writes_a_page(lab: Lab, run: Path, tmp_path: Path) -> None:
     other = histories.store(histories.baseline().history(), tmp_path / "baseline")
     text = lab("diff", run, other).text
-    assert "A cascade: cascade, aligned on Kafka's release" in text
+    assert "A cascade: cascade, aligned on Kafka's return" in text
     assert " 3 Nodes NotReady" in text
     page = other / "diff-cascade.html"
     assert f"page: {page}" in text

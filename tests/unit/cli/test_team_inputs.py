@@ -127,6 +127,23 @@ def test_input_of_the_census_gives_the_result_in_its_readme(dry_run, command, co
     assert (answer.code, wrong) == (code, []), answer.text
 
 
+@pytest.mark.parametrize(
+    ("command", "code", "said", "not_said"),
+    [
+        ("writers-dropped.yaml", 0, ["drops the writers by the label team", "test writers-dropped.yaml --writer-label team=test"], []),
+        ("writers-dropped.yaml --writer-label team=test", 0, ["It keeps the writers"], ["drops the writers"]),
+        ("missing-configmap.yaml", 2, ["lacks the ConfigMap site-filters", "-f FILE"], ["does not exist"]),
+        ("missing-configmap.yaml -f separate-routes.conf", 2, ["kubectl create configmap"], ["valid YAML"]),
+        ("docker-input.yml", 2, ["Docker's JSON files", "`container` or `filestream`"], ["socket"]),
+        ("separate-routes.conf", 0, [STORE], ["hides", "different host names"]),
+    ],
+)
+def test_plan_or_refusal_names_the_true_cause(dry_run, command, code, said, not_said):
+    answer = dry_run("patches", *command.split(), "--verbose")
+    wrong = [text for text in said if text not in answer.text] + [text for text in not_said if text in answer.text]
+    assert (answer.code, wrong) == (code, []), answer.text
+
+
 FOLDERS = ("census", "configs", "configs/slips", "teams/destinations", "teams/kafka", "teams/wrappers")
 NO_INPUTS = ("README.md", "slips", "charts")
 COMMANDS = [
@@ -194,7 +211,8 @@ def test_plan_of_many_shippers_fits_one_screen_and_names_each(dry_run, monkeypat
 @pytest.mark.parametrize(
     ("name", "sentence"),
     [
-        ("alloy-loki", "Alloy has never run in the lab with this destination (Loki's push API)"),
+        ("vector-loki", "Vector has never run in the lab with this destination (Loki's push API)"),
+        ("alloy-loki", None),
         ("fluent-bit-opensearch", None),
     ],
 )

@@ -37,7 +37,7 @@ def test_80_by_24_terminal_shows_everything() -> None:
         "backlog            ▁······························ 12.3 kB in fullest pod",
         "pods     41 running, 9 evicted",
         "faults   pause-broker injected, heals in 25 s (watchdog at 111 s)",
-        "● 0 Kafka away 43s  ● 1 log flood 49s   ○ 3 NotReady        ○ 10 no calm",
+        "● 0 Kafka away -38s ● 1 log flood -32s  ○ 3 NotReady        ○ 10 no calm",
         KEYS,
     ]
 
@@ -55,7 +55,7 @@ def test_40_columns_show_everything_abbreviated() -> None:
         "pods  41 running, 9 evicted",
         "fault pause-broker injected",
         "      heals in 25 s (watchdog at 111 s)",
-        "● 0 Kafka away 43s  ● 1 log flood 49s",
+        "● 0 Kafka away -38s ● 1 log flood -32s",
         "○ 3 NotReady        ○ 10 no calm",
         KEYS,
     ]
@@ -88,7 +88,7 @@ def test_no_size_is_ever_exceeded(width: int, height: int, nodes: int, lit: list
 @pytest.mark.parametrize(("width", "height"), [(79, 22), (39, 23)])
 def test_seven_nodes_and_eleven_links_fit_where_they_must(width: int, height: int) -> None:
     shown = "\n".join(lines(many_nodes(5), width, height, ALL))
-    assert all(f"● {number} {link.short} {100 - 21 + number}s" in shown for number, link in LINKS.items())
+    assert all(f"● {number} {link.short} {100 - 102 + number:+}s" in shown for number, link in LINKS.items())
     assert all(f"\n{node} " in shown for node in ("w2", "w3", "n0", "n4"))
     assert "pause-broker" in shown
     assert shown.endswith(KEYS)

@@ -34,10 +34,11 @@ def test_a_closed_fault_is_no_longer_open() -> None:
     assert snapshot_of([*STORY, fault(102, "healed"), fault(102, "closed")], 102).faults == {}
 
 
-def test_p99_is_of_the_last_minute_with_reads_without_an_answer_and_the_steady_one_leaves_out_the_settling() -> None:
+def test_p99_is_that_of_link_6_with_reads_without_an_answer_and_the_steady_one_leaves_out_the_settling() -> None:
     snapshot = snapshot_of(STORY, 77)
     assert (snapshot.p99_ms, snapshot.p99_steady_ms) == (10_000, 4.5)
-    assert snapshot_of(STORY, 138).p99_ms is None
+    assert snapshot_of([*STORY, *[sample(77, "agent_read_ms", "agents", 3.0)] * 10], 77).p99_ms == 3  # Two slow reads do not decide.
+    assert snapshot_of(STORY, 98).p99_ms is None
 
 
 def test_a_second_shows_its_worst_value_and_no_answer_is_the_slowest() -> None:

@@ -141,6 +141,6 @@ def test_one_moment_can_be_printed(stored: Path) -> None:
     command = [*LAB, "watch", str(stored), "--at", "130"]
     ran = subprocess.run(command, env={**os.environ, **ENV, "COLUMNS": "80", "LINES": "24"}, capture_output=True, text=True, check=True)
     assert ran.stdout.splitlines()[0] == "cascade · flood 35 s of 1 min 15 s · 2 min 40 s left · at 125 s"
-    assert "● 3 NotReady 107s" in ran.stdout
+    assert "● 3 NotReady +17s" in ran.stdout
     assert "○ 10 no calm" in ran.stdout.splitlines()[-1]
     assert ran.stdout.endswith("\n")

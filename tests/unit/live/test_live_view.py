@@ -45,7 +45,7 @@ def verbose() -> Iterator[None]:
     VERBOSE.reset(token)
 
 
-def test_without_a_terminal_there_is_one_short_line_for_each_change() -> None:
+def test_without_a_terminal_each_change_is_one_entry_that_is_wrapped_and_never_cut() -> None:
     ticks = [sample(78 + second, "pods_running", "lab", 50 if second < 45 else 7) for second in range(90)]
     end = event(199, "end", status="aborted", reason="a long reason " * 20)
     lines = told(console(terminal=False), [*STORY, *ticks, end]).splitlines()
@@ -56,7 +56,17 @@ def test_without_a_terminal_there_is_one_short_line_for_each_change() -> None:
     ]
     assert any("node w3: not Ready" in line for line in lines)
     assert max(map(len, lines)) <= 100
-    assert len(lines) <= 12
+    assert " ".join(" ".join(lines).split()).count("a long reason") == 20
+    assert len([line for line in lines if " s  " in line and "sizes the nodes" not in line]) <= 12
+
+
+@pytest.mark.parametrize(("facts", "told_times"), [({}, 1), ({"world": "simulated"}, 0), ({"host": {"context": "staging"}}, 0)])
+def test_the_log_says_that_sizing_lengthens_the_steady_phase(facts: dict[str, object], told_times: int) -> None:
+    story = [
+        event(0, "run", experiment={"steady_s": 30, "shape": {"capped": True}}, **facts),
+        event(5, "phase", phase="steady", state="begin"),
+    ]
+    assert told(console(terminal=False), story).count("sizes the nodes") == told_times
 
 
 @pytest.mark.usefixtures("verbose")
@@ -66,6 +76,7 @@ def test_verbose_adds_a_status_line_every_10_s() -> None:
     assert [line.strip().split("  ", 1)[1] for line in lines if "|" not in line] == [
         "phase prepare",
         "phase steady of 40 s",
+        "the lab first sizes the nodes, which lengthens this phase by up to a few minutes",
         "phase outage of 40 s",
         "fault pause-broker on broker: open",
         "fault pause-broker on broker: injected",
@@ -89,8 +100,8 @@ def test_a_link_that_fires_is_a_line() -> None:
     lines.update_links(LINK_STATUSES)
     lines.update_links(LINK_STATUSES)
     assert [line.strip() for line in text(shown).splitlines()] == [
-        "0 s  link 0 (Kafka away) fired at 64 s",
-        "0 s  link 1 (Logs pile up, then flood) fired at 70 s",
+        "0 s  link 0 (Kafka away) fired at +64\u00a0s from the start of the steady phase",
+        "0 s  link 1 (Logs pile up, then flood) fired at +70\u00a0s from the start of the steady phase",
     ]
 
 

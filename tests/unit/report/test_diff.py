@@ -11,7 +11,7 @@ from lab.checkers.result import SteadyRange
 from lab.core.errors import Refused
 from lab.history.history import Sample
 from lab.report.diff import page as diff
-from lab.report.diff.sides import AlignedRun, align_run, bucket_maxima, common_axis, overlay_charts
+from lab.report.diff.sides import AlignedRun, align_run, bucket_maxima, build_overviews, common_axis, overlay_charts
 from tests.support import histories
 from tests.support.histories import FLOOD, Story, cascade, with_link
 
@@ -39,7 +39,7 @@ def test_times_are_relative_to_the_release() -> None:
 def test_a_run_without_a_release_is_aligned_on_its_flood_phase() -> None:
     baseline = of("B", "baseline")
     assert baseline.origin_s == FLOOD
-    assert "there was no release" in baseline.aligned_on
+    assert baseline.clock.event == "the start of the flood phase"
     assert row("Links: when they fired", "3 Nodes NotReady", (pair()[0], baseline)).second == "quiet"
 
 
@@ -92,6 +92,13 @@ def test_every_chart_of_the_report_is_overlaid() -> None:
     pods, words = next(found for found in charts if found[0].title == "Pods by state: running")
     assert max(point.value or 0 for point in pods.lines[0].points) == 50
     assert words[1]["peak"] == "50\u00a0pods"
+
+
+def test_both_overviews_have_the_same_axis_and_the_same_scale_of_the_backlog() -> None:
+    first, second = build_overviews((of("A", "cascade"), of("B", "baseline")))
+    assert first.time.ticks() == second.time.ticks()
+    assert first.rows[0].curve.ticks == second.rows[0].curve.ticks
+    assert (first.rows[0].is_bad, second.rows[0].is_bad) == (True, False)
 
 
 def test_page_is_small_offline_and_deterministic() -> None:

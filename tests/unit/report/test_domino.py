@@ -69,18 +69,18 @@ def test_only_the_loss_of_another_node_breaks_the_hypothesis(story, verdict, oth
     history, judged = story().judged()
     assert (judged.verdict, OTHER_NODES_FIGURE.of(judged)) == (verdict, others)
     assert judged.as_expected == (verdict == "deviated"), "evictions from the injected node may precede link 3"
-    assert summarize_run(history, judged).replace(NBSP, " ").endswith(sentence)
+    assert summarize_run(history, judged).replace(NBSP, " ").partition(" Consul's p99 stayed below")[0].endswith(sentence)
 
 
 def test_the_moves_are_told_in_order_of_time():
     story = domino().add(STEADY + 120, "node", node=SECOND, ready="True").add(STEADY + 140, "node", node=SECOND, ready="Unknown")
     assert [line.replace(NBSP, " ") for line in describe_losses(find_node_losses(story.history()), STEADY)] == [
         (
-            "At 60 s, worker2 was lost; that was the fault. At 70 s, 4 of its pods were evicted. "
+            "At +60 s, worker2 was lost; that was the fault. At +70 s, 4 of its pods were evicted. "
             "Replacements: scheduled 2 to worker3 and 1 to worker4; 1 left Pending."
         ),
-        "At 100 s, worker3 was lost, 28 s after it had been given the last of 2 replacement pods. None of its pods was evicted.",
-        "At 140 s, worker3 was lost again; it had been given no replacement pod since its return. None of its pods was evicted.",
+        "At +100 s, worker3 was lost, 28 s after it had been given the last of 2 replacement pods. None of its pods was evicted.",
+        "At +140 s, worker3 was lost again; it had been given no replacement pod since its return. None of its pods was evicted.",
     ]
 
 
@@ -93,11 +93,20 @@ def test_a_history_without_scheduling_events_shows_a_pod_that_started_after_its_
     assert "given" not in describe_losses(find_node_losses(unseen), STEADY)[1]
 
 
+def test_a_pod_that_is_sent_to_a_lost_node_is_named_apart_from_those_that_it_had_been_given():
+    story = domino().add(SECOND_LOST_S - 5, "pod", pod="late", node=APP_NODES[0], change="evicting", reason="DeletionByTaintManager")
+    story.add(SECOND_LOST_S - 4, "pod", pod="new", change="created").add(
+        SECOND_LOST_S + 0.2, "pod", pod="new", node=SECOND, change="scheduled"
+    )
+    first, second = describe_losses(find_node_losses(story.history()), STEADY)
+    assert ("2 to worker3, 1 to worker3 (already lost)" in first, "the last of 2 replacement pods" in second) == (True, True)
+
+
 def test_the_picture_has_an_arrow_for_each_wave():
-    assert re.findall(r'class="arrow".*?<title>(.*?)</title>', render_report(*domino().judged())) == [
-        "90 s: 1 pod from Pending to worker4",
-        "71 s: 2 pods from worker2 to Pending",
-        "72 s: 2 pods from worker2 to worker3",
+    assert re.findall(r'class="arrow".*?<title>(.*?)</title>', render_report(*domino().judged()).replace(NBSP, " ")) == [
+        "+45 s: 1 pod from Pending to worker4",
+        "+26 s: 2 pods from worker2 to Pending",
+        "+27 s: 2 pods from worker2 to worker3",
     ]
     assert 'id="moves"' not in render_report(*histories.baseline().judged())
 
@@ -144,6 +153,25 @@ def test_a_quiet_link_proves_nothing_if_steal_time_was_high_and_a_node_never_ret
     judged = story.verdict()
     assert (judged.verdict, judged.as_expected) == result
     assert (f"{SECOND} never returned" in judged.reasons[0]) == (judged.verdict == "unknown")
+
+
+@pytest.mark.parametrize(
+    ("later_ms", "links", "result", "said_in"),
+    [
+        (2.0, [3, 4, 6], ("unknown", False), {"reasons"}),
+        (3.5, [3, 4, 6], ("deviated", False), set()),
+        (8.0, [3, 4, 6], ("deviated", False), set()),
+        (2.0, [3], ("deviated", True), {"warnings"}),
+    ],
+    ids=["twice as fast", "a little faster", "slower", "no link is missing"],
+)
+def test_a_quiet_link_proves_nothing_if_the_machine_became_faster(later_ms, links, result, said_in):
+    story = domino().asking(expected={"verdict": "deviated", "links": links})
+    steady_end_s = story.history().phase_span_s("steady")[1]
+    story.series("host_work_ms", "host", lambda at_s: 4.0 if at_s <= steady_end_s else later_ms)
+    judged = story.verdict()
+    assert (judged.verdict, judged.as_expected) == result
+    assert {part for part in ("reasons", "warnings") if "times as fast" in " ".join(getattr(judged, part))} == said_in
 
 
 def test_an_edge_search_over_falling_caps_counts_only_the_other_nodes():

@@ -8,7 +8,7 @@ import pytest
 
 from lab.core.formatting import NBSP
 from lab.report.run.sentence import summarize_run
-from tests.support.histories import APP_NODES, END, PODS, between, constant, platform
+from tests.support.histories import APP_NODES, END, FLOOD, OUTAGE, PODS, between, constant, platform, requests
 
 STABLE_S = 30
 NEVER = (1e9, 1e9)
@@ -118,6 +118,15 @@ def count_failed_deploys(plan):
     return sum(plan.failed_deploys[0] <= at_s < plan.failed_deploys[1] for at_s in range(1, int(END), 4))
 
 
+def count_user_requests():
+    later = [request for request in requests() if request.by_user and OUTAGE <= request.at_s < END]
+    return sum(request.failed for request in later), len(later)
+
+
+def recovered_after(plan, told_s, zero_s):
+    return plan.back_s <= END - STABLE_S and near(told_s, plan.back_s - zero_s)
+
+
 def is_outage(plan, length_s):
     return near(length_s, plan.outage[1] - plan.outage[0])
 
@@ -141,15 +150,20 @@ CLAUSES = {
     ),
     r"(\d+) nodes? became NotReady": lambda p, n: p.lost != NEVER and n == p.lost_nodes,
     r"(\d+) of (\d+) pods were evicted": lambda p, n, of: n == p.evicted and PODS <= of <= PODS + len(p.replaced_at_s),
-    r"Vault was down": lambda p: p.vault_down != NEVER,
+    r"Vault was down for (\d+) s": lambda p, s: abs(s - (min(p.vault_down[1], END) - p.vault_down[0])) <= 2,
+    r"(\d+) of (\d+) user requests failed": lambda _, n, of: (n, of) == count_user_requests(),
     r"(\d+) of (\d+) deploys failed": lambda p, n, of: (n, of) == (count_failed_deploys(p), 60),
     r"nothing else left its steady state": lambda p: not p.failures,
     r"Nothing left its steady state in (\d+) s": lambda p, s: not p.failures and p.starved == p.outage == NEVER and s == 240,
     r"(\d+) nodes stayed Ready": lambda p, n: p.lost == NEVER and n == 7,
     r"no pod was evicted": lambda p: not p.evicted,
-    r"Consul answered as fast as before": lambda _: True,  # No plan makes it slow, so any other clause on Consul is wrong.
+    # No plan makes Consul slow, so any other clause on it is wrong.
+    r"Consul's p99 stayed below its threshold \((\d+)[.\d]* ms before, at most (\d+)[.\d]* ms after\)": lambda _, *p99: max(p99) < 250,
     r"(\d+) deploys succeeded": lambda p, n: p.failed_deploys == NEVER and n == 60,
-    r"the system recovered after (\d+) s": lambda p, s: p.back_s <= END - STABLE_S and near(s, p.back_s - p.first_s),
+    r"the system recovered (\d+) s after Kafka's return": lambda p, s: p.back_s <= END - STABLE_S and near(s, p.back_s - p.outage[1]),
+    r"the system recovered (\d+) s after the first fault": lambda p, s: p.outage == NEVER and recovered_after(p, s, 52),
+    r"the system recovered (\d+) s after the start of the flood phase": lambda p, s: not p.by_update and recovered_after(p, s, FLOOD),
+    r"the system recovered (\d+) s before the start of the flood phase": lambda p, s: not p.by_update and recovered_after(p, -s, FLOOD),
     r"the system may have recovered": lambda p: END - STABLE_S <= p.back_s + 2 < END and not p.stopped_early,
     r"the system (?:did not recover|had not recovered by the end)": lambda p: p.back_s > END - 12 and not p.stopped_early,
 }
@@ -158,13 +172,16 @@ CLAUSES = {
 @pytest.mark.parametrize("seed", range(60))
 def test_every_clause_is_true_and_nothing_important_is_left_out(seed):
     plan = draw_plan(seed)
-    summary = rest = summarize_run(*write_story(plan).judged()).replace(NBSP, " ")
+    summary = summarize_run(*write_story(plan).judged()).replace(NBSP, " ")
+    summary = rest = re.sub(r"(?<=\d),(?=\d{3})", "", summary)
     for pattern, is_true in CLAUSES.items():
         for found in re.finditer(pattern, summary):
             assert is_true(plan, *map(int, found.groups())), (found[0], summary, plan)
         rest = re.sub(pattern, "", rest)
     assert re.fullmatch(r"(and|[ ,;:.])*", rest), (rest, summary)
     assert ("replaced" in summary) == bool(plan.replaced_at_s)
+    assert "Consul's p99" in summary
+    assert ("Vault" in summary) == (plan.vault_down != NEVER)
     assert ("NotReady" in summary) == (plan.lost != NEVER)
     assert ("recover" in summary) == (bool(plan.failures) and (not plan.stopped_early or "system recovered" in summary))
     if plan.failures and not plan.replaced_at_s and followed_return(plan):

@@ -44,10 +44,17 @@ def test_board_shows_phase_time_left_fault_and_a_sentence_for_a_fired_link() -> 
     board = text(update(replayed(after_s=65)[0])["parts"])
     assert "Phase Outage" in board
     assert "Time left" in board
-    assert "Kafka away 45 s The broker did not answer for up to" in board
+    assert "Kafka away -45 s The broker did not answer for up to" in board
     assert "Kafka away heals in 0:25" in board
     assert "No active fault" not in board
     assert "NotReady worker" not in board
+
+
+def test_a_failing_platform_is_not_titled_by_its_phase_and_the_overview_grows() -> None:
+    parts = update(replayed(after_s=200)[0])["parts"]
+    assert "Platform failing recovery phase ends in" in text(parts)
+    assert "seconds from Kafka&#39;s return" in parts.partition('id="overview"')[2]
+    assert "4 became NotReady" in parts
 
 
 def test_evicted_pods_are_drawn_on_their_lost_node() -> None:
@@ -68,7 +75,7 @@ def test_ten_viewers_share_one_rendering_and_charts_grow_between_renderings(monk
     updates = [update(live, version) for _ in range(10)]
     assert len(rendered) == 1
     assert updates[9]["page"] is None
-    assert updates[9]["samples"][0]["kafka"]["metadata request"][0] == [21, 22, 23, 24]
+    assert updates[9]["samples"][0]["kafka"]["metadata request"][0] == [-69, -68, -67, -66]
 
 
 @pytest.mark.parametrize(("viewers", "interval_s"), [(1, 1), (10, 2)])

@@ -56,12 +56,12 @@ def test_any_run_has_a_small_page_that_needs_no_network_and_is_the_same_each_tim
     ("story", "pattern"),
     [
         (platform, "Nothing left its steady state in 240 s: 7 nodes stayed Ready.* deploys succeeded"),
-        (cascade, "When Kafka returned after 45 s, .*4 nodes became NotReady.*40 of 50 pods were evicted; the system did not recover"),
-        (contained, "1 node became NotReady.*10 of 50 pods.*; the system recovered after"),
+        (cascade, "When Kafka returned after 45 s, .*4 nodes became NotReady.*40 of 50 pods were evicted.*; the system did not recover"),
+        (contained, "1 node became NotReady.*10 of 50 pods.*; the system recovered \\d+.s after Kafka's return"),
         (lambda: cascade().series("kafka_answer_ms", "broker", constant(4)), "^With 4,000 extra log lines/s, 4 nodes became NotReady"),
         (lambda: killed().members(range(60), 110, "failed"), "and 60 gossip members and replacements failed"),
-        (lambda: platform().during("vault_sealed", "vault-1", (100, 150), 1, 0), ", a Vault instance was sealed"),
-        (lambda: platform().drop("vault_login_ms").during("vault_login_ms", "vault-0", (100, 150), None, 30), ", Vault was down"),
+        (lambda: platform().during("vault_sealed", "vault-1", (100, 150), 1, 0), " a Vault instance was sealed"),
+        (lambda: platform().drop("vault_login_ms").during("vault_login_ms", "vault-0", (100, 150), None, 30), " Vault was down for \\d+.s"),
         (lambda: baseline().opened(world="simulated").add(296, "end", status="aborted", reason="long " * 40), "^Simulated: This run"),
         (lambda: killed().members(range(30), 110, "failed"), "^Consul agents were killed, and 30 of 53 gossip members"),
         (lambda: baseline().during("agent_read_ms", "agents", (100, 150), 900, 2), "Consul's p99 rose from 2.ms to 900.ms"),
@@ -69,11 +69,11 @@ def test_any_run_has_a_small_page_that_needs_no_network_and_is_the_same_each_tim
         (lambda: baseline().add(296, "end", status="aborted", reason="no engine:\nline 2"), "judged: the run was aborted: no engine.$"),
     ],
 )
-def test_one_sentence_says_what_happened(story, pattern: str) -> None:
+def test_at_most_two_sentences_say_what_happened(story, pattern: str) -> None:
     sentence = summarize_run(*story().judged())
     assert re.search(pattern, sentence)
-    assert (sentence[-1], ". " in sentence) == (".", False)
-    assert len(sentence.split()) <= 30
+    assert (sentence[-1], sentence.count(". ") <= 1) == (".", True)
+    assert len(sentence.split()) <= 65
 
 
 def test_a_simulated_summary_has_the_clauses_of_a_real_one() -> None:
@@ -104,7 +104,7 @@ def test_settings_from_the_preparation_override_the_header() -> None:
 
 def test_fault_and_flood_are_shaded_where_they_were() -> None:
     spans = drawn(rendered("cascade")[2])["shades"]
-    assert [(span["kind"], span["begin_s"], span["end_s"]) for span in spans] == [("fault", 45.2, 90.3), ("flood", 90, 165)]
+    assert [(span["kind"], span["begin_s"], span["end_s"]) for span in spans] == [("fault", -44.8, 0.3), ("flood", 0, 75)]
     assert drawn(rendered("baseline")[2])["shades"] == []
 
 
@@ -122,8 +122,8 @@ def test_two_faults_at_once_are_two_stretches_and_each_goes_by_its_own_name() ->
 def test_missing_samples_are_gaps() -> None:
     kafka = next(panel for panel in drawn(rendered("cascade")[2])["panels"] if panel["id"] == "kafka")
     known = dict(zip(kafka["lines"][0]["x"], kafka["lines"][0]["y"], strict=True))
-    assert known[60.0] is None
-    assert known[40.0] is not None
+    assert known[-30.0] is None
+    assert known[-50.0] is not None
 
 
 def test_answers_of_the_same_moment_are_all_kept() -> None:
@@ -136,7 +136,7 @@ def test_the_timeline_draws_each_link_after_its_cause() -> None:
     assert [mark.text for mark in marks[7:10]] == ["not measured"] * 3
     assert all(mark.from_row is None or (mark.from_row < row and mark.from_x <= mark.x) for row, mark in enumerate(marks))
     assert all(0 <= mark.x <= mark.x + mark.width <= 100.01 for mark in marks)
-    assert marks[4].text == "117 s, +10 s after link 3"
+    assert marks[4].text == f"+27{NBSP}s, 10 s after link 3"
 
 
 def test_strips_cover_the_time_of_every_node() -> None:
@@ -280,6 +280,19 @@ def test_the_loggers_of_an_older_run_never_use_more_than_their_node() -> None:
     story = baseline().series("node_cpu_cores", APP_NODES[0], constant(0.1)).during("sidecar_cpu_cores", APP_NODES[0], (99, 100), 0.26, 0)
     loggers = next(panel for panel in build_panels(story.history()) if panel.id == "loggers")
     assert (peak_value(loggers.lines[0].points), "peaks are cut" in loggers.note) == (0.1, True)
+
+
+def test_a_chart_that_stays_at_zero_becomes_a_sentence() -> None:
+    page = render_report(*baseline().during("joins_per_s", "pool", (100, 103), None, 0).judged())
+    assert not {"joins", "leader"} & {panel["id"] for panel in drawn(page)["panels"]}
+    assert "Joins (3 of 285 samples are missing)" in page
+    assert "These stayed at zero: Changes of Consul&#39;s leader." in page
+    assert "joins" in {panel["id"] for panel in drawn(rendered("cascade")[2])["panels"]}
+
+
+def test_the_lease_chart_marks_the_gap_at_which_a_node_is_lost() -> None:
+    history = baseline().asking(shape={"node_grace_period_s": 20}).history()
+    assert next(panel for panel in build_panels(history) if panel.id == "lease").bound == (20, "NotReady after 20 s")
 
 
 def test_warnings_stand_in_the_header() -> None:

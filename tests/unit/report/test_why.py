@@ -59,6 +59,15 @@ def test_the_platforms_links_are_shown_by_what_broke_and_lead_to_a_step(  # one 
     assert ("the first sample that proves it came" in answer.answer) == (answer.path[0].at_s > verdict.link(link).fired_at_s + 1)
 
 
+def test_vault_is_traced_through_slow_consul_even_if_gossip_churned_later() -> None:
+    story = cascade().with_platform().series("vault_health_code", "vault-0", between(140, END, constant(None), constant(200)), 2)
+    history, verdict = story.judged()
+    assert verdict.link(6).fired_at_s < verdict.link(5).fired_at_s < verdict.link(7).fired_at_s
+    assert verdict.link(7).after == 6
+    path = [event.get("series", event.kind) for event in explain_link(history, verdict, 7).path]
+    assert (path[:2], path[-1]) == (["vault_health_code", "agent_read_ms"], "step")
+
+
 def test_every_link_that_fired_leads_to_a_step() -> None:
     history, verdict = run("cascade")
     fired = [result.link for result in verdict.links if result.status == "fired"]
@@ -82,7 +91,7 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
     ]
     assert [event.kind for event in explain_link(history, verdict, 2).path] == ["sample", "sample", "fault", "step"]
     assert (verdict.link(1).evidence["flood_at_s"], verdict.link(2).lag_s) == (FLOOD, 5.18)
-    assert "+5.2 s after the flood of link 1" in explain_link(history, verdict, 2).answer
+    assert ", 5.2 s after the flood of link 1" in explain_link(history, verdict, 2).answer
     assert [
         shade["label"] for shade in chain.shaded_periods(history, RunTimes.from_history(history), chain.run_time_axis(history, None))
     ] == [
@@ -123,9 +132,9 @@ def test_cycle_of_causes_terminates() -> None:
 
 
 def test_the_text_names_each_event_with_its_number_and_time() -> None:
-    text = explanation_lines(explain_link(*run("cascade"), 3), histories.STEADY)
-    assert text[0].startswith("link 3, Nodes NotReady: fired at 107.0")
-    assert " 107.0 s " in text[1]
+    text = explanation_lines(explain_link(*run("cascade"), 3), FLOOD)
+    assert text[0].startswith("link 3, Nodes NotReady: fired at +17.0")
+    assert f" +17.0{NBSP}s " in text[1]
     assert text[1].endswith("node worker2 was lost: Ready became Unknown")
     assert text[-1].endswith("begins")
 

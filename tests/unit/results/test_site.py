@@ -148,6 +148,26 @@ def test_killed_run_is_not_reported_as_active(site: ReportSite, runs: Path) -> N
     assert "<b>running</b>" not in site.answer("/").body.decode()
 
 
+def test_a_replay_serves_metrics_from_the_first_scrape_until_its_end(runs: Path) -> None:
+    clock = FakeClock()
+    site = ReportSite(RunIndex(runs, clock), ("20260111T000000Z-cascade", 10.0))
+    assert metrics(site)["cascade_lab_run_phase"] == {"steady": 1.0}
+    clock.sleep(8)
+    site.answer("/runs/20260111T000000Z-cascade/replay?speed=10")  # A viewer shares the replay, and takes no events from the metrics.
+    assert metrics(site)["cascade_lab_fault_open"] == {"pause-broker,kafka": 1.0}
+    clock.sleep(12)
+    assert metrics(site)["cascade_lab_node_ready"]["cascade-lab-worker2"] == 0.0
+    clock.sleep(100)
+    assert metrics(site) == {"cascade_lab_run_active": {"": 0.0}}
+
+
+def test_an_active_run_takes_precedence_over_a_replay(site: ReportSite, runs: Path) -> None:
+    site.answer("/runs/20260110T000000Z-baseline/replay")
+    assert metrics(site)["cascade_lab_run_phase"] == {"steady": 1.0}
+    begun(runs)
+    assert metrics(site)["cascade_lab_run_phase"] == {"recovery": 1.0}
+
+
 def test_the_dashboard_asks_only_for_metrics_that_are_served() -> None:
     served: set[str] = set()
     for story in (cascade(), platform()):

@@ -1,0 +1,64 @@
+"""Defines the key figures of a run. The summary, the overview, `lab diff` and the exports all read them here."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from lab.checkers.requests import RequestSummary
+from lab.checkers.result import LinkResult
+from lab.checkers.verdict import Verdict
+
+
+@dataclass(frozen=True, slots=True)
+class KeyFigures:
+    """Holds the key figures, from the end of the steady phase to the end of the run. A figure is None if its link could not be judged.
+
+    Args:
+        backlog_bytes_max: the largest backlog of logs on all nodes together.
+        nodes_lost: the nodes that became NotReady, without those whose kubelet a fault froze.
+        consul_ms_p99_steady: the p99 of Consul's reads in the steady phase, as link 6 measures it.
+        consul_ms_p99_peak: the highest p99 within 20 s, through the agents or at the servers.
+        consul_ms_p99_threshold: the p99 at which link 6 fires.
+        vault_outage_s: the time in which Vault had no active instance, or its logins failed.
+        requests, requests_failed: the users' requests.
+        deploys, deploys_failed: the canary deploys.
+    """
+
+    backlog_bytes_max: float | None
+    nodes_lost: int | None
+    consul_ms_p99_steady: float | None
+    consul_ms_p99_peak: float | None
+    consul_ms_p99_threshold: float | None
+    vault_outage_s: float | None
+    requests: int | None
+    requests_failed: int | None
+    deploys: int | None
+    deploys_failed: int | None
+
+    @classmethod
+    def from_verdict(cls, verdict: Verdict) -> "KeyFigures":
+        """Return the figures of a finished run."""
+        return cls.from_links(verdict.links, verdict.requests)
+
+    @classmethod
+    def from_links(cls, links: Sequence[LinkResult], requests: RequestSummary | None = None) -> "KeyFigures":
+        """Return the figures of a run that may still be in progress."""
+        judged = {result.link: result for result in links if result.status in {"fired", "quiet"}}
+
+        def evidence(link: int, name: str) -> Any:
+            return judged[link].evidence.get(name) if link in judged else None
+
+        consul, lost_nodes = judged.get(6), evidence(3, "nodes")
+        users = requests.users.get("after_steady") if requests else None
+        return cls(
+            backlog_bytes_max=judged[1].peak if 1 in judged else None,
+            nodes_lost=None if lost_nodes is None else len(lost_nodes),
+            consul_ms_p99_steady=consul.steady.high if consul and consul.steady else None,
+            consul_ms_p99_peak=consul.peak if consul else None,
+            consul_ms_p99_threshold=evidence(6, "threshold_ms"),
+            vault_outage_s=evidence(7, "outage_s"),
+            requests=users.n if users else None,
+            requests_failed=users.failed if users else None,
+            deploys=evidence(9, "deploys"),
+            deploys_failed=evidence(9, "failed"),
+        )
