@@ -3,7 +3,6 @@ SHELL := /bin/bash
 CACHE := $(patsubst ~/%,$(HOME)/%,$(or $(CASCADE_LAB_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/cascade-lab))
 LAB   := .venv/bin/lab
 EXPERIMENT ?= cascade
-RUN   ?= $(lastword $(sort $(wildcard runs/*)))
 # The shell reads both from its environment, so that a name may hold spaces.
 export EXPERIMENT RUN
 # Scripts are found by their first line, because many have no extension.
@@ -15,7 +14,7 @@ SHELL_FILES   = $(shell grep -rIlE '^.!.*[/ ](ba)?sh$$' $(SOURCES) --exclude='*.
 PARALLEL_PYTEST = PYTHONDONTWRITEBYTECODE= PYTEST_XDIST_AUTO_NUM_WORKERS=$$(($$(getconf _NPROCESSORS_ONLN) + 1)) .venv/bin/pytest -q -n auto --dist loadfile
 
 .DEFAULT_GOAL := help
-.PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-slow test-cluster timing lint check
+.PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-slow test-cluster test-systemd timing lint check
 
 ## help: print this list
 help:
@@ -51,7 +50,7 @@ lab-down: .venv/.runtime
 status: .venv/.runtime
 	@$(LAB) status
 
-## cascade: set up the lab, pause Kafka, measure the cascade until its verdict is decided, heal, and write the report; `make run` also watches for a recovery
+## cascade: set up the lab, pause Kafka, measure the cascade until a minute after its last link, heal, and write the report; `make run` also watches for a recovery
 cascade: .venv/.runtime
 	@$(LAB) run cascade --stop-early
 
@@ -69,17 +68,17 @@ run: .venv/.runtime
 
 ## report: write the report of RUN=folder again (default the last run)
 report: .venv/.runtime
-	@$(LAB) report "$$RUN"
+	@$(LAB) report $${RUN:+"$$RUN"}
 
 ## judge: judge RUN=folder again (default the last run)
 judge: .venv/.runtime
-	@$(LAB) judge "$$RUN"
+	@$(LAB) judge $${RUN:+"$$RUN"}
 
 ## heal: heal the faults that a killed run left active
 heal: .venv/.runtime
 	@$(LAB) heal
 
-## calibrate: measure a node's CPU use in the steady state, and find this machine's corrections again
+## calibrate: measure this machine again, which the first run does by itself
 calibrate: .venv/.runtime
 	@$(LAB) calibrate
 
@@ -88,7 +87,7 @@ test: setup
 	@scripts/readers "$(CACHE)"
 	@$(PARALLEL_PYTEST) -m 'not (cluster or browser or slow or timing or docs)'
 
-## test-slow: run the tests that use Chromium, the simulator, a terminal, Locust or the installed package
+## test-slow: run the tests that use Chromium, Prometheus, the simulator, a terminal, Locust or the installed package
 test-slow: setup
 	@scripts/programs
 	@scripts/readers "$(CACHE)"
@@ -96,7 +95,11 @@ test-slow: setup
 
 ## test-cluster: start the lab, run the tests on it, and remove it; QUICK=1 skips the long tests
 test-cluster: setup
-	@.venv/bin/pytest -v -m 'cluster$(if $(QUICK), and not long)' --log-level=INFO --durations=12
+	@.venv/bin/pytest -v -m 'cluster and not systemd$(if $(QUICK), and not long)' --log-level=INFO --durations=12
+
+## test-systemd: remove the lab, and follow the README as a user without root in a box with systemd and cgroup v2; needs root
+test-systemd: setup
+	@.venv/bin/pytest -v --capture=no -m systemd --durations=12 tests/cluster/test_systemd.py
 
 ## timing: run the performance tests and the full validation of the simulated gossip pool; needs an idle machine
 timing: setup

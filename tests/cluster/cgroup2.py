@@ -1,8 +1,8 @@
 """Runs a command on cgroup v2, on a host that has mounted the version 1 controllers: `python -m tests.cluster.cgroup2 COMMAND...`.
 
 COMMAND runs in a copy of the checkout, and no container engine may be running before. Unused controllers move to version 2, and are
-mounted again at the end. The memory controller is usually in use and stays, so the copy sets no memory limits. The kubelet then resets
-the pods' CPU weight each minute, and this script restores it. A host with version 2 needs none of this.
+mounted again at the end. The memory controller is usually in use and stays, so the copy sets no memory limits. A host with version 2
+needs none of this.
 """
 
 import re
@@ -10,24 +10,22 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
-from lab.core.nodes import PODS
 from lab.core.paths import project
 
 ROOT = Path("/sys/fs/cgroup")
 CONTROLLERS = ("cpu", "cpuacct", "cpuset", "blkio", "devices", "freezer", "pids")
-KUBELETS_WEIGHT = 200
-"""The kubelet's own weight of all pods is 39 per core, and the lab's is larger than this."""
 NEEDED = {"cpu", "cpuset", "io", "pids"}
 PARTS = ("lab", "manifests", "images", "loadtests", "scripts", "kind-config.yaml", "kind-neighbour.yaml")
 FOR_MAKE = ("Makefile", "pyproject.toml", "uv.lock", "README.md", "LICENSE")
-UNMOUNT_ALLOWED_S = 60
+BUSY_ALLOWED_S = 60
 """A compiler that has just been started may end within this time."""
+MEMORY_CHECK = '    "memory": ("MemoryLimit",),\n'
+"""With this line, `lab up` refuses a machine without the memory controller."""
 ENTER = 'umount --recursive /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"'
 
 
@@ -35,44 +33,46 @@ class UnsupportedHost(Exception):
     """This host cannot run the lab on cgroup v2."""
 
 
+def unified_root() -> Path:
+    """Return the folder where this host has mounted cgroup v2."""
+    return ROOT if (ROOT / "cgroup.controllers").exists() else ROOT / "unified"
+
+
 @contextmanager
-def prefix() -> Iterator[list[str]]:
-    """Yield the arguments that make the following command see cgroup v2.
+def controllers_moved() -> Iterator[None]:
+    """Move the controllers in `NEEDED` to cgroup v2 for the block, unless the host has them there.
 
     Raises:
-        CannotTry: a controller is in use, or the host does not let go of it.
+        UnsupportedHost: a controller is in use, or the host does not let go of it.
     """
-    if (ROOT / "cgroup.controllers").exists():
-        raise UnsupportedHost("this host has cgroup v2, and all other tests ran on it")
     mounted = [name for name in CONTROLLERS if (ROOT / name).is_mount()]
     if used := [name for name in mounted if any(child.is_dir() for child in (ROOT / name).iterdir())]:
         raise UnsupportedHost(f"the version 1 controllers {', '.join(used)} are in use")
-    try:
+    with ExitStack() as on_exit:
         for name in mounted:
-            _unmount(ROOT / name)
+            _retry(["umount", str(ROOT / name)])
+            on_exit.callback(_retry, ["mount", "-t", "cgroup", "-o", name, "cgroup", str(ROOT / name)])
         _await_controllers()
-        yield ["unshare", "--mount", "--propagation", "private", "sh", "-c", ENTER, "sh"]
-    finally:
-        for name in mounted:
-            if not (ROOT / name).is_mount():
-                subprocess.run(["mount", "-t", "cgroup", "-o", name, "cgroup", ROOT / name], check=True)
+        yield
 
 
-def _unmount(place: Path) -> None:
-    """Unmount the version 1 controllers. Programs built with Go 1.25 or later hold the `cpu` controller while they run."""
+def _retry(argv: list[str]) -> None:
+    """Mount or unmount a controller as soon as it is free. Programs built with Go 1.25 or later hold the `cpu` controller while they run,
+    and a removed cgroup holds its controllers for a moment.
+    """
     clock = SystemClock()
-    for _ in range(UNMOUNT_ALLOWED_S):
-        ran = subprocess.run(["umount", place], capture_output=True, text=True, check=False)
+    for _ in range(BUSY_ALLOWED_S):
+        ran = subprocess.run(argv, capture_output=True, text=True, check=False)
         if ran.returncode == 0:
             return
         clock.sleep(1)
-    raise UnsupportedHost(f"{ran.stderr.strip()}; `lsof {place}` shows by whom")
+    raise UnsupportedHost(f"{' '.join(argv)}: {ran.stderr.strip()}; `lsof {argv[-1]}` may show who uses it")
 
 
 def _await_controllers() -> None:
     clock, offered = SystemClock(), set[str]()
-    for _ in range(50):  # the kernel hands them over a moment later
-        offered = set((ROOT / "unified" / "cgroup.controllers").read_text().split())
+    for _ in range(10 * BUSY_ALLOWED_S):  # The kernel hands them over a moment later.
+        offered = set((unified_root() / "cgroup.controllers").read_text().split())
         if offered >= NEEDED:
             return
         clock.sleep(0.1)
@@ -80,7 +80,7 @@ def _await_controllers() -> None:
 
 
 def copy_of_lab(folder: Path) -> None:
-    """Copy what the lab runs from, without memory limits."""
+    """Copy what the lab runs from, and adapt the copy to a machine without the memory controller."""
     for part in PARTS + FOR_MAKE:
         source = project() / part
         if source.is_dir():
@@ -89,6 +89,9 @@ def copy_of_lab(folder: Path) -> None:
             shutil.copy(source, folder / part)
     for manifest in (folder / "manifests").rglob("*.yaml"):
         manifest.write_text(unlimited(manifest.read_text()))
+    doctor = folder / "lab" / "clusters" / "kind" / "doctor.py"
+    assert MEMORY_CHECK in doctor.read_text()
+    doctor.write_text(doctor.read_text().replace(MEMORY_CHECK, ""))
     coredns = folder / "manifests" / "coredns-patch.yaml"
     coredns.write_text(
         f"{coredns.read_text()}      containers:\n        - name: coredns\n          resources: {{limits: {{memory: null}}}}\n"
@@ -113,42 +116,18 @@ def unlimited(manifest: str) -> str:
     return "".join(kept)
 
 
-@contextmanager
-def weight_restored() -> Iterator[None]:
-    """Put the pods' weight back whenever the kubelet resets it, in every node that has been given it once."""
-    done = threading.Event()
-
-    def hold() -> None:
-        given: dict[Path, str] = {}
-        while not done.wait(0.5):
-            for file in (ROOT / "unified").glob(f"docker/*/{PODS}/cpu.weight"):
-                try:
-                    weight = file.read_text()
-                    if int(weight) > KUBELETS_WEIGHT:
-                        given[file] = weight
-                    elif file in given:
-                        file.write_text(given[file])
-                except (OSError, ValueError):
-                    continue  # the node has just ended
-
-    thread = threading.Thread(target=hold, daemon=True)
-    thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        thread.join()
-
-
 def run(command: list[str]) -> int:
     """Run a command on cgroup v2 and return its exit code.
 
     Raises:
-        CannotTry: see `prefix`.
+        UnsupportedHost: this host has cgroup v2 already, or its controllers cannot be moved.
     """
-    with prefix() as words, tempfile.TemporaryDirectory(prefix="cascade-lab-cgroup2-") as folder, weight_restored():
+    if unified_root() == ROOT:
+        raise UnsupportedHost("this host has cgroup v2, and all other tests ran on it")
+    with controllers_moved(), tempfile.TemporaryDirectory(prefix="cascade-lab-cgroup2-") as folder:
         copy_of_lab(Path(folder))
-        return subprocess.run([*words, *command], cwd=folder, check=False).returncode
+        on_version_2 = ["unshare", "--mount", "--propagation", "private", "sh", "-c", ENTER, "sh"]
+        return subprocess.run([*on_version_2, *command], cwd=folder, check=False).returncode
 
 
 if __name__ == "__main__":

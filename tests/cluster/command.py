@@ -40,8 +40,13 @@ def lab(*arguments: str, timeout_s: float = 900, caller=()) -> Answer:
 
 
 def status(caller=()) -> dict[str, list[str]]:
-    """Return the output of `lab status --json`."""
-    return dict(json.loads(lab("status", "--json", caller=caller).text))
+    """Return the lists of `lab status --json`."""
+    return lists_of(json.loads(lab("status", "--json", caller=caller).text))
+
+
+def lists_of(shown):
+    """Leave out the counts of nodes and pods, which change while pods start."""
+    return {name: shown[name] for name in ("clusters", "open_faults", "leftovers")}
 
 
 def docker(*words):
@@ -77,15 +82,20 @@ def lossy_config(folder):
 
 
 def cascade_happens(tmp_path):
-    """Run `make cascade`, and require every link that it expects. Only a run with the verdict unknown is repeated, once."""
+    """Run `make cascade`, and require every link that it expects. Only a run with the verdict unknown is repeated, once.
+
+    Return the run's folder and the command's output.
+    """
     for run in (tmp_path / "run", tmp_path / "again"):
         answer = lab("run", "cascade", "--stop-early", "--out", str(run), timeout_s=1500)
         if not (run / "verdict.json").exists() or verdict(run)["verdict"] != "unknown":
             break
     assert answer.code == 0, answer.text
     found, sizing = verdict(run), stored_settings(run)["sizing"]
+    assert found["links"][10]["status"] in ("fired", "quiet")
     assert abs(sizing["achieved_multiple"] / sizing["asked_multiple"] - 1) <= 0.051
     assert sizing["core_throttled_share"] <= 0.2
     assert dict(found["logs"])["unaccounted"] == 0
     assert {path.name for path in run.iterdir()} >= {"experiment.json", "history.jsonl", "verdict.json", "report.html", "requests.csv"}
     assert lab("judge", str(run)).code == 0
+    return run, answer

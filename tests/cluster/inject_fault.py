@@ -5,7 +5,6 @@ import sys
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
-from lab.backends.kind.runner import WATCHDOG
 from lab.clusters.kind.cluster import open_main
 from lab.core.ledger import Ledger
 from lab.core.paths import FAULT_LEDGER_FILE
@@ -15,7 +14,7 @@ from lab.history.history import HistoryWriter
 from lab.history.recorder import Recorder
 from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupts
-from lab.runner.watchdog_client import Watchdog
+from lab.runner.watchdog_client import KIND_WATCHDOG, Watchdog
 
 LONG_S = 600.0
 
@@ -28,7 +27,7 @@ def action_of(name: str, settings: dict[str, object]) -> Action:
 def main() -> None:
     name, settings, folder = sys.argv[1], json.loads(sys.argv[2]), Path(sys.argv[3])
     clock = SystemClock()
-    guard = Watchdog(WATCHDOG, clock)
+    guard = Watchdog(KIND_WATCHDOG, clock)
     guard.start()
     recorder = Recorder(HistoryWriter(folder / "history.jsonl", clock), Interrupts().shielded)
     injector = FaultInjector(folder.name, open_main(), Ledger(FAULT_LEDGER_FILE), recorder, guard)

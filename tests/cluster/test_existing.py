@@ -19,7 +19,7 @@ from lab.adapters import shell
 from lab.adapters.kubeconfig import kubectl, resolve_context
 from lab.clusters.existing.manifests import FOLDER
 from lab.core import paths
-from tests.cluster.command import LAB, SMALL, build_plain_logger, docker, lab, lossy_config, verdict, wait_for
+from tests.cluster.command import LAB, SMALL, build_plain_logger, docker, lab, lists_of, lossy_config, verdict, wait_for
 from tests.cluster.foreign import APPS, CONTEXT, CORE, REGISTRY, Foreign
 from tests.cluster.machine import machine
 
@@ -111,7 +111,7 @@ def refused(foreign, *arguments):
 
 
 def status(options):
-    return json.loads(subprocess.run([*LAB, "status", "--json", *options], capture_output=True, check=True).stdout)
+    return lists_of(json.loads(subprocess.run([*LAB, "status", "--json", *options], capture_output=True, check=True).stdout))
 
 
 def processes(node):

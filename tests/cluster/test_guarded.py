@@ -27,7 +27,7 @@ from lab.platform.gossip_key import KEYS_DIR
 from tests.cluster.command import build_plain_logger, verdict
 from tests.cluster.watched import WatchedRun, watched
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 SHORT = (
     "workload.pods=2",
@@ -170,7 +170,6 @@ def _alive() -> int:
         return 0
 
 
-@pytest.mark.long
 def test_component_brings_the_users_image_into_every_pod(tmp_path: Path, up: Callable[[], None], monkeypatch: pytest.MonkeyPatch) -> None:
     up()
     monkeypatch.chdir(tmp_path)

@@ -17,6 +17,7 @@ from string import ascii_lowercase
 import psutil
 import pytest
 
+from lab.adapters import plain_http
 from lab.adapters.clock import SystemClock
 from lab.adapters.consul import Consul
 from lab.adapters.docker import Docker
@@ -24,8 +25,11 @@ from lab.adapters.kafka import Broker
 from lab.adapters.kube import DEPLOYMENTS
 from lab.adapters.kube import PODS as POD_PATH
 from lab.agent.nodes import thaw_frozen_cgroups
-from lab.clusters.kind import engine
-from lab.clusters.kind.cluster import open_all, open_main
+from lab.checkers import speed
+from lab.checkers.run_times import RunTimes
+from lab.checkers.series import has_enough_samples, samples_after_steady, series_percentile, steady_values
+from lab.clusters.kind import bring_up, engine
+from lab.clusters.kind.cluster import open_clusters, open_main
 from lab.core import paths
 from lab.core.errors import Aborted
 from lab.core.ledger import Ledger
@@ -54,7 +58,7 @@ SETTINGS: dict[str, dict[str, object]] = {
 CLOCK = SystemClock()
 HEALED_WITHIN_S = 10.0
 """The lab promises that Kafka answers and no fault is open this long after the runner's death. Faults of the workload get longer,
-because half of the agents restart at once on capped nodes.
+because half of the agents restart at once.
 """
 
 DEAD_GROUPS = 100
@@ -67,13 +71,13 @@ RECOVERED_WITHIN_S = 120.0
 @LONG
 def test_after_a_killed_bring_up_down_leaves_nothing(before: dict[str, object]) -> None:
     """The bring-up is killed together with its engine and the nodes that it had started."""
-    bring_up = subprocess.Popen([*LAB, "up"], stdout=subprocess.DEVNULL)
+    starting = subprocess.Popen([*LAB, "up"], stdout=subprocess.DEVNULL)
     try:
-        wait_for(lambda: _running_nodes() == NODES or bring_up.poll() is not None, 3600)  # on a new machine images are built first
-        assert bring_up.poll() is None
+        wait_for(lambda: _running_nodes() == NODES or starting.poll() is not None, 3600)  # on a new machine images are built first
+        assert starting.poll() is None
     finally:
-        bring_up.kill()
-        bring_up.wait()
+        starting.kill()
+        starting.wait()
     if engine.own_dockerd_pid() is None:
         pytest.skip("the engine is not the lab's own")
     _kill_engine()
@@ -246,7 +250,7 @@ def test_a_stopped_broker_is_started_again_when_its_runner_is_killed(tmp_path: P
 
 def test_a_lost_pinning_stops_the_run_before_the_fault(tmp_path: Path, up: Callable[[], None]) -> None:
     up()
-    run = _small_cascade(tmp_path, "--set", "shape.capped=true", "--set", "shape.cap_multiple=2")
+    run = _small_cascade(tmp_path, "--set", "shape.capped=true", "--set", "shape.cap_multiple=2", "--set", "shape.adapt=false")
     try:
         _await_phase(tmp_path, "steady", run)
         cluster = open_main()
@@ -266,7 +270,7 @@ def test_a_neighbour_is_in_the_pool_and_what_a_killed_run_leaves_of_it_is_healed
     try:
         _await_phase(tmp_path, "steady", run)
         assert status() == {"clusters": ["cascade-lab", "cascade-lab-neighbour"], "open_faults": [], "leftovers": []}
-        alive = {name for name, state in Consul(open_all()[1].agents_port, keep=False).members().items() if state == "alive"}
+        alive = {name for name, state in Consul(open_clusters()[1].agents_port, keep=False).members().items() if state == "alive"}
         assert sum(is_neighbour(name) for name in alive) == 2
         assert len(alive) == 2 + 2 + 3  # the pods of the first cluster, and the servers
     finally:
@@ -305,8 +309,28 @@ def test_small_clusters_share_the_load_and_what_a_killed_run_leaves_of_them_is_r
 
 
 def test_the_cascade_really_happens(tmp_path: Path, up: Callable[[], None]) -> None:
+    """The run also measures what its verdict rests on, and leaves a usable lab."""
     up()
-    cascade_happens(tmp_path)
+    folder, answer = cascade_happens(tmp_path)
+    history, cluster = History.read(folder / "history.jsonl"), open_main()
+    times, experiment = RunTimes.from_history(history), history.header["experiment"]
+    assert times is not None
+    assert steady_values(history.samples("consul_open_queries"), times)[-1] == pytest.approx(experiment["workload"]["watches"], rel=0.1)
+    assert history.targets("pods_cpu_weight") == sorted(cluster.app_nodes)
+    assert speed.speed_up(history, times)
+    weights = samples_after_steady(history.samples("pods_cpu_weight"), times)
+    assert has_enough_samples(weights)
+    assert series_percentile(weights, 0.5) == pytest.approx(100 * experiment["shape"]["pods_weight"], rel=0.01)
+
+    assert "does not answer yet" not in answer.words
+    servers = cluster.nodes.consul_cgroups(cluster.core).values()
+    places = [*((node, "") for node in cluster.roles), *((cluster.core, group) for group in servers)]
+    assert [cluster.nodes.cpu_settings(*place).cap_cores for place in places] == [0] * (NODES + 3)
+    shown = json.loads(lab("status", "--json").text)
+    assert (shown["nodes_ready"], shown["nodes"], shown["pods_wanted"]) == (NODES, NODES, experiment["workload"]["pods"])
+    assert shown["pods_running"] > 0
+    wait_for(lambda: plain_http.request("GET", cluster.endpoints.balancer, "/", timeout_s=30).status == 200, HEALED_WITHIN_S)
+    assert bring_up.why_unusable(cluster) == "it lost nodes in the last run"
 
 
 def test_down_leaves_nothing(before: dict[str, object], up: Callable[[], None]) -> None:

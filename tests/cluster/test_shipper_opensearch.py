@@ -13,7 +13,7 @@ from tests.cluster.command import LAB, docker, wait_for
 from tests.cluster.test_shipper_chart import kubectl
 from tests.support.fakes import FakeProgress
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 MANIFESTS, IMAGE = Path(__file__).with_name("rsyslog-opensearch.yaml"), "rsyslog-search-agent:1"
 QUERY = f"""

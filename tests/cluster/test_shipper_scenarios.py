@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from lab.clusters.kind.cluster import open_all
+from lab.clusters.kind.cluster import open_clusters
 from lab.faults.cut_off_node import CHAIN
 from lab.faults.line_writers import ORDERS_FOLDER, WRITER_LABEL, WRITER_NAME
 from lab.shippers.scorecard.history import read_shipper_test
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.cluster
 
 def active_faults():
     """Ask Kafka, the nodes and the API server for what the scenarios change."""
-    cluster = open_all()[0]
+    cluster = open_clusters()[0]
     script = f"iptables -w -S | grep -o {CHAIN}; ls -d {ORDERS_FOLDER} 2>/dev/null; true"
     on_nodes = {word for node in cluster.app_nodes for word in docker("exec", node, "sh", "-c", script).split()}
     writers = {WRITER_NAME} if cluster.kube().pods(f"{WRITER_LABEL}={WRITER_NAME}") else set()

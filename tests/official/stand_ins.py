@@ -65,10 +65,8 @@ def serving(progress: Progress, port: int = 0) -> Iterator[str]:
         free.bind(("127.0.0.1", port))
         address = f"127.0.0.1:{free.getsockname()[1]}"
     place = cache() / FOLDER
-    place.mkdir(parents=True, exist_ok=True)
-    (place / "registry.yml").write_text(CONFIG.format(folder=place / "registry", address=address), encoding="utf-8")
     install_registry(progress)
-    pid = shell.spawn(["docker-registry", "serve", str(place / "registry.yml")], log=place / "registry.log")
+    pid = shell.spawn(registry_command(address), log=place / "registry.log")
     try:
         _await(address)
         _fill(progress, address, place)
@@ -76,6 +74,14 @@ def serving(progress: Progress, port: int = 0) -> Iterator[str]:
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
+
+
+def registry_command(address: str) -> list[str]:
+    """Write the registry's config, and return the command that serves the cached stand-ins at this address. It needs no engine."""
+    place = cache() / FOLDER
+    place.mkdir(parents=True, exist_ok=True)
+    (place / "registry.yml").write_text(CONFIG.format(folder=place / "registry", address=address), encoding="utf-8")
+    return ["docker-registry", "serve", str(place / "registry.yml")]
 
 
 def install_registry(progress: Progress) -> None:
