@@ -49,6 +49,7 @@ nav:
       - The incident: cascade/incident.md
       - cascade/chain.md
       - cascade/report.md
+      - cascade/metrics.md
       - cascade/fixes.md
       - cascade/recovery.md
       - cascade/lessons.md
@@ -60,7 +61,7 @@ nav:
       - shippers/destinations.md
       - shippers/scorecard.md
       - shippers/patches.md
-      - CI and pytest: shippers/ci.md
+      - shippers/ci.md
       - Results: shippers/results.md
   - Experiments:
       - experiments/writing.md

@@ -26,7 +26,23 @@ from tests.support import histories
 
 FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "export"}
 """These commands only write files below the current folder."""
-OTHER_PROGRAMS = {"git", "cd", "cp", "export", "docker", "kubectl", "helm", "chown", "uv", "pipx"}
+OTHER_PROGRAMS = {
+    "loki",
+    "python",
+    "git",
+    "cd",
+    "cp",
+    "export",
+    "docker",
+    "kubectl",
+    "helm",
+    "chown",
+    "uv",
+    "pipx",
+    "promtool",
+    "prometheus",
+    "kafka-configs.sh",
+}
 BASELINE = "20260101T120000Z-baseline"
 """The manual uses this name for a run of the reader."""
 ALL: dict[str, Any] = dict(all_commands())
@@ -51,6 +67,8 @@ def assert_valid(line: str) -> None:
         command, rest = command_of(words[1:])
         if rest not in (["--help"], ["--install-completion"]):
             command.make_context(command.name, rest)
+    elif words[0].startswith("scripts/"):
+        assert os.access(project() / words[0], os.X_OK), line
     else:
         assert words[0] in OTHER_PROGRAMS, line
 

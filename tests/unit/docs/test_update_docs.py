@@ -16,9 +16,9 @@ def test_a_page_is_up_to_date(page: Path) -> None:
 
 def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(tmp_path, monkeypatch) -> None:
     head = ",".join(["arm,verdict,link_7,pods_evicted_share,recovered_after_s", *SWEEP_COLUMNS])
-    runs = ["deviated,quiet,0.6,65,4,,,0", "deviated,quiet,0.2,0,1,,,0", "deviated,fired,0.2,inf,5,,,0.57", "unknown,quiet,1,9,5,,,0"]
+    runs = ["deviated,quiet,0.6,65,4,0", "deviated,quiet,0.2,0,1,0", "deviated,fired,0.2,inf,5,0.57", "unknown,quiet,1,9,5,0"]
     (tmp_path / "docs" / "sweeps").mkdir(parents=True)
-    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *(f"cpu,{run},,," for run in runs)]))
+    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *(f"cpu,{run}" for run in runs)]))
     monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
     *table, _, notes = generate_part("sweep", "made-up").splitlines()
     assert table[2:] == [
