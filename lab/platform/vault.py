@@ -60,7 +60,10 @@ def _next_setup_step(vaults: Sequence[Vault], keys_file: Path) -> str | None:
     if active is None:
         return "no active instance yet"
     if keys.deployer is None:
-        keys.model_copy(update={"deployer": active.create_deployer_role(keys.root_token)}).save(keys_file)
+        deployer = active.create_deployer_role(keys.root_token)
+        # The first login creates the role's entity. If two probes did that at once, Vault would merge both and log the role's id.
+        active.revoke(active.login(deployer))
+        keys.model_copy(update={"deployer": deployer}).save(keys_file)
     return None
 
 

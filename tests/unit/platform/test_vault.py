@@ -22,6 +22,7 @@ class FakeVault:
     leads: bool = False
     key: SecretStr | None = None
     sealed: bool = True
+    revoked: tuple = ()
 
     def health(self):
         return Health(503 if self.sealed else 200 if self.leads else 429, self.sealed)
@@ -42,6 +43,12 @@ class FakeVault:
     def create_deployer_role(self, root):
         assert (root.get_secret_value(), self.leads) == ("root", True)
         return AppRoleCredentials(role_id=SecretStr("role"), secret_id=SecretStr(uuid4().hex))
+
+    def login(self, deployer):
+        return deployer.secret_id
+
+    def revoke(self, token):
+        self.revoked += (token,)
 
 
 @pytest.fixture
@@ -71,6 +78,11 @@ def test_an_interrupted_setup_is_completed_and_keys_of_an_earlier_vault_are_repl
     left.save(tmp_path / "vault.json")
     keys = ensure(vaults, tmp_path)
     assert (keys.unseal_key == left.unseal_key, keys.deployer is not None) == (ours, True)
+
+
+def test_the_deployer_has_logged_in_once_before_any_probe_does(vaults, tmp_path):
+    keys = ensure(vaults, tmp_path)
+    assert vaults[1].revoked == (keys.deployer.secret_id,)
 
 
 def test_a_vault_whose_keys_are_not_here_is_refused(vaults, tmp_path):
