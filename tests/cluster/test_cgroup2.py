@@ -1,6 +1,5 @@
 """Tests `cascade` on cgroup v2, on a host where the other tests run on version 1."""
 
-import json
 import os
 import subprocess
 import sys
@@ -8,6 +7,8 @@ import sys
 import pytest
 
 from lab.platform.weights import CPU_WEIGHTS
+from lab.report.folder import read_header
+from lab.sizing.record import stored_settings
 from tests.cluster import cgroup2
 from tests.cluster.command import lab, verdict
 
@@ -28,8 +29,6 @@ def test_the_cascade_happens_on_cgroup_2(tmp_path, before):
         pytest.skip(str(why))
     run = runs[1] if runs[1].exists() else runs[0]
     assert code == 0, verdict(run)["reasons"]
-    events = [json.loads(line) for line in (run / "history.jsonl").read_text().splitlines()]
-    settings = next(event["settings"] for event in events if event["kind"] == "phase" and event.get("settings"))
-    assert events[0]["host"]["cgroup"] == "v2"
-    assert settings["cpu_weights"] == CPU_WEIGHTS
+    assert read_header(run)["host"]["cgroup"] == "v2"
+    assert stored_settings(run)["cpu_weights"] == CPU_WEIGHTS
     assert subprocess.run(["mountpoint", "-q", "/sys/fs/cgroup/cpu"], check=False).returncode == 0

@@ -5,7 +5,6 @@ The tests with the fixture `box` depend on their order, and come first, because 
 systemd-box/logs.
 """
 
-import json
 import os
 import signal
 from pathlib import Path
@@ -17,7 +16,9 @@ from lab.adapters.clock import SystemClock
 from lab.core import paths
 from lab.live.console import terminal
 from lab.platform.weights import CPU_WEIGHTS
+from lab.report.folder import read_header
 from lab.shippers.scorecard.history import read_shipper_test
+from lab.sizing.record import stored_settings
 from tests.cluster import cgroup2
 from tests.cluster.command import lab, verdict
 from tests.cluster.machine import machine
@@ -100,9 +101,7 @@ class TestReadme:
             if verdict(run)["verdict"] != "unknown":
                 break
         assert answer.code == 0, answer.text
-        events = [json.loads(line) for line in (run / "history.jsonl").read_text().splitlines()]
-        settings = next(event["settings"] for event in events if event["kind"] == "phase" and event.get("settings"))
-        assert (events[0]["host"]["cgroup"], settings["cpu_weights"]) == ("v2", CPU_WEIGHTS)
+        assert (read_header(run)["host"]["cgroup"], stored_settings(run)["cpu_weights"]) == ("v2", CPU_WEIGHTS)
 
     def test_a_quick_shipper_test_proves_its_faults_and_counts_all_lines(self, box):
         answer = box.as_user(".venv/bin/lab shipper test syslog-ng --quick --out runs/shipper", 1500)
