@@ -141,7 +141,7 @@ class PlatformCluster(Cluster):
         self.nodes.pin_to_core(node, number)
 
     def set_cpu_weights(self, pods_weight: float) -> None:
-        """Set the CPU weights of a large host in the app nodes (`weights.cpu_weights`). Idempotent. A restart of a node resets them."""
+        """Set the CPU weights of a large host in the app nodes (`weights.cpu_weights`). They stay until `remove_cpu_limits`."""
         weights = cpu_weights(pods_weight)
         commands = [f"systemctl set-property --runtime {group.split('/')[-1]} CPUWeight={weight}" for group, weight in weights.items()]
         in_parallel(self.app_nodes, lambda node: self.nodes.shell(node, "\n".join(commands), timeout_s=SYSTEMD_TIMEOUT_S))
@@ -218,10 +218,12 @@ class ManagedCluster(PlatformCluster, ABC):
             self.nodes.write_cap(self.core, cores, CAP_PERIOD_S, group)
 
     def remove_cpu_limits(self) -> None:
-        """Remove all CPU limits. Idempotent."""
+        """Remove all CPU limits, and the pods' weight over the kubelets, which must end and start pods now. Idempotent."""
         self.cap(dict.fromkeys(self.nodes_with_role("app", "core"), 0.0))
         with contextlib.suppress(Unavailable):
             self.cap_consul_servers(0.0)
         for node in self.app_nodes:
             with contextlib.suppress(Unavailable):  # a stopped node is replaced anyway
                 self.pin_node(node, None)
+                for group, weight in cpu_weights(1).items():  # The node's systemd may be starved, so this bypasses it.
+                    self.nodes.write_cpu_weight(node, group, weight)

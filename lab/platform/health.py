@@ -16,6 +16,7 @@ from lab.platform.reset import is_ready, pod_ready
 
 QUICK_TIMEOUT_S = 3.0
 """An idle API server answers within 0.1 s, and a user who asks for the status should not wait for a dead one."""
+STALE_BALANCER = "none of them is a healthy backend of the balancer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +83,7 @@ def _ask_balancer(cluster: PlatformCluster, kube: Kube) -> str | None:
     balancer = cluster.balancer()
     live = {pod_of_member(backend.partition(":")[0]) for backend, is_up in balancer.backends().items() if is_up}
     if not live & _running_pods(kube):
-        return "none of them is a healthy backend of the balancer"
+        return STALE_BALANCER
     balancer.request_page()
     return None
 

@@ -39,6 +39,7 @@ from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.images import nodes
 from lab.platform import overlays
+from lab.platform.weights import CPU_WEIGHTS
 from lab.runner.heal import HEAL_TIMEOUT_S
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 from tests.cluster.command import LAB, PODS, SMALL, cascade_happens, lab, status, verdict, wait_for
@@ -326,6 +327,7 @@ def test_the_cascade_really_happens(tmp_path: Path, up: Callable[[], None]) -> N
     servers = cluster.nodes.consul_cgroups(cluster.core).values()
     places = [*((node, "") for node in cluster.roles), *((cluster.core, group) for group in servers)]
     assert [cluster.nodes.cpu_settings(*place).cap_cores for place in places] == [0] * (NODES + 3)
+    assert {weight for node in cluster.app_nodes for weight in cluster.nodes.cpu_weights(node, CPU_WEIGHTS).values()} == {100}
     shown = json.loads(lab("status", "--json").text)
     assert (shown["nodes_ready"], shown["nodes"], shown["pods_wanted"]) == (NODES, NODES, experiment["workload"]["pods"])
     assert shown["pods_running"] > 0

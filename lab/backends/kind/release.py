@@ -1,25 +1,29 @@
 """Leaves the lab usable after a run: lifts the CPU caps, and waits until the app answers again."""
 
 import contextlib
+from functools import partial
 from types import TracebackType
 from typing import Self
 
 from lab.adapters.clock import SystemClock
+from lab.adapters.kube import Kube
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.group import ClusterGroup
 from lab.core import paths
-from lab.core.errors import LabError, Refused
+from lab.core.errors import LabError, Refused, TimedOut
 from lab.core.ledger import Ledger
 from lab.history.history import Event
 from lab.live.console import LabConsole
-from lab.platform.health import why_app_is_down
+from lab.platform.health import STALE_BALANCER, why_app_is_down
 from lab.platform.wait import wait_until
 from lab.runner.interrupts import Interrupts
 from lab.runner.lock import run_lock
 
 APP_TIMEOUT_S = 120.0
 """The limit is twice the time that a new cluster takes, so waiting for longer is not worth it."""
+CONSUL_RESTART_TIMEOUT_S = 90.0
+"""The servers restart within 30 s, and the agents can take a minute to register their services again."""
 
 
 class Release:
@@ -63,7 +67,7 @@ class Release:
 
 
 def lift_caps(console: LabConsole, cluster: KindCluster) -> None:
-    """Remove the caps of the nodes and of Consul's servers, and the pinning. The caller holds the run lock."""
+    """Remove the caps of the nodes and of Consul's servers, the pods' weight and the pinning. The caller holds the run lock."""
     try:
         if _is_running(cluster):
             cluster.remove_cpu_limits()
@@ -76,9 +80,21 @@ def await_app(console: LabConsole, cluster: KindCluster) -> None:
     try:
         if _is_running(cluster):
             with contextlib.closing(cluster.kube()) as kube:
-                wait_until(console, cluster.clock, "the app to answer", lambda: why_app_is_down(cluster, kube), APP_TIMEOUT_S)
+                _await_answer(console, cluster, kube)
     except LabError as error:
         console.text(f"warning: the app does not answer yet: {error.cause or error.tried}; try: lab status, or lab down && lab up")
+
+
+def _await_answer(console: LabConsole, cluster: KindCluster, kube: Kube) -> None:
+    """Restart Consul's servers if only the balancer stays stale, as it can after changes of the leader. They keep their data."""
+    check = partial(why_app_is_down, cluster, kube)
+    try:
+        wait_until(console, cluster.clock, "the app to answer", check, APP_TIMEOUT_S)
+    except TimedOut as error:
+        if not error.cause.endswith(STALE_BALANCER):
+            raise
+        cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-x", "consul"])
+        wait_until(console, cluster.clock, "the app to answer after a restart of Consul's servers", check, CONSUL_RESTART_TIMEOUT_S)
 
 
 def _is_running(cluster: KindCluster) -> bool:

@@ -130,6 +130,14 @@ def test_an_app_that_does_not_return_is_a_warning_with_what_was_last_seen(broken
     assert cluster.clock.now == 1000 + release.APP_TIMEOUT_S
 
 
+def test_consuls_servers_are_restarted_once_if_only_the_balancer_stays_stale():
+    cluster = Collapsed()
+    cluster.core, cluster.nodes = "core", MagicMock(side_effect=cluster.nodes)
+    cluster.backends = lambda: {"new:app": cluster.nodes.run.called}
+    assert run(cluster, STEADY_END) == ""
+    assert (cluster.nodes.run.call_count, cluster.free_s) == (1, release.APP_TIMEOUT_S)
+
+
 def test_an_app_without_pods_is_not_awaited():
     (cluster := Collapsed()).wanted = 0
     assert (run(cluster, STEADY_END), cluster.lifted_s, cluster.free_s) == ("", 1000, 0)
