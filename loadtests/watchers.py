@@ -11,7 +11,7 @@ The lab counts the queries by the servers' open connections, so a query that is 
 Each kind of error is written to standard error once.
 
 LOAD_PARENT_FD is the file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
-A line with a number on that pipe limits the open queries to this number, which is how the action shed-queries works.
+Each line on that pipe says how many of the queries are to be open. The lab opens them that way, and the action shed-queries closes them.
 """
 
 import asyncio
@@ -26,9 +26,7 @@ from collections.abc import AsyncIterator, Sequence
 WAIT_S = 600  # This is Consul's maximum; shorter waits time out together during a run, and slow down idle servers.
 RESPONSE_TIMEOUT_S = WAIT_S + WAIT_S / 16 + 20  # The server adds up to a sixteenth of the wait; 20 s more allow for slow servers.
 RETRY_DELAY_S = 1.0  # A watcher pauses this long after an error.
-START_INTERVAL_S = 0.003  # The watchers start at least this far apart, so that the listen queue of the servers does not overflow.
-# The first start is slower: a connection costs a slow machine over 3 ms of CPU, and the pinned nodes must keep their share.
-RAMP_S, RAMP_INTERVAL_S_MAX = 15.0, 0.008
+START_INTERVAL_S = 0.003  # The watchers start this far apart, so that the listen queue of the servers does not overflow.
 SPARE_FILES = 64  # Python itself keeps fewer than ten files open.
 QUERY_ERRORS = (OSError, EOFError, ValueError, KeyError, asyncio.LimitOverrunError)
 
@@ -128,11 +126,6 @@ async def read_indices(server: str, services: Sequence[str]) -> dict[str, int]:
     return indices
 
 
-def first_interval_s(number: int) -> float:
-    """Return the time between the first starts of this many watchers. Up to 5,000 start within `RAMP_S`."""
-    return max(START_INTERVAL_S, min(RAMP_INTERVAL_S_MAX, RAMP_S / max(1, number)))
-
-
 async def keep_queries_open(number: int, server: str, services: Sequence[str]) -> None:
     """Run as many watchers as the parent's latest line allows, until its pipe closes."""
     limits = asyncio.StreamReader()
@@ -141,15 +134,13 @@ async def keep_queries_open(number: int, server: str, services: Sequence[str]) -
     indices = await read_indices(server, services[:number])
     watchers = [Watcher(server, service, indices.get(service, 0)) for service in itertools.islice(itertools.cycle(services), number)]
     tasks = [asyncio.create_task(watcher.run()) for watcher in watchers]
-    admitted, limit, interval_s = 0, number, first_interval_s(number)
-    while True:
+    limit = 0
+    while line := await limits.readline():
+        admitted, limit = limit, min(number, int(line))
         for watcher in watchers[limit:admitted]:
             watcher.shed()
         for place, watcher in enumerate(watchers[admitted:limit]):
-            watcher.admit(place * interval_s)
-        if not (line := await limits.readline()):
-            break
-        admitted, limit, interval_s = limit, min(number, int(line)), START_INTERVAL_S
+            watcher.admit(place * START_INTERVAL_S)
     for task in tasks:
         task.cancel()
 

@@ -6,7 +6,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
-from lab.checkers.run_times import WARM_UP_S_MAX
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError
 from lab.core.progress import Progress
@@ -170,14 +169,12 @@ class Phases:
         run_s_max = 2 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment)
         self._start_load("steady", run_s_max + (self.quota.setup_s if self.quota else 0), phase)
         begun_s = self.recorder.now_s()
-        warm_s = begun_s + min(WARM_UP_S_MAX, self.experiment.steady_s)
         while not self.world.logs_arrive(self.recorder.now_s() - begun_s):
             self._wait_until(self.recorder.now_s() + 0.5)
         if self.quota:  # This comes before the sizing, so that the steady range does not include the measurement's load on the broker.
             with self.progress.step("Measuring the producers, and setting Kafka's quota"):
                 self.quota.set(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), run_s_max)
             begun_s = self.recorder.now_s()
-        self._wait_until(warm_s)  # The blocking queries are opened until then, which is not the nodes' steady use.
         self.world.size_nodes(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), partial(self.recorder.record, "sizing"))
         self._wait_until(begun_s + self.experiment.steady_s)
         deadline_s = self.recorder.now_s() + SETTLE_TIMEOUT_S

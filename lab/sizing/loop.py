@@ -26,6 +26,8 @@ ADJUST_TIMEOUT_S = 180.0
 """After the warm-up, the caps are adjusted for at most this long."""
 SLOWDOWN_S_MAX = 300.0
 """A shared machine can be slow for minutes. The loop waits this long for the speed of the calibration, if its caps need that."""
+IDLE_SHARE_MIN = 0.2
+"""On a busier machine, the nodes use less than they need, and their kubelets do not catch up after a fill."""
 SLOWDOWN_DETAIL = "the machine is slower than in its calibration; waiting up to 5 minutes for that to pass"
 SIZING_S_MAX = 600.0
 """This loop, or a calibration, lengthens the steady phase by at most this time."""
@@ -156,19 +158,19 @@ class SizingLoop:
         return None
 
     def _is_slowed(self, use: CpuUse) -> bool:
-        """Return whether to wait, because the use is above the calibration's, and caps that follow it could saturate the machine."""
+        """Return whether to wait, because the machine is busy, or caps that follow a use above the calibration's could saturate it."""
         if not self.calibrated_use_cores or self.cluster.clock.now_s() >= self._wait_until_s:
             return False
         caps_cores = len(self.cluster.app_nodes) * self.experiment.shape.cap_multiple * use.app_cores + CORE_MULTIPLE_MIN * use.core_cores
         is_above = use.app_cores > (1 + MULTIPLE_TOLERANCE) * self.calibrated_use_cores
-        return is_above and caps_cores > cores_for_caps(self.experiment, self.host_cores)
+        return use.idle_share < IDLE_SHARE_MIN or (is_above and caps_cores > cores_for_caps(self.experiment, self.host_cores))
 
     def _fits(self, use: CpuUse) -> bool:
         try:
             self._plan(use)
         except DoesNotFit:
             return False
-        return True
+        return use.idle_share >= IDLE_SHARE_MIN
 
     def _plan(self, use: CpuUse) -> CpuCaps:
         room_cores, app_nodes = cores_for_caps(self.experiment, self.host_cores), len(self.cluster.app_nodes)

@@ -86,8 +86,13 @@ class LocalLoadGenerator:
         """
         self._end_locust()
         self._running = self._start_child(locust_argv(profile, self._settings.host), locust_environment(self._settings, duration_s))
+        self.start_watchers(self._settings.watches)
+
+    def start_watchers(self, queries: int) -> None:
+        """Start the watchers with this many of their blocking queries, unless they are running."""
         if self._settings.watches and self._watchers is None:
             self._watchers = self._start_child(watchers_argv(self._settings), {})
+            self.limit_queries(queries)
 
     def start_backlog(self, lines: int, duration_s: float) -> None:
         """Start a second Locust, which makes the pods write these lines within `duration_s`."""
@@ -112,7 +117,7 @@ class LocalLoadGenerator:
     def limit_queries(self, number: int) -> None:
         """Keep only this many blocking queries open. The others are closed at once, and return when the limit is raised."""
         if self._watchers:
-            self._watchers.send(b"%d\n" % number)
+            self._watchers.send(f"{number}\n".encode())
 
     def count_open_queries(self) -> int:
         """Return the number of connections that the watchers have to Consul, according to the operating system."""

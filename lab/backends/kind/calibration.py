@@ -135,7 +135,6 @@ class CalibrationWorld(KindWorld, Generic[T]):
     """Measures the machine where a run would size its nodes. `result` is set once the steady phase is over."""
 
     result: T
-    _load: LoadGenerator
 
     def __init__(
         self, console: LabConsole, steady: Experiment, deployment: Deployment | None, measure: Callable[[Calibrator, LoadGenerator], T]
@@ -143,13 +142,9 @@ class CalibrationWorld(KindWorld, Generic[T]):
         super().__init__(console, steady, deployment=deployment)
         self._measure = measure
 
-    def load_generator(self, folder: Path) -> LoadGenerator:
-        """Return Locust, which also writes the calibration's burst of lines."""
-        self._load = super().load_generator(folder)
-        return self._load
-
     def size_nodes(self, wait: Wait, record: Callable[..., object]) -> None:  # noqa: ARG002  # No caps stay, so none are recorded.
         """Measure the machine under the running load."""
+        assert self._load is not None
         self.result = self._measure(Calibrator(self.cluster, self._experiment, self.cluster.cores, self._console, wait), self._load)
 
     def verify_setup(self) -> None:

@@ -9,7 +9,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.consul import Consul
-from lab.backends.kind import deployments
+from lab.backends.kind import deployments, load_start
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup, remove_group
@@ -31,6 +31,7 @@ from lab.platform import neighbour as neighbour_platform
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate, pause_unrecoverable
 from lab.runner.lock import run_lock
+from lab.workload.locust import LocalLoadGenerator
 
 
 def runtime_of(experiment: Experiment) -> NodeRuntime:
@@ -82,6 +83,7 @@ class Preparation:
     overlay: Overlay
     neighbours: Sequence[KindCluster] = ()
     deployment: Deployment | None = None
+    load: LocalLoadGenerator | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,21 +101,13 @@ def steps_for(experiment: Experiment) -> list[PreparationStep]:
 
 
 @retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
-def reset_cluster(
-    progress: Progress,
-    cluster: KindCluster,
-    experiment: Experiment,
-    overlay: Overlay,
-    neighbours: Sequence[KindCluster] = (),
-    *,
-    deployment: Deployment | None = None,
-) -> None:
-    """Take the experiment's steps, so that its pods run with this overlay, on unused services and without CPU caps.
+def reset_cluster(run: Preparation) -> None:
+    """Take the experiment's steps, so that its pods run with the overlay, on unused services and without CPU caps.
 
     If the services do not become ready, all steps are taken once more.
     """
-    for step in steps_for(experiment):
-        step.act(Preparation(progress, cluster, experiment, overlay, neighbours, deployment))
+    for step in steps_for(run.experiment):
+        step.act(run)
 
 
 def _create_group(run: Preparation) -> None:
@@ -188,6 +182,15 @@ def _start_neighbours(run: Preparation) -> None:
             other.cap(dict.fromkeys(other.app_nodes, wanted.cap_cores))
 
 
+def _open_queries(run: Preparation) -> None:
+    if run.load:
+        load_start.open_queries(run.progress, run.cluster, run.load, run.experiment.workload.watches)
+
+
+def _is_pinned(experiment: Experiment) -> bool:
+    return experiment.shape.capped and experiment.shape.pinned
+
+
 def _has_own_shipper(experiment: Experiment) -> bool:
     return experiment.workload.shippers[0].name == OWN_SHIPPER
 
@@ -213,16 +216,14 @@ STEPS = (
         _has_own_shipper,
     ),
     PreparationStep("start the neighbours' pods", _start_neighbours, lambda experiment: experiment.neighbour.pods),
+    PreparationStep("open the blocking queries", _open_queries, lambda experiment: experiment.shape.capped and experiment.workload.watches),
+    PreparationStep("wait until the machine has spare CPU", lambda run: load_start.await_spare_cpu(run.progress, run.cluster), _is_pinned),
     PreparationStep(
         "set the CPU weights of the app nodes",
         lambda run: run.cluster.set_cpu_weights(run.experiment.shape.pods_weight),
         lambda experiment: experiment.shape.capped,
     ),
-    PreparationStep(
-        "run each app node on one core",
-        lambda run: run.cluster.pin_app_nodes(),
-        lambda experiment: experiment.shape.capped and experiment.shape.pinned,
-    ),
+    PreparationStep("run each app node on one core", lambda run: run.cluster.pin_app_nodes(), _is_pinned),
 )
 """A run takes these steps in this order, and `--dry-run` prints their titles."""
 

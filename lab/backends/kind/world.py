@@ -80,6 +80,7 @@ class KindWorld:
         if not self._group and not self.cluster.exists():
             raise Refused("run an experiment", "the lab is not running", "lab up")
         self._checked: dict[str, Any] = {}
+        self._load: LocalLoadGenerator | None = None
 
     def prepare_machine(self) -> Experiment:
         """Build missing images, and return the experiment with its corrections and without unavailable shippers."""
@@ -104,9 +105,9 @@ class KindWorld:
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
         """Take the steps of the preparation."""
-        experiment = self._experiment
+        experiment, overlay = self._experiment, Overlay.from_experiment(self._experiment)
         prepare.reset_cluster(
-            self._console, self.cluster, experiment, Overlay.from_experiment(experiment), self._neighbours, deployment=self._deployment
+            prepare.Preparation(self._console, self.cluster, experiment, overlay, self._neighbours, self._deployment, self._load)
         )
         self._checked = evictions.read_kubernetes_settings(self.cluster, experiment)
 
@@ -179,9 +180,10 @@ class KindWorld:
 
     def load_generator(self, folder: Path) -> LoadGenerator:
         """Return Locust, with its log in `folder`."""
-        return LocalLoadGenerator(
+        self._load = LocalLoadGenerator(
             LoadSettings.for_workload(self._experiment.workload, folder, self.cluster.clock.now_s(), self.cluster.endpoints)
         )
+        return self._load
 
     def facts(self) -> dict[str, Any]:
         """Return the host, versions, settings and fidelity statement. The settings include what `reset` and `size_nodes` found."""

@@ -48,7 +48,7 @@ class _KindLab:
             is_prepared = _is_prepared(kube, overlay)
         if not is_prepared:
             prepare.remove_temporary_clusters(self._console)
-            prepare.reset_cluster(self._console, cluster, experiment, overlay)
+            prepare.reset_cluster(prepare.Preparation(self._console, cluster, experiment, overlay))
         cluster.mark_dirty()
         kube = self._resources.enter_context(contextlib.closing(cluster.kube()))
         destinations: list[Destination] = []

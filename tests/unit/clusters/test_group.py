@@ -40,6 +40,7 @@ def docker(monkeypatch):
     monkeypatch.setattr(ClusterGroup, "_apply_further_manifests", lambda *_: None)
     monkeypatch.setattr(ClusterGroup, "start_pods", lambda *_: None)
     monkeypatch.setattr(ClusterGroup, "pin_app_nodes", lambda *_: None)
+    monkeypatch.setattr(ClusterGroup, "idle_share", lambda *_: 1.0)
     monkeypatch.setattr(prepare.evictions, "set_eviction_flags", lambda _, cluster, __: docker.with_flags.append(cluster.name))
     return docker
 
@@ -47,7 +48,7 @@ def docker(monkeypatch):
 def start(docker, experiment):
     group = prepare.cluster_for(experiment, clusters(docker))
     group.state = paths.STATE
-    prepare.reset_cluster(FakeProgress(), group, experiment, Overlay.from_experiment(experiment))
+    prepare.reset_cluster(prepare.Preparation(FakeProgress(), group, experiment, Overlay.from_experiment(experiment)))
     return group
 
 

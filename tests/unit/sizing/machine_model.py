@@ -38,10 +38,12 @@ class Machine(FakeDocker):
         self.has_pods_weight = self.kubelet_resets_weight = False
         self.clock = FakeClock()
         self.started_s = self.clock.now_s()
+        self.idle_share, self.idle_s = lambda _: 0.5, 0
         self.grace_s, self.free_kib = 20, 90_000_000
         self.counters = defaultdict(lambda: np.zeros(4))
         self.node_agent = FakeAgent(
             cpu=self._cpu,
+            machine_cpu=lambda: {"idle_s": self.idle_s, "all_s": self.clock.now_s(), "stolen_s": 0},
             cpu_settings=self._settings,
             cpu_weights=dict.fromkeys(CPU_WEIGHTS, 100),
             write_cap=lambda node, cap_cores, period_s, group: self.limits.update({group or node[3:]: (cap_cores, period_s)}),
@@ -83,6 +85,7 @@ class Machine(FakeDocker):
             self.written += LINES_PER_POD_S * self.pods
             lines = min(self.written - self.shipped, round(1 / self.line_cpu_s))
             self.shipped, self.sidecar_cpu_s = self.shipped + lines, self.sidecar_cpu_s + 0.002 * self.pods + lines * self.line_cpu_s
+            self.idle_s += self.idle_share(self.elapsed_s)
             self.clock.sleep(1)
 
     def start_backlog(self, lines, _duration_s):

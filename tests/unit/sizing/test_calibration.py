@@ -180,6 +180,13 @@ def test_a_run_waits_for_a_slowdown_to_pass(start, slow_s, load):
     assert machine.elapsed_s > slow_s[1]
 
 
+@pytest.mark.parametrize(("busy_s", "capped_at_s"), [(0, 20), (100, 110), (1000, 300)])
+def test_a_busy_machine_gets_no_caps_although_the_nodes_use_is_as_usual(start, busy_s, capped_at_s):
+    start(machine := Machine(speed=1.3))
+    machine.idle_share = lambda at_s: 0.05 if at_s < busy_s else 0.5
+    assert start(machine).events[0][0] == capped_at_s
+
+
 def test_a_run_goes_ahead_if_a_small_excess_does_not_pass(start):
     start(machine := Machine(speed=1.3))
     machine.load = lambda _: 2.5

@@ -193,11 +193,16 @@ def with_open_files(monkeypatch, option):
     monkeypatch.setattr(locust, "watchers_argv", lambda *arguments: [*limited, *command(*arguments)])
 
 
-def test_the_blocking_queries_are_opened_slowly_at_first(server, start):
-    server.later, begin_s = {"0": "7"}, time.monotonic()
-    start(watches=200)
-    eventually(lambda: server.queries.count("7") == 200)
-    assert time.monotonic() - begin_s > 199 * 0.008
+def test_watchers_that_start_before_locust_keep_their_number_of_queries(server, tmp_path, request):
+    server.later, address = {"0": "7"}, f"127.0.0.1:{server.server_port}"
+    load = LocalLoadGenerator(LoadSettings(tmp_path / "locust.csv", 10, 0, 0, f"http://{address}", watches=20, consul=address))
+    request.addfinalizer(load.stop)
+    load.start_watchers(5)
+    load.start("steady", 120)
+    eventually(lambda: rows(tmp_path) and server.queries.count("7") >= 5)
+    assert server.queries.count("7") == 5
+    load.limit_queries(20)
+    eventually(lambda: server.queries.count("7") == 20)
 
 
 def test_watchers_raise_a_low_open_file_limit(server, start, monkeypatch):
