@@ -135,6 +135,9 @@ class FakeAgent:
         self.asked.append(command)
         return getattr(self, command)(**params)
 
+    def write_cpu_weight(self, **_: object) -> None:
+        pass
+
     def pin(self, node, number):
         """Fake nodes have no cores."""
 
