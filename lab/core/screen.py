@@ -58,6 +58,14 @@ def shorten(text: str, columns: int = COLUMNS) -> str:
     return (at_space if len(at_space) > columns * 2 // 3 else cut) + "…"
 
 
+def shorten_middle(text: str, length: int) -> str:
+    """Replace the middle of a longer text with an ellipsis. The errors of kubelets and container runtimes end with their cause."""
+    if len(text) <= length:
+        return text
+    tail = length // 2
+    return f"{text[: length - tail - 1]}…{text[len(text) - tail :]}"
+
+
 def table(rows: Sequence[Sequence[str]], indent: str = "", columns: int = COLUMNS) -> list[str]:
     """Align the cells in columns. If the table is too wide, the widest columns get narrower and their cells wrap, if possible at spaces."""
     if not rows:

@@ -7,6 +7,7 @@ from urllib.parse import urlencode
 
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, Kube, Object
 from lab.core.errors import LabError, Refused
+from lab.core.screen import shorten_middle
 from lab.logs.deployment import OWNER_LABEL, Deployment
 from lab.logs.objects import COLLECTOR_NAME, SHIPPER_NAME_VARIABLE
 from lab.logs.table import DEFAULT_SHIPPER
@@ -14,6 +15,7 @@ from lab.logs.table import DEFAULT_SHIPPER
 SHIPPER_POD_SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR_NAME})"
 """This label selector matches all pods that can have a shipper."""
 LOG_TAIL_LINES = 12
+_LINE_CHARS_MAX = 500
 _IMAGE_IS_MISSING = re.compile(r"^InvalidImageName|^\w*ImagePull.*(not found|manifest unknown|denied|unauthorized)", re.IGNORECASE)
 """This matches the reason and message of a waiting container whose image will not arrive by itself, unlike after a time-out."""
 _PERMANENT_WAITING_REASONS = ("CreateContainerConfigError", "ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "InvalidImageName")
@@ -116,7 +118,7 @@ def log_tail(kube: Kube, deployment: Deployment) -> str:
 def pod_log_tail(kube: Kube, deployment: Deployment, pod: str) -> str:
     """Return the last lines of the shipper's log in one pod, shortened and without secrets, or "" if it cannot be read."""
     log = deployment.redact(_request_log(kube, deployment.workload.namespace, pod, deployment.workload.container) or "")
-    return "\n".join(line[:500] for line in log.strip().splitlines()[-LOG_TAIL_LINES:])
+    return "\n".join(_last_lines(log))
 
 
 def read_log(kube: Kube, container: ShipperContainer) -> str:
@@ -128,7 +130,11 @@ def read_log(kube: Kube, container: ShipperContainer) -> str:
 
 def indented(log: str) -> str:
     """Return the last lines of a log, shortened and indented for an error message."""
-    return "\n".join(f"           {line[:500]}" for line in log.strip().splitlines()[-LOG_TAIL_LINES:] or ["(nothing)"])
+    return "\n".join(f"           {line}" for line in _last_lines(log) or ["(nothing)"])
+
+
+def _last_lines(log: str) -> list[str]:
+    return [shorten_middle(line, _LINE_CHARS_MAX) for line in log.strip().splitlines()[-LOG_TAIL_LINES:]]
 
 
 def _last_exit(status: Object) -> Object:

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from lab.adapters.kube import KubeCollection, Object
 from lab.core.clock import Clock
 from lab.core.protocols import Emit
+from lab.core.screen import shorten_middle
 from lab.probes.reflector import Reflector
 
 _DEDUPLICATE_S = 30.0
@@ -40,7 +41,7 @@ class EventWatch(Reflector):
         subject = f"{involved.get('kind') or ''}/{involved.get('name') or ''}"
         reason, message = (str(item.get(name) or "") for name in ("reason", "message"))  # Either may be null.
         if self._is_new_event((reason, subject)) and self._take_rate_limit_token():
-            emit("kube_event", {"reason": reason, "object": subject, "message": message[:_MESSAGE_CHARS_MAX]})
+            emit("kube_event", {"reason": reason, "object": subject, "message": shorten_middle(message, _MESSAGE_CHARS_MAX)})
 
     def _is_new_event(self, key: tuple[str, str]) -> bool:
         now_s = self._clock.now_s()

@@ -13,7 +13,7 @@ def warning(name="p", **changed):
 @pytest.mark.parametrize(
     ("change", "event", "lines"),
     [
-        ("ADDED", warning(message="x" * 999), [f"kube_event Failed Pod/p {'x' * 300}"]),
+        ("ADDED", warning(message="x" * 999 + ": cause"), [f"kube_event Failed Pod/p {'x' * 149}…{'x' * 143}: cause"]),
         ("ADDED", warning(type="Normal", involvedObject={"kind": "Node", "name": None}), ["kube_event Failed Node/ no"]),
         ("ADDED", warning(reason=None, message=None, involvedObject=None), ["kube_event  /"]),
         ("ADDED", {"type": "Warning"}, ["kube_event  /"]),

@@ -95,6 +95,12 @@ def test_shipper_that_keeps_exiting_is_refused_with_the_end_of_its_log():
         refuse_crashing_shipper([shipper_pod("a", "c", restarts=1, running=False, exitCode=1, message="starting\nunknown option\n")])
 
 
+def test_long_error_of_the_runtime_keeps_its_cause():
+    message = f"failed to create containerd task: openat2 {'/kubelet.slice' * 100}/memory.max: no such file or directory"
+    with pytest.raises(Refused, match=r"failed to create containerd task.{,450}memory.max: no such file or directory"):
+        refuse_crashing_shipper([shipper_pod("a", "c", restarts=1, running=False, exitCode=128, message=message)])
+
+
 @pytest.mark.parametrize(
     ("records", "message"), [([], "(?s)none arrived.*cannot resolve kafka.prod"), ([b"bGluZTph"], "(?s)starts with.*bGluZTph")]
 )
