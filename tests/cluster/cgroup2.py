@@ -26,6 +26,8 @@ BUSY_ALLOWED_S = 60
 """A compiler that has just been started may end within this time."""
 MEMORY_CHECK = '    "memory": ("MemoryLimit",),\n'
 """With this line, `lab up` refuses a machine without the memory controller."""
+SHIPPER_RESOURCES = ("lab/logs/objects.py", "lab/logs/pod_specs.py")
+"""These files set the memory of the shippers' containers. For Kubernetes, a limit of 0 is no limit."""
 ENTER = 'umount --recursive /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"'
 
 
@@ -89,6 +91,10 @@ def copy_of_lab(folder: Path) -> None:
             shutil.copy(source, folder / part)
     for manifest in (folder / "manifests").rglob("*.yaml"):
         manifest.write_text(unlimited(manifest.read_text()))
+    for name in SHIPPER_RESOURCES:
+        text, count = re.subn(r'"memory": "\d+Mi"', '"memory": "0"', (folder / name).read_text())
+        assert count, f"{name} no longer sets any memory"
+        (folder / name).write_text(text)
     doctor = folder / "lab" / "clusters" / "kind" / "doctor.py"
     assert MEMORY_CHECK in doctor.read_text()
     doctor.write_text(doctor.read_text().replace(MEMORY_CHECK, ""))
