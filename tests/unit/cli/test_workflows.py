@@ -42,6 +42,6 @@ def test_the_workflow_for_a_chart_hides_no_loss_and_publishes_the_files_of_a_fai
 
 
 def test_the_workflow_for_a_fix_requires_a_collapse_before_it_tests_the_fix() -> None:
-    without, fixed = (shlex.split(step["run"])[1:] for step in steps_of("cascade-fix.yml") if "lab run" in step.get("run", ""))
+    without, fixed = (shlex.split(step["run"]) for step in steps_of("cascade-fix.yml") if "lab run" in step.get("run", ""))
     assert (without[2], "--fix" in without, "--fix" in fixed) == (fixed[2], False, True)
     assert load_experiment(without[2]).expected.verdict == "deviated"
