@@ -43,11 +43,11 @@ WATCHED_S_MIN = 15.0
 """The trend needs this many seconds of samples. A shorter period can lie between two flushes of a shipper."""
 
 
-def backlog_growth_bytes_per_s(backlog: Series, times: RunTimes, normal_bytes: float) -> float | None:
+def backlog_growth_bytes_per_s(backlog: Series, times: RunTimes, normal_bytes: float, noise_bytes: float) -> float | None:
     """Return how fast the backlog grew in the second half of the time after the last fault and the flood phase.
 
     The first half is left out, because a shipper may still pause between retries. The result is 0 if the backlog shrank or grew by no
-    more than `normal_bytes`, and None if it is above that size and was not watched for long enough.
+    more than `noise_bytes`, and None if it is above `normal_bytes` and was not watched for long enough.
     """
     calm_from_s = max(times.from_release_s, times.flood_end_s or 0.0)
     samples = samples_between(backlog, (calm_from_s + times.end_s) / 2, times.end_s)
@@ -56,7 +56,7 @@ def backlog_growth_bytes_per_s(backlog: Series, times: RunTimes, normal_bytes: f
         latest = timed_values(samples_between(backlog, times.end_s - WATCHED_S_MIN, times.end_s))
         return 0.0 if latest and latest[-1][1] <= normal_bytes else None
     slope = linear_regression([at_s for at_s, _ in points], [size for _, size in points]).slope
-    return round(slope, 1) if slope * watched_s > normal_bytes else 0.0
+    return round(slope, 1) if slope * watched_s > noise_bytes else 0.0
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -69,9 +69,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", "too few log_backlog_bytes samples")
     threshold = backlog_threshold(fmean(steady_values(backlog, times)), fmean(steady_values(shipped, times) or [0.0]))
     normal_bytes = max(2 * usual.high, threshold / 5)
+    # A shipper that falls behind even before the fault has a large steady backlog, so only its variation counts as noise.
+    noise_bytes = max(2 * (usual.high - usual.low), threshold / 5)
     evidence = {
         "backlog_bound_bytes": threshold,
-        "backlog_growth_bytes_per_s": backlog_growth_bytes_per_s(backlog, times, normal_bytes),
+        "backlog_growth_bytes_per_s": backlog_growth_bytes_per_s(backlog, times, normal_bytes, noise_bytes),
         "shipped_lines_per_s_steady": usual_rate.model_dump() if usual_rate else None,
         "shipped_lines_per_s_peak": peak_value(samples_after_steady(shipped, times)),
     }

@@ -55,6 +55,13 @@ def test_noise_neither_hides_a_growth_nor_makes_one(seed: int) -> None:
     assert verdict.link(1).evidence["backlog_growth_bytes_per_s"] == pytest.approx(rate, rel=0.1)
 
 
+def test_a_shipper_that_is_behind_before_the_fault_cannot_hide_its_growth() -> None:
+    story = histories.baseline().asking(expected=MUST_NOT_GROW, hypothesis_links=[3, 4, 6])
+    verdict = story.series("log_backlog_bytes", APP_NODES[0], lambda at_s: 2e6 + growing(at_s)).verdict()
+    assert verdict.link(1).evidence["backlog_growth_bytes_per_s"] == pytest.approx(20_000, rel=0.01)  # The other nodes add noise.
+    assert not verdict.as_expected
+
+
 def test_a_backlog_without_samples_at_the_end_is_unknown() -> None:
     verdict = with_backlog(lambda at_s: growing(at_s) if at_s < END - 90 else None)
     assert (verdict.verdict, "unknown whether the backlog keeps growing" in verdict.reasons[0]) == ("unknown", True)
