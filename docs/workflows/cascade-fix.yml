@@ -9,7 +9,7 @@ jobs:
       # This step fails unless the platform collapses.
       - run: .venv/bin/lab run cascade --out runs/without
       # This step fails unless the fix prevents the collapse.
-      - run: .venv/bin/lab run cascade --out runs/with --fix sidecar-limit
+      - run: .venv/bin/lab run cascade --out runs/with --fix broker-quota
       - uses: actions/upload-artifact@v6
         if: always()
         with: {name: cascade, path: runs}

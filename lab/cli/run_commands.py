@@ -91,7 +91,7 @@ WorldOption = Annotated[
 @register_command(
     "lab run cascade",
     "lab run cascade --stop-early --open",
-    "lab run cascade --fix sidecar-limit",
+    "lab run cascade --fix broker-quota",
     "lab run baseline --out calm",
     "lab run cascade --set workload.pods=50 --set faults.0.heal_at_s=30",
     "lab run log-loss",
