@@ -68,7 +68,7 @@ def verdict(run: Path):
 
 def build_plain_logger(folder):
     """Copy a user's component with its own image into `folder`, and build the image."""
-    shutil.copytree(project() / "tests" / "plain-logger", folder / "plain-logger")
+    shutil.copytree(project() / "tests" / "data" / "plain-logger", folder / "plain-logger")
     subprocess.run(["docker", "build", "--tag", "plain-logger:1", "plain-logger"], check=True, cwd=folder)
 
 

@@ -19,8 +19,8 @@ from lab.images import golang
 from lab.images.table import image_of_part
 from lab.platform.weights import cpu_weights
 from tests.cluster.command import docker, wait_for
-from tests.official.stand_ins import install_registry
 from tests.support.fakes import FakeProgress
+from tests.support.stand_ins import install_registry
 
 NAME = "staging"
 CONTEXT = f"kind-{NAME}"

@@ -19,8 +19,8 @@ from lab.faults.pause_broker import BROKER
 from lab.images import build, containers, pull
 from lab.images.schedule import missing_parts
 from tests.cluster.command import lab, verdict
-from tests.official.stand_ins import serving
 from tests.support.fakes import FakeProgress
+from tests.support.stand_ins import serving
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 

@@ -22,7 +22,7 @@ DIGESTS = {
 
 def digest_of_run(plan: str, arm: str) -> str:
     """Leave out the opening event, which lists the fields that were added since."""
-    stored = json.loads((project() / "tests/golden" / plan).read_text(encoding="utf-8"))["experiments"][arm]
+    stored = json.loads((project() / "tests/data/golden" / plan).read_text(encoding="utf-8"))["experiments"][arm]
     experiment = Experiment.model_validate_json(json.dumps(stored))
     outcome = simulate(experiment, load_calibration(builtin_calibration_path(experiment)).costs())
     events = [(event.at_s, event.kind, dict(event.fields)) for event in outcome.events[1:]]

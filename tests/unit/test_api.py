@@ -41,7 +41,7 @@ def test_a_stored_run_gives_its_verdict_links_and_series(stored: Path) -> None:
 
 
 def test_a_stored_shipper_test_is_also_a_sequence() -> None:
-    judged = api.open_run(Path(__file__).parents[1] / "recorded" / "shipper-test-format-1")
+    judged = api.open_run(Path(__file__).parents[1] / "data" / "recorded" / "shipper-test-format-1")
     folder, test, scorecard = judged
     assert (judged[0], judged[1:]) == (folder, (test, scorecard)) == (judged.folder, (judged.test, judged.scorecard))
 

@@ -14,7 +14,7 @@ from tests.support.fakes import FakeClock, FakeCluster, eventually
 
 def example(title, folder):
     """Execute the code block with this title, and return its names."""
-    text = (project() / "tests/recorded/extend-bc6257d.txt").read_text()
+    text = (project() / "tests/data/recorded/extend-bc6257d.txt").read_text()
     (folder / "example.py").write_text(re.search(rf'```python title="{title}"\n(.*?)```', text, re.DOTALL)[1])
     return runpy.run_path(str(folder / "example.py"))
 

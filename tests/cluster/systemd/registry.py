@@ -8,7 +8,7 @@ from lab.images import build, pull
 from lab.images.schedule import missing_parts
 from lab.live.console import terminal
 from tests.cluster.command import wait_for
-from tests.official import stand_ins
+from tests.support import stand_ins
 
 ADDRESS = "127.0.0.1:5000"
 

@@ -75,7 +75,7 @@ def test_an_edge_search_varies_the_stored_experiment_in_its_default_folder(backe
 @pytest.mark.parametrize("plan", ["sweep-plan-format-3.json", "sweep-plan-service-per-pod.json"])
 def test_a_simulated_sweep_of_a_release_continues(backends: FakeBackends, lab: Lab, plan: str) -> None:
     Path("here").mkdir()
-    stored = json.loads(Path(shutil.copy(project() / "tests/golden" / plan, "here/sweep.json")).read_text())
+    stored = json.loads(Path(shutil.copy(project() / "tests/data/golden" / plan, "here/sweep.json")).read_text())
     Path("here/01-unchanged.json").write_text(SimulatedRun(settings=(), seed=0, history_sha256="", verdict=LOST).model_dump_json())
     command = (*SWEEP, "--world", "sim", *(f"--arm={arm}" for arm in stored["arms"]), "--dry-run")
     answer = lab(*command)

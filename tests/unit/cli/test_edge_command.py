@@ -157,7 +157,7 @@ def test_an_edited_component_is_refused_in_the_default_folder(backends: FakeBack
 
 def test_a_search_of_format_2_continues_with_its_runs(backends: FakeBackends, lab: Lab) -> None:
     Path("here").mkdir()
-    shutil.copy(project() / "tests/golden/edge-plan-format-2.json", "here/sweep.json")
+    shutil.copy(project() / "tests/data/golden/edge-plan-format-2.json", "here/sweep.json")
     stored = SimulatedRun(settings=("outage_s=12.8", "faults.0.heal_at_s=12.8"), seed=0, history_sha256="", verdict=LOST)
     Path("here/01-12.8.json").write_text(stored.model_dump_json())
     answer = lab(*SIMULATED, "--at-least", "13")

@@ -1,4 +1,4 @@
-"""Runs `lab shipper fix --dry-run` on the made-up inputs in tests/inputs/patches, and uses its patches with the real helm and kustomize."""
+"""Runs `lab shipper fix --dry-run` on tests/data/shipper-inputs/patches, and uses its patches with the real helm and kustomize."""
 
 import shutil
 import subprocess
@@ -13,7 +13,7 @@ from lab.shippers.proof import plan
 from tests.support.shipper_inputs import HELM, needs_helm, needs_kubectl, write
 from tests.support.shipper_patches import PROGRAMS, changed_names, git_apply
 
-INPUTS = Path(__file__).parents[2] / "inputs"
+INPUTS = Path(__file__).parents[2] / "data" / "shipper-inputs"
 pytestmark = [needs_helm, needs_kubectl]
 
 

@@ -92,7 +92,7 @@ def test_the_report_and_every_export_have_it(run: Path) -> None:
 @pytest.mark.parametrize("name", ["held", "recorded", "example"])
 def test_an_older_run_keeps_its_verdict(name: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     held = histories.store(histories.platform().history(), tmp_path / "held")
-    folder = {"held": held, "recorded": Path(__file__).parents[2] / "recorded" / "format-1", "example": RECORDED_RUN_FOLDER}[name]
+    folder = {"held": held, "recorded": Path(__file__).parents[2] / "data" / "recorded" / "format-1", "example": RECORDED_RUN_FOLDER}[name]
     before = read_run(folder)[1]
     request.getfixturevalue("added")
     verdict = read_run(folder)[1]

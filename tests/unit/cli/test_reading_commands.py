@@ -17,7 +17,7 @@ from tests.support import histories
 from tests.support.command_line import Lab
 from tests.support.fakes import largest_file
 
-FORMAT_1 = Path(__file__).parents[2] / "recorded" / "format-1"
+FORMAT_1 = Path(__file__).parents[2] / "data" / "recorded" / "format-1"
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from lab.history.history import HISTORY_FILE, History
 from lab.report.serve.live_metrics import LiveMetrics
 from scripts.update_docs import all_commands
 
-LINES = (project() / "tests" / "golden" / "released-commands.txt").read_text(encoding="utf-8").splitlines()[1:]
+LINES = (project() / "tests" / "data" / "golden" / "released-commands.txt").read_text(encoding="utf-8").splitlines()[1:]
 ALL = dict(all_commands())
 
 

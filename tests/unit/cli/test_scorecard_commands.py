@@ -144,7 +144,7 @@ def test_diff_shows_both_scorecards_and_the_change(tmp_path):
 
 
 def test_stored_test_of_the_first_format_keeps_its_counts_in_the_api(tmp_path):
-    folder = shutil.copytree(Path(__file__).parents[2] / "recorded" / "shipper-test-format-1", tmp_path / "run")
+    folder = shutil.copytree(Path(__file__).parents[2] / "data" / "recorded" / "shipper-test-format-1", tmp_path / "run")
     opened = api.open_run(folder)
     assert not opened.report.exists()
     assert api.judge(folder).scorecard == opened.scorecard

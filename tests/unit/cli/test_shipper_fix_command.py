@@ -219,7 +219,7 @@ def test_a_patch_that_hangs_a_busy_node_is_not_offered(lab, made_up):
 
 def test_result_names_the_version_the_longest_outage_and_the_untested_edits(lab, made_up):
     made_up.lost = lambda scenario, config: 300 * (scenario == "backlog" and "no_limits" not in config.partition("s3")[0])
-    config = Path(__file__).parents[2] / "inputs" / "census" / "fix-untested.conf"
+    config = Path(__file__).parents[2] / "data" / "shipper-inputs" / "census" / "fix-untested.conf"
     Path("own.conf").write_text(config.read_text())
     answer = lab("shipper", "fix", "own.conf", "--scenario", "backlog", "--allow", "all", "--out", "out")
     stored, summary = result(), Path("out/summary.md").read_text()

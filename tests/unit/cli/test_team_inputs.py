@@ -1,4 +1,4 @@
-"""Runs `lab shipper test --dry-run` without a registry on the made-up inputs in tests/inputs."""
+"""Runs `lab shipper test --dry-run` without a registry on the made-up inputs in tests/data/shipper-inputs."""
 
 import io
 import json
@@ -16,7 +16,7 @@ from lab.live.console import LabConsole
 from lab.logs.inputs.manifests import read_standard_input
 from tests.support.shipper_inputs import HELM, manifests, needs_helm, needs_kubectl
 
-INPUTS = Path(__file__).parents[2] / "inputs"
+INPUTS = Path(__file__).parents[2] / "data" / "shipper-inputs"
 
 
 @pytest.fixture

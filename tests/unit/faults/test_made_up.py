@@ -29,7 +29,7 @@ def copy_with_the_fault(root: Path) -> None:
 
 def test_a_new_fault_is_run_judged_shown_and_exported_and_its_run_opens_in_other_versions(tmp_path: Path) -> None:
     copy_with_the_fault(tmp_path)
-    run, old = tmp_path / "run", shutil.copytree(project() / "tests/recorded/format-1", tmp_path / "old")
+    run, old = tmp_path / "run", shutil.copytree(project() / "tests/data/recorded/format-1", tmp_path / "old")
     argv = [sys.executable, str(HERE / "short_run.py"), str(tmp_path / "state"), str(run), str(old)]
     env = {"PYTHONPATH": f"{tmp_path}:{project()}", "HOME": str(tmp_path)}
     made = subprocess.run(argv, env=env, capture_output=True, text=True, check=False)

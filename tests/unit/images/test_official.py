@@ -1,4 +1,4 @@
-"""Manifests, recipes and code must fit the properties of the official images (tests/official/facts.yaml)."""
+"""Manifests, recipes and code must fit the properties of the official images (tests/data/official-images/facts.yaml)."""
 
 import re
 from pathlib import PurePosixPath
@@ -9,7 +9,7 @@ from ruamel.yaml import YAML
 from lab.core.paths import project
 from lab.images.pull import PULLABLE_PARTS
 from lab.images.table import image_of_part
-from tests.official.stand_ins import FACTS, official
+from tests.support.stand_ins import FACTS, official
 
 BY_TAG = {image_of_part(part).tag: FACTS[official(image_of_part(part))[0]] for part in PULLABLE_PARTS}
 SHELLS = {"/bin/sh", "sh"}

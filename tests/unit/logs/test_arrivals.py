@@ -21,7 +21,7 @@ from lab.logs.table import SHIPPERS
 from tests.support.fakes import FakeClock
 from tests.support.topics import FakeTopics, batch, line
 
-RECORDED = sorted((Path(__file__).parents[2] / "recorded" / "batches").glob("*.bin"))
+RECORDED = sorted((Path(__file__).parents[2] / "data" / "recorded" / "batches").glob("*.bin"))
 
 
 def counted(*fetches, sized=False):

@@ -1,4 +1,4 @@
-"""Tests the exported files; tests/foreign feeds them to the programs that read them."""
+"""Tests the exported files; tests/exports feeds them to the programs that read them."""
 
 import csv
 import io

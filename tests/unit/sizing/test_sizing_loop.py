@@ -19,7 +19,7 @@ from tests.support.fakes import FakeClock, FakeProgress
 
 TIGHT = "log-burst"
 """This experiment has the load of `cascade` with a multiple of 1.6, so the machine has cores left for a rising use."""
-RELEASED_RUN = Path(__file__).parents[2] / "recorded" / "shared-service"
+RELEASED_RUN = Path(__file__).parents[2] / "data" / "recorded" / "shared-service"
 
 
 @pytest.fixture

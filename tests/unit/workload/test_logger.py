@@ -37,7 +37,7 @@ def test_message_has_the_line_and_the_host(programs, kafka):
 
 def test_logger_built_on_the_labs_image_can_ship_lines_unchanged(programs, kafka, monkeypatch):
     monkeypatch.setattr(programs.logger, "main", lambda: None)
-    exec((PROGRAMS.parents[1] / "tests" / "plain-logger" / "plain.py").read_text(encoding="utf-8"), {})
+    exec((PROGRAMS.parents[1] / "tests" / "data" / "plain-logger" / "plain.py").read_text(encoding="utf-8"), {})
     programs.app.LogFile().log(2, "a")
     ship_all(programs.logger.Shipper())
     assert kafka.taken == (programs.folder / "app.log").read_bytes().splitlines()

@@ -13,7 +13,7 @@ from tests.support.fix_rule_inputs import ALL
 from tests.support.shipper_inputs import needs_helm
 from tests.support.shipper_patches import changed_names, config_of, git, git_apply, patch_of
 
-CENSUS = Path(__file__).parents[3] / "inputs" / "census"
+CENSUS = Path(__file__).parents[3] / "data" / "shipper-inputs" / "census"
 CHART, TEMPLATE = "fix-two-environments", Path("fix-two-environments/templates/agent.yaml")
 
 

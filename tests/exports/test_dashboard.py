@@ -11,7 +11,7 @@ from lab.report.exports.openmetrics import prometheus_text
 from lab.report.exports.stored import StoredRun
 from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
 from lab.report.template import TEMPLATE_FOLDER
-from tests.foreign.test_accepted import NEEDS_PROMTOOL, ran
+from tests.exports.test_accepted import NEEDS_PROMTOOL, ran
 from tests.support import histories
 
 

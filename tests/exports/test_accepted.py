@@ -14,7 +14,7 @@ from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from tests.support import histories
 
-HERE = Path(__file__).parent
+JUNIT_SCHEMA = Path(__file__).parents[1] / "data" / "junit" / "junit-10.xsd"
 NEEDS_PROMTOOL = pytest.mark.needs("promtool")
 
 
@@ -40,7 +40,7 @@ def ran(*command: object, cwd: Path, **more: object) -> subprocess.CompletedProc
 
 def test_junit_is_valid_for_jenkins(stored: StoredRun) -> None:
     etree = pytest.importorskip("lxml.etree", reason="uv sync --group formats")
-    schema = etree.XMLSchema(etree.parse(HERE / "junit-10.xsd"))
+    schema = etree.XMLSchema(etree.parse(JUNIT_SCHEMA))
     report = etree.fromstring(EXPORTERS_BY_FORMAT["junit"](stored)["junit.xml"])
     assert schema.validate(report), schema.error_log
     report[0].set("tests_", "1")

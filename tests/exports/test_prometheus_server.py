@@ -15,7 +15,7 @@ from lab.adapters.clock import SystemClock
 from lab.backends.judging import JudgedRun
 from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.core.paths import project
-from tests.foreign.test_accepted import ran
+from tests.exports.test_accepted import ran
 from tests.support import programs
 
 pytestmark = [pytest.mark.slow, pytest.mark.needs("promtool")]

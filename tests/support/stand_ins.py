@@ -1,7 +1,7 @@
 """Serves stand-ins for the official images on loopback, so that pulling can be tested without a network. They are built from the lab's
 own images.
 
-`.venv/bin/python -m tests.official.stand_ins` makes them (the lab's images must be built: `lab images build`), serves them until it is
+`.venv/bin/python -m tests.support.stand_ins` makes them (the lab's images must be built: `lab images build`), serves them until it is
 interrupted, and says how to use them. Root is needed, as for the lab.
 """
 
@@ -32,8 +32,8 @@ from lab.images.pull import PULLABLE_PARTS
 from lab.images.table import Image, image_of_part
 from lab.live.console import terminal
 
-HOST_ARCH = Path(__file__).parent
-FACTS: Mapping[str, Any] = YAML(typ="safe").load((HOST_ARCH / "facts.yaml").read_text(encoding="utf-8"))
+RECIPE_FOLDER = Path(__file__).parents[1] / "data" / "official-images"
+FACTS: Mapping[str, Any] = YAML(typ="safe").load((RECIPE_FOLDER / "facts.yaml").read_text(encoding="utf-8"))
 """This holds the known properties of each official image, by name."""
 RECIPES = {"kindest-node": "node"}
 """This maps a part to the folder with its Dockerfile, where the names differ. A part without a Dockerfile is used unchanged."""
@@ -107,7 +107,7 @@ def _fill(progress: Progress, address: str, place: Path) -> None:
     """Push a stand-in for each official image, built from the engine's current images."""
     for part in sorted(PULLABLE_PARTS):
         image = image_of_part(part)
-        recipe = HOST_ARCH / RECIPES.get(part, part)
+        recipe = RECIPE_FOLDER / RECIPES.get(part, part)
         digest = hashlib.sha256(f"{containers.image_id(image.tag)} {FACTS[official(image)[0]]}".encode())
         for file in sorted(recipe.glob("*")):
             digest.update(file.read_bytes())
@@ -156,7 +156,7 @@ def _add_kind_and_containerd(context: Path, place: Path) -> None:
     if not all((place / program).exists() for program in CONTAINERD):
         module = place / "module"
         shutil.rmtree(module, ignore_errors=True)
-        shutil.copytree(HOST_ARCH / "containerd", module)
+        shutil.copytree(RECIPE_FOLDER / "containerd", module)
         packages = [f"github.com/containerd/containerd/v2/cmd/{program}" for program in CONTAINERD]
         build = [str(golang.find_go()), "build", "-ldflags=-s -w", "-o", f"{place}/", *packages]
         shell.run(build, timeout_s=golang.BUILD_TIMEOUT_S, env=golang.go_environment(), cwd=module)
