@@ -5,6 +5,7 @@ from typing import Any
 
 from lab.checkers import actions, blast_radius, cpu_weights, limits, quota, sight, speed, time_lapse, trust
 from lab.checkers.claims import compute_claims
+from lab.checkers.doubts import Answer, Doubt, could_explain_any_result, could_hide_failure, merge_verdicts
 from lab.checkers.links import log_flood, metastable
 from lab.checkers.links.table import LINKS
 from lab.checkers.missed_links import explain_missed_links
@@ -17,7 +18,7 @@ from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_consul, has_kafka
 from lab.checkers.series import latest_time_s
 from lab.checkers.shippers import read_log_accounting, shipper_results
-from lab.checkers.verdict import Answer, Evidence, ExpectedVerdict, Metastable, Verdict
+from lab.checkers.verdict import Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.core.formatting import number
 from lab.core.requests import LoadRequest
 from lab.history.history import History
@@ -44,18 +45,21 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     recovery = judge_recovery(history, links, requests, logs.lost if logs else None)
     taken = recovery.actions if recovery else []
     limited = limits.check_limits(history, times, requests)
-    decisive_doubts = [*_fault_doubts(history, times, links), *actions.inconclusive_reasons(taken)] if times else []
     backlog_doubts, backlog_failures = _backlog_reasons(links, expected) if has_kafka(history) else ([], [])
-    doubts = [*trust.unknown_reasons(history, times, requests), *limits.unknown_reasons(limited), *decisive_doubts, *backlog_doubts]
+    doubts = [
+        *trust.find_doubts(history, times, requests),
+        *could_hide_failure(limits.unknown_reasons(limited)),
+        *(_fault_doubts(history, times, links) if times else ()),
+        *could_explain_any_result(actions.inconclusive_reasons(taken)),
+        *could_hide_failure(backlog_doubts),
+    ]
     broken = [*limits.broken_reasons(limited), *backlog_failures]
     wrong_order = out_of_order_reasons(links)
-    answer = merge_verdicts(
-        hypothesis_links(links, header["experiment"]), doubts, conclusive=not (decisive_doubts or trust.why_inconclusive(history))
-    )
+    answer = merge_verdicts(hypothesis_links(links, header["experiment"]), doubts)
     cost = trust.measure_lab_cost(history)
     status, _ = trust.read_end_status(history)
     neighbour = judge_neighbour(history, times) if times else None
-    sound = status == "completed" and not doubts and not broken and neighbour_as_expected(neighbour, expected)
+    sound = not doubts and not broken and neighbour_as_expected(neighbour, expected)
     findings = (
         [*_link_reasons(links), *_neighbour_reasons(neighbour, expected), *wrong_order, *explain_missed_links(history, times, links)]
         if times
@@ -68,7 +72,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "verdict": answer,
             "expected": expected,
             "as_expected": sound and as_expected(answer, links, expected),
-            "reasons": [*doubts, *broken, *actions.other_reasons(taken), *findings],
+            "reasons": [*(doubt.reason for doubt in doubts), *broken, *actions.other_reasons(taken), *findings],
             "warnings": _warnings(history, times, links, cost),
             "links": links,
             "limits": limited,
@@ -116,17 +120,6 @@ def hypothesis_links(links: Sequence[LinkResult], experiment: Mapping[str, Any])
     return [result for result in links if result.link in named]
 
 
-def merge_verdicts(links: Sequence[LinkResult], doubts: Sequence[str], *, conclusive: bool) -> Answer:
-    """Return the worst verdict of the links: deviated, then unknown, then held. It is unknown if the run proves nothing
-    (`trust.why_inconclusive`).
-    """
-    if not conclusive:
-        return "unknown"
-    if any(result.status == "fired" for result in links):
-        return "deviated"
-    return "unknown" if doubts or any(result.status == "unknown" for result in links) else "held"
-
-
 def as_expected(answer: Answer, links: Sequence[LinkResult], expected: ExpectedVerdict) -> bool:
     """Return whether the verdict is as expected and every expected link fired in order of cause."""
     fired = {result.link for result in links if result.status == "fired"}
@@ -139,8 +132,8 @@ def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: Expected
     return expected.neighbour == "unasked" or (neighbour is not None and neighbour.condition == expected.neighbour)
 
 
-def _fault_doubts(history: History, times: RunTimes, links: Sequence[LinkResult]) -> list[str]:
-    return [
+def _fault_doubts(history: History, times: RunTimes, links: Sequence[LinkResult]) -> list[Doubt]:
+    reasons = [
         *sight.unknown_reasons(history, times),
         *cpu_weights.unknown_reasons(history),
         *time_lapse.unknown_reasons(history, times),
@@ -149,6 +142,7 @@ def _fault_doubts(history: History, times: RunTimes, links: Sequence[LinkResult]
         *trust.why_chain_unfinished(history, times, links),
         *speed.unknown_reasons(history, times, links),
     ]
+    return could_explain_any_result(reasons)
 
 
 def _warnings(history: History, times: RunTimes | None, links: Sequence[LinkResult], cost: trust.LabCost) -> list[str]:

@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import Field
 
 from lab.checkers import lost_port
+from lab.checkers.doubts import Doubt, could_explain_any_result, could_hide_failure
 from lab.checkers.headroom import headroom_warnings
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names, ready_intervals
 from lab.checkers.result import LinkResult, VerdictPart
@@ -65,19 +66,23 @@ def measure_lab_cost(history: History) -> LabCost:
     return LabCost(cpu_cores_mean=cpu, samples=total, samples_late=late, late_share=min(1.0, late / total) if total else 0.0)
 
 
-def unknown_reasons(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[str]:
-    """Return the reasons why the run cannot be judged, one sentence each."""
-    reasons = [*_unfinished_reasons(history), *why_inconclusive(history)]
+def find_doubts(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[Doubt]:
+    """Return the doubts about the run as a whole."""
+    reasons = []
     if times is None:
         reasons.append("the steady phase never ended, so there is nothing to compare with")
     if history.first_event("sample") is None:
         reasons.append("no samples were taken")
     if requests is not None and not requests:
         reasons.append("no user requests were recorded")
-    return [*reasons, *accounting_problems(read_log_accounting(history))]
+    return [
+        *could_hide_failure(_unfinished_reasons(history)),
+        *could_explain_any_result(_why_inconclusive(history)),
+        *could_hide_failure([*reasons, *accounting_problems(read_log_accounting(history))]),
+    ]
 
 
-def why_inconclusive(history: History) -> list[str]:
+def _why_inconclusive(history: History) -> list[str]:
     """Return the reasons why the run proves nothing about the experiment, one sentence each."""
     missing = history.events_missing
     gap = [f"{missing:,} events are missing from the history: restore the file"] if missing else []

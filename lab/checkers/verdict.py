@@ -7,6 +7,7 @@ from pydantic import Field
 
 from lab.checkers.blast_radius import BlastRadius
 from lab.checkers.claims import Claims
+from lab.checkers.doubts import Answer
 from lab.checkers.limits import LimitResult
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
@@ -20,7 +21,6 @@ from lab.checkers.time_lapse import Backlog
 from lab.checkers.trust import LabCost
 from lab.experiments.neighbour import ExpectedState
 
-Answer = Literal["held", "deviated", "unknown"]
 RunStatus = Literal["completed", "aborted", "interrupted"]
 
 
