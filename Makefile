@@ -14,7 +14,7 @@ SHELL_FILES   = $(shell grep -rIlE '^.!.*[/ ](ba)?sh$$' $(SOURCES) --exclude='*.
 PARALLEL_PYTEST = PYTHONDONTWRITEBYTECODE= PYTEST_XDIST_AUTO_NUM_WORKERS=$$(($$(getconf _NPROCESSORS_ONLN) + 1)) .venv/bin/pytest -q -n auto --dist loadfile
 
 .DEFAULT_GOAL := help
-.PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-slow test-cluster test-systemd timing lint check
+.PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-slow test-cluster test-cascade test-systemd timing lint check
 
 ## help: print this list
 help:
@@ -93,9 +93,13 @@ test-slow: setup
 	@scripts/readers "$(CACHE)"
 	@$(PARALLEL_PYTEST) -m '(browser or slow) and not (cluster or timing or docs)'
 
-## test-cluster: start the lab, run the tests on it, and remove it; QUICK=1 skips the long tests
+## test-cluster: start the lab, run the tests on it, and remove it; QUICK=1 skips those that are long or depend on the machine's speed
 test-cluster: setup
 	@.venv/bin/pytest -v -m 'cluster and not systemd$(if $(QUICK), and not long)' --log-level=INFO --durations=12
+
+## test-cascade: prove the collapse, a fix and the control on a new lab, and keep the runs in runs/; needs an idle machine
+test-cascade: setup
+	@.venv/bin/pytest -v --durations=6 tests/cluster/test_cascade.py
 
 ## test-systemd: remove the lab, and follow the README as a user without root in a box with systemd and cgroup v2; needs root
 test-systemd: setup

@@ -4,16 +4,20 @@ import json
 import shutil
 import subprocess
 import sys
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters import shell
 from lab.adapters.clock import SystemClock
+from lab.adapters.kafka import Broker
 from lab.core.paths import project
 from lab.sizing.record import stored_settings
 
-PODS = 10
-"""The baseline of the cluster tests has this many pods, which leaves a slow machine enough CPU for generous caps."""
+DEADLINE_S = 180.0
+"""A state that an idle machine reaches within 20 s may take this long, so that only a defect misses the deadline."""
+CLEAN = {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
+SMALL_EXPERIMENT = str(Path(__file__).with_name("small.yaml"))
 LAB = [sys.executable, "-m", "lab.cli"]
 SMALL = ["--set", "workload.pods=2", "--set", "workload.lines_per_request=20", "--set", "steady_s=10", "--set", "outage_s=8"]
 SMALL += ["--set", "faults.0.heal_at_s=8", "--set", "flood_s=5", "--set", "recovery_s=15", "--set", "metastable_after_s=10"]
@@ -53,7 +57,16 @@ def docker(*words):
     return shell.run(["docker", *words], timeout_s=120).strip()
 
 
-def wait_for(condition, within_s):
+def set_options(*changes):
+    return [word for change in changes for word in ("--set", change)]
+
+
+def kafka_answers():
+    with closing(Broker(SystemClock())) as broker:
+        return broker.answers(2.0)
+
+
+def wait_for(condition, within_s=DEADLINE_S):
     clock = SystemClock()
     end_s = clock.now_s() + within_s
     while not condition():
@@ -81,21 +94,13 @@ def lossy_config(folder):
     return folder / "lossy.conf"
 
 
-def cascade_happens(tmp_path):
-    """Run `make cascade`, and require every link that it expects. Only a run with the verdict unknown is repeated, once.
-
-    Return the run's folder and the command's output.
-    """
-    for run in (tmp_path / "run", tmp_path / "again"):
-        answer = lab("run", "cascade", "--stop-early", "--out", str(run), timeout_s=1500)
-        if not (run / "verdict.json").exists() or verdict(run)["verdict"] != "unknown":
-            break
-    assert answer.code == 0, answer.text
+def assert_cascade_happened(run):
+    """Require every link that the cascade expects, under the caps that it asks for."""
     found, sizing = verdict(run), stored_settings(run)["sizing"]
+    assert [link["status"] for link in found["links"][:10]] == ["fired"] * 10, found["reasons"]
     assert found["links"][10]["status"] in ("fired", "quiet")
     assert abs(sizing["achieved_multiple"] / sizing["asked_multiple"] - 1) <= 0.051
     assert sizing["core_throttled_share"] <= 0.2
     assert dict(found["logs"])["unaccounted"] == 0
     assert {path.name for path in run.iterdir()} >= {"experiment.json", "history.jsonl", "verdict.json", "report.html", "requests.csv"}
     assert lab("judge", str(run)).code == 0
-    return run, answer

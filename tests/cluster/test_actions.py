@@ -57,6 +57,7 @@ def open_queries(runner, states=(psutil.CONN_ESTABLISHED,)):
     return None
 
 
+@pytest.mark.long
 def test_triggered_actions_take_effect_and_are_undone_when_the_run_is_killed(up, tmp_path):
     up()
     run, cluster, log = tmp_path / "run", open_main(), tmp_path / "log"
@@ -72,7 +73,7 @@ def test_triggered_actions_take_effect_and_are_undone_when_the_run_is_killed(up,
 
     with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=subprocess.STDOUT) as runner:
         try:
-            wait_for(lambda: runner.poll() is not None or "phase outage" in log.read_text(), 900)
+            wait_for(lambda: events("fault", "injected"), 900)
             wait_for(lambda: len(events("action", "witnessed")) == STEPS, 180)
             acted = {"replicas": PODS // 2, "shippers paused": {True}, "evictions stopped": [True]}
             wait_for(lambda: ask_machine(cluster) == acted, 60)

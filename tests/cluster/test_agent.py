@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 
+import psutil
 import pytest
 
 from lab.adapters.docker import AGENT_CONTAINER, AGENT_IMAGE, Docker
@@ -20,12 +21,17 @@ HOUR_S = 3600.0
 
 
 @pytest.fixture(scope="module")
-def cluster(up: Callable[[], None]) -> KindCluster:
-    """Return the cluster, claimed by this process."""
+def running_lab(up: Callable[[], None]) -> None:
     up()
+
+
+@pytest.fixture
+def cluster(running_lab: None) -> Iterator[KindCluster]:
+    """Yield the cluster, claimed by this process. Each test claims it again, because one of them replaces the agent."""
     cluster = open_main()
     cluster.nodes.acquire_client_lock()
-    return cluster
+    yield cluster
+    cluster.nodes.transport.close()
 
 
 @pytest.fixture
@@ -71,6 +77,14 @@ def test_a_cap_is_written_exactly_and_read_back(cluster: KindCluster) -> None:
         assert cluster.nodes.cpu_settings(node) == replace(before, cap_cores=0.5312, period_s=0.25)
     finally:
         cluster.nodes.write_cap(node, before.cap_cores, before.period_s)
+
+
+def test_app_nodes_get_one_core_and_all_of_them_back(cluster: KindCluster) -> None:
+    inits = [psutil.Process(cluster.docker.inspect(node)["State"]["Pid"]) for node in cluster.app_nodes]
+    cluster.pin_app_nodes()
+    assert {len(init.cpu_affinity()) for init in inits} == {1}
+    cluster.remove_cpu_limits()
+    assert {len(init.cpu_affinity()) for init in inits} == {cluster.cores}
 
 
 def test_a_container_that_is_not_a_lab_node_is_out_of_reach(cluster: KindCluster) -> None:

@@ -10,12 +10,11 @@ import pytest
 from lab.clusters.kind import engine
 from lab.core import paths
 from tests.cluster import apart
-from tests.cluster.command import LAB, SMALL, cascade_happens, docker, lab, status, wait_for
+from tests.cluster.command import CLEAN, LAB, SMALL, assert_cascade_happened, docker, lab, status, wait_for
 from tests.cluster.machine import machine
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
-CLEAN = {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 KAFKA_ANSWERS = "from lab.clusters.kind.cluster import open_main; assert open_main().broker_answers(5)"
 
 
@@ -58,7 +57,9 @@ def test_a_runner_that_is_killed_in_the_outage_is_healed(caller, tmp_path):
 def test_the_cascade_runs_to_its_verdict(caller, tmp_path):
     if caller:
         pytest.skip("in full only for the first caller, which saves eight minutes")
-    cascade_happens(tmp_path)
+    answer = lab("run", "cascade", "--stop-early", "--out", str(tmp_path / "run"), timeout_s=1500)
+    assert answer.code == 0, answer.text
+    assert_cascade_happened(tmp_path / "run")
 
 
 def test_down_leaves_nothing_and_no_folder_of_the_caller_was_mounted(caller, engine_pid):

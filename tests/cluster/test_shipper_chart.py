@@ -20,11 +20,13 @@ from lab.core import paths
 from lab.images.shippers import ensure_shipper_images
 from lab.live.command_log import log_folder
 from lab.logs.table import SHIPPERS
+from lab.shippers.results import STAGE_EVENT
 from lab.shippers.scorecard.history import read_shipper_test
+from tests.cluster import background
 from tests.cluster.command import LAB, docker, lab, wait_for
 from tests.support.fakes import FakeProgress
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 CHART = Path(__file__).with_name("shipper-chart")
 IMAGE, NAMESPACE, TOPIC = "log-agent:1", "logging", "shop.logs"
@@ -62,14 +64,10 @@ def command(up, tmp_path_factory):
 @contextmanager
 def running(command, folder):
     """Start the command, and yield it together with a pod of the shipper, once all of them are ready."""
-    output = folder / "output.txt"
-    with output.open("w") as file, subprocess.Popen([*command, "--out", folder / "run"], stdout=file, stderr=subprocess.STDOUT) as process:
-        try:
-            wait_for(lambda: process.poll() is not None or "✓ Starting the shipper" in output.read_text(), 600)
-            assert process.poll() is None, output.read_text()
-            yield process, kubectl("get", "pods", "--namespace", NAMESPACE, "--output=name").stdout.split()[0]
-        finally:
-            process.kill()
+    with background.running(command, folder) as test:
+        wait_for(lambda: test.process.poll() is not None or len(test.events(STAGE_EVENT)) > 1, 600)  # The first stage installs them.
+        assert test.process.poll() is None, test.output
+        yield test.process, kubectl("get", "pods", "--namespace", NAMESPACE, "--output=name").stdout.split()[0]
 
 
 def traces():

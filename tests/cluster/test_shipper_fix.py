@@ -6,7 +6,7 @@ import pytest
 
 from tests.cluster.command import lab
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 CONFIG = """\
 receivers:

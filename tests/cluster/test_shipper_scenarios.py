@@ -22,6 +22,7 @@ def active_faults():
     return on_nodes | writers | (set() if cluster.broker_answers(2.0) else {"Kafka away"})
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("scenario", "label", "fault"), [("backlog", "Kafka away", "Kafka away"), ("refused", "Refused", CHAIN)])
 def test_faults_of_a_test_that_is_killed_in_the_outage_are_healed_without_a_command(up, tmp_path, scenario, label, fault):
     up()
@@ -37,6 +38,7 @@ def test_faults_of_a_test_that_is_killed_in_the_outage_are_healed_without_a_comm
     assert healed.code == 0, healed.text
 
 
+@pytest.mark.long
 def test_quick_scenarios_are_proven_and_find_the_lines_that_a_kill_costs(up, tmp_path):
     up()
     answer = lab("shipper", "test", "syslog-ng", "--quick", "--out", str(tmp_path / "run"))

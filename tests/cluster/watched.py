@@ -9,7 +9,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.secrets import VaultKeys
 from lab.core import paths
 from lab.platform.gossip_key import KEYS_DIR
-from tests.cluster.command import LAB
+from tests.cluster.command import LAB, set_options
 
 ALLOWED_S = 900.0
 SCAN_INTERVAL_S = 3.0
@@ -43,7 +43,7 @@ def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
     """Run `experiment` into `folder` as a user would, with some fields set."""
     output, clock, leaked_to_processes = folder.parent / "output", SystemClock(), False
     with output.open("wb") as sink:
-        words = [word for change in changes for word in ("--set", change)]
+        words = set_options(*changes)
         running = subprocess.Popen([*LAB, "run", experiment, "--out", str(folder), *words], stdout=sink, stderr=subprocess.STDOUT)
         end_s = clock.now_s() + ALLOWED_S
         try:

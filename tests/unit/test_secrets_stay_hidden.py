@@ -1,6 +1,6 @@
 """Tests that no file of a run contains a secret, even if every service echoes the secrets that it is given.
 
-What a real run leaves is looked through by tests/cluster/test_secrets.py.
+tests/cluster/test_small_run.py searches what a real run leaves.
 """
 
 import json

@@ -1,0 +1,19 @@
+"""Reads the caps, weights and pinning that the kernel applies to the lab's nodes."""
+
+from lab.platform.weights import CPU_WEIGHTS
+
+NO_LIMITS = {"app_caps": {0}, "core_cap": 0, "control_cap": 0, "consul_caps": [0, 0, 0], "weights": {100}, "pinned": {False}}
+
+
+def cpu_limits(cluster):
+    """Return the caps in cores, and the distinct weights and pinning of the app nodes."""
+    nodes = cluster.nodes
+    apps = [nodes.cpu_settings(node) for node in cluster.app_nodes]
+    return {
+        "app_caps": {app.cap_cores for app in apps},
+        "core_cap": nodes.cpu_settings(cluster.core).cap_cores,
+        "control_cap": nodes.cpu_settings(cluster.control).cap_cores,
+        "consul_caps": [nodes.cpu_settings(cluster.core, group).cap_cores for group in nodes.consul_cgroups(cluster.core).values()],
+        "weights": {weight for node in cluster.app_nodes for weight in nodes.cpu_weights(node, CPU_WEIGHTS).values()},
+        "pinned": {len(app.cpus) < len(app.machine_cpus) for app in apps},
+    }
