@@ -21,7 +21,7 @@ from lab.cli.main import app
 from lab.core import screen
 from lab.core.formatting import NBSP
 from lab.core.paths import project
-from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
+from lab.core.series import COMPUTED_SERIES_HELP, REQUEST_SERIES_HELP, SERIES_HELP
 from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
 from lab.faults.operator_action import TIMING_FIELDS
@@ -95,7 +95,8 @@ def field_tables() -> str:
 def series_table() -> str:
     """Return all series that limits can use."""
     return _markdown_table(
-        ("series", "description"), [(f"`{name}`", description) for name, description in {**REQUEST_SERIES_HELP, **SERIES_HELP}.items()]
+        ("series", "description"),
+        [(f"`{name}`", description) for name, description in {**REQUEST_SERIES_HELP, **COMPUTED_SERIES_HELP, **SERIES_HELP}.items()],
     )
 
 

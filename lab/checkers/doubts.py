@@ -32,8 +32,11 @@ def could_explain_any_result(reasons: Iterable[str]) -> list[Doubt]:
     return [Doubt(reason, ("held", "deviated")) for reason in reasons]
 
 
-def merge_verdicts(links: Sequence[LinkResult], doubts: Sequence[Doubt]) -> Answer:
-    """Return the worst verdict of the links (deviated, then unknown, then held), or unknown if a doubt could explain it."""
+def merge_verdicts(links: Sequence[LinkResult], doubts: Sequence[Doubt], *, broke_limit: bool = False) -> Answer:
+    """Return the worst verdict of the links (deviated, then unknown, then held), or unknown if a doubt could explain it.
+
+    `broke_limit` says that the limits decide the verdict, and that one of them was broken.
+    """
     statuses = {result.status for result in links}
-    answer: Answer = "deviated" if "fired" in statuses else "unknown" if "unknown" in statuses else "held"
+    answer: Answer = "deviated" if broke_limit or "fired" in statuses else "unknown" if "unknown" in statuses else "held"
     return "unknown" if any(answer in doubt.explains for doubt in doubts) else answer

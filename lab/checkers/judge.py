@@ -55,7 +55,8 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     ]
     broken = [*limits.broken_reasons(limited), *backlog_failures]
     wrong_order = out_of_order_reasons(links)
-    answer = merge_verdicts(hypothesis_links(links, header["experiment"]), doubts)
+    broke_limit = expected.limits_only and any(limit.status == "broken" for limit in limited)
+    answer = merge_verdicts(hypothesis_links(links, header["experiment"]), doubts, broke_limit=broke_limit)
     cost = trust.measure_lab_cost(history)
     status, _ = trust.read_end_status(history)
     neighbour = judge_neighbour(history, times) if times else None
@@ -115,7 +116,9 @@ def check_link(link: Link, history: History, times: RunTimes) -> LinkResult:
 
 
 def hypothesis_links(links: Sequence[LinkResult], experiment: Mapping[str, Any]) -> list[LinkResult]:
-    """Return the links that the hypothesis names, or all if it names none."""
+    """Return the links that the hypothesis names, or all if it names none. No link counts if the limits alone decide."""
+    if experiment.get("expected", {}).get("limits_only"):
+        return []
     named = experiment.get("hypothesis_links") or [result.link for result in links]
     return [result for result in links if result.link in named]
 

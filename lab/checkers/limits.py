@@ -1,6 +1,5 @@
 """Checks the limits of an experiment: kept, broken, or unknown if too many samples are missing."""
 
-import math
 from collections.abc import Sequence
 from statistics import fmean
 from typing import Literal
@@ -9,6 +8,7 @@ from pydantic import Field
 
 from lab.checkers import shippers
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.links.consul_slow import slowest_p99
 from lab.checkers.requests import phase_period_s, requests_as_samples
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
@@ -19,14 +19,17 @@ from lab.checkers.series import (
     percentile,
     present_values,
     samples_between,
+    sliding_windows,
     steady_samples,
 )
 from lab.checkers.sight import describe_gaps
-from lab.core.formatting import number
 from lab.core.requests import LoadRequest
-from lab.core.series import REQUEST_SERIES_HELP, SHIPPER_TOTALS_HELP, STATISTICS, TIMED_OUT_MS, split_statistic, unit_of
-from lab.experiments.limits import Limit
+from lab.core.series import CONSUL_P99_SERIES, REQUEST_SERIES_HELP, SHIPPER_TOTALS_HELP, STATISTICS, TIMED_OUT_MS, split_statistic
+from lab.experiments.limits import Limit, format_value, unanswered_ms
 from lab.history.history import History, Sample
+
+FAILED_WINDOW_S = 10
+"""The maximum and the percentiles of `requests_failed_ratio` are taken over windows of this length, chosen to hold dozens of requests."""
 
 
 class LimitResult(VerdictPart):
@@ -43,7 +46,10 @@ class LimitResult(VerdictPart):
     @property
     def summary(self) -> str:
         """Return the status and value, such as `broken, 1.2 s`."""
-        return self.status if self.value is None else f"{self.status}, {number(self.value, unit_of(split_statistic(self.series)[0])[0])}"
+        if self.value is None:
+            return self.status
+        is_unanswered = self.value >= unanswered_ms(self.series)
+        return f"{self.status}, {'>' if is_unanswered else ''}{_format_measured(self.value, self)}"
 
 
 def check_limits(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[LimitResult]:
@@ -66,29 +72,34 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, request
     def result(status: Literal["kept", "broken", "unknown"], value: float | None, reason: str) -> LimitResult:
         return LimitResult(name=limit.name, status=status, series=limit.series, value=value, max=limit.max, min=limit.min, reason=reason)
 
-    when = _checked_period_s(limit, history, times)
+    when = checked_period_s(limit, history, times)
     if when is None:
         return result("unknown", None, f"the {limit.during or 'steady'} phase never {'began' if limit.during else 'ended'}")
     if limit.series in SHIPPER_TOTALS_HELP and times:
         return result(*_judge_total(limit, shippers.worst_shipper_total(limit.series, history, times)))
     series, statistic = split_statistic(limit.series)
-    samples = _samples_to_check(series, history, requests)
+    samples = _request_samples(series, requests) if series in REQUEST_SERIES_HELP else limited_samples(series, history, times)
     points = samples_between(samples, *when)
     numbers = present_values(points)
     if not numbers:
-        return result("unknown", None, f"there is no value of {series} {_describe_period(limit)}")
+        return result("unknown", None, f"there is no value of {series} {limit.describe_period()}")
     if series == "requests_failed_ratio":
-        statistic = "mean"
+        statistic = statistic or "mean"
+        numbers = numbers if statistic == "mean" else _failed_shares(points)
     value = _worst_sample(limit, numbers) if statistic is None else _compute_statistic(numbers, statistic)
-    unanswered = " (no answer)" if value >= TIMED_OUT_MS.get(series, math.inf) else ""
-    sentence = f"{limit.series} was {value:g}{unanswered} {_describe_period(limit)}; allowed is {_describe_bounds(limit)}"
-    if _breaks_limit(limit, value):
-        first = next((point.at_s for point in points if point.value is not None and _breaks_limit(limit, point.value)), None)
+    unanswered = " (no answer)" if value >= unanswered_ms(series) else ""
+    sentence = (
+        f"{limit.series} was {_format_measured(value, limit)}{unanswered} {limit.describe_period()}; allowed is {limit.describe_bounds()}"
+    )
+    if limit.is_broken_by(value):
+        first = next((point.at_s for point in points if point.value is not None and limit.is_broken_by(point.value)), None)
         when_first = "" if statistic or first is None else f"; first at {IncidentClock.from_history(history).describe(first)}"
         return result("broken", value, sentence + when_first)
     unseen = None
     if not has_enough_samples(points):
-        unseen = f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {_describe_period(limit)}"
+        unseen = f"{len(points) - len(numbers)} of {len(points)} samples of {series} are missing {limit.describe_period()}"
+    elif times and series == CONSUL_P99_SERIES:
+        unseen = describe_gaps(history, times, "agent_read_ms", when) or describe_gaps(history, times, "consul_read_ms", when)
     elif times and steady_samples(samples, times):  # A series such as container_status_ms has no samples while all is well.
         unseen = describe_gaps(history, times, series, when, samples if series in REQUEST_SERIES_HELP else None)
     return result("unknown", value, unseen) if unseen else result("kept", value, sentence)
@@ -98,13 +109,13 @@ def _judge_total(limit: Limit, total: tuple[float, bool] | None) -> tuple[Litera
     if total is None:
         return "unknown", None, f"there is no value of {limit.series}"
     value, is_final = total
-    sentence = f"{limit.series} was {'' if is_final else 'at least '}{value:.12g}; allowed is {_describe_bounds(limit)}"
-    if _breaks_limit(limit, value):
+    sentence = f"{limit.series} was {'' if is_final else 'at least '}{_format_measured(value, limit)}; allowed is {limit.describe_bounds()}"
+    if limit.is_broken_by(value):
         return "broken", value, sentence
     return ("kept", value, sentence) if is_final else ("unknown", value, f"{sentence}, but a shipper had not caught up")
 
 
-def _checked_period_s(limit: Limit, history: History, times: RunTimes | None) -> tuple[float, float] | None:
+def checked_period_s(limit: Limit, history: History, times: RunTimes | None) -> tuple[float, float] | None:
     """Return the period to check, on the run clock."""
     if times is None:
         return None
@@ -114,11 +125,21 @@ def _checked_period_s(limit: Limit, history: History, times: RunTimes | None) ->
     return begin_s, times.end_s if limit.to_s is None else min(times.steady_end_s + limit.to_s, times.end_s)
 
 
-def _samples_to_check(series: str, history: History, requests: Sequence[LoadRequest]) -> list[Sample]:
+def limited_samples(series: str, history: History, times: RunTimes | None) -> list[Sample]:
     """Return the samples of all targets in order of time, without skipped requests."""
-    if series in REQUEST_SERIES_HELP:
-        return [Sample(event.at_s, event["value"]) for event in requests_as_samples(requests) if event["series"] == series]
+    if series == CONSUL_P99_SERIES:
+        return slowest_p99(history, times)
     return latencies_ms(history, series) if series in TIMED_OUT_MS else attempted_samples(history, series)
+
+
+def _request_samples(series: str, requests: Sequence[LoadRequest]) -> list[Sample]:
+    return [Sample(event.at_s, event["value"]) for event in requests_as_samples(requests) if event["series"] == series]
+
+
+def _failed_shares(requests: Sequence[Sample]) -> list[float]:
+    """Return the share of failed requests in each full sliding window. A period that is shorter than a window counts as one."""
+    full = (window for window in sliding_windows(requests, FAILED_WINDOW_S) if window[-1].at_s >= requests[0].at_s + FAILED_WINDOW_S)
+    return [fmean(present_values(window)) for window in full] or [fmean(present_values(requests))]
 
 
 def _compute_statistic(numbers: Sequence[float], statistic: str) -> float:
@@ -134,19 +155,11 @@ def _worst_sample(limit: Limit, numbers: Sequence[float]) -> float:
     return high
 
 
-def _breaks_limit(limit: Limit, value: float) -> bool:
-    return (limit.max is not None and value > limit.max) or (limit.min is not None and value < limit.min)
-
-
-def _describe_bounds(limit: Limit) -> str:
-    most, least = f"at most {limit.max:g}" if limit.max is not None else "", f"at least {limit.min:g}" if limit.min is not None else ""
-    return " and ".join(filter(None, (least, most)))
-
-
-def _describe_period(limit: Limit) -> str:
-    if limit.during is not None:
-        return f"in the {limit.during} phase"
-    if limit.from_s is None and limit.to_s is None:
-        return "after the steady phase"
-    end = "the end" if limit.to_s is None else f"{limit.to_s:g} s"
-    return f"from {limit.from_s or 0:g} s to {end} after the steady phase"
+def _format_measured(value: float, limit: Limit | LimitResult) -> str:
+    """Format a value with three digits, or with as many as it takes to tell it from the bounds."""
+    bounds = [bound for bound in (limit.min, limit.max) if bound is not None and bound != value]
+    for digits in range(3, 13):
+        text = format_value(value, limit.series, digits)
+        if all(text != format_value(bound, limit.series, digits) for bound in bounds):
+            break
+    return text

@@ -31,6 +31,7 @@ class ExpectedVerdict(VerdictPart):
     links: list[int]
     neighbour: ExpectedState = "unasked"
     backlog_may_grow: bool = Field(True, exclude_if=bool, description="missing unless a growing backlog of logs fails the run")
+    limits_only: bool = Field(False, exclude_if=lambda is_set: not is_set, description="missing unless the limits alone decide the verdict")
 
 
 class Metastable(VerdictPart):

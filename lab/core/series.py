@@ -82,6 +82,11 @@ REQUEST_SERIES_HELP = {
 }
 """This describes the series that are computed from the users' requests, which are stored in their own file."""
 
+CONSUL_P99_SERIES = "consul_p99_ms"
+COMPUTED_SERIES_HELP = {
+    CONSUL_P99_SERIES: "Consul's p99 as in the summary: of the last 20 s, through the agents or at the servers, whichever is higher.",
+}
+"""These series are computed from others, for limits."""
 
 SHIPPER_TOTALS_HELP = {
     "shipper_lost_lines": "Lines that a shipper dropped, or that were deleted with their pod.",

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, model_validator
 from pydantic_core import PydanticCustomError
@@ -10,6 +10,7 @@ from pydantic_core import PydanticCustomError
 from lab.core.durations import Duration, Seconds
 from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import (
+    COMPUTED_SERIES_HELP,
     KAFKA_SERIES,
     LOG_FILE_SERIES,
     RUNTIME_SERIES,
@@ -225,13 +226,18 @@ class Expected(Strict):
     """States the expected result of a run."""
 
     verdict: Annotated[Literal["held", "deviated"], SIMULATED]
-    links: Annotated[list[Link], SIMULATED] = Field(default_factory=list, description="links that must fire, in this order")
+    links: Annotated[list[Link], SIMULATED] = Field(default_factory=list, description="links that must fire, each after one of its causes")
     neighbour: Annotated[ExpectedState, SIMULATED] = Field(
         "unasked",
         description="state of the neighbour: calm, poisoned (it stays Ready, but link 5 or 6 fires there), or unasked (any)",
     )
     backlog_may_grow: Annotated[bool, SIMULATED] = Field(
         True, exclude_if=bool, description="false fails a run whose backlog of logs still grows at the end; lab run --fix sets it"
+    )
+    limits_only: Annotated[bool, SIMULATED] = Field(
+        False,
+        exclude_if=lambda is_set: not is_set,
+        description="the limits alone decide the verdict; true in a file with limits that has neither expected nor hypothesis_links",
     )
 
 
@@ -250,7 +256,7 @@ class Experiment(Strict):
         pattern=NAME_PATTERN, description="lower-case letters, digits and hyphens, at most 41; begins with a letter"
     )
     title: Annotated[str, SIMULATED]
-    hypothesis: Annotated[str, SIMULATED]
+    hypothesis: Annotated[str, SIMULATED] = Field(description="a sentence for the report; limits and links decide the verdict")
     hypothesis_links: Annotated[list[Link], SIMULATED] = Field(
         default_factory=list,
         description="links that must not fire by the hypothesis; the verdict depends only on these; empty means all links, "
@@ -307,10 +313,25 @@ class Experiment(Strict):
     )
     limits: Annotated[list[Limit], SIMULATED] = Field(
         default_factory=list,
-        description="thresholds on measured series, such as SLOs; a broken limit fails the run, whatever the verdict",
+        description="thresholds on measured series, such as SLOs; a broken limit fails the run; a file with limits needs no expected",
     )
     expected: Expected
     _origin: _ValueOrigin = PrivateAttr(_ValueOrigin())
+
+    @model_validator(mode="before")
+    @classmethod
+    def _expect_kept_limits(cls, fields: Any) -> Any:
+        """Let a file with limits omit `expected`. Links then count only if it names them."""
+        if not isinstance(fields, dict) or not fields.get("limits") or "expected" in fields:
+            return fields
+        return {**fields, "expected": {"verdict": "held", "limits_only": not fields.get("hypothesis_links")}}
+
+    @model_validator(mode="after")
+    def _check_limits_only(self) -> "Experiment":
+        expected = self.expected
+        if expected.limits_only and (not self.limits or expected.verdict != "held" or expected.links or self.hypothesis_links):
+            raise ValueError("expected.limits_only needs limits and expected.verdict held, without expected.links or hypothesis_links")
+        return self
 
     @model_validator(mode="after")
     def _end_faults_with_outage(self) -> "Experiment":
@@ -511,6 +532,7 @@ class Experiment(Strict):
         needs = (
             ({*KAFKA_SERIES, *SHIPPER_SERIES, *SHIPPER_TOTALS_HELP}, self.workload.logging, "workload.logging"),
             ({THROTTLE_SERIES}, self.kafka.quota, "kafka.quota"),
+            (set(COMPUTED_SERIES_HELP), self.workload.consul_and_vault, "workload.consul_and_vault"),
             (RUNTIME_SERIES, runtime != DEFAULT_RUNTIME or reads_stdout, "shape.runtime dockerd, or a shipper that reads stdout"),
             (
                 LOG_FILE_SERIES,

@@ -36,6 +36,8 @@ def _describe_error(detail: Any, written: Mapping[str, Any], tree: CommentedMap,
     if detail["type"] == "extra_forbidden":
         names = sorted(schema_at(location[:-1], kind).get("properties", {}))
         message = f"unknown field{_suggest_field(str(location[-1]), names)}; allowed: {', '.join(names)}"
+    elif detail["type"] == "missing" and field == "expected":
+        message = "the field is missing; add `expected: {verdict: held}`, or limits"
     elif detail["type"] in {"missing", "union_tag_not_found"}:
         message = f"the field is missing{_allowed_values_hint(location, kind)}"
     elif detail["type"] != "value_error":

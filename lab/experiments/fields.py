@@ -136,6 +136,8 @@ def experiment_schema() -> Schema:
     schema = Experiment.model_json_schema()
     for owner, name in ((schema, "hypothesis_links"), (schema["$defs"]["Expected"], "links")):
         owner["properties"][name]["items"] = {"enum": list(LINK_MODULES), "type": "integer"}
+    schema["required"].remove("expected")
+    schema |= {"if": {"required": ["limits"], "properties": {"limits": {"minItems": 1}}}, "else": {"required": ["expected"]}}
     return schema
 
 

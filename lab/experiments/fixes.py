@@ -85,5 +85,6 @@ def expect_to_hold(unfixed: Experiment) -> list[str]:
     return [
         "expected.verdict=held",
         "expected.links=[]",
+        *(["expected.limits_only=true"] if unfixed.expected.limits_only else []),
         *(["expected.neighbour=calm"] if unfixed.expected.neighbour == "poisoned" else []),
     ]

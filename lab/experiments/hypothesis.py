@@ -1,4 +1,4 @@
-"""Chooses the links of a hypothesis that names none."""
+"""Says which links and limits decide a run."""
 
 from lab.experiments.experiment import LINKS_THAT_NEED_CONSUL, Experiment
 from lab.experiments.links import LINK_MODULES
@@ -10,7 +10,13 @@ def with_default_hypothesis(experiment: Experiment) -> Experiment:
     The links are stored with the run, so the verdict of a stored run does not depend on this rule.
     """
     injected = {link for fault in experiment.faults for link in fault.own_links}
-    if experiment.hypothesis_links or experiment.expected.verdict != "held" or not injected:
+    if experiment.hypothesis_links or experiment.expected.verdict != "held" or experiment.expected.limits_only or not injected:
         return experiment
     left_out = injected if experiment.workload.consul_and_vault else injected | LINKS_THAT_NEED_CONSUL
     return experiment.model_copy(update={"hypothesis_links": [link for link in LINK_MODULES if link not in left_out]})
+
+
+def limit_plan_lines(experiment: Experiment) -> list[str]:
+    """Return the lines on the limits for a dry run."""
+    lines = [" ".join(f"limit {limit.name}: {limit.describe()}".splitlines()) for limit in experiment.limits]
+    return [*lines, "the limits alone decide the verdict and the exit code"] if experiment.expected.limits_only else lines

@@ -8,7 +8,18 @@ from typing import Annotated, Any, Literal
 from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema, field_validator, model_validator
 
 from lab.core.durations import Duration
-from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP, SHIPPER_TOTALS_HELP, STATISTICS, TIMED_OUT_MS, split_statistic, unit_of
+from lab.core.formatting import NBSP
+from lab.core.series import (
+    COMPUTED_SERIES_HELP,
+    CONSUL_P99_SERIES,
+    REQUEST_SERIES_HELP,
+    SERIES_HELP,
+    SHIPPER_TOTALS_HELP,
+    STATISTICS,
+    TIMED_OUT_MS,
+    split_statistic,
+    unit_of,
+)
 from lab.core.strict import Strict
 
 Phase = Literal["steady", "outage", "flood", "recovery"]
@@ -36,12 +47,30 @@ Bound = Annotated[
 ]
 
 
+def unanswered_ms(series: str) -> float:
+    """Return the value of a sample without an answer, which is infinite if the series has no time-out."""
+    series, _ = split_statistic(series)
+    return TIMED_OUT_MS.get("agent_read_ms" if series == CONSUL_P99_SERIES else series, math.inf)
+
+
+def format_value(value: float, series: str, digits: int = 12) -> str:
+    """Format a value of a series with its unit, and with at most this many significant digits."""
+    series, _ = split_statistic(series)
+    kind, factors = unit_of(series)
+    unit = {"share": "%", "answer ms": "ms"}.get(kind, kind) or ("per s" if series.endswith("_per_s") else "")
+    unit = unit or next((noun for noun in ("cores", "lines") if series.endswith(f"_{noun}")), "")
+    unit = next((larger for larger in ("GB", "MB", "kB", "s") if value >= factors.get(larger, math.inf)), unit)
+    scaled = value / factors.get(unit, 1)
+    digits = max(digits, len(f"{scaled:.0f}"))
+    return f"{scaled:,.{digits}g}{NBSP}{'line' if (unit, value) == ('lines', 1) else unit}".rstrip(NBSP)
+
+
 class Limit(Strict):
     """Sets a threshold on a series or on the users' requests. A run that breaks it is not as expected."""
 
     name: str = Field(min_length=1, description="name in the verdict, the report and JUnit, such as users' p99")
     series: str = Field(
-        description=f"what is measured, such as consul_read_ms or request_latency_ms; "
+        description=f"what is measured, such as consul_p99_ms or request_latency_ms; "
         f"add _{', _'.join(STATISTICS)} to limit that statistic; without it every sample must be within the limit"
     )
     max: Bound = Field(
@@ -57,11 +86,34 @@ class Limit(Strict):
         None, description="end of the time to check, in seconds after the steady phase; instead of during"
     )
 
+    def is_broken_by(self, value: float) -> bool:
+        """Return whether the value is outside the bounds."""
+        return (self.max is not None and value > self.max) or (self.min is not None and value < self.min)
+
+    def describe(self) -> str:
+        """Return what the limit requires, such as `consul_p99_ms must be at most 100 ms after the steady phase`."""
+        period = "" if self.series in SHIPPER_TOTALS_HELP else f" {self.describe_period()}"
+        return f"{self.series} must be {self.describe_bounds()}{period}"
+
+    def describe_bounds(self) -> str:
+        """Return the bounds with their unit, such as `at most 1 %`."""
+        bounds = {"at least": self.min, "at most": self.max}
+        return " and ".join(f"{words} {format_value(bound, self.series)}" for words, bound in bounds.items() if bound is not None)
+
+    def describe_period(self) -> str:
+        """Return the time that is checked, such as `in the outage phase`."""
+        if self.during is not None:
+            return f"in the {self.during} phase"
+        if self.from_s is None and self.to_s is None:
+            return "after the steady phase"
+        end = "the end" if self.to_s is None else f"{self.to_s:g} s"
+        return f"from {self.from_s or 0:g} s to {end} after the steady phase"
+
     @field_validator("series")
     @classmethod
     def _check_series(cls, name: str) -> str:
         series, _ = split_statistic(name)
-        measured = {**REQUEST_SERIES_HELP, **SERIES_HELP, **SHIPPER_TOTALS_HELP}
+        measured = {**REQUEST_SERIES_HELP, **SERIES_HELP, **COMPUTED_SERIES_HELP, **SHIPPER_TOTALS_HELP}
         if series in SHIPPER_TOTALS_HELP and name != series:
             raise ValueError(f"there is no {name}: {series} has one value per run")
         if series in measured:
@@ -103,5 +155,5 @@ class Limit(Strict):
             raise ValueError(f"{self.name} cannot be {bound:g}: {series} is never below 0")
         if bound > 1 and "%" in unit_of(series)[1]:
             raise ValueError(f"{self.name} cannot be {bound:g}: {series} is from 0 to 1, so {bound:g} % is {bound / 100:g}")
-        if bound >= (most_ms := TIMED_OUT_MS.get(series, math.inf)):
+        if bound >= (most_ms := unanswered_ms(series)):
             raise ValueError(f"{self.name} cannot be {bound:g}: {series} without an answer counts as {most_ms:g}, so use less than that")

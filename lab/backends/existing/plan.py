@@ -18,6 +18,7 @@ from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.core.image_names import DOCKER_HUB_HOSTS, parse_registry
 from lab.experiments.experiment import Experiment
+from lab.experiments.hypothesis import limit_plan_lines
 from lab.images import push, target
 from lab.live.console import LabConsole
 from lab.logs.table import OWN_SHIPPER
@@ -102,6 +103,7 @@ def describe_plan(plan: Plan, experiments: Sequence[Experiment], runs: int) -> I
         for action in experiment.actions:
             duration = f"{action.heal_at_s - action.inject_at_s:g} s, at most {WATCHDOG_GRACE_S:g} s longer"
             yield f"  fault     {action.name} for {duration}: {action.blast_radius}"
+        yield from (f"  verdict   {line}" for line in limit_plan_lines(experiment))
     if any(map(runs_users_shipper, experiments)):
         yield "  egress    two of the lab's pods test the NetworkPolicy first; if your shipper could reach real brokers, the lab asks again"
     if experiments:

@@ -18,6 +18,7 @@ from lab.core.errors import LabError
 from lab.core.formatting import number
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
+from lab.experiments.hypothesis import limit_plan_lines
 from lab.experiments.runbook import describe_trigger
 from lab.faults.fault import Action, Fault
 from lab.live.console import LabConsole
@@ -62,6 +63,7 @@ def plan_lines(experiment: Experiment) -> Iterator[str]:
     cluster.endpoints = replace(cluster.endpoints, further_apps=further_apps)
     yield "# This is only printed. Times are in seconds after the steady phase begins."
     yield from (f"# {line}" for line in f"{experiment.name}: {experiment.title}".splitlines())
+    yield from limit_plan_lines(experiment)
     yield from shipper_plan_lines(experiment)
     yield from (f"warning: {sentence}" for sentence in time_lapse.real_time_differences(experiment, deployment_of(experiment)))
     if is_adaptable(experiment):

@@ -8,6 +8,11 @@ LOST_NODES_LINK = 3
 
 def plain_outcome(verdict: Verdict) -> str:
     """Return what the platform did, such as `collapsed` or `held`."""
+    if verdict.expected.limits_only and verdict.verdict != "unknown":
+        broken, total = sum(limit.status == "broken" for limit in verdict.limits), len(verdict.limits)
+        if total == 1:
+            return "broke its limit" if broken else "kept its limit"
+        return f"broke {broken} of its {total} limits" if broken else f"kept its {total} limits"
     if verdict.verdict != "deviated":
         return "held" if verdict.verdict == "held" else "cannot be judged"
     if has_collapsed(verdict):
@@ -19,6 +24,9 @@ def headline(verdict: Verdict) -> str:
     """Return one sentence, such as `The platform collapsed, as expected.`"""
     if verdict.verdict == "unknown":
         return "This run has no verdict."
+    missing = " Log lines are missing." if verdict.has_missing_lines else ""
+    if verdict.expected.limits_only and (verdict.as_expected or verdict.verdict == "deviated"):
+        return f"The platform {plain_outcome(verdict)}.{missing}"
     if verdict.as_expected:
         expectation = "as expected"
     elif verdict.verdict != verdict.expected.verdict:
@@ -27,4 +35,4 @@ def headline(verdict: Verdict) -> str:
         expectation = "but a limit was broken" if len(broken) == 1 else f"but {len(broken)} limits were broken"
     else:
         expectation = "but the run was not as expected"
-    return f"The platform {plain_outcome(verdict)}, {expectation}.{' Log lines are missing.' if verdict.has_missing_lines else ''}"
+    return f"The platform {plain_outcome(verdict)}, {expectation}.{missing}"

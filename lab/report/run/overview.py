@@ -11,6 +11,7 @@ from itertools import accumulate
 from typing import Any
 
 from lab.checkers.incident_clock import KAFKA_RETURN, LAST_KAFKA_RETURN, IncidentClock
+from lab.checkers.limits import LimitResult
 from lab.checkers.links.consul_slow import slowest_p99
 from lab.checkers.links.deploys_failed import started_deploys
 from lab.checkers.links.log_flood import total_backlog
@@ -23,10 +24,12 @@ from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, attempted_samples, by_target, peak_value
 from lab.core.formatting import NBSP, number, offset, short_node
+from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
 from lab.report.key_figures import KeyFigures
 from lab.report.run.chain import TimeAxis, shaded_periods
 from lab.report.run.curves import Curve, latency_curve, linear_curve
+from lab.report.run.limit_strip import limit_strips
 from lab.report.run.strips import Period, Strip, StripPart, moment_parts, period_parts, sampled_periods
 
 NODE_STRIPS_MAX = 12
@@ -62,6 +65,7 @@ class Overview:
         time: the axis.
         until_s: the end of the run, or the present time of a run in progress.
         backlog_scale_bytes: the backlog's scale reaches at least this far, so that two runs can share it.
+        limits: the results of the experiment's limits, once the run is judged.
     """
 
     history: History
@@ -71,6 +75,7 @@ class Overview:
     time: TimeAxis
     until_s: float
     backlog_scale_bytes: float = 0.0
+    limits: Sequence[LimitResult] = ()
 
     @cached_property
     def rows(self) -> list[Row]:
@@ -109,6 +114,16 @@ class Overview:
 
     def _shown(self, samples: Series) -> list[Sample]:
         return [sample for sample in samples if self.time.begin_s <= sample.at_s <= self.until_s]
+
+    @cached_property
+    def limit_rows(self) -> list[Row]:
+        """Return a row for each judged limit."""
+        rows = []
+        for fields, result in zip(self.history.header["experiment"].get("limits", ()), self.limits, strict=False):
+            limit = Limit.model_validate(fields)
+            strips = limit_strips(limit, self.history, self._times, self.time)
+            rows.append(Row("limit", f"Limit: {limit.name}", result.summary, result.status != "kept", limit.describe_bounds(), strips))
+        return rows
 
     def _logs_row(self) -> Row | None:
         answers, backlog = attempted_samples(self.history, "kafka_answer_ms"), self._shown(total_backlog(self.history))

@@ -62,7 +62,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         sentence=summarize_run(history, verdict),
         stayed_down=verdict.metastable.verdict and verdict.metastable.recovered_at_s is None and not was_stopped_early(history),
         also=extra_sentences(verdict),
-        overview=Overview(history, verdict.links, verdict.requests, clock, focus, time.end_s),
+        overview=Overview(history, verdict.links, verdict.requests, clock, focus, time.end_s, limits=verdict.limits),
         clock=clock,
         stopped_early=was_stopped_early(history),
         link_list=link_rows(verdict.links, clock),

@@ -45,9 +45,10 @@ def screen_lines(history: History, verdict: Verdict, room: int, columns: int = s
         *wrapped(*extra_sentences(verdict), hang=0),
         *([""] if shippers or not has_fired else []),
         *([*shippers, ""] if shippers else []),
+        *wrapped(*_limit_lines(verdict)),
         *_short_link_lines(verdict, IncidentClock.from_history(history), columns),
         *(screen.shorten(line, columns) for line in action_lines(verdict.recovery)),
-        *wrapped(*_recovered_links_lines(verdict.recovery), *_limit_lines(verdict)),
+        *wrapped(*_recovered_links_lines(verdict.recovery)),
     ]
     return [*summary, *screen.first_lines(evidence, room - len(summary) - len(ending)), *ending]
 
@@ -92,6 +93,8 @@ def _limit_lines(verdict: Verdict) -> Iterator[str]:
     for limit in verdict.limits:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below the verdict.
         yield f"  limit {limit.name}: {limit.status}{why}"
+    if verdict.expected.limits_only:
+        yield "  The limits decide the verdict. The links are shown for information."
 
 
 def _reason_lines(verdict: Verdict) -> Iterator[str]:

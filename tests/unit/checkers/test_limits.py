@@ -36,15 +36,15 @@ def slow_reads() -> Story:
     ("limit", "status", "value", "said"),
     [
         ({"series": "request_latency_ms_p95", "max": 11}, "kept", 11,
-         "request_latency_ms_p95 was 11 after the steady phase; allowed is at most 11"),
+         "request_latency_ms_p95 was 11 ms after the steady phase; allowed is at most 11 ms"),
         ({"series": "request_latency_ms_p50", "max": 7}, "broken", 8, "allowed is at most 7"),
         ({"series": "request_latency_ms_p90", "max": 11}, "kept", 11, "was 11"),
-        ({"series": "request_latency_ms_p99", "max": 9999}, "broken", 10_000, "was 10000 (no answer)"),
+        ({"series": "request_latency_ms_p99", "max": 9999}, "broken", 10_000, "was 10 s (no answer)"),
         ({"series": "request_latency_ms_max", "max": 500, "from_s": 1, "to_s": 40}, "kept", 11, "was 11"),
-        ({"series": "lb_answer_ms_p90", "max": 500}, "broken", 10_000, "was 10000 (no answer)"),
+        ({"series": "lb_answer_ms_p90", "max": 500}, "broken", 10_000, "was 10 s (no answer)"),
         ({"series": "requests_failed_ratio", "max": 0.01, "during": "recovery"}, "broken", 2 / 110, "in the recovery phase"),
         ({"series": "requests_failed_ratio", "max": 0.01, "from_s": 1, "to_s": 40}, "kept", 0, "from 1 s to 40 s after the steady phase"),
-        ({"series": "consul_read_ms", "max": 500}, "broken", 10_000, "first at 0\u00a0s from the start of the flood phase"),
+        ({"series": "consul_read_ms", "max": 500}, "broken", 10_000, "first at 0 s from the start of the flood phase"),
         ({"series": "consul_read_ms_p50", "max": 500, "during": "recovery"}, "kept", 2, "was 2"),
         ({"series": "consul_read_ms_mean", "max": 500, "during": "steady"}, "kept", 2, "was 2"),
         ({"series": "pods_running", "min": 51}, "broken", 50, "allowed is at least 51"),
@@ -56,7 +56,7 @@ def test_a_limit_is_kept_broken_or_unknown(limit: dict[str, Any], status: str, v
     _, verdict = judged(slow_reads(), {"name": "mine", **limit})
     (found,) = verdict.limits
     assert (found.status, found.value) == (status, pytest.approx(value) if value is not None else None)
-    assert said in found.reason
+    assert said in found.reason.replace("\u00a0", " ")
 
 
 def test_half_of_the_values_missing_is_not_kept() -> None:
@@ -69,7 +69,7 @@ def test_half_of_the_values_missing_is_not_kept() -> None:
 def test_a_broken_limit_fails_a_run_whose_hypothesis_held_by_its_name_everywhere() -> None:
     history, verdict = judged(baseline(), P95, {"name": "pods", "series": "pods_running", "min": 50})
     assert (verdict.verdict, verdict.as_expected) == ("held", False)
-    assert verdict.reasons[0].startswith("the limit users' p95 was broken: request_latency_ms_p95 was 11 in the recovery phase")
+    assert verdict.reasons[0].startswith("the limit users' p95 was broken: request_latency_ms_p95 was 11\u00a0ms in the recovery phase")
     page = render_report(history, verdict)
     assert "limit users&#39; p95: broken" in page
     cases = {case.name: case.outcome for case in build_test_cases(StoredRun("x", history, verdict))}
