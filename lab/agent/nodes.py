@@ -23,6 +23,7 @@ SIGKILL_EXIT_CODE = 137
 DOCKER_CONTAINERS_DIR = Path("/var/lib/lab-engine/containers")
 """The Docker daemon's state of each container is mounted here, read-only (moby daemon/container/container.go, `config.v2.json`)."""
 CONTAINER_ID_PATTERN = re.compile(r"[0-9a-f]{64}")
+CPUS_DIR = Path("/sys/devices/system/cpu")
 CLUSTER_LABEL = "io.x-k8s.kind.cluster"
 CLUSTER_PREFIX = "cascade-lab"
 
@@ -220,7 +221,7 @@ class Node:
     def pin(self, number: int | None) -> None:
         """Pin the node to one of the cores that containers may use, or unpin it for None. Numbers beyond the last core wrap around."""
         cores = self._effective_cpus(self._cpuset.parent)
-        wanted = ",".join(map(str, cores)) if number is None else str(cores[number % len(cores)])
+        wanted = ",".join(map(str, cores)) if number is None else str(siblings_last(cores)[number % len(cores)])
         # On cgroup v1, each cgroup has its own cpuset, which must stay within its parent's at all times.
         for folder, _, _ in os.walk(self._cpuset, topdown=number is None) if self._v1 else ():
             with contextlib.suppress(OSError):  # The container may have exited.
@@ -254,6 +255,15 @@ class Node:
         if result.returncode in (SIGKILL_EXIT_CODE, -9):
             raise CommandFailed(f"run {' '.join(argv)[:300]}", f"timed out after {timeout_s:g} s")
         return result.returncode, result.stdout.decode(errors="replace")
+
+
+def siblings_last(cpus: Sequence[int], cpus_dir: Path = CPUS_DIR) -> list[int]:
+    """Return one CPU of each physical core, followed by their hyperthread siblings. Without a topology, each CPU counts as a core."""
+    first_by_core: dict[str, int] = {}
+    for cpu in cpus:
+        file = cpus_dir / f"cpu{cpu}/topology/thread_siblings_list"
+        first_by_core.setdefault(file.read_text(encoding="ascii") if file.exists() else str(cpu), cpu)
+    return sorted(cpus, key=lambda cpu: cpu not in first_by_core.values())
 
 
 def thaw_frozen_cgroups(container: str, freezer: Path = CGROUPS / "freezer") -> int:

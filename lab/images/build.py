@@ -25,7 +25,7 @@ from lab.images.table import image_of_part, start_images
 CA_BUNDLES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt")
 """Debian and Red Hat keep the host's trusted certificates in these files."""
 
-NODE_IMAGE_SETTINGS = (*nodes.UNUSED_IMAGES, nodes.REMOVE_FUSE_SNAPSHOTTER, nodes.REMOVE_CONTAINER_HOOK)
+NODE_IMAGE_SETTINGS = (*nodes.UNUSED_IMAGES, nodes.REMOVE_FUSE_SNAPSHOTTER, nodes.REMOVE_CONTAINER_HOOK, nodes.FIX_GO_PROCESSORS)
 
 SIMPLE_IMAGE_BUILD_S = {"haproxy": 20, "python": 30, "node-agent": 5, "rsyslog": 20, "syslog-ng": 30}
 """These images need only their folder below images/. The values are build times in seconds."""

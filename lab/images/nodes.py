@@ -65,6 +65,14 @@ a core per node."""
 REMOVE_CONTAINER_HOOK = "cd /etc/containerd && jq 'del(.hooks)' cri-base.json >new.json && mv new.json cri-base.json"
 """This script removes kind's container hook, which the lab does not need and which takes 5 % of all CPU while the pods start."""
 
+FIX_GO_PROCESSORS = r"""
+for unit in kubelet containerd docker cri-dockerd; do
+    mkdir -p /etc/systemd/system/$unit.service.d
+    printf '[Service]\nEnvironment=GOMAXPROCS=2\n' >/etc/systemd/system/$unit.service.d/go-processors.conf
+done
+"""
+"""This script gives kubelet and runtime two Go processors. They start before their node is pinned, and would take one for each core."""
+
 REMOVE_VOLUME_PROVISIONER = "rm -f /kind/manifests/default-storage.yaml"
 """This script removes kind's volume provisioner, which the lab does not need and which could run on a capped node."""
 
@@ -128,6 +136,7 @@ def build_node_image(part: str, context: BuildContext) -> dict[str, Any]:
     with containers.temporary_container(image_of_part("kindest-node").tag) as container:
         containers.exec_in_container(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
         containers.exec_in_container(container, ["sh", "-c", REMOVE_CONTAINER_HOOK])
+        containers.exec_in_container(container, ["sh", "-c", FIX_GO_PROCESSORS])
         for unit in sorted((project() / "images" / (image_of_part(part).name or part)).glob("*.service")):
             shell.run(["docker", "cp", str(unit), f"{container}:/etc/systemd/system/{unit.name}"], timeout_s=60)
             containers.exec_in_container(container, ["systemctl", "enable", unit.name])
