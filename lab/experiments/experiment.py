@@ -166,8 +166,8 @@ class Shape(Strict):
     )
     adapt: Annotated[bool, SIMULATED] = Field(
         default=True,
-        description="with pinned nodes, calibrate this machine once, and let the lab lower the pods and change those values of "
-        "the shape and the time-lapse that equal cascade's; values from --set always stay",
+        description="with pinned nodes, let the lab run fewer pods if more than 10 do not fit, and adapt the time-lapse and Consul's "
+        "cap to the cost of a line if they equal cascade's; values from --set always stay",
     )
     cap_multiple: Annotated[float, SIMULATED] = Field(
         2.5,
@@ -185,7 +185,7 @@ class Shape(Strict):
     pods_weight: Annotated[float, SIMULATED] = Field(
         96,
         ge=1,
-        le=100,
+        le=1000,
         description="CPU weight of all pods of an app node, as a multiple of that of its system services: "
         "96 as on 96 cores with cgroup v1, 37.5 as on 96 cores with cgroup v2",
     )
@@ -212,10 +212,14 @@ class Shape(Strict):
         gt=0,
         le=16,
         description="CPU cap of the core node (Kafka, Consul servers, Vault, balancer) in cores; "
-        "raised to 2.5 times its idle use if the host has the CPU",
+        "raised to 2.5 times its idle use, or 4 times with consul_cap_multiple, if the host has the CPU",
     )
     consul_cap_multiple: Annotated[float, SIMULATED] = Field(
-        0, ge=0, le=100, description="CPU cap of each Consul server, as a multiple of the servers' mean steady use; 0 for no cap"
+        0,
+        ge=0,
+        le=100,
+        description="CPU cap of each Consul server, as a multiple of the servers' mean steady use, but at least 1.2 times the leader's; "
+        "0 for no cap",
     )
     node_grace_period_s: Annotated[Duration, SIMULATED] = Field(
         12, ge=10, le=300, description="time without a heartbeat after which a node is NotReady; Kubernetes' default was 40 s in 2019"

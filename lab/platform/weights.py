@@ -3,15 +3,19 @@
 from lab.core.nodes import KUBELET, PODS
 from lab.experiments.experiment import Shape
 
+WEIGHT_DEFAULT, WEIGHT_MAX = 100, 10_000
+"""These are the default and the maximum of systemd's CPUWeight (systemd.resource-control)."""
+
 
 def cpu_weights(pods_weight: float) -> dict[str, int]:
-    """Return systemd's CPUWeight (default 100) for the cgroups of an app node. The pods get `pods_weight` times that of kubelet and
+    """Return systemd's CPUWeight for the cgroups of an app node. The pods get `pods_weight` times that of kubelet and
     runtime.
 
     With the kubelet's own values for a small host, a node would survive the flood.
     """
-    pods = round(100 * pods_weight)
-    return {PODS: pods, KUBELET: 100, "kubelet.slice": pods, "system.slice": 100}
+    system = min(WEIGHT_DEFAULT, int(WEIGHT_MAX / pods_weight))
+    pods = round(system * pods_weight)
+    return {PODS: pods, KUBELET: system, "kubelet.slice": pods, "system.slice": system}
 
 
 CPU_WEIGHTS = cpu_weights(Shape().pods_weight)

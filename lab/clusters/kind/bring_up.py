@@ -61,7 +61,7 @@ def up(
     """Start the lab, and return whether anything had to be created.
 
     The app nodes get this container `runtime`; without one, a running cluster keeps its own. A new cluster gets the overlay `first`, and
-    the caller starts its pods. Without one, it gets the overlay of `cascade` and one pod, which shows that the lab works.
+    the caller starts its pods. Without one, it gets the platform of `cascade`, so that this run restarts nothing.
 
     A cluster is recreated if its creation was interrupted, its nodes have stopped (after a reboot or a killed engine), or a run has damaged
     it.
@@ -87,14 +87,15 @@ def up(
             cluster.unseal_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
         return False
     cluster.delete_tallies()  # They belong to an earlier cluster.
-    overlay = first or overlays.Overlay.from_experiment(load_experiment("cascade"))
+    cascade = load_experiment("cascade")
+    overlay = first or overlays.Overlay.from_experiment(cascade)
     create_with_manifests(progress, cluster, runtime or CONTAINERD, overlay, light=light)
     if light:  # Kafka is not awaited, because the test restarts it with the shipper's listeners.
         with contextlib.closing(cluster.kube()) as kube:
             wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_TIMEOUT_S)
     if first is None:
-        start_pods(progress, cluster, 1, overlay)
-        cluster.mark_pristine(1)
+        start_pods(progress, cluster, cascade.workload.pods, overlay)
+        cluster.mark_pristine(cascade.workload.pods)
     write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
     return True
 

@@ -14,17 +14,18 @@ recovery_s: 420   # Consul, Vault and the balancer fail once the nodes are back 
 metastable_after_s: 60
 
 workload:
-  pods: 15                # The lab runs 10 on two slow cores.
+  pods: 10
   services: per-pod
-  watches: 3000           # One pod's change wakes 200 of these blocking queries.
-  requests_per_s: 6
+  watches: 2000           # One pod's change wakes 200 of these blocking queries.
+  requests_per_s: 4
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
-  backlog_s: 600          # The calibration changes this, so that the flood lasts about 90 s on any machine.
+  backlog_s: 600          # The lab adapts this to the cost of a line, so that the flood lasts about 90 s on any machine.
   through: balancer
 
 shape:
   cap_multiple: 2.4         # The nodes are about 40 % full.
   cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
+  pods_weight: 275          # The lab's choice, so that a flood starves the kubelet. A host with 96 cores has 96 at most.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
   consul_cap_multiple: 3.0  # This is enough for one pod's change at a time.

@@ -16,10 +16,10 @@ recovery_s: 300
 metastable_after_s: 60
 
 workload:
-  pods: 15
+  pods: 10
   services: per-pod
-  watches: 3000
-  requests_per_s: 6
+  watches: 2000
+  requests_per_s: 4
   lines_per_request: 150
   flood_lines_per_s: 7000
   through: balancer
@@ -27,6 +27,7 @@ workload:
 shape:
   cap_multiple: 1.6
   cap_period_s: 0.5
+  pods_weight: 275
   pinned: true
   core_cap_cores: 0.3
   consul_cap_multiple: 3.0

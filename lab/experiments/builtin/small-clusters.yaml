@@ -20,7 +20,7 @@ clusters:
   app_nodes: 6
   split: true
 
-# Each node has the pods, the load and the headroom of one in cascade.
+# Each pod has the load of one in cascade.
 workload:
   pods: 18
   requests_per_s: 7.2
