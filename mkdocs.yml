@@ -46,6 +46,7 @@ nav:
       - start/troubleshooting.md
       - start/known-issues.md
   - The cascade:
+      - Tutorial: cascade/tutorial.md
       - The incident: cascade/incident.md
       - cascade/chain.md
       - cascade/report.md

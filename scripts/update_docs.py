@@ -18,6 +18,7 @@ import typer
 
 from lab.cli.example_command import RECORDED_FIX_FOLDER, RECORDED_RUN_FOLDER
 from lab.cli.main import app
+from lab.cli.on_demand import OLDER_NAMES
 from lab.core import screen
 from lab.core.formatting import NBSP
 from lab.core.paths import project
@@ -70,8 +71,11 @@ def all_commands() -> Iterator[tuple[str, Any]]:
 
 
 def command_pages() -> str:
-    """Return the help of every command, with headings."""
-    return "\n\n".join(f"## `{path}`\n\n```text\n{_help_text(path, command)}\n```" for path, command in all_commands())
+    """Return the help of every command, with headings. Older names only get a row in a table."""
+    older = {f"lab {name}": f"lab {current}" for name, (_, current) in OLDER_NAMES.items()}
+    pages = [f"## `{path}`\n\n```text\n{_help_text(path, command)}\n```" for path, command in all_commands() if path not in older]
+    table = _markdown_table(("still works", "see"), [(f"`{path}`", f"`{current}`") for path, current in older.items()])
+    return "\n\n".join([*pages, "## Older names", table])
 
 
 def field_tables() -> str:

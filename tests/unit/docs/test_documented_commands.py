@@ -105,8 +105,9 @@ def test_inline_commands_and_their_options_exist(page: str) -> None:
 
 @pytest.fixture
 def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """Change to a folder that has the manifests, the recorded run and a small baseline."""
-    (tmp_path / "manifests").symlink_to(project() / "manifests")
+    """Change to a folder that has the manifests, the manual, the recorded run and a small baseline."""
+    for folder in ("manifests", "docs"):
+        (tmp_path / folder).symlink_to(project() / folder)
     shutil.copytree(RECORDED_RUN_FOLDER, tmp_path / "runs" / "example")
     histories.store(histories.baseline().history(), tmp_path / "runs" / BASELINE)
     monkeypatch.chdir(tmp_path)

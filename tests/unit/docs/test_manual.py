@@ -10,7 +10,7 @@ from lab.report.sweep.proportions import format_count
 from scripts.update_docs import manual_pages, stored_sweep
 
 DOCS = project() / "docs"
-FIRST_PAGES = [project() / "README.md", *sorted((DOCS / "start").glob("*.md")), DOCS / "shippers" / "tutorial.md"]
+FIRST_PAGES = [project() / "README.md", *sorted((DOCS / "start").glob("*.md")), *sorted(DOCS.glob("*/tutorial.md"))]
 
 
 def anchors(page):
