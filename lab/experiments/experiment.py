@@ -307,13 +307,13 @@ class Experiment(Strict):
     neighbour: Neighbour = Neighbour()
     clusters: Clusters = Clusters()
     faults: Annotated[list[Annotated[AnyFault, Field(discriminator="fault")]], SIMULATED] = Field(default_factory=list)
-    remedies: Annotated[list[AnyRemedy], NOT_SIMULATED] = Field(default_factory=list, description="remedies to apply during the run")
+    remedies: Annotated[list[AnyRemedy], NOT_SIMULATED] = Field(default_factory=list, description="actions at fixed times during the run")
     runbook: Annotated[list[RunbookStep], _ACTS_ON_KIND] = Field(
         default_factory=list, description="actions that an operator takes once the incident has begun, each with its trigger"
     )
     components: Annotated[list[str], SIMULATED] = Field(
         default_factory=list,
-        description="your own remedies: folders with a kustomize Component, applied in this order before the run starts",
+        description="your own fixes: folders with a kustomize Component, applied in this order before the run starts",
     )
     limits: Annotated[list[Limit], SIMULATED] = Field(
         default_factory=list,
