@@ -38,7 +38,7 @@ READ_TIMEOUT_S, SOLVE_TIMEOUT_S, SIMULATE_TIMEOUT_S = 300.0, 120.0, 3600.0
 
 @register_command(
     "lab calibrate",
-    "lab calibrate --pods 50",
+    "lab calibrate --pods 20",
     "lab calibrate --sim runs/20260101T120000Z-cascade runs/20260101T130000Z-baseline",
     exits=ABORT_EXIT_CODES,
     see=("lab up", "lab run", "lab sim compare"),
@@ -51,14 +51,14 @@ def calibrate(
     sim: Annotated[bool, typer.Option("--sim", help="fit the simulator's parameters to runs")] = False,
     out: Annotated[Path | None, path_option("with --sim: file for the result; default: the lab's cache")] = None,
     seeds: Annotated[int, typer.Option(min=2, max=64, help="with --sim: simulated runs per step")] = 6,
-    pods: Annotated[int, typer.Option(help="workload pods")] = 15,
-    requests_per_s: Annotated[float, typer.Option(help="steady requests per second")] = 6,
+    pods: Annotated[int, typer.Option(help="workload pods")] = 10,
+    requests_per_s: Annotated[float, typer.Option(help="steady requests per second")] = 4,
 ) -> None:
     """Measure this machine, to adapt the experiments to it.
 
-    The first run on a machine does this by itself, and later runs only read the result. Calibrate again if the machine has changed or
-    was busy. It takes about 5 minutes, and the last calibration stays if it fails. With --sim, fit the simulator's parameters to stored
-    runs instead, and store them with their uncertainty.
+    The first run measures the cost of a log line by itself, and a later one does if that no longer fits. This command measures it now,
+    in about 2 minutes. With --pods or --requests-per-s, it then shows the nodes' CPU use under that load. With --sim, fit the
+    simulator's parameters to stored runs instead, and store them with their uncertainty.
     """
     if sim:
         _fit_simulator(runs or [], out or paths.cache() / USER_CALIBRATION_FILE, seeds)
@@ -71,14 +71,17 @@ def calibrate(
 def _calibrate_machine(pods: int, requests_per_s: float) -> None:
     """Replace the calibration of this machine, and print the use under this workload and the corrections of `cascade`."""
     from lab.backends.kind import calibration  # noqa: PLC0415
+    from lab.sizing.corrections import Corrections, can_calibrate, reference  # noqa: PLC0415
+    from lab.sizing.fit import values_for_line_cost  # noqa: PLC0415
 
-    experiment = load_experiment("cascade", [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"])
-    console = terminal()
-    use, corrections = calibration.calibrate_again(console, experiment)
+    load = [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"]
+    is_usual_load, console = can_calibrate(load_experiment("cascade", load)), terminal()
+    measured = calibration.calibrate(console)
+    use = measured.use if is_usual_load else calibration.measure_use(console, load)
     console.text(
         f"An app node uses {use.app_cores:.3f} cores without faults, and the core node {use.core_cores:.3f} "
-        f"({use.pods} pods, {requests_per_s * use.pods / pods:.3g} requests/s).",
-        *(f"In cascade, {reason}." for reason in corrections.describe(load_experiment("cascade"))),
+        f"({pods} pods, {requests_per_s:.3g} requests/s).",
+        *(f"In cascade, {reason}." for reason in Corrections(values_for_line_cost(measured)).describe(reference())),
     )
     console.next_steps(("lab run cascade --stop-early", "cause the collapse"))
 

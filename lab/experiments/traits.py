@@ -15,8 +15,7 @@ class Traits:
 
     Args:
         simulated: the simulator accepts any value. If False, it accepts only the default.
-        calibration: the steady CPU use of a node depends on the value, so the calibration measures each value once
-            (`lab.sizing.calibration`).
+        calibration: the steady CPU use of a node depends on the value, so only a run with the value of `cascade` can calibrate.
         needs_kind: the reason why an existing cluster accepts only the default, or None if it accepts any value.
     """
 

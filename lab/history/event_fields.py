@@ -92,7 +92,7 @@ def _nested_fields_error(kind: str, fields: Mapping[str, Any]) -> str | None:
     caps = settings.get("caps", {"app_cap_cores": 0}) if isinstance(settings, dict) else None
     if not isinstance(caps, dict) or not _is_number(caps.get("app_cap_cores")):
         return "the settings of a phase must be an object, and its caps.app_cap_cores a number"
-    experiment = fields.get("experiment", {}) if kind == "run" else {}
+    experiment = fields.get("experiment", {}) if kind in ("run", "correction") else {}
     if not isinstance(experiment, dict) or not all(_is_number(value) for name, value in experiment.items() if name.endswith("_s")):
         return "the experiment of a run must be an object whose times are numbers"
     if kind == "accounting" and not (isinstance(rows := fields.get("shippers", []), list) and all(map(_is_shipper_row, rows))):

@@ -295,6 +295,8 @@ class History:
         self.events += events
         for event in events:
             self._kinds.setdefault(event.kind, []).append(event)
+            if event.kind == "correction":
+                vars(self).pop("header", None)
         self._index_samples(event for event in events if event.kind == "sample")
 
     def _index_samples(self, samples: Iterable[Event]) -> None:
@@ -383,7 +385,7 @@ class History:
 
     @cached_property
     def header(self) -> Event:
-        """Return the first event, of kind `run`.
+        """Return the first event, of kind `run`, with the fields that a `correction` in the warm-up has replaced.
 
         Raises:
             Refused: it is missing or damaged, or from a newer version of the lab.
@@ -391,7 +393,8 @@ class History:
         event = self.first_event("run")
         if event is None:
             raise Refused(f"read {self._name}", "it has no opening event", "restore the file, or run the experiment again")
-        return replace(event, fields=complete_header(event.fields, self._name))
+        corrected = self.last_event("correction") or event
+        return replace(event, fields=complete_header({**event.fields, **corrected.fields}, self._name))
 
     @cached_property
     def events_missing(self) -> int:

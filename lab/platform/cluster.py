@@ -1,6 +1,7 @@
 """Defines a Kubernetes cluster that runs the lab's platform. Each kind of cluster is a subclass in `lab.clusters`."""
 
 import contextlib
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -24,7 +25,7 @@ from lab.experiments.vault import Storage
 from lab.platform import overlays, vault
 from lab.platform.quota import KafkaQuota
 from lab.platform.redeploy import RollingRedeployment
-from lab.platform.weights import CPU_WEIGHTS, cpu_weights
+from lab.platform.weights import CPU_WEIGHTS, WEIGHT_DEFAULT, cpu_weights
 
 __all__ = ["Cluster", "ManagedCluster", "PlatformCluster"]
 
@@ -33,6 +34,8 @@ PRISTINE_MARKER_FILE = "pristine"
 """This file holds the number of pods of a cluster that no run has used. Such a cluster needs no reset."""
 SYSTEMD_TIMEOUT_S = 30.0
 """systemd replies within a second, but much later on a busy node."""
+PINNED_CORES, PODS_PER_CORE_MAX = 2, 13
+"""The app nodes share two cores on any machine, as in all measurements. Only more pods than a built-in experiment has get more cores."""
 SET_KUBELET_FLAG_SCRIPT = """
 file=/etc/default/kubelet
 wanted=$(sed -E 's/ --housekeeping-interval=[^ ]*//; s/^KUBELET_EXTRA_ARGS=.*/&{flag}/' $file)
@@ -127,14 +130,15 @@ class PlatformCluster(Cluster):
         """Return the rolling redeployment of the cluster's Consul agents."""
         return RollingRedeployment(self, self.kube)
 
-    def pin_app_nodes(self) -> None:
-        """Run each app node on one core, until `remove_cpu_limits`.
+    def pin_app_nodes(self, pods: int = 0) -> None:
+        """Run each app node on one of `PINNED_CORES`, or of as many as these pods need, until `remove_cpu_limits`.
 
         Weights only count between processes that wait for the same core. With an idle one next to the pods, the kubelet gets its CPU
         whatever they weigh, which it would not on a host whose cores are all busy.
         """
+        cores = max(PINNED_CORES, math.ceil(pods / PODS_PER_CORE_MAX))
         for number, node in enumerate(self.app_nodes):
-            self.pin_node(node, number)
+            self.pin_node(node, number % cores)
 
     def pin_node(self, node: str, number: int | None) -> None:
         """Run a node on the core with this number, or on all cores for None."""
@@ -217,13 +221,42 @@ class ManagedCluster(PlatformCluster, ABC):
         for group in self.nodes.consul_cgroups(self.core).values():
             self.nodes.write_cap(self.core, cores, CAP_PERIOD_S, group)
 
+    @abstractmethod
+    def running_nodes(self) -> list[str]:
+        """Return the nodes whose containers run."""
+
     def remove_cpu_limits(self) -> None:
-        """Remove all CPU limits, and the pods' weight over the kubelets, which must end and start pods now. Idempotent."""
-        self.cap(dict.fromkeys(self.nodes_with_role("app", "core"), 0.0))
+        """Remove all caps, the pinning, and the pods' weight over the kubelets. Idempotent.
+
+        The cgroups come first, because the engine needs free disk space for its own copy of the limits.
+        """
+        self.reset_cgroups(self.nodes)
+        nodes = self._running_workers()
+        self.cap(dict.fromkeys(nodes, 0.0))
+        in_parallel(nodes, lambda node: self.pin_node(node, None))
+
+    def reset_cgroups(self, nodes: Nodes) -> None:
+        """Send the commands that remove the limits from the cgroups. They bypass the nodes' systemd, which may be starved."""
+        for node in self._running_workers():
+            with contextlib.suppress(Unavailable):  # A node that is still starting lacks some cgroups.
+                nodes.write_cap(node, 0.0, CAP_PERIOD_S)
+                if node in self.app_nodes:
+                    nodes.pin_to_core(node, None)
+                    for group, weight in cpu_weights(1).items():
+                        nodes.write_cpu_weight(node, group, weight)
         with contextlib.suppress(Unavailable):
-            self.cap_consul_servers(0.0)
-        for node in self.app_nodes:
-            with contextlib.suppress(Unavailable):  # a stopped node is replaced anyway
-                self.pin_node(node, None)
-                for group, weight in cpu_weights(1).items():  # The node's systemd may be starved, so this bypasses it.
-                    self.nodes.write_cpu_weight(node, group, weight)
+            for group in self.nodes.consul_cgroups(self.core).values():
+                nodes.write_cap(self.core, 0.0, CAP_PERIOD_S, group)
+
+    def has_cpu_limits(self) -> bool:
+        """Return whether the cgroups still have a cap, a pinning or the lab's weights."""
+        nodes = self._running_workers()
+        servers = self.nodes.consul_cgroups(self.core).values() if self.core in nodes else ()
+        found = [*map(self.nodes.cpu_settings, nodes), *(self.nodes.cpu_settings(self.core, group) for group in servers)]
+        by_node = self.nodes.cpu_weights_by_node([node for node in nodes if node in self.app_nodes], CPU_WEIGHTS)
+        # The kubelet sets the weight of PODS itself.
+        weights = (weight for of_node in by_node.values() for group, weight in of_node.items() if group != PODS)
+        return any(one.cap_cores or one.cpus != one.machine_cpus for one in found) or any(weight != WEIGHT_DEFAULT for weight in weights)
+
+    def _running_workers(self) -> list[str]:
+        return [node for node in self.running_nodes() if self.roles.get(node) in ("app", "core")]

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
+from typing import cast
 
 from lab.core.cluster import Cluster
 from lab.core.errors import LabError, NotHealed
@@ -10,6 +11,7 @@ from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
 from lab.faults.operator_action import Targets
 from lab.faults.table import ACTIONS, OPERATOR_ACTIONS, SHIPPER_TEST_FAULTS
+from lab.platform.cluster import ManagedCluster
 
 SHIPPER_TEST_HEAL_TIMEOUT_S = 120.0
 """The writers are gone only when their kubelets have ended them, which takes over 30 s beside the 30 shippers of a fix on 2 cores."""
@@ -20,6 +22,8 @@ POLL_INTERVAL_S = 0.2
 
 BROKER_QUOTA = "broker-quota"
 """The ledger has Kafka's quota under this name (`lab.runner.quota`)."""
+CPU_LIMITS = "cpu-limits"
+"""It has the caps, weights and pinning under this name (`lab.runner.cpu_limits`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,15 +39,16 @@ def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -
 
     Only the run's own process has `targets`, with the clients that an action may have shed.
     """
-    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, BROKER_QUOTA}:
+    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, BROKER_QUOTA, CPU_LIMITS}:
         return f"unknown fault {entry.fault!r}"
     heal, is_active = _heal_and_check(entry, targets or Targets(cluster))
 
     def attempt() -> str | None:
         try:
-            heal()
-            if is_active():
-                return "it is still active"
+            if not _has_ended_with_cluster(entry, cluster):
+                heal()
+                if is_active():
+                    return "it is still active"
             cluster.nodes.clear_undo(entry.id)
         except LabError as error:
             return f"{error.tried}: {error.cause}"
@@ -56,11 +61,19 @@ def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -
     return problem and f"{problem}, after {timeout_s:g} s"
 
 
+def _has_ended_with_cluster(entry: Entry, cluster: Cluster) -> bool:
+    """Return whether the entry is a setting of a cluster that has stopped, as after a reboot. The lab never reuses such a cluster."""
+    return entry.fault in (BROKER_QUOTA, CPU_LIMITS) and isinstance(cluster, ManagedCluster) and not cluster.running_nodes()
+
+
 def _heal_and_check(entry: Entry, targets: Targets) -> tuple[Callable[[], None], Callable[[], bool]]:
     """Return the functions that heal the entry's fault or action, and that say whether it is active.
 
     The record is not validated, because another version of the lab may have written it. Unknown fields are ignored.
     """
+    if entry.fault == CPU_LIMITS:
+        cluster = cast("ManagedCluster", targets.cluster)
+        return cluster.remove_cpu_limits, cluster.has_cpu_limits
     if entry.fault == BROKER_QUOTA:
         quota = targets.cluster.broker_quota()
         return quota.remove, lambda: quota.read() is not None
@@ -89,12 +102,15 @@ def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
 def heal_open_faults(ledger: Ledger, cluster: Cluster) -> list[str]:
     """Heal every open fault, newest first, close it in the ledger, and return the names of the healed faults.
 
+    Kafka's quota goes last, because its end releases a flood that would take capped nodes down.
+
     Raises:
         NotHealed: at least one fault is not healed; the others are.
     """
     healed: list[str] = []
     failed: list[HealFailure] = []
-    for entry in reversed(ledger.open_entries()):
+    newest_first = reversed(ledger.open_entries())
+    for entry in sorted(newest_first, key=lambda entry: entry.fault == BROKER_QUOTA):
         why = heal_entry(entry, cluster) or close_ledger_entry(ledger, entry)
         if why is None:
             healed.append(entry.fault)

@@ -45,8 +45,10 @@ class World(CappedNodes, Protocol):
             Aborted: there was no steady state in time; the message has the last state.
         """
 
-    def size_nodes(self, wait: Callable[[float], None], record: Callable[..., object]) -> None:
+    def size_nodes(self, wait: Callable[[float], None], record: Callable[..., object]) -> Experiment | None:
         """Cap the nodes under the running load, if the lab may cap them. `record` writes the fields of a `sizing` event.
+
+        Return the experiment if a measurement may have corrected its time-lapse.
 
         Raises:
             LabError: the caps that the experiment asks for cannot be had.
@@ -96,6 +98,7 @@ class Phases:
     load: LoadGenerator
     raise_if_stopped: Callable[[], None]
     """This function raises if there is a reason to stop."""
+    record_correction: Callable[[Experiment], None]
     quota: QuotaRunner | None = None
     _phase: str | None = None
     _profile: tuple[str, int] | None = None
@@ -175,7 +178,12 @@ class Phases:
             with self.progress.step("Measuring the producers, and setting Kafka's quota"):
                 self.quota.set(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), run_s_max)
             begun_s = self.recorder.now_s()
-        self.world.size_nodes(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), partial(self.recorder.record, "sizing"))
+        sized = self.world.size_nodes(
+            lambda seconds: self._wait_until(self.recorder.now_s() + seconds), partial(self.recorder.record, "sizing")
+        )
+        if sized and sized != self.experiment:
+            self.experiment = self.response.experiment = sized
+            self.record_correction(sized)
         self._wait_until(begun_s + self.experiment.steady_s)
         deadline_s = self.recorder.now_s() + SETTLE_TIMEOUT_S
         while self.gate.violations(now_s := self.recorder.now_s()):

@@ -86,8 +86,6 @@ class QuotaRunner:
             return
         with suppress(LabError):
             self._life_cycle.recorder.record("quota", change="checked", bytes_per_s=self._quota.read())
-        with suppress(LabError):  # Otherwise that flood would take the nodes down after the run.
-            self._world.lift_caps()
         why = heal_entry(self._entry, self._world.cluster) or close_ledger_entry(self._life_cycle.ledger, self._entry)
         self._watchdog.ledger_changed()
         if why is not None:

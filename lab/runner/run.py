@@ -4,17 +4,20 @@ import json
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 
 from lab.core.clock import Clock
 from lab.core.errors import Aborted
+from lab.core.files import write_atomically
 from lab.core.paths import STATE
 from lab.core.progress import Progress
 from lab.core.requests import requests_for_history
 from lab.experiments.experiment import Experiment
 from lab.faults.operator_action import BlockingQueries, Targets
 from lab.history.history import Observer
+from lab.runner import cpu_limits
 from lab.runner.actions import ActionRunner
 from lab.runner.control import ControlServer
 from lab.runner.folder import EXPERIMENT_FILE, make_folder, write_experiment
@@ -100,8 +103,11 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
                 if (requests := requests_for_history(folder)) is not None:
                     phases.record_if_possible("requests", rows=requests)
             finally:
-                if phases.quota:  # It stays during the count, which would otherwise measure a flood.
-                    phases.quota.remove()
+                try:  # Both stay during the count. The caps go first, because the end of the quota releases a flood.
+                    cpu_limits.remove(context.world.cluster, life_cycle.ledger)
+                finally:
+                    if phases.quota:
+                        phases.quota.remove()
             return problems
 
         return life_cycle.run_and_heal(run, phases.heal, finish)
@@ -118,7 +124,28 @@ def _build_phases(request: Request, context: RunContext, life_cycle: LifeCycle) 
     actions = ActionRunner(folder.name, targets, life_cycle.ledger, recorder, context.watchdog)
     response = Response(experiment, clock, recorder, actions, LinkJudge(folder, clock), ControlServer(request.state))
     quota = QuotaRunner(experiment, world, life_cycle, context.watchdog) if experiment.kafka.quota else None
-    return Phases(experiment, world, clock, context.progress, recorder, gate, injector, response, load, life_cycle.check_for_abort, quota)
+    record_correction = partial(_record_correction, life_cycle, world)
+    return Phases(
+        experiment,
+        world,
+        clock,
+        context.progress,
+        recorder,
+        gate,
+        injector,
+        response,
+        load,
+        life_cycle.check_for_abort,
+        record_correction,
+        quota,
+    )
+
+
+def _record_correction(life_cycle: LifeCycle, world: World, experiment: Experiment) -> None:
+    """Replace the experiment in the run's folder and, through a `correction` event, in the history's header."""
+    facts = {name: value for name, value in world.facts().items() if name in ("fidelity", "real_time_differences")}
+    life_cycle.recorder.record("correction", sync=True, experiment=experiment.model_dump(mode="json"), **facts)
+    write_atomically(life_cycle.folder / EXPERIMENT_FILE, experiment.model_dump_json(indent=2) + "\n")
 
 
 def _record_start(request: Request, clock: Clock, life_cycle: LifeCycle, facts: Mapping[str, Any]) -> None:

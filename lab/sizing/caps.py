@@ -13,12 +13,14 @@ FURTHER_CONTROL_PLANE_CORES = 0.1
 """A further cluster's control plane needs less, because it has only two nodes."""
 CORE_MULTIPLE, CORE_MULTIPLE_MIN = 2.5, 2.0
 """The core node's cap is the first multiple of its use, or at least the second. With less, Consul is slow without any fault."""
-CORE_CAP_STEP = 1.25
-"""A core node that is throttled too often gets this much more."""
+CORE_MULTIPLE_GENEROUS = 4.0
+"""If Consul's servers have their own caps, the core node's cap must not be what limits them."""
+LEADER_MULTIPLE_MIN = 1.2
+"""A Consul server's cap is at least this multiple of the idle leader's use, which scatters by a tenth."""
 CAP_CORES_MIN = 0.01
 """The kernel refuses a quota below 1 ms in a period of 100 ms."""
 EXCESS_SHARE_MAX = 0.2
-"""The caps may exceed the cores for them by this share, because the nodes' use in a run differs from that in the calibration."""
+"""The caps may exceed the cores for them by this share, because the nodes are rarely all full at once."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,10 +49,13 @@ def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
 
 def plan_consul_cap(use: CpuUse, multiple: float, core_cap_cores: float) -> float:
     """Return the cap of each Consul server, or 0 for none. On cgroup v1 it must not exceed that of its node."""
-    return min(core_cap_cores, max(CAP_CORES_MIN, round(multiple * use.consul_cores, 4))) if multiple and use.consul_cores else 0.0
+    cap_cores = max(CAP_CORES_MIN, multiple * use.consul_cores, LEADER_MULTIPLE_MIN * use.consul_leader_cores)
+    return min(core_cap_cores, round(cap_cores, 4)) if multiple and use.consul_cores else 0.0
 
 
-def plan_caps(use: CpuUse, multiple: float, app_nodes: int, room_cores: float, core_cores_min: float) -> CpuCaps:
+def plan_caps(
+    use: CpuUse, multiple: float, app_nodes: int, room_cores: float, core_cores_min: float, core_multiple: float = CORE_MULTIPLE
+) -> CpuCaps:
     """Return the caps for this use. They take up to `EXCESS_SHARE_MAX` more than `room_cores`, if the lowest caps need that.
 
     Args:
@@ -59,6 +64,7 @@ def plan_caps(use: CpuUse, multiple: float, app_nodes: int, room_cores: float, c
         app_nodes: the number of app nodes.
         room_cores: the result of `cores_for_caps`.
         core_cores_min: the lowest cap of the core node.
+        core_multiple: its cap as a multiple of its use, as far as the room allows.
 
     Raises:
         DoesNotFit: the caps need more than that.
@@ -67,7 +73,7 @@ def plan_caps(use: CpuUse, multiple: float, app_nodes: int, room_cores: float, c
     left_cores = room_cores - app_nodes * app_cap_cores
     needed_cores = max(core_cores_min, CORE_MULTIPLE_MIN * use.core_cores)
     if round(left_cores - needed_cores, 6) >= 0:
-        return CpuCaps(app_cap_cores, round(min(left_cores, max(needed_cores, CORE_MULTIPLE * use.core_cores)), 3))
+        return CpuCaps(app_cap_cores, round(min(left_cores, max(needed_cores, core_multiple * use.core_cores)), 3))
     total_cores = app_nodes * app_cap_cores + needed_cores
     if total_cores <= (1 + EXCESS_SHARE_MAX) * room_cores:
         return CpuCaps(app_cap_cores, round(needed_cores, 3))

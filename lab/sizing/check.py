@@ -1,28 +1,17 @@
-"""Sets the nodes' CPU limits and checks them: what the kernel applies, and how much CPU kubelet and runtime keep on a full node."""
+"""Sets the nodes' CPU limits, and checks that the kernel applies them."""
 
 import math
 from collections.abc import Iterator
-from statistics import median
 from typing import Any
 
 from lab.core.errors import Aborted
-from lab.core.nodes import CAP_PERIOD_S, PODS, BackgroundScript, CpuSettings
+from lab.core.nodes import CAP_PERIOD_S, CpuSettings
 from lab.experiments.experiment import Shape
 from lab.platform.cluster import ManagedCluster
 from lab.sizing.caps import CpuCaps
-from lab.sizing.measure import Wait, measure_nodes
 
 CAP_TOLERANCE = 0.01
 """A quota is a whole number of microseconds, so a cap is much more exact than this share."""
-FILL_LOOP = "lab-fill-node"
-FILL_CGROUP = f"{PODS}/kubelet-kubepods-besteffort.slice"
-"""Best-effort pods take only what the other pods leave, so the fill starves the system services and not the workload."""
-FILL_START_S, FILL_MEASURED_S = 1.0, 6.0
-"""The first second uses up the leftover quota. The rest is a whole number of cap periods, and too short to make a node NotReady (12 s)."""
-FILL_TIMEOUT_S = 12.0
-CATCH_UP_S = 4.0
-"""After a fill, the kubelets get this long without a cap to renew their leases and to do their postponed work. Under a tight cap, a
-node can still become NotReady after the fill has ended."""
 
 
 def apply_caps(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> None:
@@ -49,27 +38,6 @@ def read_back(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[str,
         advice = "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile"
         raise Aborted("keep the nodes' CPU limits until the fault", "; ".join(wrong), advice)
     return {node: {"cap_cores": round(real.cap_cores, 4), "period_s": real.period_s, "cpus": real.cpus} for node, real in found.items()}
-
-
-def measure_system_cpu_share(cluster: ManagedCluster, wait: Wait, normal_cores: float) -> float:
-    """Fill the pods' cgroups of all capped app nodes, and return the median share of `normal_cores` that their system services get.
-
-    The app nodes have no caps afterwards.
-    """
-    nodes = cluster.nodes
-    undo: list[dict[str, Any]] = []
-    nodes.recording_copy(undo).end(FILL_LOOP)
-    nodes.register_undo(FILL_LOOP, undo, FILL_TIMEOUT_S)
-    try:
-        nodes.start(BackgroundScript(FILL_LOOP, cluster.app_nodes, "while :; do :; done", FILL_CGROUP))
-        wait(FILL_START_S)
-        rates = measure_nodes(cluster, wait, FILL_MEASURED_S)
-    finally:
-        nodes.end(FILL_LOOP)
-        nodes.clear_undo(FILL_LOOP)
-    cluster.cap(dict.fromkeys(cluster.app_nodes, 0.0))
-    wait(CATCH_UP_S)
-    return round(max(0.0, median(rates[node][1] for node in cluster.app_nodes)) / normal_cores, 3)
 
 
 def _describe_mismatches(node: str, real: CpuSettings, caps: CpuCaps, shape: Shape, is_app: bool) -> Iterator[str]:

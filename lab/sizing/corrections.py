@@ -10,16 +10,16 @@ from lab.experiments.dependents import dependent_changes
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.experiments.time_lapse import FLOOD_S
+from lab.experiments.traits import calibration_key
 
 PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
 BACKLOG, OUTAGE = "workload.backlog_s", "outage_s"
-CAP_PERIOD, HOUSEKEEPING, CORE_CAP = "shape.cap_period_s", "shape.kubelet_housekeeping_s", "shape.core_cap_cores"
-MULTIPLE, CONSUL_MULTIPLE = "shape.cap_multiple", "shape.consul_cap_multiple"
+CONSUL_MULTIPLE = "shape.consul_cap_multiple"
 
 
 @dataclass(frozen=True, slots=True)
 class Corrections:
-    """Holds new values by field, such as `shape.cap_period_s`."""
+    """Holds new values by field, such as `workload.backlog_s`."""
 
     values: Mapping[str, float] = field(default_factory=dict)
 
@@ -46,13 +46,9 @@ class Corrections:
 
     def describe(self, experiment: Experiment) -> Iterator[str]:
         """Yield a clause for each change that `apply` makes to the experiment, with its reason."""
-        values, workload, shape = self.allowed_in(experiment).values, experiment.workload, experiment.shape
+        values, workload = self.allowed_in(experiment).values, experiment.workload
         if PODS in values:
             yield f"{values[PODS]:g} pods run instead of {workload.pods}, because more would need too many cores"
-        if MULTIPLE in values:
-            yield f"the multiple is {values[MULTIPLE]:g} instead of {shape.cap_multiple:g}, because more would need too many cores"
-        if settings := " and ".join(f"{path} is {values[path]:g}" for path in (HOUSEKEEPING, CAP_PERIOD) if path in values):
-            yield f"{settings}, so that kubelet and runtime starve on a full node"
         if CONSUL_MULTIPLE in values:
             yield f"{CONSUL_MULTIPLE} is {values[CONSUL_MULTIPLE]:g}, because this machine answers blocking queries faster than others"
         if BACKLOG in values:
@@ -66,9 +62,18 @@ def reference() -> Experiment:
     return load_experiment("cascade")
 
 
-def is_adaptable(experiment: Experiment) -> bool:
-    """Return whether the experiment needs a calibration. Only capped and pinned nodes starve their kubelets by weight."""
-    return experiment.shape.capped and experiment.shape.pinned and experiment.shape.adapt
+def needs_calibration(experiment: Experiment) -> bool:
+    """Return whether a calibration could change the experiment."""
+    has_many_pods = experiment.workload.pods > reference().workload.pods and may_correct(experiment, PODS)
+    return has_many_pods or may_correct(experiment, BACKLOG) or may_correct(experiment, CONSUL_MULTIPLE)
+
+
+def can_calibrate(experiment: Experiment) -> bool:
+    """Return whether the experiment's nodes run what those of `cascade` run, so that its warm-up can measure the cost of a line."""
+    is_usual = (
+        getattr(experiment, name) == getattr(reference(), name) for name in ("components", "consul", "kafka", "neighbour", "clusters")
+    )
+    return all(is_usual) and calibration_key(experiment) == calibration_key(reference())
 
 
 def may_correct(experiment: Experiment, path: str) -> bool:
@@ -76,18 +81,13 @@ def may_correct(experiment: Experiment, path: str) -> bool:
 
     A value from `--set` is what the user tests, and so is a shape or a time-lapse that differs from that of `cascade`.
     """
-    if not is_adaptable(experiment) or path in experiment.user_set:
+    if not (experiment.shape.capped and experiment.shape.pinned and experiment.shape.adapt) or path in experiment.user_set:
         return False
     if path in (BACKLOG, OUTAGE):
         return {BACKLOG, OUTAGE}.isdisjoint(experiment.user_set) and _time_lapse_of(experiment) == _time_lapse_of(reference())
     if path.startswith("shape."):
         return read_field(experiment, path) == read_field(reference(), path)
     return PODS not in experiment.user_set and all(fault.name != "churn-pods" for fault in experiment.faults)
-
-
-def core_cores_min(experiment: Experiment) -> float:
-    """Return the lowest cap of the core node. On a fast CPU a minimum makes blocking queries too cheap, so the lab drops it if it may."""
-    return 0.0 if may_correct(experiment, CORE_CAP) else experiment.shape.core_cap_cores
 
 
 def read_field(experiment: Experiment, path: str) -> float:

@@ -33,6 +33,7 @@ class CpuUse:
         core_throttled_share: the share of its periods in which the core node was throttled.
         consul_cores: the mean use of a Consul server, if the servers were measured.
         idle_share: the idle share of the whole machine.
+        consul_leader_cores: the use of the busiest server.
     """
 
     app_cores: float
@@ -41,6 +42,7 @@ class CpuUse:
     core_throttled_share: float = 0.0
     consul_cores: float = 0.0
     idle_share: float = 1.0
+    consul_leader_cores: float = 0.0
 
 
 def measure_nodes(cluster: PlatformCluster, wait: Wait, duration_s: float) -> dict[str, tuple[float, float, float]]:
@@ -63,17 +65,17 @@ def measure_nodes(cluster: PlatformCluster, wait: Wait, duration_s: float) -> di
 def measure_window(cluster: PlatformCluster, wait: Wait, consul_cgroups: Collection[str] = ()) -> CpuUse:
     """Measure the nodes, and the Consul servers with these cgroups, for `WINDOW_S`."""
 
-    def read_consul() -> tuple[float, float]:
-        return sum(cluster.nodes.cgroup_cpu(cluster.core, group).used_s for group in consul_cgroups), cluster.clock.now_s()
+    def read_consul() -> tuple[list[float], float]:
+        return [cluster.nodes.cgroup_cpu(cluster.core, group).used_s for group in consul_cgroups], cluster.clock.now_s()
 
     (first, first_s), before = read_consul(), cluster.nodes.machine_cpu()
     rates = measure_nodes(cluster, wait, WINDOW_S)
     (last, last_s), after = read_consul(), cluster.nodes.machine_cpu()
     core_cores, _, core_throttled_share = rates.pop(cluster.core)
     app_cores, system_cores, _ = map(fmean, zip(*rates.values(), strict=True))
-    consul_cores = (last - first) / (last_s - first_s) / max(1, len(consul_cgroups))
+    servers = [(end - begin) / (last_s - first_s) for begin, end in zip(first, last, strict=True)] or [0.0]
     idle_share = (after.idle_s - before.idle_s) / (after.all_s - before.all_s)
-    return CpuUse(app_cores, system_cores, core_cores, core_throttled_share, consul_cores, idle_share)
+    return CpuUse(app_cores, system_cores, core_cores, core_throttled_share, fmean(servers), idle_share, max(servers))
 
 
 def mean_use(windows: Sequence[CpuUse]) -> CpuUse:

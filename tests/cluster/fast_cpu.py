@@ -41,7 +41,7 @@ def pretend(replace_attribute=setattr):
     unwritten = [0]
 
     def write_a_third(self, lines, duration_s):
-        is_paused = bool(Ledger(paths.FAULT_LEDGER_FILE).open_entries())
+        is_paused = any(entry.fault == "pause-broker" for entry in Ledger(paths.FAULT_LEDGER_FILE).open_entries())
         lines_per_s = self._settings.requests_per_s * load_experiment("cascade").workload.lines_per_request
         of_users = lines_per_s * (duration_s + REST_S) if is_paused else 0  # They are part of the backlog, and are all written.
         written = max(0, round((lines + of_users) / SPEED - of_users))

@@ -29,7 +29,7 @@ from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injector import WATCHDOG_GRACE_S, undo_commands
 from lab.runner.timeline import timeline, timeline_end_s
-from lab.sizing.corrections import is_adaptable
+from lab.sizing.corrections import needs_calibration
 from lab.workload.locust import LoadSettings, locust_argv, locust_environment
 
 EXAMPLE_RUN_FOLDER = Path("runs/UTC-NAME")
@@ -66,8 +66,8 @@ def plan_lines(experiment: Experiment) -> Iterator[str]:
     yield from limit_plan_lines(experiment)
     yield from shipper_plan_lines(experiment)
     yield from (f"warning: {sentence}" for sentence in time_lapse.real_time_differences(experiment, deployment_of(experiment)))
-    if is_adaptable(experiment):
-        yield "calibrate this machine unless that was done; it may get fewer pods, another shape and another backlog than these"
+    if needs_calibration(experiment):
+        yield "measure what a log line costs, unless that is known; the backlog follows from it, and over 10 pods run only if they fit"
     yield from _platform_lines(experiment, cluster)
     unchanged = experiment.model_copy(update={"components": []})  # Only running pods show whether a component replaces the shipper.
     context = observation.probe_context(unchanged, cluster, Kube(_OfflineTransport()))

@@ -34,7 +34,7 @@ def execute(request: Request, world: KindWorld, console: LabConsole, release: Re
             observers = (*(view.observers if view else ()), release.observe)
             return run_experiment(request, RunContext(world, clock, console, guard, observers, view, priority))
     finally:
-        release.lift_caps(world.cluster)
+        release.end_run(world.cluster)
         if experiment.components or experiment.workload.shippers[0].name == OWN_SHIPPER:
             _uninstall(console, world.cluster)
         if experiment.neighbour.pods or experiment.clusters.count > 1:

@@ -1,6 +1,7 @@
 """Identifies the machine of the kind nodes. This needs the engine, but no cluster."""
 
 from collections.abc import Mapping
+from importlib.metadata import version
 from typing import Any
 
 from lab.clusters.kind.cluster import KindCluster
@@ -20,4 +21,4 @@ def host_facts(engine_info: Mapping[str, Any]) -> dict[str, Any]:
 def machine_key(cluster: KindCluster) -> str:
     """Return a text that differs between machines that may need another calibration."""
     engine_info = cluster.docker.info()
-    return " ".join(map(str, (engine_info.get("Name"), *host_facts(engine_info).values())))
+    return " ".join(map(str, (version("cascade-lab"), engine_info.get("Name"), *host_facts(engine_info).values())))

@@ -1,4 +1,4 @@
-"""Leaves the lab usable after a run: lifts the CPU caps, and waits until the app answers again."""
+"""Leaves the lab usable after a run: marks a collapsed cluster for removal, and waits until the app answers again."""
 
 import contextlib
 from functools import partial
@@ -17,7 +17,6 @@ from lab.history.history import Event
 from lab.live.console import LabConsole
 from lab.platform.health import STALE_BALANCER, why_app_is_down
 from lab.platform.wait import wait_until
-from lab.runner.interrupts import Interrupts
 from lab.runner.lock import run_lock
 
 APP_TIMEOUT_S = 120.0
@@ -29,12 +28,12 @@ CONSUL_RESTART_TIMEOUT_S = 90.0
 class Release:
     """Releases the cluster of one run, however the run ends. Its failures are printed, and never hide the run's result.
 
-    `observe` is an observer of the history. Call `lift_caps` once the history has ended, because a recovery without caps is no part of
-    the run. The end of the block waits for the app, so that the report can be written inside it while the platform recovers.
+    `observe` is an observer of the history. Call `end_run` once the history has ended. The end of the block waits for the app, so that
+    the report can be written inside it while the platform recovers. It does not wait if a next run will remove the cluster.
     """
 
-    def __init__(self, console: LabConsole) -> None:
-        self._console = console
+    def __init__(self, console: LabConsole, *, has_next_run: bool = False) -> None:
+        self._console, self._has_next_run = console, has_next_run
         self._has_started = self._is_past_steady = self._lost_nodes = False
         self._released: KindCluster | None = None
 
@@ -54,16 +53,14 @@ class Release:
         elif event.kind == "node":
             self._lost_nodes |= self._is_past_steady and event["ready"] != "True"
 
-    def lift_caps(self, cluster: KindCluster) -> None:
-        """Lift the caps, and make the next run recreate a cluster that lost nodes. A signal is delayed until both are done."""
+    def end_run(self, cluster: KindCluster) -> None:
+        """Make the next run recreate a cluster that lost nodes."""
         if not self._has_started or isinstance(cluster, ClusterGroup):  # The clusters of a group are removed after the run.
             return
-        interrupts = Interrupts()
-        with interrupts.installed(), interrupts.shielded(), contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
+        with contextlib.suppress(Refused, OSError), run_lock(paths.LOCK, SystemClock()):  # The next run also checks the cluster itself.
             if self._lost_nodes:
                 bring_up.mark_collapsed()
-            lift_caps(self._console, cluster)
-            self._released = cluster
+            self._released = None if self._lost_nodes and self._has_next_run else cluster
 
 
 def lift_caps(console: LabConsole, cluster: KindCluster) -> None:

@@ -17,6 +17,7 @@ from lab.runner.folder import choose_folder
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.run import Request
 from lab.sizing.adaptation import Adaptation
+from lab.sizing.calibration import discard_calibration
 
 
 def run(
@@ -27,6 +28,7 @@ def run(
     *,
     adaptation: Adaptation | None = None,
     arms: Sequence[Experiment] = (),
+    has_next_run: bool = False,
 ) -> judging.JudgedRun:
     """Adapt the experiment to this machine, run it, judge it and write the report.
 
@@ -37,6 +39,7 @@ def run(
         console: shows the run.
         adaptation: that of a run with another load or shipper, from `Adaptation.of_run`. Without it, the calibration is used.
         arms: the experiments of the study that the run belongs to.
+        has_next_run: the command makes another run after this one.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
@@ -44,15 +47,18 @@ def run(
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A folder that is taken is refused now, not after minutes.
     deployment = _check_shipper(experiment, console)
     local_lab.ensure_engine_for(console, experiment)
-    adaptation = adaptation or calibration.adapt(console, experiment, deployment, arms)
+    adaptation = adaptation or calibration.adapt(console, experiment, arms)
     adapted = adaptation.corrections.apply(experiment)
     for sentence in with_real_time_command(time_lapse.real_time_differences(adapted, deployment), command, adapted.workload.backlog_s):
         console.text(f"warning: {sentence}")
     local_lab.ensure_cluster_for(console, adapted)
     world = KindWorld(console, experiment, adaptation=adaptation, deployment=deployment)
     request = Request(adapted, command=command, git=provenance.git_state(), out=out)
-    with Release(console) as release:
-        return judge_outcome(execution.execute(request, world, console, release, is_watched=True), console)
+    with Release(console, has_next_run=has_next_run or bool(arms)) as release:
+        judged = judge_outcome(execution.execute(request, world, console, release, is_watched=True), console)
+    if adaptation.may_calibrate and not arms and not judged.verdict.as_expected:
+        discard_calibration()  # A wrong cost of a line may be the cause. The runs of a study keep it, so that they stay comparable.
+    return judged
 
 
 def judge_outcome(outcome: RunOutcome, console: LabConsole) -> judging.JudgedRun:

@@ -12,10 +12,8 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.niceness import at_niceness
 from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
-from lab.backends.kind.machine import host_facts
+from lab.backends.kind.machine import host_facts, machine_key
 from lab.backends.shipper_input import deployment_facts
-from lab.checkers import headroom, trust
-from lab.checkers.links import nodes_not_ready
 from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup
@@ -40,10 +38,13 @@ from lab.probes.nodes import idle_cpu_probe, speed_probe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.sizing import check
 from lab.sizing.adaptation import Adaptation
-from lab.sizing.caps import CpuCaps, DoesNotFit
-from lab.sizing.corrections import is_adaptable
+from lab.sizing.calibration import Calibration, save_calibration
+from lab.sizing.caps import CpuCaps, SizingMissed
+from lab.sizing.corrections import Corrections
+from lab.sizing.fit import values_for_line_cost
+from lab.sizing.line_cost import IDLE_SHARE_MIN, SidecarTotals, measure_burst
 from lab.sizing.loop import SizingLoop
-from lab.sizing.measure import Wait
+from lab.sizing.measure import CpuUse, Wait
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
@@ -81,12 +82,11 @@ class KindWorld:
             raise Refused("run an experiment", "the lab is not running", "lab up")
         self._checked: dict[str, Any] = {}
         self._load: LocalLoadGenerator | None = None
+        self._burst_lines = 0
 
     def prepare_machine(self) -> Experiment:
         """Build missing images, and return the experiment with its corrections and without unavailable shippers."""
-        if self._experiment.time_lapse:
-            free_kib = self.cluster.nodes.shell(self.cluster.core, "df -Pk /var").split()[-3]
-            time_lapse.require_disk(self._experiment, 1024 * int(free_kib))
+        self._require_disk()
         for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
@@ -97,11 +97,20 @@ class KindWorld:
             prepare.build_images(self._console, self.cluster, self._experiment)
             if not self._group:  # A group removes all other clusters when it starts.
                 prepare.remove_temporary_clusters(self._console, self._clusters)
+        if not self._adaptation.may_calibrate:
+            self._announce_corrections()
+        return self._experiment
+
+    def _require_disk(self) -> None:
+        if self._experiment.time_lapse:
+            free_kib = self.cluster.nodes.shell(self.cluster.core, "df -Pk /var").split()[-3]
+            time_lapse.require_disk(self._experiment, 1024 * int(free_kib))
+
+    def _announce_corrections(self) -> None:
         corrections = self._adaptation.corrections
         self._console.text(*(f"Adapted to this machine: {reason}." for reason in corrections.describe(self._requested)))
         for path in corrections.kept_by_user(self._requested):
             self._console.text(f"warning: {path} stays as you set it; the lab would change it to {corrections.values[path]:g} here")
-        return self._experiment
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
         """Take the steps of the preparation."""
@@ -111,20 +120,21 @@ class KindWorld:
         )
         self._checked = evictions.read_kubernetes_settings(self.cluster, experiment)
 
-    def size_nodes(self, wait: Wait, record: Callable[..., object]) -> None:
-        """Cap the nodes under the running load, until they have the multiple that the experiment asks for."""
+    def size_nodes(self, wait: Wait, record: Callable[..., object]) -> Experiment | None:
+        """Cap the nodes under the running load, and return the experiment, which a new calibration may have corrected."""
         if not self._experiment.shape.capped:
-            return
+            return None
+        steady_from = SidecarTotals.read(self.cluster)
+        loop = SizingLoop(self.cluster, self._experiment, self.cluster.cores, wait, record)
+        use = loop.warm_up(self._console)
+        if self._adaptation.may_calibrate:
+            if not ((stored := self._adaptation.calibration) and stored.fits(use)):
+                self._calibrate(use, wait, steady_from)
+            self._announce_corrections()
         adaptation = self._adaptation
-        loop = SizingLoop(self.cluster, self._experiment, self.cluster.cores, wait, record, adaptation.app_use_cores)
-        try:
-            found = loop.run(self._console, adaptation.caps, adaptation.system_cpu_share)
-        except DoesNotFit as error:
-            if not is_adaptable(self._experiment):
-                raise
-            raise DoesNotFit(error.tried, error.cause, f"measure this machine again with lab calibrate; or {error.next_step}") from error
-        if adaptation.app_use_cores:
-            found["sizing"]["calibrated_use_cores"] = adaptation.app_use_cores
+        found = replace(loop, experiment=self._experiment).run(self._console, use, adaptation.caps)
+        if adaptation.calibration:
+            found["sizing"]["line_cpu_s"] = adaptation.calibration.line_cpu_s
         self._checked |= {
             **found,
             "calibrated_values": dict(adaptation.corrections.values),
@@ -132,10 +142,21 @@ class KindWorld:
             "correction_reasons": list(adaptation.corrections.describe(self._requested)),
             "cpu_weights": self.cluster.cpu_weights(),
         }
-        self._console.text(*(f"warning: {sentence}" for sentence in headroom.calibration_warnings(found["sizing"])))
-        share = self._checked["machine_check"].get("system_cpu_share", 0.0)
-        if share > trust.SAFE_SYSTEM_CPU_SHARE and nodes_not_ready.LINK.number in self._experiment.expected.links:
-            self._console.text(f"warning: this run will probably lose no node, because {trust.explain_surviving_nodes(share)}")
+        return self._experiment
+
+    def _calibrate(self, use: CpuUse, wait: Wait, steady_from: SidecarTotals) -> None:
+        """Measure and store the cost of a line, and correct the experiment for it."""
+        assert self._load is not None
+        if use.idle_share < IDLE_SHARE_MIN:
+            cause = f"only {use.idle_share:.0%} of this machine's CPU is idle"
+            raise SizingMissed("measure what a log line costs", cause, "stop other work on this machine, and run it again")
+        with self._console.step("Measuring what a log line costs the sidecar") as step:
+            self._burst_lines, line_cpu_s = measure_burst(self.cluster, self._load, wait, steady_from)
+            step.set_detail(f"{1e6 * line_cpu_s:.0f} microseconds of CPU")
+        save_calibration(calibration := Calibration(machine=machine_key(self.cluster), use=use, line_cpu_s=line_cpu_s))
+        self._adaptation = replace(self._adaptation, corrections=Corrections(values_for_line_cost(calibration)), calibration=calibration)
+        self._experiment = self._adaptation.corrections.apply(self._requested)
+        self._require_disk()
 
     def verify_setup(self) -> None:
         """Check the nodes' limits again before the first fault."""
@@ -209,9 +230,10 @@ class KindWorld:
         return observation.logs_arrive(self._context, waited_s, self._deployment)
 
     def count_log_lines(self) -> dict[str, Any]:
-        """Count where every log line went."""
+        """Count where every log line went, except those of a calibration, which were all delivered before the fault."""
         further = [context.kube for context in self._further_contexts]
-        return observation.count_log_lines(self._experiment, self.cluster, self._context.kube, self._context.topics, further)
+        counts = observation.count_log_lines(self._experiment, self.cluster, self._context.kube, self._context.topics, further)
+        return counts | {name: counts[name] - self._burst_lines for name in ("written", "delivered")}
 
     @cached_property
     def _context(self) -> ProbeContext:

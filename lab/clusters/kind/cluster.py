@@ -215,6 +215,9 @@ class KindCluster(ManagedCluster):
         if number is not None or self.docker.inspect(node)["HostConfig"]["CpusetCpus"]:
             self.docker.set_cpus(node, self.nodes.cpu_settings(node).cpus)
 
+    def running_nodes(self) -> list[str]:
+        return [node.name for node in self.docker.nodes(self.name) if node.state == "running"]
+
     def freeze(self, nodes: Sequence[str]) -> None:
         in_parallel(nodes, self.docker.pause)
 

@@ -49,6 +49,9 @@ class ClusterGroup(KindCluster):
         further_apps = tuple(member.config.ports[APP_NODE_PORT] for member in self.members_with_pods[1:])
         self.endpoints = replace(self.endpoints, further_apps=further_apps)
 
+    def running_nodes(self) -> list[str]:
+        return [node for member in self.members for node in member.running_nodes()]
+
     def create_members(self, progress: Progress, overlay: Overlay) -> None:
         """Create the clusters in place of the lab's.
 

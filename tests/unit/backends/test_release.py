@@ -1,8 +1,6 @@
 """Tests what is left of a kind cluster after a run, however the run ends, and what `lab status` and `lab heal` do with it."""
 
 import json
-import os
-import signal
 import threading
 from types import SimpleNamespace
 from unittest.mock import MagicMock
@@ -81,11 +79,12 @@ def state(monkeypatch, tmp_path):
         monkeypatch.setattr(paths, name, tmp_path / name)
 
 
-def run(cluster, *events, then=lambda: None):
-    with Release(console := Console()) as released:
+def run(cluster, *events, then=lambda: None, **options):
+    with Release(console := Console(), **options) as released:
         for event in events:
             released.observe(event)
-        released.lift_caps(cluster)
+        release.lift_caps(console, cluster)
+        released.end_run(cluster)
         then()
     return console.said
 
@@ -108,12 +107,10 @@ def test_only_a_node_lost_after_the_steady_phase_makes_the_next_run_recreate_the
     assert (paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text() == bring_up.COLLAPSED_STAMP) == is_marked
 
 
-def test_ctrl_c_waits_until_the_caps_are_lifted():
-    cluster = Collapsed()
-    cluster.remove_cpu_limits = lambda: (os.kill(os.getpid(), signal.SIGINT), Collapsed.remove_cpu_limits(cluster))
-    with pytest.raises(KeyboardInterrupt):
-        run(cluster, STEADY_END)
-    assert cluster.lifted_s
+@pytest.mark.parametrize(("events", "waited_s"), [((STEADY_END, NODE_LOST), 0), ((STEADY_END,), 30)])
+def test_the_app_of_a_cluster_that_the_next_run_removes_is_not_awaited(events, waited_s):
+    run(cluster := Collapsed(), *events, has_next_run=True)
+    assert cluster.free_s == waited_s
 
 
 @pytest.mark.parametrize(
@@ -143,11 +140,11 @@ def test_an_app_without_pods_is_not_awaited():
     assert (run(cluster, STEADY_END), cluster.lifted_s, cluster.free_s) == ("", 1000, 0)
 
 
-def test_the_caps_of_another_run_stay():
+def test_the_cluster_of_another_run_is_left_alone():
     run(refused := Collapsed())
     with run_lock(paths.LOCK, FakeClock()):
         run(overtaken := Collapsed(), STEADY_END, NODE_LOST)
-    assert (refused.lifted_s, overtaken.lifted_s, paths.CLUSTER_STAMP.exists()) == (None, None, False)
+    assert (refused.free_s, overtaken.free_s, paths.CLUSTER_STAMP.exists()) == (0, 0, False)
 
 
 def test_lab_heal_releases_the_cluster_of_a_killed_run(monkeypatch):

@@ -8,9 +8,8 @@ import pytest
 
 from lab.backends.kind import local_lab
 from lab.core import paths
-from lab.experiments.load import load_experiment
-from lab.sizing.calibration import WorkloadUse
-from lab.sizing.corrections import Corrections
+from lab.sizing.calibration import Calibration
+from lab.sizing.measure import CpuUse
 from tests.support.command_line import Lab
 
 
@@ -54,9 +53,10 @@ def test_all_also_removes_images_and_cache_but_not_what_the_checkout_needs(
 
 
 def test_the_workload_that_is_calibrated_is_the_one_of_the_cascade(no_engine: Path, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    use = WorkloadUse(pods=10, app_cores=0.1, system_cores=0.05, core_cores=0.2, core_multiple=2.5)
-    calibrate = Mock(return_value=(use, Corrections({"workload.pods": 10})))
-    monkeypatch.setattr("lab.backends.kind.calibration.calibrate_again", calibrate)
+    measured = Calibration(machine="", use=CpuUse(0.1, 0.05, 0.2), line_cpu_s=2e-4)
+    monkeypatch.setattr("lab.backends.kind.calibration.calibrate", lambda _: measured)
+    monkeypatch.setattr("lab.backends.kind.calibration.measure_use", measure := Mock(return_value=CpuUse(0.3)))
     text = " ".join(lab("calibrate").text.split())
-    assert "uses 0.100 cores without faults, and the core node 0.200 (10 pods, 4 requests/s). In cascade, 10 pods run instead of 15" in text
-    assert calibrate.call_args.args[1] == load_experiment("cascade")
+    assert "uses 0.100 cores without faults, and the core node 0.200 (10 pods, 4 requests/s). In cascade, the outage leaves" in text
+    assert "uses 0.300 cores" in lab("calibrate", "--pods", "50").text
+    assert "workload.pods=50" in measure.call_args.args[1]

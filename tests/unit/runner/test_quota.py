@@ -6,7 +6,7 @@ from short import experiment
 from lab.adapters.clock import SystemClock
 from lab.core.cluster import Producers
 from lab.core.errors import NotHealed, Unavailable
-from lab.core.ledger import Ledger
+from lab.core.ledger import Entry, Ledger
 from lab.experiments.kafka import Kafka
 from lab.history.history import History
 from lab.runner.heal import claim_and_heal
@@ -20,10 +20,9 @@ class Lab:
     def __init__(self, folder):
         self.folder, self.ledger, self.world = folder, Ledger(folder / "ledger.jsonl"), FakeWorld()
         self.producers = Producers(("a", "b"), 1000.0)
-        self.quota, self.ignores_set, self.refuses_removal, self.caps_lifted = None, False, False, False
+        self.quota, self.ignores_set, self.refuses_removal = None, False, False
         self.open_at_change, self.asked, self.quota_at_count = [], set(), None
         self.world.cluster.broker_quota = lambda: self
-        self.world.lift_caps = lambda: setattr(self, "caps_lifted", True)
         count = self.world.count_log_lines
         self.world.count_log_lines = lambda: setattr(self, "quota_at_count", self.quota) or count()
 
@@ -71,7 +70,7 @@ def test_the_quota_is_a_multiple_of_the_normal_rate_and_lasts_from_before_the_fa
     assert [(event["change"], event.get("bytes_per_s")) for event in events] == [("set", 2500), ("checked", 2500), ("removed", None)]
     assert events[0].seq < lab.history.first_event("fault").seq
     assert lab.open_at_change == [["broker-quota"]] * 2
-    assert (lab.quota_at_count, lab.quota, lab.ledger.open_entries(), lab.caps_lifted) == (2500, None, [], True)
+    assert (lab.quota_at_count, lab.quota, lab.ledger.open_entries()) == (2500, None, [])
     assert (lab.asked, {sample.value for sample in lab.history.samples("kafka_throttle_s")}) == ({"a", "b"}, {2.0})
 
 
@@ -101,3 +100,11 @@ def test_a_quota_that_the_run_could_not_remove_is_removed_from_the_ledger_alone(
     assert lab.quota == 2500
     assert claim_and_heal(lab.ledger, lab.world.cluster) == ["broker-quota"]
     assert (lab.quota, lab.ledger.open_entries()) == (None, [])
+
+
+def test_the_caps_are_removed_while_the_quota_still_holds_the_flood_back(lab):
+    quotas = []
+    lab.world.size_nodes = lambda *_: lab.ledger.open(Entry("cpu-limits", "cpu-limits", {}, 1e9))
+    lab.world.cluster.remove_cpu_limits, lab.world.cluster.has_cpu_limits = lambda: quotas.append(lab.quota), lambda: False
+    assert lab.run().error is None
+    assert (quotas, lab.ledger.open_entries()) == ([2500], [])

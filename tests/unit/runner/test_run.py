@@ -70,6 +70,17 @@ def done(tmp_path_factory: pytest.TempPathFactory) -> Harness:
     return harness
 
 
+def test_a_correction_in_the_warm_up_reaches_the_timeline_the_header_and_the_experiments_file(harness: Harness) -> None:
+    harness.world.size_nodes = lambda *_: experiment().model_copy(update={"faults": []})
+    assert harness.run().error is None
+    assert harness.history.first_event("fault") is None
+    first, *rest = harness.history.events
+    growing = History([first])
+    assert growing.header["experiment"]["faults"]
+    growing.extend(rest)
+    assert growing.header["experiment"]["faults"] == json.loads((harness.out / "experiment.json").read_text())["faults"] == []
+
+
 def test_a_run_goes_through_its_phases_in_order_and_leaves_nothing_open(done: Harness) -> None:
     phases = [(e["phase"], e["state"]) for e in done.history.events_of("phase")]
     names = ["prepare", "steady", "outage", "flood", "recovery", "heal"]

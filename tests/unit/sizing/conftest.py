@@ -1,6 +1,5 @@
 """Takes calibrations and runs to the end of their steady phase, on the model of a machine."""
 
-import contextlib
 import functools
 from types import SimpleNamespace
 
@@ -22,8 +21,9 @@ def reach_the_fault(machine, world):
     machine.grace_s, machine.started_s = world.experiment.shape.node_grace_period_s, machine.clock.now_s()
     machine.written = machine.shipped = machine.sidecar_cpu_s = 0
     machine.limits.clear()
+    world.load_generator(world.cluster.state)
     world.reset(machine.pods)
-    world.size_nodes(machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields)))
+    world.experiment = world.size_nodes(machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields)))
     world.settings = world.facts()["settings"]
     return world
 
@@ -35,14 +35,12 @@ def use_machine(monkeypatch, tmp_path):
     monkeypatch.setattr(prepare, "build_images", lambda *_: None)
     monkeypatch.setattr(prepare, "STEPS", [step for step in prepare.STEPS if "CPU weights" in step.title or "one core" in step.title])
     monkeypatch.setattr(calibration, "local_lab", SimpleNamespace(ensure_engine_for=lambda *_: None, ensure_cluster_for=lambda *_: None))
-    monkeypatch.setattr(calibration, "run_lock", lambda *_: contextlib.nullcontext())
     monkeypatch.setattr(kind_world.KindCluster, "state", tmp_path)
     monkeypatch.setattr(kind_world.KindCluster, "kind_create_pids", lambda _: [])
 
     def use_machine(machine):
         def execute(request, world, *_):
-            machine.calibrations += 1
-            world.load_generator(request.out)
+            machine.extra_runs += 1
             try:
                 reach_the_fault(machine, world)
             except LabError as error:
@@ -66,7 +64,7 @@ def start(use_machine):
 
     def start(machine, *settings, name="cascade", given=None):
         console, experiment = use_machine(machine), load_once(name, settings)
-        adaptation = given or calibration.adapt(console, experiment, None)
+        adaptation = given or calibration.adapt(console, experiment)
         machine.lines.clear()
         machine.node_agent.asked.clear()
         return reach_the_fault(machine, kind_world.KindWorld(console, experiment, adaptation=adaptation))

@@ -13,29 +13,25 @@ from tests.support.fakes import FakeClock
 
 APP, CORE = "cascade-lab-worker2", "cascade-lab-worker"
 ROOMY = 4
-"""With this many cores, `cascade` keeps its 15 pods."""
+"""With this many cores, all caps of `cascade` fit."""
 LINES_PER_POD_S = 60
 
 
 class Machine(FakeDocker):
     """Models an engine with systemd's driver: an update rounds the cap up to 0.01 core, and undoes a pinning that it does not know of.
 
-    The pods' use is multiplied by `load(seconds since the start)`. On a full node the system services get their weight's share and
-    `BONUS_S` in each period, however fast the CPU is. The core node is throttled unless its cap is `core_bursts` times its use.
-    A restarted kubelet resets the pods' weight as soon as its node is not pinned. A line costs the sidecar `line_cpu_s`, and the
-    model is also the load generator that writes a burst of them.
+    The pods' use is multiplied by `load(seconds since the start)`. The core node is throttled unless its cap is `core_bursts` times its
+    use. A line costs the sidecar `line_cpu_s`, and the model is also the load generator that writes a burst of them.
     """
 
-    BONUS_S = 0.001
-    WEIGHT_SHARE = 1 / 97
+    leader_multiple = 1.5
 
     def __init__(self, speed=1, load=lambda _: 1.0, core_bursts=2, cores=2, work_speed=None):
         super().__init__("cascade-lab")
         self.cores, self.line_cpu_s = cores, 150e-6 / (work_speed or speed)
-        self.written = self.shipped = self.sidecar_cpu_s = self.calibrations = 0
-        self.speed, self.load, self.core_bursts, self.pods, self.housekeeping_s = speed, load, core_bursts, 15, 10
-        self.limits, self.pinned, self.full, self.lines = {}, {}, set(), []
-        self.has_pods_weight = self.kubelet_resets_weight = False
+        self.written = self.shipped = self.sidecar_cpu_s = self.calibrations = self.extra_runs = 0
+        self.speed, self.load, self.core_bursts, self.pods, self.housekeeping_s = speed, load, core_bursts, 10, 10
+        self.limits, self.pinned, self.lines = {}, {}, []
         self.clock = FakeClock()
         self.started_s = self.clock.now_s()
         self.idle_share, self.idle_s = lambda _: 0.5, 0
@@ -48,10 +44,8 @@ class Machine(FakeDocker):
             cpu_weights=dict.fromkeys(CPU_WEIGHTS, 100),
             write_cap=lambda node, cap_cores, period_s, group: self.limits.update({group or node[3:]: (cap_cores, period_s)}),
             consul_cgroups={f"consul-{number}": f"pod{number}" for number in range(3)},
-            cgroup_cpu=lambda **_: {"used_s": self.counters["core"][0] / 10, "periods": 0, "throttled_periods": 0},
+            cgroup_cpu=self._consul_cpu,
             pin=lambda node, number: self.pinned.update({node[3:]: number is not None}),
-            start_loop=lambda nodes, **_: self.full.update(node[3:] for node in nodes),
-            end_loop=lambda **_: self.full.clear(),
             run=self._run,
             counters=self._tallies,
         )
@@ -69,18 +63,14 @@ class Machine(FakeDocker):
 
     def demand(self):
         """Return the cores that the system services and the pods of an app node want now."""
-        return (0.03 + 0.06 / self.housekeeping_s) / self.speed, 0.084 * self.pods / 15 / self.speed * self.load(self.elapsed_s)
+        return (0.03 + 0.06 / self.housekeeping_s) / self.speed, 0.084 * self.pods / 10 / self.speed * self.load(self.elapsed_s)
 
     def wait(self, seconds):
         for _ in range(round(seconds)):
-            if self.kubelet_resets_weight and not self.pinned.get(APP):
-                self.has_pods_weight = self.kubelet_resets_weight = False
             system, pods = self.demand()
-            cap_cores, period_s = self.limits.get(APP, (0, 0.1))
-            if self.full:
-                system, pods = min(system, cap_cores * self.WEIGHT_SHARE + self.BONUS_S / period_s), cap_cores
+            cap_cores, _ = self.limits.get(APP, (0, 0.1))
             self.counters["app"] += [min(system + pods, cap_cores or 2), min(pods, (cap_cores or 2) - system), 2, 0]
-            core = 0.2 / self.speed * self.pods / 15
+            core = 0.2 / self.speed * self.pods / 10
             self.counters["core"] += [core, core, 10, 5 * (0 < self.limits.get(CORE, (0,))[0] < self.core_bursts * core)]
             self.written += LINES_PER_POD_S * self.pods
             lines = min(self.written - self.shipped, round(1 / self.line_cpu_s))
@@ -89,6 +79,7 @@ class Machine(FakeDocker):
             self.clock.sleep(1)
 
     def start_backlog(self, lines, _duration_s):
+        self.calibrations += 1
         self.written += lines
 
     def stop_backlog(self):
@@ -102,17 +93,17 @@ class Machine(FakeDocker):
     def _run(self, argv, **_):
         if argv[-1].startswith("df "):
             return [0, f"Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/vda 99000000 9000000 {self.free_kib} 9% /var"]
-        if "--housekeeping-interval=" in (script := argv[-1].split("KUBELET_EXTRA_ARGS")[-1]):
-            self.housekeeping_s = float(script.split("interval=")[1].split("s")[0])
-            self.kubelet_resets_weight = True
-        self.has_pods_weight |= "CPUWeight=9600" in script
         flags = ["--node-eviction-rate=5", "--unhealthy-zone-threshold=1", "--large-cluster-size-threshold=0"]
         flags.append(f"--node-monitor-grace-period={self.grace_s}s")
-        return [0, "\0".join(["kube-controller-manager", *flags]) if "cmdline" in script else ""]
+        return [0, "\0".join(["kube-controller-manager", *flags]) if "cmdline" in argv[-1] else ""]
 
     def _settings(self, node, group):
         cap_cores, period_s = self.limits.get(group or node[3:], (0, 0.1))
         return {"cap_cores": cap_cores, "period_s": period_s, "cpus": [0] if self.pinned.get(node[3:]) else [0, 1], "machine_cpus": [0, 1]}
+
+    def _consul_cpu(self, node, group):
+        multiple = self.leader_multiple if group == "pod0" else (3 - self.leader_multiple) / 2
+        return {"used_s": multiple * float(self.counters["core"][0]) / 10, "periods": 0, "throttled_periods": 0}
 
     def _cpu(self, node):
         used_s, pods_s, periods, throttled = map(float, self.counters["core" if node[3:] == CORE else "app"])

@@ -1,6 +1,5 @@
 """Tests how a run on kind sizes, limits and checks its nodes, against a model of their cgroups."""
 
-import itertools
 import math
 from pathlib import Path
 
@@ -33,9 +32,8 @@ def test_a_steady_machine_gets_exact_caps_at_once(start):
     assert (world.experiment, machine.lines, len(world.events)) == (load_experiment("cascade"), [], 1)
     check = world.settings["machine_check"]
     assert check["nodes"][APP] == {"cap_cores": 0.288, "period_s": 0.5, "cpus": (0,)}
-    assert check["system_cpu_share"] == pytest.approx(0.138, abs=0.001)
-    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (2.4, 0.5)
-    assert (machine.full, machine.elapsed_s) == (set(), 61)
+    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (2.4, 0.8)
+    assert machine.elapsed_s == 50
 
 
 @pytest.mark.parametrize("excess", [0.5, -0.3])
@@ -57,14 +55,14 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
 @pytest.mark.parametrize("seed", range(10))
 def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
     noise = 1 + 0.085 * np.random.default_rng(seed).standard_normal(100)  # The node's use scatters by 6 %, as on the cluster.
-    machine = Machine(speed=0.8, load=lambda at_s: noise[int((at_s - 1) // 10)], cores=ROOMY)
+    machine = Machine(speed=0.8, load=lambda at_s: noise[int(at_s // 10)], cores=ROOMY)
     world = start(machine)
     assert machine.elapsed_s - world.events[0][0] <= 60
     assert machine.limits[APP][0] == pytest.approx(2.4 * 0.15, rel=0.1)
 
 
 def test_a_large_adjustment_starts_the_steady_seconds_again(start):
-    world = start(machine := Machine(load=lambda at_s: 1.4 if at_s >= 31 else 1), name=TIGHT)
+    world = start(machine := Machine(load=lambda at_s: 1.4 if at_s >= 20 else 1), name=TIGHT)
     assert [fields["app_cap_cores"] for _, fields in world.events] == pytest.approx([0.192, 0.246], abs=0.001)
     assert machine.elapsed_s - world.events[-1][0] == world.experiment.steady_s
 
@@ -93,9 +91,9 @@ def test_the_caps_are_lifted_for_the_backlog_and_come_back_exactly(start):
     assert machine.limits == before
 
 
-def test_a_throttled_core_node_gets_more_cpu(start):
+def test_a_core_node_with_large_bursts_is_not_throttled(start):
     sizing = start(Machine(core_bursts=3, cores=ROOMY)).settings["sizing"]
-    assert (sizing["core_cap_cores"], sizing["core_throttled_share"]) == (0.625, 0)
+    assert (sizing["core_cap_cores"], sizing["core_throttled_share"]) == (0.8, 0)
 
 
 @pytest.mark.parametrize("speed", [1, 4])
@@ -104,6 +102,12 @@ def test_the_cap_of_consuls_servers_follows_the_machines_speed_and_is_stored(sta
     cap_cores = pytest.approx(load_experiment("cascade").shape.consul_cap_multiple * 0.02 / speed)
     assert [machine.limits[f"pod{number}"][0] for number in range(3)] == [cap_cores] * 3
     assert world.settings["caps"]["consul_cap_cores"] == world.settings["machine_check"]["nodes"]["consul-2"]["cap_cores"] == cap_cores
+
+
+def test_consuls_cap_stays_above_the_use_of_its_idle_leader(start):
+    (machine := Machine()).leader_multiple = 2
+    sizing = start(machine, "shape.consul_cap_multiple=1.67").settings["sizing"]
+    assert (sizing["consul_leader_use_cores"], sizing["consul_cap_cores"]) == (0.04, 0.048)
 
 
 def test_an_experiment_without_a_cap_for_consuls_servers_gets_none(start):
@@ -140,27 +144,8 @@ def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, s
         world.verify_setup()
 
 
-def test_the_undo_of_the_fill_is_registered_before_it_starts(start):
-    start(machine := Machine())
-    sent = [command for command, _ in machine.node_agent.asked if command.endswith(("_undo", "_loop"))]
-    assert sent[:4] == ["register_undo", "start_loop", "end_loop", "clear_undo"]
-
-
-def test_the_kubelets_catch_up_without_a_cap_after_the_fill(start):
-    machine, seconds = Machine(), []
-
-    def note(_):
-        seconds.append((bool(machine.full), bool(machine.limits.get(APP, (0,))[0])))
-        return 1.0
-
-    machine.load = note
-    start(machine)
-    is_full_and_capped = [state for state, _ in itertools.groupby(seconds)]
-    assert is_full_and_capped == [(False, False), (True, True), (False, False), (False, True)]
-
-
 def test_the_eviction_flags_are_stored_with_the_run(start):
-    assert start(Machine(), name="domino").settings["controller_manager"]["node-eviction-rate"] == 5
+    assert start(Machine(cores=ROOMY), name="domino").settings["controller_manager"]["node-eviction-rate"] == 5
 
 
 def test_await_idle_waits_until_the_use_no_longer_falls(monkeypatch):
