@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, is_dataclass
 from typing import Any
 
-from . import machine, nodes, processes, runtimes, sockets
+from . import machine, nodes, processes, runtimes, service_logs, sockets
 from .claim import ClientLock
 from .failure import CommandFailed
 from .logs import AgentLogs
@@ -160,6 +160,16 @@ class Handlers:
     @command(on_existing=True)
     def dropped_messages(self, node: str) -> int:
         return self._logs.dropped(self._node(node).root)
+
+    @command(on_existing=True, skip_on_exit=True)
+    def container_log(self, node: str, pod: str, container: str, since_utc_s: float, bytes_max: int) -> tuple[str, int]:
+        """Return the log of a container in the lab's pod `NAME_UID`, and the number of lines that are left out."""
+        return service_logs.fit_lines(service_logs.read_container_log(self._node(node).root, pod, container, since_utc_s), bytes_max)
+
+    @command(skip_on_exit=True)
+    def kubelet_log(self, node: str, since_utc_s: float, bytes_max: int) -> tuple[str, int]:
+        """Return the kubelet's journal, and the number of lines that are left out."""
+        return service_logs.fit_lines(service_logs.read_kubelet_log(self._node(node), since_utc_s), bytes_max)
 
     @command(on_existing=True, merge=_concatenate_replies)
     def consul_agents(self) -> list[str]:
