@@ -1,4 +1,4 @@
-"""Lays out the overview: Kafka, the nodes, Consul, Vault, requests and deploys on one time axis, each next to its key figure.
+"""Lays out the overview: Kafka, the nodes, Consul, Vault, the balancer, requests and deploys on one time axis, with key figures.
 
 The report, the live page and `lab diff` all show it. A row is left out if the run did not measure its subject.
 """
@@ -22,7 +22,7 @@ from lab.checkers.pod_changes import is_eviction
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, attempted_samples, by_target, peak_value
+from lab.checkers.series import Series, attempted_samples, by_target, peak_value, present_values
 from lab.core.formatting import NBSP, number, offset, short_node
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
@@ -80,7 +80,15 @@ class Overview:
     @cached_property
     def rows(self) -> list[Row]:
         """Return the rows, from cause to effect."""
-        rows = (self._logs_row(), self._nodes_row(), self._consul_row(), self._vault_row(), self._requests_row(), self._deploys_row())
+        rows = (
+            self._logs_row(),
+            self._nodes_row(),
+            self._consul_row(),
+            self._vault_row(),
+            self._backends_row(),
+            self._requests_row(),
+            self._deploys_row(),
+        )
         return [row for row in rows if row]
 
     @cached_property
@@ -208,6 +216,17 @@ class Overview:
         calm = "an instance sealed" if has_fired else "" if outage_s is None else "no outage"
         figure = f"down for {outage_s:.0f}{NBSP}s" if outage_s else calm
         return Row("vault", "Vault", figure, has_fired, strips=[Strip("", period_parts(periods, self.time))])
+
+    def _backends_row(self) -> Row | None:
+        healthy = self._shown(self.history.samples("lb_backends_live"))
+        if not (counts := present_values(healthy)):
+            return None
+        steady, least = self._evidence(8, "backends_steady"), self._evidence(8, "backends_least_after")
+        title, curve = "Balancer's healthy backends", linear_curve(healthy, self.time, "good", "", max(counts))
+        if steady is None or least is None:
+            return Row("backends", title, "", is_bad=False, curve=curve)
+        figure = f"fell from {steady:,.0f} to {least:,.0f}" if least < steady else f"never below {steady:,.0f}"
+        return Row("backends", title, figure, least < steady and self._fired(8) is not None, curve=curve)
 
     def _requests_row(self) -> Row | None:
         """Show the users' requests. They are recorded when a run ends, so until then the row shows those of the balancer's probe."""

@@ -35,13 +35,21 @@ def test_the_axis_begins_before_the_outage_and_counts_from_kafkas_return():
 @pytest.mark.parametrize(
     ("story", "names"),
     [
-        (platform, ["logs", "nodes", "consul", "vault", "requests", "deploys"]),
+        (platform, ["logs", "nodes", "consul", "vault", "backends", "requests", "deploys"]),
         (lambda: baseline().drop("agent_read_ms").drop("consul_read_ms"), ["logs", "nodes"]),
         (lambda: baseline().drop("kafka_answer_ms").drop("log_backlog_bytes").drop_kind("node"), ["consul"]),
     ],
 )
 def test_only_what_was_measured_has_a_row(story, names):
     assert [row.name for row in overview_of(story()).rows] == names
+
+
+@pytest.mark.parametrize(
+    ("least", "figure", "is_bad"), [(10, "never below 10", False), (9, "fell from 10 to 9", False), (0, "fell from 10 to 0", True)]
+)
+def test_the_backends_row_gives_their_low(least, figure, is_bad):
+    row = row_of(platform().during("lb_backends_live", "balancer", (100, 140), least, 10), "backends")
+    assert (row.figure, row.is_bad) == (figure, is_bad)
 
 
 def test_each_lost_node_is_red_from_its_loss_and_has_its_evictions():
