@@ -15,6 +15,8 @@ data:
     data_dir             = "/consul/data"
     log_level            = "WARN"
     disable_update_check = true
+    # A run saves the stacks of the goroutines with its logs.
+    enable_debug         = true
 
     # These are the addresses of consul-address-*.yaml.
     retry_join     = ["198.19.192.20:8301", "198.19.192.21:8301", "198.19.192.22:8301"]

@@ -70,8 +70,8 @@ spec:
               cpu: 50m
               memory: 64Mi
             limits:
-              # A server uses 36 to 43 MB with 150 members, and several times that in a push/pull storm.
-              memory: 512Mi
+              # The leader holds all blocking queries, and cgroup v2 also counts their sockets. An OOM kill would look like the cascade.
+              memory: 1Gi
           volumeMounts:
             - name: config
               mountPath: /etc/cascade-lab

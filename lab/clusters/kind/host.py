@@ -10,8 +10,8 @@ from lab.agent.commands import Handlers
 from lab.agent.protocol import Transport, send
 from lab.core import paths
 
-INOTIFY_INSTANCES = 512
-"""kind's documentation recommends this value (known issues, "pod errors due to too many open files")."""
+INOTIFY_INSTANCES = 2048
+"""With cgroup v2, containerd takes an instance for each container, so the 512 that kind recommends are too few for about 75 pods."""
 LAB_ADDRESS_RANGE = "198.19.0.0/16"
 """This is the upper half of RFC 2544's benchmark range, which no real network uses. Proxies that hand out fake addresses (sing-box,
 Clash) start in the lower half."""
