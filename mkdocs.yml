@@ -65,6 +65,7 @@ nav:
       - shippers/ci.md
       - Results: shippers/results.md
   - Experiments:
+      - experiments/first-experiments.md
       - experiments/writing.md
       - experiments/sweeps.md
       - experiments/shippers.md

@@ -246,6 +246,11 @@ class Handlers:
         return len(targets)
 
     @command()
+    def kill_pods(self, nodes: Sequence[str]) -> None:
+        """Kill every process of every pod in these nodes."""
+        processes.send_signal(processes.find_in_pods(self._cgroup_markers(nodes)), signal.SIGKILL)
+
+    @command()
     def signal_shippers(self, nodes: Sequence[str], number: int, pods: Sequence[str] | None = None) -> None:
         """Send a signal to the log shippers in these nodes, or only to those in the pods with these uids."""
         shippers = processes.find_by_variable(self._cgroup_markers(nodes), "LAB_SHIPPER")

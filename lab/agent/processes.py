@@ -90,9 +90,14 @@ def find_by_session(sessions: Collection[int], proc: Path = PROC) -> list[Proces
     ]
 
 
+def find_in_pods(containers: Collection[str], proc: Path = PROC) -> list[Process]:
+    """Return the running processes of all pods in these containers."""
+    return [process for process in _filter_by_container(all_pids(proc), containers, proc) if process.pod]
+
+
 def running_pod_uids(containers: Collection[str], proc: Path = PROC) -> set[str]:
     """Return the uids of the pods with a running process in these containers, including pods that Kubernetes has deleted."""
-    return {process.pod for process in _filter_by_container(all_pids(proc), containers, proc)} - {""}
+    return {process.pod for process in find_in_pods(containers, proc)}
 
 
 def send_signal(processes: Iterable[Process], number: int) -> None:

@@ -5,12 +5,15 @@ from bisect import bisect_left, bisect_right
 from operator import attrgetter
 
 from lab.checkers.lost_port import reads_at_servers
+from lab.checkers.node_stops import find_node_stops
 from lab.checkers.series import Series, attempted_samples, present_values, sliding_windows
 from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, History, Sample
 
 READ_TIMEOUT_S = TIMED_OUT_MS["agent_read_ms"] / 1000
+ENDPOINT_REMOVAL_S = 3.0
+"""A Service still sends requests to the pods of a NotReady node for this long. Chosen: kube-proxy updates its rules once a second."""
 
 
 def found_no_agent(read: Sample | Event) -> bool:
@@ -23,6 +26,7 @@ def reads_that_reached_consul(history: History, slow_ms: float, window_s: float)
 
     The probe does not know which pod a read went to. So if a share of the pods is ending or starting, that share of the reads in each
     window may be slow or fail, and these reads are left out. They do count if a read at the servers was also bad at that time.
+    The same holds for all unanswered reads while Kubernetes still routes to the pods of a stopped node.
 
     Args:
         history: the run.
@@ -35,12 +39,17 @@ def reads_that_reached_consul(history: History, slow_ms: float, window_s: float)
 
     reads = [read for read in attempted_samples(history, "agent_read_ms") if not found_no_agent(read)]
     bad_at_servers = [read for read in reads_at_servers(history) if is_bad(read)]
-    changing = _changing_pod_share(history)
+    changing, stops = _changing_pod_share(history), find_node_stops(history)
 
     def is_explained(window: Series) -> bool:
         at_s = window[-1].at_s
         if not is_bad(window[-1]) or _within(bad_at_servers, at_s - READ_TIMEOUT_S, at_s + READ_TIMEOUT_S):
             return False
+        sent_s = window[-1].started_s or at_s
+        if window[-1].value is None and any(
+            stop.at_s <= at_s and sent_s <= min(stop.not_ready_s, stop.healed_s) + ENDPOINT_REMOVAL_S for stop in stops
+        ):
+            return True
         share = max(present_values(_within(changing, at_s - window_s, at_s)), default=0.0)
         return sum(map(is_bad, window)) <= math.ceil(share * len(window))
 

@@ -10,6 +10,12 @@ from lab.history.history import History
 KAFKA_RETURN, LAST_KAFKA_RETURN = "Kafka's return", "Kafka's last return"
 FIRST_FAULT, FLOOD_START = "the first fault", "the start of the flood phase"
 STEADY_START, STEADY_END = "the start of the steady phase", "the end of the steady phase"
+_FAULT_EVENTS = {"stop-node": "the node failure", "kill-consul-leader": "the loss of Consul's leader"}
+
+
+def name_first_fault(fault: object) -> str:
+    """Return what the clock calls its zero if this fault is injected first."""
+    return _FAULT_EVENTS.get(str(fault), FIRST_FAULT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +41,7 @@ class IncidentClock:
         if (returned_s := broker_release_s(history, times)) is not None and returned_s <= times.end_s:
             return cls(returned_s, KAFKA_RETURN if len(broker_heal_events(history)) == 1 else LAST_KAFKA_RETURN)
         if fault := history.first_event("fault", change="injected"):
-            return cls(fault.at_s, FIRST_FAULT)
+            return cls(fault.at_s, name_first_fault(fault["fault"]))
         flood = history.phase_span_s("flood")
         return cls(flood[0], FLOOD_START) if flood and flood[1] - flood[0] >= 1 else cls(times.steady_end_s, STEADY_END)
 

@@ -90,6 +90,9 @@ class Cluster(Protocol):
     def broker_answers(self, timeout_s: float) -> bool:
         """Return whether Kafka answers a metadata request within `timeout_s`."""
 
+    def consul_leader(self) -> str:
+        """Return the leader's IP:PORT as one of Consul's servers knows it, or "". Raise `Unavailable` if the server does not answer."""
+
     def broker_quota(self) -> BrokerQuota:
         """Return the object that controls Kafka's quota."""
 

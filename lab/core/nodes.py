@@ -117,6 +117,10 @@ class Nodes:
         """Kill the processes of all log shippers in these nodes, and return their number."""
         return self.send(Handlers.kill_shippers, self._ids_of(nodes))
 
+    def kill_pods(self, nodes: Sequence[str]) -> None:
+        """Kill every process of every pod in these kind nodes."""
+        self.send(Handlers.kill_pods, self._ids_of(nodes))
+
     def signal_shippers(self, nodes: Sequence[str], number: int, pods: Sequence[str] | None = None) -> None:
         """Send a signal to the log shippers in these nodes, or only to those in the pods with these uids."""
         self.send(Handlers.signal_shippers, self._ids_of(nodes), int(number), pods)

@@ -10,6 +10,7 @@ from lab.faults.fault import Action, Fault, Remedy
 from lab.faults.flap_broker import FlapBroker
 from lab.faults.freeze_node_shippers import FreezeNodeShippers
 from lab.faults.kill_agents import KillAgents
+from lab.faults.kill_consul_leader import KillConsulLeader
 from lab.faults.kill_shipper import KillShipper
 from lab.faults.line_writers import LineWriters
 from lab.faults.operator_action import OperatorAction
@@ -25,6 +26,7 @@ from lab.faults.scale_app import ScaleApp
 from lab.faults.shed_queries import ShedQueries
 from lab.faults.stop_broker import StopBroker
 from lab.faults.stop_evictions import StopEvictions
+from lab.faults.stop_node import StopNode
 from lab.faults.stress_node import StressNode
 
 AnyFault = (
@@ -38,6 +40,8 @@ AnyFault = (
     | StopBroker
     | KillShipper
     | RollingUpdate
+    | StopNode
+    | KillConsulLeader
 )
 AnyRemedy = RedeployAgents
 AnyOperatorAction = AddAppCpu | AddConsulCpu | StopEvictions | PauseShippers | ScaleApp | ShedQueries | DoNothing

@@ -110,6 +110,10 @@ class PlatformCluster(Cluster):
         """Return a client of the Consul servers that makes a new connection for each request."""
         return Consul(self.endpoints.consul_servers, keep=False)
 
+    def consul_leader(self) -> str:
+        """Return the address of Consul's leader, or "" if there is none."""
+        return self.consul().leader()
+
     def balancer(self) -> Balancer:
         """Return a client of the load balancer that makes a new connection for each request."""
         return Balancer(self.endpoints)

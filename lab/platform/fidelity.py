@@ -93,6 +93,10 @@ _EVICTION_FLAGS_NOTE = (
     "count as nodes of the zone."
 )
 _FROZEN_KUBELET_NOTE = "In this run a node is lost because its kubelet is frozen and busy processes use up its CPU; its pods keep running."
+_STOPPED_NODE_NOTE = (
+    "In this run a stopped node loses its network, its kubelet and all its pods, but it does not boot: "
+    "its container runtime keeps running, and no unwritten data is lost."
+)
 _NEIGHBOUR_NOTE = (
     "In this run a second cluster with one control plane and one app node runs on the same machine. It has {pods} pods with the app and "
     "a Consul agent, without sidecars; its agents are in {pool}. Target had more clusters, each on its own machines."
@@ -133,6 +137,7 @@ def _eviction_notes(experiment: Experiment) -> list[str]:
     flags = " ".join(f"--{name}={value:g}" for name, value in wanted.eviction_flags.items())
     applies = {
         _FROZEN_KUBELET_NOTE: any(fault.fault == "stress-node" and fault.freeze_kubelet for fault in experiment.faults),
+        _STOPPED_NODE_NOTE: any(fault.fault == "stop-node" for fault in experiment.faults),
         _NO_EVICTION_NOTE: not wanted.evict_pods,
         _HONEST_REQUESTS_NOTE.format(share=1 / experiment.shape.cap_multiple): wanted.cpu_requests == "honest",
         _EVICTION_FLAGS_NOTE.format(flags=flags): wanted.eviction_flags != Kubernetes().eviction_flags,

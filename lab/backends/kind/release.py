@@ -13,6 +13,7 @@ from lab.clusters.kind.group import ClusterGroup
 from lab.core import paths
 from lab.core.errors import LabError, Refused, TimedOut
 from lab.core.ledger import Ledger
+from lab.faults.stop_node import STOP_NODE
 from lab.history.history import Event
 from lab.live.console import LabConsole
 from lab.platform.health import STALE_BALANCER, why_app_is_down
@@ -34,7 +35,9 @@ class Release:
 
     def __init__(self, console: LabConsole, *, has_next_run: bool = False) -> None:
         self._console, self._has_next_run = console, has_next_run
-        self._has_started = self._is_past_steady = self._lost_nodes = False
+        self._has_started = self._is_past_steady = False
+        self._lost_nodes: set[str] = set()
+        self._stopped_count = 0
         self._released: KindCluster | None = None
 
     def __enter__(self) -> Self:
@@ -46,21 +49,23 @@ class Release:
                 await_app(self._console, self._released)
 
     def observe(self, event: Event) -> None:
-        """Note that the run has started, and whether it lost a node after its steady phase."""
+        """Note that the run has started, how many nodes it stops, and which it lost after its steady phase."""
         self._has_started = True
         if event.kind == "phase":
             self._is_past_steady |= (event["phase"], event["state"]) == ("steady", "end")
-        elif event.kind == "node":
-            self._lost_nodes |= self._is_past_steady and event["ready"] != "True"
+        elif event.kind == "node" and self._is_past_steady and event["ready"] != "True":
+            self._lost_nodes.add(event["node"])
+        elif event.kind == "run":
+            self._stopped_count = max((fault["nodes"] for fault in event["experiment"]["faults"] if fault["fault"] == STOP_NODE), default=0)
 
     def end_run(self, cluster: KindCluster) -> None:
-        """Make the next run recreate a cluster that lost nodes."""
+        """Make the next run recreate a cluster that lost nodes. A stopped node does not count, because it keeps no evicted pods."""
         if not self._has_started or isinstance(cluster, ClusterGroup):  # The clusters of a group are removed after the run.
             return
         with contextlib.suppress(Refused, OSError), run_lock(paths.LOCK, SystemClock()):  # The next run also checks the cluster itself.
-            if self._lost_nodes:
+            if lost := self._lost_nodes.difference(cluster.app_nodes[: self._stopped_count]):
                 bring_up.mark_collapsed()
-            self._released = None if self._lost_nodes and self._has_next_run else cluster
+            self._released = None if lost and self._has_next_run else cluster
 
 
 def lift_caps(console: LabConsole, cluster: KindCluster) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.checkers.conditions import is_unanswered
 from lab.checkers.links.nodes_not_ready import describe_node_count
+from lab.checkers.node_stops import stopped_nodes
 from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
@@ -68,7 +69,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     Also fire if a node is blocked: it has CPU, but its runtime does not report a container's status, or its kubelet lists no containers.
     """
-    gaps, throttled, cri = (history.samples(name) for name in ("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"))
+    gaps, throttled, cri = (_without_stopped_nodes(history, name) for name in ("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"))
     baseline = steady_range(gaps, times)
     later = samples_after_steady(gaps, times)
     if baseline is None or not present_values(later):
@@ -97,7 +98,13 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the lease samples are missing", **common)
-    return LINK.result("quiet", "every lease was renewed in time", **common)
+    return LINK.result("quiet", f"every lease{' of the other nodes' if stopped_nodes(history) else ''} was renewed in time", **common)
+
+
+def _without_stopped_nodes(history: History, series: str) -> Series:
+    """Leave out the nodes of the fault stop-node, whose silence is no lack of CPU."""
+    stopped, samples = stopped_nodes(history), history.samples(series)
+    return [sample for sample in samples if sample.target not in stopped] if stopped else samples
 
 
 def _describe_node_count(history: History, starved: Collection[str], sampled: int) -> str:
@@ -121,7 +128,7 @@ def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
     apps = history.targets("sidecar_cpu_cores")
     first_end_s, last_end_s = times.from_release_s + CPU_SHARE_WINDOW_S, times.flood_end_s or times.end_s
     shares = {}
-    for node, points in by_target(history.samples("system_services_cpu_cores")).items():
+    for node, points in by_target(_without_stopped_nodes(history, "system_services_cpu_cores")).items():
         baseline = steady_values(points, times)
         ends_s = [lost_s[node]] if node in lost_s else [point.at_s for point in points if first_end_s <= point.at_s <= last_end_s]
         used = [present_values(samples_between(points, end_s - CPU_SHARE_WINDOW_S, end_s)) for end_s in ends_s]
@@ -160,7 +167,7 @@ def _blocked_since(history: History, shortages: dict[str, Periods], times: RunTi
     """Return when each node's runtime became blocked although the node had CPU. Only some runs have these series."""
     status, ages = (by_target(samples_after_steady(history.samples(name), times)) for name in ("container_status_ms", "kubelet_list_age_s"))
     blocked_s = {}
-    for node in {*status, *ages}:
+    for node in {*status, *ages} - stopped_nodes(history):
         status_ms = _samples_outside_cpu_shortage(shortages.get(node, []), with_timeouts_as_values(status[node], CRI_TIMEOUT_MS))
         silent = periods_above(status_ms, CRI_TIMEOUT_MS, RUNTIME_BLOCKED_S)
         old = periods_above(_samples_outside_cpu_shortage(shortages.get(node, []), ages[node]), STALE_LIST_AGE_S, 0)

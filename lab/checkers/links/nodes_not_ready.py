@@ -4,6 +4,7 @@ import bisect
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from lab.checkers.node_stops import first_app_nodes, stopped_nodes
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import pluralize
@@ -49,10 +50,9 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def injected_nodes(history: History) -> list[str]:
-    """Return the nodes that the experiment takes down on purpose, by freezing their kubelets. They are the first app nodes by number."""
+    """Return the nodes that the experiment takes down on purpose, by stopping them or freezing their kubelets, by number."""
     counts = [fault.get("nodes") for fault in history.header["experiment"]["faults"] if fault.get("freeze_kubelet")]
-    app_nodes = sorted(history.targets("log_backlog_bytes"), key=lambda node: (len(node), node))
-    return app_nodes[: max((count if isinstance(count, int) else 1 for count in counts), default=0)]
+    return max((first_app_nodes(history, count) for count in (*counts, len(stopped_nodes(history)))), key=len)
 
 
 def first_loss_times_s(history: History, times: RunTimes) -> dict[str, float]:

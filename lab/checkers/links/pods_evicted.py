@@ -1,6 +1,7 @@
 """Link 4: Kubernetes evicts pods from lost nodes and starts new ones elsewhere."""
 
 from lab.checkers.links.nodes_not_ready import injected_nodes
+from lab.checkers.node_stops import stopped_nodes
 from lab.checkers.pod_changes import is_eviction
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
@@ -30,7 +31,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     total = max(len(names), _count_evictions_from_metric(history, times))
     pods = steady_pod_count(history, times)
     evicted, existing = _count_first_evictions(history, times)
-    by_fault = {"faults": ["stress-node"]} if injected_nodes(history) else {}  # These evictions need no link 3 before them.
+    fault = "stop-node" if stopped_nodes(history) else "stress-node"
+    by_fault = {"faults": [fault]} if injected_nodes(history) else {}  # These evictions need no link 3 before them.
     common = {
         "steady": SteadyRange(low=0, high=0, n=max(1, len(present_values(steady_samples(counted, times))))),
         "peak": float(total),

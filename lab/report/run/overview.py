@@ -29,6 +29,7 @@ from lab.history.history import History, Sample
 from lab.report.key_figures import KeyFigures
 from lab.report.run.chain import TimeAxis, shaded_periods
 from lab.report.run.curves import Curve, latency_curve, linear_curve
+from lab.report.run.failover import find_failovers
 from lab.report.run.limit_strip import limit_strips
 from lab.report.run.strips import Period, Strip, StripPart, moment_parts, period_parts, sampled_periods
 
@@ -81,6 +82,7 @@ class Overview:
     def rows(self) -> list[Row]:
         """Return the rows, from cause to effect."""
         rows = (
+            *self._failover_rows(),
             self._logs_row(),
             self._nodes_row(),
             self._consul_row(),
@@ -132,6 +134,12 @@ class Overview:
             strips = limit_strips(limit, self.history, self._times, self.time)
             rows.append(Row("limit", f"Limit: {limit.name}", result.summary, result.status != "kept", limit.describe_bounds(), strips))
         return rows
+
+    def _failover_rows(self) -> list[Row]:
+        return [
+            Row("failover", one.title, one.figure, not one.is_complete, one.note, [Strip("", period_parts(one.periods, self.time))])
+            for one in find_failovers(self.history, self.until_s)
+        ]
 
     def _logs_row(self) -> Row | None:
         answers, backlog = attempted_samples(self.history, "kafka_answer_ms"), self._shown(total_backlog(self.history))

@@ -25,6 +25,7 @@ class Replacement:
     created_at_s: float
     node: str = ""
     scheduled_at_s: float = 0.0
+    ready_at_s: float = math.inf
     was_unschedulable: bool = False
     went_to_lost_node: bool = False
 
@@ -60,6 +61,7 @@ class _MoveTracker:
         self._not_ready: set[str] = set()
         self._awaiting_replacement: deque[NodeLoss] = deque()
         self._unscheduled: dict[str, Replacement] = {}
+        self._unready: dict[str, Replacement] = {}
         self._received: defaultdict[str, list[Replacement]] = defaultdict(list)
 
     def observe_node(self, event: Event) -> None:
@@ -75,12 +77,14 @@ class _MoveTracker:
     def observe_pod(self, event: Event) -> None:
         pod, node = event["pod"], event.get("node") or ""
         if event["change"] == "created" and self._awaiting_replacement:
-            self._unscheduled[pod] = Replacement(event.at_s)
+            self._unscheduled[pod] = self._unready[pod] = Replacement(event.at_s)
             self._awaiting_replacement.popleft().replacements.append(self._unscheduled[pod])
         if pod in self._unscheduled and event["change"] == "unschedulable":
             self._unscheduled[pod].was_unschedulable = True
         if pod in self._unscheduled and node:
             self._record_placement(self._unscheduled.pop(pod), node, event)
+        if pod in self._unready and event["change"] == "running":
+            self._unready.pop(pod).ready_at_s = event.at_s
         if event.at_s >= self._eviction_times_s.get(pod, math.inf):
             del self._eviction_times_s[pod]
             if loss := self._latest_loss.get(node):

@@ -33,6 +33,7 @@ class Collapsed:
     """
 
     name, roles, wanted = "lab", ("a", "b"), 2
+    app_nodes = roles
 
     def __init__(self):
         self.clock, self.lifted_s = FakeClock(), None
@@ -105,6 +106,13 @@ def test_the_app_is_awaited_after_an_error_too():
 def test_only_a_node_lost_after_the_steady_phase_makes_the_next_run_recreate_the_cluster(events, is_marked):
     run(Collapsed(), *events)
     assert (paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text() == bring_up.COLLAPSED_STAMP) == is_marked
+
+
+@pytest.mark.parametrize(("lost", "is_marked"), [("a", False), ("b", True)])
+def test_the_cluster_is_kept_if_it_lost_only_the_node_that_the_run_stopped(lost, is_marked):
+    start = Event(0, 0, "run", None, {"experiment": {"faults": [{"fault": "stop-node", "nodes": 1}]}})
+    run(Collapsed(), start, STEADY_END, Event(0, 0, "node", None, {"node": lost, "ready": "Unknown"}))
+    assert paths.CLUSTER_STAMP.exists() == is_marked
 
 
 @pytest.mark.parametrize(("events", "waited_s"), [((STEADY_END, NODE_LOST), 0), ((STEADY_END,), 30)])

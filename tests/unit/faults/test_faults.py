@@ -1,5 +1,6 @@
 """Tests that each fault takes effect and can be healed by its run, by another process, or by the node agent alone."""
 
+import re
 import shlex
 import shutil
 import subprocess
@@ -32,6 +33,7 @@ kubectl() {
   esac
 }
 iptables() {
+  [ $2 != -t ] || shift 2
   verb=$2 chain=$3; shift 3
   case $verb in
     -N) ! [ -e $chain ] && : > $chain;;
@@ -54,6 +56,7 @@ class Shell(FakeAgent):
         super().__init__()
         self.folder = folder
         self.sleeps = 1
+        self.nodes_with_pods = {"id-one", "id-two"}
         (folder / "bin").mkdir()
         for program in ("awk", "cat", "grep", "mv", "rm", "shuf", "wc"):
             (folder / "bin" / program).symlink_to(shutil.which(program) or program)
@@ -80,6 +83,12 @@ class Shell(FakeAgent):
         )
         return ran.returncode, ran.stdout
 
+    def kill_pods(self, nodes):
+        self.nodes_with_pods -= set(nodes)
+
+    def pods(self, nodes):
+        return list(self.nodes_with_pods.intersection(nodes))
+
     def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str) -> None:
         if name not in self.loops:
             self.run(nodes[0], ["sh", "-c", script.replace("/run/", "./")], 10)
@@ -99,7 +108,9 @@ def agent(tmp_path: Path) -> Shell:
 
 @pytest.fixture
 def cluster(agent: Shell) -> Any:
-    return FakeCluster(agent, FakeClock())
+    cluster: Any = FakeCluster(agent, FakeClock())
+    cluster.consul_leader = lambda: "198.18.1.7:8300" if (agent.folder / "log").exists() else "198.18.1.2:8300"
+    return cluster
 
 
 every = pytest.mark.parametrize("name", FAULTS)
@@ -166,6 +177,32 @@ def test_a_repeating_fault_runs_its_steps_in_order(
     agent.sleeps = 2
     fault(name, **settings).inject(cluster)
     assert agent.log == cycle
+
+
+def test_stop_node_spares_the_other_nodes_and_restarts_the_kubelet_once(cluster, agent):
+    chosen = fault("stop-node")
+    chosen.heal(cluster)
+    assert not chosen.has_effect(cluster)
+    chosen.inject(cluster)
+    assert (agent.nodes_with_pods, agent.frozen) == ({"id-two"}, {"kubelet"})
+    chosen.heal(cluster)
+    chosen.heal(cluster)
+    assert agent.log == ["KILL kubelet"]
+
+
+def test_only_the_leader_is_killed_and_only_once(cluster, agent):
+    for _ in range(2):
+        fault("kill-consul-leader").inject(cluster)
+    (pattern,) = (line.removeprefix("KILL ") for line in agent.log)
+    assert [host for host in (2, 7, 21) if re.search(pattern, f"consul agent -node=x -advertise=198.18.1.{host} -ui")] == [2]
+
+
+@pytest.mark.parametrize("leader", ["", "198.18.1.2:8300"])
+def test_killing_the_leader_has_no_effect_if_there_is_none_or_it_still_leads(cluster, leader):
+    cluster.consul_leader = lambda: leader
+    chosen = fault("kill-consul-leader")
+    chosen.inject(cluster)
+    assert not chosen.has_effect(cluster)
 
 
 def test_a_rolling_update_starts_a_pod_before_it_ends_the_oldest_one_of_the_fullest_node(cluster, agent, tmp_path):
