@@ -32,6 +32,7 @@ COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "sample": ("timeout_s",),
     "backlog": ("written",),
     "quota": ("bytes_per_s", "normal_bytes_per_s"),
+    "sidecar_limit": ("use_cores", "limit_cores"),
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
 }
 """These optional fields must be numbers of at least 0."""

@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError
+from lab.core.formatting import pluralize
 from lab.core.progress import Progress
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
@@ -18,6 +19,7 @@ from lab.runner.injector import FaultInjector
 from lab.runner.quota import QuotaRunner
 from lab.runner.response import Response
 from lab.runner.sampling import Sampling
+from lab.runner.sidecar_limit import SidecarLimit
 from lab.runner.steady import SETTLE_TIMEOUT_S, SteadyStateCheck
 from lab.runner.timeline import TimelineStep, timeline, timeline_end_s
 from lab.sizing.loop import SIZING_S_MAX
@@ -100,6 +102,7 @@ class Phases:
     """This function raises if there is a reason to stop."""
     record_correction: Callable[[Experiment], None]
     quota: QuotaRunner | None = None
+    sidecar_limit: SidecarLimit | None = None
     _phase: str | None = None
     _profile: tuple[str, int] | None = None
     _sampling: Sampling | None = None
@@ -158,8 +161,10 @@ class Phases:
 
     def _run_prepare_phase(self) -> None:
         self._begin_phase("prepare")
-        with self.progress.step(f"Preparing {self.experiment.workload.pods} pods"):
+        with self.progress.step(f"Preparing the platform with {pluralize(self.experiment.workload.pods, 'pod')}"):
             self.world.reset(self.experiment.workload.pods)
+            if self.sidecar_limit and not self.sidecar_limit.lift():
+                self.sidecar_limit = None
         self.raise_if_stopped()
         probes = [*self.world.probes(), *([self.quota.probe] if self.quota else [])]
         self._sampling = Sampling(probes, self.world.watches(), self.recorder, self.clock)
@@ -170,6 +175,7 @@ class Phases:
         if self._sampling is not None:
             self._sampling.start()
         run_s_max = 2 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment)
+        run_s_max += self.sidecar_limit.setup_s if self.sidecar_limit else 0
         self._start_load("steady", run_s_max + (self.quota.setup_s if self.quota else 0), phase)
         begun_s = self.recorder.now_s()
         while not self.world.logs_arrive(self.recorder.now_s() - begun_s):
@@ -177,6 +183,9 @@ class Phases:
         if self.quota:  # This comes before the sizing, so that the steady range does not include the measurement's load on the broker.
             with self.progress.step("Measuring the producers, and setting Kafka's quota"):
                 self.quota.set(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), run_s_max)
+            begun_s = self.recorder.now_s()
+        if self.sidecar_limit:  # This comes before the sizing, because cgroup v1 refuses a node's cap below the lifted limit.
+            self._limit_sidecars(self.sidecar_limit)
             begun_s = self.recorder.now_s()
         sized = self.world.size_nodes(
             lambda seconds: self._wait_until(self.recorder.now_s() + seconds), partial(self.recorder.record, "sizing")
@@ -192,6 +201,12 @@ class Phases:
             self._check_and_sleep(POLL_S)
         self.world.verify_setup()
         self._end_phase(settings=self.world.facts().get("settings"))
+
+    def _limit_sidecars(self, limit: SidecarLimit) -> None:
+        with self.progress.step("Measuring the sidecars, and limiting their CPU") as step:
+            use_cores, limit_cores = limit.set(lambda seconds: self._wait_until(self.recorder.now_s() + seconds))
+            self.recorder.record("sidecar_limit", sync=True, use_cores=use_cores, limit_cores=limit_cores)
+            step.set_detail(f"each uses {1000 * use_cores:.1f} millicores, and gets {1000 * limit_cores:.0f}")
 
     def _execute_step(self, step: TimelineStep, origin_s: float) -> None:
         if step.action == "begin-phase":

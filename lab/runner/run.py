@@ -26,6 +26,7 @@ from lab.runner.link_judge import LinkJudge
 from lab.runner.phases import Phases, World
 from lab.runner.quota import QuotaRunner
 from lab.runner.response import Response
+from lab.runner.sidecar_limit import SidecarLimit
 from lab.runner.steady import WINDOW_S, SteadyStateCheck
 from lab.runner.watchdog_client import Watchdog
 
@@ -63,6 +64,7 @@ class RunContext:
     Args:
         observers: get each event as it is written.
         around: a context manager that is active while the run holds the lock. Nothing may call the node agent before it is entered.
+        sidecar_limit: is given if the sidecars' CPU limit must follow their use.
     """
 
     world: World
@@ -72,6 +74,7 @@ class RunContext:
     observers: Sequence[Observer] = ()
     view: RunView | None = None
     around: AbstractContextManager[object] = field(default_factory=nullcontext)
+    sidecar_limit: SidecarLimit | None = None
 
 
 def run_experiment(request: Request, context: RunContext) -> RunOutcome:
@@ -138,6 +141,7 @@ def _build_phases(request: Request, context: RunContext, life_cycle: LifeCycle) 
         life_cycle.check_for_abort,
         record_correction,
         quota,
+        context.sidecar_limit,
     )
 
 

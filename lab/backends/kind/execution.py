@@ -8,6 +8,7 @@ from lab.backends.kind import deployments, prepare
 from lab.backends.kind.release import Release
 from lab.backends.kind.world import KindWorld
 from lab.clusters.kind.cluster import KindCluster
+from lab.clusters.kind.group import ClusterGroup
 from lab.core import paths
 from lab.core.errors import LabError, Refused
 from lab.core.ledger import Ledger
@@ -17,6 +18,7 @@ from lab.logs.table import OWN_SHIPPER
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.sidecar_limit import SidecarLimit, has_measured_limit
 from lab.runner.watchdog_client import KIND_WATCHDOG, Watchdog
 
 
@@ -29,10 +31,12 @@ def execute(request: Request, world: KindWorld, console: LabConsole, release: Re
     experiment, clock = request.experiment, SystemClock()
     guard = Watchdog(KIND_WATCHDOG, clock)
     priority = at_niceness(NICENESS, world.cluster.nodes.transport)
+    clusters = world.cluster.members_with_pods if isinstance(world.cluster, ClusterGroup) else [world.cluster]
+    limit = SidecarLimit(clusters) if has_measured_limit(experiment) else None
     try:
         with live_view(console.rich) if is_watched else contextlib.nullcontext() as view:
             observers = (*(view.observers if view else ()), release.observe)
-            return run_experiment(request, RunContext(world, clock, console, guard, observers, view, priority))
+            return run_experiment(request, RunContext(world, clock, console, guard, observers, view, priority, limit))
     finally:
         release.end_run(world.cluster)
         if experiment.components or experiment.workload.shippers[0].name == OWN_SHIPPER:
