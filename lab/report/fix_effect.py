@@ -7,6 +7,7 @@ from lab.checkers.verdict import Verdict
 from lab.core import screen
 from lab.core.formatting import join_with_and
 from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE, COST_FIGURES
+from lab.report.common_time import CommonTime
 from lab.report.recovery_count import has_collapsed
 from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
@@ -21,11 +22,15 @@ class FixEffect(VerdictPart):
         name: of the fixes.
         drawbacks: what they are known to cost.
         unfixed: the verdict of the run without them, if there was one.
+        common_time: compares the two runs if one is shorter.
+        setting: says what the lab chose for the fix from a measurement.
     """
 
     name: str
     drawbacks: list[str]
     unfixed: list[Verdict]
+    common_time: CommonTime | None = None
+    setting: str = ""
 
 
 def conclusion_lines(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool, columns: int = screen.COLUMNS) -> list[str]:
@@ -33,12 +38,14 @@ def conclusion_lines(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: 
     conclusion = f"{'Simulated: ' if simulated else ''}{describe_effect(effect.name, fixed, effect.unfixed)}"
     notes = [f"  {note}" for note in cost_notes(effect, fixed, simulated=simulated)]
     opening = screen.wrap("\n".join([conclusion, *growing_backlog_lines(fixed)]), 0, columns)
-    table = screen.table(cost_rows(fixed, effect.unfixed), "  ", columns)
+    table = screen.table(cost_rows(fixed, effect.unfixed, effect.common_time), "  ", columns)
     return [*opening, *table, *(line for note in notes for line in screen.wrap(note, 2, columns))]
 
 
 def cost_notes(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
     """Yield the notes below the table of costs."""
+    if effect.setting:
+        yield effect.setting
     if effect.drawbacks:
         yield f"known drawback: {'; '.join(effect.drawbacks)}"
     if len(fixed) == len(effect.unfixed) == 1:
@@ -75,16 +82,19 @@ def growing_backlog_lines(fixed: Sequence[Verdict]) -> Iterator[str]:
         yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
 
 
-def cost_rows(fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> list[list[str]]:
+def cost_rows(fixed: Sequence[Verdict], unfixed: Sequence[Verdict], common: CommonTime | None = None) -> list[list[str]]:
     """Return a table of the figures that a fix could make worse, with its head, or nothing if the runs have none."""
     sides = {"with the fix": conclusive_verdicts(fixed), "without": conclusive_verdicts(unfixed)}
     sides = {title: runs for title, runs in sides.items() if runs}
     figures = [figure for figure in COST_FIGURES if any(figure.of(run) is not None for run in conclusive_verdicts(fixed))]
+    common_rows = common.rows() if common and len(sides) == 2 else []
     rows = [
         ["cost", *sides],
+        *common_rows,
         *(
             [figure.title, *(format_figure_median(figure, runs).replace("not seen", "longer than the run") for runs in sides.values())]
             for figure in figures
+            if not (common_rows and figure.name == "requests_ms_p99")
         ),
     ]
     return rows if figures else []

@@ -20,9 +20,11 @@ from lab.experiments.inputs import user_file_digests
 from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
+from lab.report.common_time import CommonTime
 from lab.report.fix_effect import FixEffect
 from lab.report.folder import read_header
-from lab.runner.folder import INPUTS_FILE, choose_folder
+from lab.runner.folder import EXPERIMENT_FILE, INPUTS_FILE, choose_folder
+from lab.studies.duration import describe_minutes
 from lab.studies.study import completed_verdict
 
 RUNS_FOLDER = Path("runs")
@@ -66,10 +68,11 @@ class FixTest:
         """
         choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
         if folder := self.find_unfixed_run(out):
-            console.text(f"The nodes get the caps of {folder}, which ran without the fix.")
+            console.text(f"This takes {describe_minutes([self.fixed])}. The fix is compared with {folder}, and gets its caps and backlog.")
             return judging.JudgedRun.read(folder)
         console.text(
-            f"{self.unfixed.name} first runs without the fix, which gives the nodes their caps and is kept for an hour's further fixes."
+            f"This takes {describe_minutes([self.unfixed, self.fixed])}. There is no run of {self.unfixed.name} from the last hour "
+            "to compare with, so it first runs without the fix."
         )
         run = dispatch.run_experiment(self.unfixed, "kind", None, command, console)
         console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
@@ -84,29 +87,39 @@ class FixTest:
                     header = read_header(folder)
                     start = datetime.fromisoformat(header.get("started_utc") or "")
                     on_kind = not (header.get("host") or {}).get("server")
-                    if on_kind and now - start <= UNFIXED_RUN_AGE_MAX and self._is_unfixed_run(folder, header["experiment"]):
+                    if on_kind and now - start <= UNFIXED_RUN_AGE_MAX and self._is_unfixed_run(folder):
                         started[folder] = start
         return max(started, key=started.__getitem__, default=None)
 
-    def _is_unfixed_run(self, folder: Path, experiment: object) -> bool:
+    def _is_unfixed_run(self, folder: Path) -> bool:
         inputs = json.loads((folder / INPUTS_FILE).read_bytes()) if (folder / INPUTS_FILE).exists() else {}
-        if experiment != self._unfixed_as_run_in(folder) or inputs != user_file_digests([self.unfixed]):
+        if not self._has_unfixed_experiment(folder) or inputs != user_file_digests([self.unfixed]):
             return False
         if self.unfixed.workload.deployment.path:  # `inputs` cannot tell whether its files were edited.
             return False
         verdict = completed_verdict(folder)
         return verdict is not None and verdict.verdict != "unknown"
 
-    def _unfixed_as_run_in(self, folder: Path) -> object:
-        """Return the unfixed experiment with the corrections of this run, as its header would have it."""
+    def _has_unfixed_experiment(self, folder: Path) -> bool:
+        """Return whether the run differs from the unfixed experiment only by the lab's own corrections, or by stopping early."""
         from lab.sizing.adaptation import Adaptation  # noqa: PLC0415  # A simulated run needs no clients for containers.
 
-        return (Adaptation.of_run(folder) or Adaptation()).corrections.apply(self.unfixed).model_dump(mode="json")
+        wanted = (Adaptation.of_run(folder) or Adaptation()).corrections.apply(self.unfixed).model_dump(mode="json")
+        stored = json.loads((folder / EXPERIMENT_FILE).read_bytes())
+        return {**stored, "stop_early": False} == {**wanted, "stop_early": False}
 
     def effect(self, unfixed: Sequence[Verdict]) -> FixEffect:
         """Return what the runs with the fixes are compared with."""
         drawbacks = dict.fromkeys(drawback for name in self.names if (drawback := find_fix(name).drawback))
         return FixEffect(name=" with ".join(self.names), drawbacks=list(drawbacks), unfixed=list(unfixed))
+
+    def effect_on_kind(self, fixed: judging.JudgedRun, unfixed: judging.JudgedRun) -> FixEffect:
+        """Return the same with what only the two histories tell."""
+        setting = ""
+        if limit := fixed.history.first_event("sidecar_limit"):
+            setting = f"Each sidecar used {1000 * limit['use_cores']:.1f} millicores, and got a limit of {1000 * limit['limit_cores']:.0f}."
+        common = CommonTime.of(fixed.history, unfixed.history)
+        return self.effect([unfixed.verdict]).model_copy(update={"common_time": common, "setting": setting})
 
 
 def arms_with_fixes(source: ExperimentSource, changes: Sequence[str], arms: Sequence[str], names: Sequence[str]) -> tuple[str, ...]:

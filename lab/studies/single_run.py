@@ -12,6 +12,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole
 from lab.report.fix_effect import conclusion_lines
+from lab.studies.duration import describe_minutes
 from lab.studies.fix import FixTest
 
 if TYPE_CHECKING:
@@ -67,16 +68,17 @@ class RunRequest:
         Raises:
             LabError: a run was refused, aborted or not healed.
         """
-        unfixed: list[Verdict] = []
-        caps_of = None
+        unfixed = None
         if self.fix and self.world == "kind" and not self.target:
-            control = self.fix.unfixed_run_on_kind(out, self.unfixed_command, console)
-            caps_of, unfixed = control.folder, [control.verdict]
+            unfixed = self.fix.unfixed_run_on_kind(out, self.unfixed_command, console)
+        elif self.world == "kind":
+            console.text(f"This run of {self.experiment.name} takes {describe_minutes([self.experiment])}.")
+        caps_of = unfixed.folder if unfixed else None
         run = dispatch.run_experiment(self.experiment, self.world, out, self.command, console, self.target, caps_of=caps_of)
-        if self.world == "sim":
-            unfixed = self._simulate_unfixed(console, 1)
-        if self.fix:
-            run.add_fix_effect(self.fix.effect(unfixed))
+        if self.fix and unfixed:
+            run.add_fix_effect(self.fix.effect_on_kind(run, unfixed))
+        elif self.fix:
+            run.add_fix_effect(self.fix.effect(self._simulate_unfixed(console, 1) if self.world == "sim" else []))
         judging.print_summary(run, console)
         return run
 

@@ -189,7 +189,7 @@ def _fix_context(fix: FixEffect, verdict: Verdict, *, simulated: bool) -> dict[s
     return {
         "name": fix.name,
         "conclusion": " ".join([describe_effect(fix.name, [verdict], fix.unfixed), *growing_backlog_lines([verdict])]),
-        "rows": cost_rows([verdict], fix.unfixed),
+        "rows": cost_rows([verdict], fix.unfixed, fix.common_time),
         "notes": list(cost_notes(fix, [verdict], simulated=simulated)),
     }
 

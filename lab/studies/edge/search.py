@@ -19,7 +19,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
-from lab.runner.timeline import timeline_end_s
+from lab.studies.duration import estimate_run_s
 from lab.studies.edge.estimate import PRECISION_FACTOR, RUNS_MAX, RUNS_MIN
 from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial
 from lab.studies.edge.spec import SearchSpec, field_value
@@ -29,8 +29,6 @@ from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
 
-RUN_OVERHEAD_S = 210.0
-"""A run on containers takes about this long besides its phases."""
 HINTS_FOLDER = "simulated"
 """This subfolder has the simulated runs that tell a search on kind where to start."""
 
@@ -230,7 +228,7 @@ def _simulate_hints(spec: SearchSpec, study: Study, console: LabConsole) -> Hint
 def describe_duration(spec: SearchSpec) -> str:
     """Say how many runs and minutes a search on containers takes."""
     experiments = spec.experiments_at(spec.rounded(spec.axis.middle))
-    round_s = sum(RUN_OVERHEAD_S + experiment.steady_s + timeline_end_s(experiment) for experiment in experiments)
+    round_s = sum(map(estimate_run_s, experiments))
     variants = f" for each of {pluralize(len(experiments), 'variant')}" if len(experiments) > 1 else ""
     minutes = f"{round_s * RUNS_MIN / 60:.0f} to {round_s * RUNS_MAX / 60:.0f} min"
     return f"{RUNS_MIN} to {RUNS_MAX} runs{variants}, together {minutes}. Stored runs are not repeated."

@@ -17,6 +17,7 @@ from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
 from lab.sizing.record import read_steady_end
 from lab.studies.containers import ContainerRunner, has_conclusive_run
+from lab.studies.duration import describe_minutes
 from lab.studies.shared_caps import shares_caps
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
@@ -39,6 +40,8 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
         _warn_of_larger_pools(study, console)
     pending = [run for run in runs if not has_conclusive_run(study.folder / run.folder)]
     if pending:
+        minutes = describe_minutes(study.experiments[run.variant] for run in pending)
+        console.text(f"This takes {minutes} for {pluralize(len(pending), 'run')}.")
         runner.prepare(list(study.experiments.values()), rounds)
     clock = SystemClock()
     started_s, failed = clock.now_s(), 0

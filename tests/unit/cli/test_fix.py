@@ -87,6 +87,13 @@ def test_another_quota_multiple_reuses_the_run_without_the_fix_and_the_simulator
     assert (answer.code, "simulate kafka.quota" in answer.text) == (2, True)
 
 
+def test_the_run_of_make_cascade_is_the_comparison_and_the_time_is_said_first(lab, runs):
+    assert lab("run", "cascade", "--stop-early").code == 0
+    answer = lab("run", "cascade", "--fix", "broker-quota")
+    assert [caps_of for _, caps_of in runs] == [None, Path("runs/0")]
+    assert re.match(r"This takes about 1\d minutes. The fix is compared with runs/0", answer.text.splitlines()[1])
+
+
 def test_a_taken_folder_is_refused_before_any_run(lab, runs):
     Path("taken").mkdir()
     Path("taken/file").touch()
@@ -102,7 +109,7 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     store_run(Path("runs/unknown"), test.unfixed, unknown(LOST))
     store_run(Path("runs/simulated"), test.unfixed, LOST, started_utc=None)
     store_run(Path("runs/remote"), test.unfixed, LOST, host={"server": "https://127.0.0.1:1"})
-    store_run(Path("runs/shorter"), test.unfixed.model_copy(update={"stop_early": True}), LOST)
+    store_run(Path("runs/shorter"), test.unfixed.model_copy(update={"recovery_s": 100.0}), LOST)
     store_run(Path("runs/other"), load_experiment("cascade"), LOST)
     assert test.find_unfixed_run(None) is None
     store_run(Path("runs/good"), test.unfixed, LOST)
