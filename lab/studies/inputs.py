@@ -14,6 +14,7 @@ from ruamel.yaml.error import YAMLError
 
 from lab.core import paths
 from lab.core.progress import Progress
+from lab.core.series import REQUEST_SERIES_HELP, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.inputs import digest, user_file_digests
 
@@ -24,9 +25,9 @@ SHIPPERS_FOLDER = "manifests/shippers/"
 SIMULATOR_CODE = "the simulator's code"
 BYTE_DIGESTS_FILE = Path(__file__).with_name("byte_digests.json")
 """Older studies have digests of whole files. For the lab's own files, this maps each of them to the digest without comments."""
-EQUIVALENT_INPUTS = {(SIMULATOR_CODE, "0d7c2cc2e35129ad"), (SIMULATOR_CODE, "1fda437af4148b2d")}
-"""A study continues although it has one of these former digests, because that version gives the same results as today's for every
-experiment that it accepted. tests/sim/test_released.py checks this for the simulator."""
+EQUIVALENT_INPUTS = {(SIMULATOR_CODE, former) for former in ("0d7c2cc2e35129ad", "1fda437af4148b2d", "aeca13d6bc6835af")}
+"""A study continues although it has one of these former digests, because that version gives the same events as today's
+(tests/sim/test_released.py). Its users' requests did not fail with the balancer, so a study with a limit on them does not continue."""
 
 
 def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> dict[str, str]:
@@ -38,7 +39,9 @@ def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> di
 def changed_inputs(stored: Mapping[str, str], current: Mapping[str, str], experiments: Collection[Experiment]) -> list[str]:
     """Return the names of the stored inputs that have another content today."""
     converted = json.loads(BYTE_DIGESTS_FILE.read_bytes())
-    equivalent = EQUIVALENT_INPUTS | user_file_digests(experiments).items()  # The second set has the digests of whole files.
+    limited = {split_statistic(limit.series)[0] for one in experiments if one.workload.through == "balancer" for limit in one.limits}
+    former = EQUIVALENT_INPUTS if limited.isdisjoint(REQUEST_SERIES_HELP) else set()
+    equivalent = former | user_file_digests(experiments).items()  # The second set has the digests of whole files.
     known = {name: converted.get(old, old) for name, old in stored.items() if name in current and (name, old) not in equivalent}
     return [name for name, old in known.items() if current[name] != old]
 

@@ -156,13 +156,13 @@ def test_each_fault_acts_when_the_experiment_says() -> None:
     assert [paused.is_broker_up(begin + at_s) for at_s in (-1, 0, 39, 40)] == [True, False, False, True]
     flapping = with_fault({"fault": "flap-broker", "away_s": 15.0, "back_s": 5.0})
     assert [flapping.is_broker_up(begin + at_s) for at_s in (0, 14, 15, 19, 20)] == [False, False, True, True, False]
-    churning = with_fault({"fault": "churn-pods", "pods_low": 5, "pods_high": 15, "half_period_s": 15.0})
-    assert [churning.pods_wanted(begin + at_s) for at_s in (-1, 0, 15, 30, 40)] == [15, 5, 15, 5, 15]
+    churning = with_fault({"fault": "churn-pods", "pods_low": 5, "pods_high": 10, "half_period_s": 15.0})
+    assert [churning.pods_wanted(begin + at_s) for at_s in (-1, 0, 15, 30, 40)] == [10, 5, 10, 5, 10]
     assert with_fault({"fault": "stress-node", "nodes": 1, "workers": 2}).stress_workers_by_node(begin) == [2, 0, 0, 0, 0]
 
 
 def test_more_agents_mean_more_nodes_and_more_traffic_and_the_same_load_on_each() -> None:
-    small, large = (Scenario(load_experiment("cascade", changes)) for changes in ([], ["agents=150"]))
+    small, large = (Scenario(load_experiment("cascade", changes)) for changes in ([], ["agents=100"]))
     assert (large.pods, large.nodes) == (10 * small.pods, 10 * small.nodes)
     assert large.requests_per_s == 10 * small.requests_per_s
 
@@ -172,14 +172,26 @@ def test_a_simulated_baseline_holds_as_expected() -> None:
     assert verdict.as_expected, verdict.reasons
 
 
-@pytest.mark.parametrize(("seed", "quiet"), [(20190115, set()), (1, set()), (2, set()), (3, set()), (4, set()), (10, {8})])
-def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_eviction(seed: int, quiet: set[int]) -> None:
-    """The miss of seed 10 is published in docs/experiments/simulator.md."""
+@pytest.mark.parametrize("seed", [20190115, 1, 2, 3, 4, 10])
+def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_eviction(seed: int) -> None:
     verdict = judged("cascade", seed)
-    assert set(range(10)) - fired(verdict).keys() == quiet
-    assert (verdict.as_expected, verdict.evidence.out_of_order) == (not quiet, []), verdict.reasons
-    assert fired(verdict)[4] < min(fired(verdict)[link] for link in set(range(5, 10)) - quiet)
+    assert set(range(10)) <= fired(verdict).keys()
+    assert (verdict.as_expected, verdict.evidence.out_of_order) == (True, []), verdict.reasons
+    assert fired(verdict)[4] < min(fired(verdict)[link] for link in range(5, 10))
     assert not any("before the first eviction" in warning for warning in verdict.warnings)
+
+
+@pytest.mark.parametrize("services", ["per-pod", "shared"])
+def test_users_requests_fail_with_the_balancer(services: str) -> None:
+    limit = "limits=[{name: errors, series: requests_failed_ratio, max: 1 %}]"
+    history, verdict = simulated("cascade", 20190115, limit, f"workload.services={services}")
+    unanswered_s = sum(sample.value is None for sample in history.samples("lb_answer_ms"))
+    assert verdict.requests.failed == pytest.approx(unanswered_s * load_experiment("cascade").workload.requests_per_s, rel=0.1)
+    assert verdict.limits[0].status == "broken"
+
+
+def test_no_request_fails_on_an_ordinary_day() -> None:
+    assert judged("ordinary-day", 1).requests.failed == 0
 
 
 @pytest.mark.parametrize("name", ["log-burst", "flapping"])
@@ -200,12 +212,12 @@ def test_an_ordinary_day_holds_while_the_oldest_pods_are_replaced_one_at_a_time(
     history, verdict = simulated("ordinary-day", seed)
     assert verdict.as_expected, verdict.reasons
     running = [sample.value for sample in history.samples("pods_running")]
-    assert (min(running), max(running), running[-1]) == (15, 16, 15)
+    assert (min(running), max(running), running[-1]) == (10, 11, 10)
     ended = [int(event["pod"].removeprefix("app-")) for event in history.events_of("pod") if event["change"] == "terminating"]
     assert (len(ended) >= 4, ended) == (True, sorted(ended))
     nodes = {event["pod"]: event["node"] for event in history.events_of("pod") if event["change"] == "running"}
     deleted = {event["pod"] for event in history.events_of("pod") if event["change"] == "deleted"}
-    assert list(Counter(node for pod, node in nodes.items() if pod not in deleted).values()) == [3] * 5
+    assert list(Counter(node for pod, node in nodes.items() if pod not in deleted).values()) == [2] * 5
 
 
 def test_with_one_service_for_all_queries_a_replaced_pod_takes_vault_down() -> None:

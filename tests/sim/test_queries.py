@@ -81,7 +81,7 @@ def test_the_servers_cap_limits_their_answers() -> None:
 
 
 def test_services_and_the_servers_cpu_grow_with_the_agents() -> None:
-    experiments = (load_experiment("cascade", changes) for changes in ([], ["agents=150"]))
+    experiments = (load_experiment("cascade", changes) for changes in ([], ["agents=100"]))
     small, large = (create_queries(experiment, Scenario(experiment), Costs()) for experiment in experiments)
-    assert (large.per_service, len(large.services.instances)) == (small.per_service, 150)
+    assert (large.per_service, len(large.services.instances)) == (small.per_service, 100)
     assert large.answers_per_s == pytest.approx(10 * small.answers_per_s)

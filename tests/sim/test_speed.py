@@ -26,7 +26,7 @@ SHARED_SERVICE = {
     "shape.consul_cap_multiple": 0,
     "shape.node_grace_period_s": 12,
 }
-"""The time is promised for this platform, which has 8,200 nodes. That of log-burst has 13,667 and takes longer."""
+"""The time is promised for this platform, which has 8,200 nodes. That of log-burst has 20,500 and takes longer."""
 
 
 def churned(members: int, seconds: int) -> tuple[GossipPool, float]:

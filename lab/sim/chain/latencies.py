@@ -44,8 +44,11 @@ class Latencies:
         """Return the latency of a call to a node's runtime."""
         return self._draw_latency_ms("cri", platform, node)
 
-    def send_requests(self, at_s: int, platform: Platform, profile: str, counts: dict[str, int]) -> None:
-        """Simulate the users' requests of one second, each to a random serving pod. They fail if no pod serves."""
+    def send_requests(self, at_s: int, platform: Platform, profile: str, counts: dict[str, int], *, has_route: bool) -> None:
+        """Simulate the users' requests of one second, each to a random serving pod. They fail if no pod serves.
+
+        Without `has_route`, the balancer has no backend that answers, so it rejects the page requests.
+        """
         costs = self.costs
         for name, count in counts.items():
             rows = platform.page_pod_rows() if name == "page" else platform.serving_pod_rows()
@@ -59,6 +62,7 @@ class Latencies:
             spreads = np.where(full, costs.starved_page_spread, costs.page_spread)
             for moment_s, took_ms in zip(moments_s, medians_ms * self.rng.lognormal(0, spreads), strict=True):
                 end = "200," if took_ms <= REQUEST_TIMEOUT_MS else "0,timed out"
+                end = "503,no backend" if name == "page" and not has_route else end
                 self.requests.append(f"{moment_s:.3f},{profile},{name},{min(took_ms, REQUEST_TIMEOUT_MS):.2f},{end}")
 
     def _draw_for_random_pod_ms(self, what: str, rows: PodRows, platform: Platform) -> float | None:

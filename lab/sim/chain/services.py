@@ -44,7 +44,7 @@ class Services:
 
     def record_samples(self, record: EventCollector, at_s: int, latencies: Latencies, platform: Platform) -> None:
         """Record what the probes measure in this second."""
-        servers, live = self.servers, self.balancer.count_live_backends(self._answering_pods(platform))
+        servers, live = self.servers, self.live_backends(platform)
         record.add_sample(at_s, "consul_read_ms", "servers", unless_timed_out(servers.read_ms(at_s)))
         record.add_sample(at_s, "consul_write_ms", "servers", unless_timed_out(servers.write_ms(at_s)))
         if at_s % PROBE_EVERY_S == 0:
@@ -65,6 +65,10 @@ class Services:
             record.add_sample(at_s, "deploy_ms", "canary", *self.deploys.simulate_deploy(at_s, self.vault, servers, self.balancer))
             for step, count in self.deploys.failed.items():
                 record.add_sample(at_s, "deploys_failed", step, count)
+
+    def live_backends(self, platform: Platform) -> int:
+        """Return the number of the balancer's backends that answer."""
+        return self.balancer.count_live_backends(self._answering_pods(platform))
 
     def _answering_pods(self, platform: Platform) -> np.ndarray:
         """Return (K,) whether each pod that the balancer knows has containers that serve."""

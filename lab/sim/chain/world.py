@@ -74,8 +74,9 @@ class Simulation:
         lines_per_s = plan.requests_per_s * costs.lines_per_request
         self.platform = Platform(plan.pods, plan.nodes, shape.cap_multiple, costs, rng, lines_per_s)
         self.platform.evicts_pods = experiment.kubernetes.evict_pods
+        self._uses_balancer = experiment.workload.through == "balancer"
         # With a shared service, pages go to the pods of Ready nodes on either route, so that stored experiments keep their results.
-        self.platform.routes_by_consul = experiment.workload.through == "balancer" and bool(experiment.workload.own_services)
+        self.platform.routes_by_consul = self._uses_balancer and bool(experiment.workload.own_services)
         self.platform.timers = Timers(grace_s=float(shape.node_grace_period_s))
         self._updater = RollingUpdater(plan.pods)
         self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, rng)
@@ -114,7 +115,8 @@ class Simulation:
             self._record.add(moment_s, "member_change", member=f"app-{pod}" if pod >= 0 else f"server-{SERVER_COUNT + pod}", state=state)
         self._services.simulate_second(at_s, [(pod, state) for _, pod, state in noted], changes)
         profile = "flood" if self.plan.is_flooding(at_s) else "steady"
-        self._latencies.send_requests(at_s, self.platform, profile, {"page": pages, "log": burst_requests})
+        has_route = not self._uses_balancer or self._services.live_backends(self.platform) > 0
+        self._latencies.send_requests(at_s, self.platform, profile, {"page": pages, "log": burst_requests}, has_route=has_route)
         self._record_samples(at_s + 1, sum(state == "alive" for _, _, state in noted), up=up)
         self._services.record_samples(self._record, at_s + 1, self._latencies, self.platform)
 
