@@ -15,12 +15,12 @@ from lab.logs.inputs import pod, selection
 from lab.logs.inputs.certificates import supply_certificates
 from lab.logs.inputs.chart import without_login
 from lab.logs.inputs.container import Container
+from lab.logs.inputs.coverage import judge_inputs
 from lab.logs.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
 from lab.logs.inputs.detect import read_input
 from lab.logs.inputs.draft import Draft, containers, pod_spec
 from lab.logs.inputs.known_losses import known_losses, unmeasured_costs
-from lab.logs.inputs.label_selectors import missing_options
-from lab.logs.inputs.logs import connect_pod_logs, untested_sentences
+from lab.logs.inputs.logs import connect_pod_logs
 from lab.logs.inputs.permissions import grant_permissions
 from lab.logs.inputs.services import leave_out_stores
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
@@ -110,12 +110,18 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
     objects = selection.installable_objects(draft)
     name = container.workload["metadata"]["name"]
     topics = list(dict.fromkeys(settings.topics))
-    tested = [path for path in reading if not missing_options(path, writers)]
-    needed_options = missing_options(reading[0], writers) if reading and not tested else []
-    warnings = [f"No line arrives, because the config selects pods by label. Add {' '.join(needed_options)}"] if needed_options else []
+    inputs = judge_inputs(container, settings.log_paths, reading, writers)
     selected = select_writers(relabeling_routes(shipper.files) if shipper.program == OTHER_PROGRAM else [settings.pod_rules], writers)
-    untested = [*untested_sentences(container, settings, reading, writers), *selected.untested, *settings.untested]
-    warnings += [*selected.warnings, *draft.warnings, *permission_warnings, *settings.warnings, *init_warnings, *known_losses(shipper)]
+    untested = [*inputs.untested, *selected.untested, *settings.untested]
+    warnings = [
+        *inputs.warnings,
+        *selected.warnings,
+        *draft.warnings,
+        *permission_warnings,
+        *settings.warnings,
+        *init_warnings,
+        *known_losses(shipper),
+    ]
 
     def sentences(texts: list[str]) -> tuple[str, ...]:
         return tuple(dict.fromkeys(redact(text, draft.secrets) for text in texts))
@@ -143,7 +149,7 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
             *separate_outputs(settings.outputs, share_lines=settings.outputs_share_lines),
             *separate_http_outputs(settings.http_outputs, share_lines=settings.outputs_share_lines),
         ),
-        tested=sentences([f"{path.pattern} ({path.pattern.where})" for path in tested]),
+        tested=sentences(inputs.tested),
         untested=sentences([*untested, *unmeasured_costs(shipper)]),
         substitutions=sentences(draft.substitutions),
         left_out=sentences(draft.left_out),
@@ -154,7 +160,7 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
         config_files=tuple(file.label for file in shipper.files),
         components=tuple(sorted(settings.components)),
         program_title=shipper.title,
-        needed_options=tuple(dict.fromkeys([*needed_options, *selected.options])),
+        needed_options=tuple(dict.fromkeys([*inputs.options, *selected.options])),
     )
 
 

@@ -12,6 +12,7 @@ from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, in_
 from lab.logs.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
 from lab.logs.formats.pod_rules import beats_condition
 from lab.logs.formats.reader import Reader
+from lab.logs.formats.settings import InputFilters
 from lab.logs.formats.text import Text, listed, located, mistake, section, sections, where, yaml_config, yaml_tree
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
@@ -54,9 +55,10 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
         place = Text("elasticsearch", where(tree["cloud"]))
         add_http_output(reader, place, {}, partial(_http, reader, place, {}, section(tree, "cloud")))
     inputs = _inputs(reader, root["filebeat"], [*reader.options("--path.config", "-path.config"), _HOME][0])
-    root.below(INPUTS).children = dict(enumerate(one for one in inputs if one.children and one["enabled"].flag(default=True)))
-    for one in root[INPUTS]:
-        _input(reader, section(one.plain()))
+    enabled = [(one, namespace) for one, namespace in inputs if one.children and one["enabled"].flag(default=True)]
+    root.below(INPUTS).children = dict(enumerate(one for one, _ in enabled))
+    for one, namespace in enabled:
+        _input(reader, section(one.plain()), namespace)
     _processors(reader, tree.get("processors"))
     data = [*reversed(reader.options(*DATA_OPTIONS)), section(tree, "path").get("data"), f"{_HOME}/data"]
     reader.keeps_state(folder=_with_paths(next(filter(None, data)), _HOME))
@@ -78,15 +80,16 @@ def _with_paths(raw: Any, config_folder: str) -> Text:
     return Text(re.sub(r"\$\{(?:data|kubernetes)\.[^}]*\}", "*", text), where(raw))
 
 
-def _inputs(reader: Reader, filebeat: Setting, folder: str) -> Iterator[Setting]:
-    yield from filebeat["inputs"] if isinstance(filebeat["inputs"].value, list) else [filebeat["inputs"]]
+def _inputs(reader: Reader, filebeat: Setting, folder: str) -> Iterator[tuple[Setting, str]]:
+    """Yield each input with the namespace to which autodiscover confines it, or with an empty text."""
+    yield from ((one, "") for one in (filebeat["inputs"] if isinstance(filebeat["inputs"].value, list) else [filebeat["inputs"]]))
     external = filebeat["config"]["inputs"]
     if external["path"].exists and external["enabled"].flag(default=True):
         for file in reader.open(_with_paths(external["path"].value, folder), folder):
-            yield from Setting(filebeat.syntax, file.path).load(listed(yaml_tree(file)), file.path)
+            yield from ((one, "") for one in Setting(filebeat.syntax, file.path).load(listed(yaml_tree(file)), file.path))
     for provider in filebeat["autodiscover"]["providers"]:
         reader.settings.components.add(f"providers.{provider['type'].text()}")
-        yield from _discovered_inputs(reader, provider)
+        yield from ((one, reader.value(provider["namespace"].value)) for one in _discovered_inputs(reader, provider))
     reader.settings.other_inputs += [reader.value(module["module"].value) for module in filebeat["modules"]]
 
 
@@ -112,7 +115,7 @@ def _discovered_inputs(reader: Reader, provider: Setting) -> Iterator[Setting]:
         )
 
 
-def _input(reader: Reader, settings: dict[str, Any]) -> None:
+def _input(reader: Reader, settings: dict[str, Any], namespace: str) -> None:
     kind = reader.value(settings.get("type"), default="log")
     reader.settings.components.add(f"inputs.{kind}")
     if kind not in FILE_INPUTS:
@@ -124,8 +127,13 @@ def _input(reader: Reader, settings: dict[str, Any]) -> None:
         )
     scanner = section(settings, "prospector", "scanner")
     discovery_s = reader.seconds(scanner.get("check_interval") or settings.get("scan_frequency"), 10.0)
-    reader.reads_files([_with_paths(path, _HOME) for path in listed(settings.get("paths"))], (), discovery_s)
-    reader.settings.follows_links = reader.flag(scanner.get("symlinks", settings.get("symlinks")), default=kind == "container")
+    filters = InputFilters(
+        pod_fields=f"metadata.namespace={namespace}" if namespace else "",
+        included_files=tuple(map(reader.value, listed(scanner.get("include_files")))),
+        excluded_files=tuple(map(reader.value, listed((scanner if kind == "filestream" else settings).get("exclude_files")))),
+        follows_links=reader.flag(scanner.get("symlinks", settings.get("symlinks")), default=kind == "container"),
+    )
+    reader.reads_files([_with_paths(path, _HOME) for path in listed(settings.get("paths"))], (), discovery_s, filters)
     for key in (key for key in settings if key in ("include_lines", "exclude_lines")):
         reader.drops_lines(f"setting {key}", key)
     _processors(reader, settings.get("processors"))

@@ -10,7 +10,7 @@ from typing import Any, Literal, Protocol, get_args
 from lab.core.durations import parse_duration_s
 from lab.logs.deployment import RateLimit
 from lab.logs.formats.pod_rules import PodRule, PodTest
-from lab.logs.formats.settings import LabelSelectors, LogPath, Settings
+from lab.logs.formats.settings import InputFilters, LogPath, Settings
 from lab.logs.formats.text import Text, TextFile, listed, mistake, where
 
 AddressRole = Literal["url", "loki_url", "otlp_url", "host"]
@@ -166,12 +166,12 @@ class Reader:
         return Text("/" + path.lstrip("/"), where(raw))
 
     def reads_files(
-        self, patterns: Iterable[Any], excluded: Iterable[Any] = (), discovery_s: float = 0.0, selectors: LabelSelectors | None = None
+        self, patterns: Iterable[Any], excluded: Iterable[Any] = (), discovery_s: float = 0.0, filters: InputFilters | None = None
     ) -> None:
         """Record a file input."""
         paths = [self.path(pattern, role="logs") for pattern in patterns]
         skipped = tuple(self.value(pattern) for pattern in excluded)
-        self.settings.log_paths += [LogPath(path, skipped, selectors) for path in paths]
+        self.settings.log_paths += [LogPath(path, skipped, filters or InputFilters()) for path in paths]
         self.settings.discovery_s = max(self.settings.discovery_s, discovery_s)
 
     def keeps_state(self, *, folder: Any = None, file: Any = None) -> None:

@@ -25,20 +25,30 @@ class TlsFile:
 
 
 @dataclass(frozen=True, slots=True)
-class LabelSelectors:
-    """Holds the Kubernetes label selectors that a pod and its namespace must match. An empty one matches all."""
+class InputFilters:
+    """Holds the settings by which an input skips files that its glob patterns match. An empty one skips nothing.
 
-    pod: Text
-    namespace: Text
+    Args:
+        pod_labels, namespace_labels, pod_fields: Kubernetes selectors.
+        included_files, excluded_files: regular expressions for a file's path.
+        follows_links: whether it reads files that are symbolic links.
+    """
+
+    pod_labels: str = ""
+    namespace_labels: str = ""
+    pod_fields: str = ""
+    included_files: tuple[Text, ...] = ()
+    excluded_files: tuple[Text, ...] = ()
+    follows_links: bool = True
 
 
 @dataclass(frozen=True, slots=True)
 class LogPath:
-    """Holds a glob pattern of files that an input reads, the patterns that the same input skips, and its selectors."""
+    """Holds a glob pattern of files that an input reads, the patterns that the same input skips, and its other filters."""
 
     pattern: Text
     excluded: tuple[Text, ...] = ()
-    selectors: LabelSelectors | None = None
+    filters: InputFilters = InputFilters()
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +79,6 @@ class Settings:
             lines, and a route that is not listed can get any.
         log_paths: the files that it reads.
         needed_annotation: the annotation that a pod must have set to true for its log to be read.
-        follows_links: whether it reads files that are symbolic links.
         other_inputs: the kinds of its inputs that read no files.
         other_outputs: the outputs for log lines that the lab cannot serve.
         state_folders: the folders for offsets and buffers.
@@ -87,6 +96,7 @@ class Settings:
         components: the plugins that it needs, as SECTION.TYPE, for the programs of which the lab has a smaller build.
         warnings: a sentence for each thing that may not work in the lab.
         bulk_settings_off: the settings of Fluent Bit's outputs to the bulk API that are off, with the outputs' places.
+        indexes_pod_labels: whether Vector sends the pods' labels to the bulk API unchanged.
     """
 
     brokers: list[BrokerAddress] = field(default_factory=list)
@@ -102,7 +112,6 @@ class Settings:
     lines_by_route: dict[str, list[str]] = field(default_factory=dict)
     log_paths: list[LogPath] = field(default_factory=list)
     needed_annotation: Text | None = None
-    follows_links: bool = True
     other_inputs: list[Text] = field(default_factory=list)
     other_outputs: list[OtherOutput] = field(default_factory=list)
     state_folders: list[str] = field(default_factory=list)
@@ -120,6 +129,7 @@ class Settings:
     components: set[str] = field(default_factory=set)
     warnings: list[str] = field(default_factory=list)
     bulk_settings_off: list[Text] = field(default_factory=list)
+    indexes_pod_labels: bool = False
 
     @property
     def log_patterns(self) -> list[Text]:

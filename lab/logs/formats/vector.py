@@ -15,7 +15,7 @@ from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, ref
 from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
 from lab.logs.formats.pod_expressions import expression_test
 from lab.logs.formats.reader import Reader
-from lab.logs.formats.settings import LabelSelectors
+from lab.logs.formats.settings import InputFilters
 from lab.logs.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
 from lab.logs.formats.tls import tls_settings
 from lab.logs.topics import lines_of_files
@@ -32,6 +32,8 @@ _HTTP_SINKS: dict[str, OutputKind | None] = {
 _DROPPING_TRANSFORMS = ("filter", "sample", "throttle", "dedupe")
 _UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
 """Vector expands variables before it parses a file, so a TOML value may be a variable without quotes."""
+_CHANGES_LABELS = re.compile(r"(?m)pod_labels|(?:^|[;{])\s*(?:del\(\s*\.kubernetes\s*[,)]|\.(?:kubernetes)?\s*=(?!=|\s*merge))")
+"""This matches VRL that handles the pods' labels, or that deletes or replaces the object which holds them."""
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
@@ -45,19 +47,42 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     reader.keeps_state(folder=tree.get("data_dir") or "/var/lib/vector")
     for inputs in (reader.values(section(sink).get("inputs")) for sink in section(tree, "sinks").values()):
         reader.settings.lines_by_route[",".join(sorted(inputs))] = _lines_from(reader, tree, inputs)
+    reader.settings.indexes_pod_labels = any(_indexes_pod_labels(reader, tree, section(sink)) for sink in section(tree, "sinks").values())
 
 
-def _lines_from(reader: Reader, tree: dict[str, Any], inputs: Sequence[str]) -> list[str]:
-    """Return the lines of the files that can reach a sink through these inputs."""
-    components = section(tree, "sources") | section(tree, "transforms")
+def _upstream(reader: Reader, components: dict[str, Any], inputs: Sequence[str]) -> list[dict[str, Any]]:
+    """Return those of the components whose events can reach these inputs."""
     reached: dict[str, dict[str, Any]] = {}
     patterns = list(inputs)
     for pattern in patterns:
         for name in (name for name in components if name not in reached and fnmatchcase(name, pattern.partition(".")[0])):
             reached[name] = section(components[name])
             patterns.extend(reader.values(reached[name].get("inputs")))  # The list is the queue of a breadth-first search.
-    paths: list[str] = [path for one in reached.values() if one.get("type") == "file" for path in reader.values(one.get("include"), "logs")]
-    return lines_of_files([*paths, *("/var/log/pods/*" for one in reached.values() if one.get("type") == "kubernetes_logs")])
+    return list(reached.values())
+
+
+def _lines_from(reader: Reader, tree: dict[str, Any], inputs: Sequence[str]) -> list[str]:
+    """Return the lines of the files that can reach a sink through these inputs."""
+    reached = _upstream(reader, section(tree, "sources") | section(tree, "transforms"), inputs)
+    paths: list[str] = [path for one in reached if one.get("type") == "file" for path in reader.values(one.get("include"), "logs")]
+    return lines_of_files([*paths, *("/var/log/pods/*" for one in reached if one.get("type") == "kubernetes_logs")])
+
+
+def _indexes_pod_labels(reader: Reader, tree: dict[str, Any], sink: dict[str, Any]) -> bool:
+    """Return whether this is a sink for the bulk API that the pods' labels reach on a route that does not change them."""
+    holders = {"kubernetes", "kubernetes.pod_labels"}
+    only, omitted = (
+        {name.lstrip(".") for name in reader.values(section(sink, "encoding").get(key))} for key in ("only_fields", "except_fields")
+    )
+    if sink.get("type") != "elasticsearch" or omitted & holders or (only and not only & holders):
+        return False
+    keeping = {
+        name: one
+        for name, one in (section(tree, "sources") | section(tree, "transforms")).items()
+        if section(one, "pod_annotation_fields").get("pod_labels") != ""
+        and not any(map(_CHANGES_LABELS.search, [*_code(reader, section(one)), *strings(section(one, "hooks"))]))
+    }
+    return any(one.get("type") == "kubernetes_logs" for one in _upstream(reader, keeping, reader.values(sink.get("inputs"))))
 
 
 def _trees(reader: Reader, path: str) -> Iterator[dict[str, Any]]:
@@ -103,9 +128,11 @@ def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     elif kind == "kubernetes_logs":
         included = [_below_pods_folder(pattern) for pattern in listed(settings.get("include_paths_glob_patterns"))]
         excluded = listed(settings.get("exclude_paths_glob_patterns"))
-        selectors = LabelSelectors(*(reader.value(settings.get(f"extra_{part}label_selector")) for part in ("", "namespace_")))
+        labels, namespace_labels, fields = (
+            reader.value(settings.get(f"extra_{of}_selector")) for of in ("label", "namespace_label", "field")
+        )
         patterns = included or [Text("/var/log/pods/*/*/*.log", kind.where)]
-        reader.reads_files(patterns, excluded, reader.seconds(cooldown, 60.0, 0.001), selectors)
+        reader.reads_files(patterns, excluded, reader.seconds(cooldown, 60.0, 0.001), InputFilters(labels, namespace_labels, fields))
         if "self_node_name" not in settings:
             reader.variables.get(Text("VECTOR_SELF_NODE_NAME", kind.where), "", None)
         for key in (key for key in settings if key.endswith("_selector")):
@@ -121,9 +148,13 @@ def _below_pods_folder(pattern: Any) -> Any:
     return Text(re.sub(r"^\*\*(?:(?:(?:/var)?/log)?/pods(?=/)|(?=/))", "/var/log/pods/**", pattern), where(pattern))
 
 
+def _code(reader: Reader, settings: dict[str, Any]) -> list[str]:
+    names = [*listed(settings.get("file")), *listed(settings.get("files"))] if reader.value(settings.get("type")) == "remap" else []
+    return [str(settings.get("source", "")), *(file.text for name in names for file in reader.open(name, parsed=False))]
+
+
 def _transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
-    names = [*listed(settings.get("file")), *listed(settings.get("files"))] if kind == "remap" else []
-    code = [str(settings.get("source", "")), *(file.text for name in names for file in reader.open(name, parsed=False))]
+    code = _code(reader, settings)
     aborts = kind == "remap" and (re.search(r"\babort\b", "\n".join(code)) or reader.flag(settings.get("drop_on_error")))
     if kind in _DROPPING_TRANSFORMS or aborts:
         rule = [*code, settings.get("condition")]

@@ -10,6 +10,10 @@ _DOTTED_LABELS = (
     "If one pod has the label `app` and another `app.kubernetes.io/name`, the index rejects the lines of one of them, unless "
     "your index template prevents it."
 )
+_REMOVES_LABELS = re.compile(
+    r"(?im)\bremove(?:_keys?|_wildcard)?:?[ \t](?:.*,)?[ \t$.\[\"']*kubernetes(?:[.\[\]\"']+labels)?[ \t\]\"']*(?:,|$)"
+)
+"""This matches a filter of Fluent Bit or Fluentd that removes the pods' labels, or all their metadata."""
 _RETRIES = re.compile(r"\bmax_(?:backoff_)?retries\s*[:=]\s*\"?([0-9]{1,9})")
 _HOLDS_DELETED_FILES = ("vector", "filebeat")
 
@@ -26,9 +30,9 @@ def known_losses(shipper: FoundShipper) -> Iterator[str]:
             f"Suppress_Type_Name is off ({places['Suppress_Type_Name']}), so Elasticsearch 8 and OpenSearch 2 reject every line. "
             "The lab's server ignores `_type`, so the test does not show this. Turn it on."
         )
-    if places["Replace_Dots"] and adds_labels:
+    if places["Replace_Dots"] and adds_labels and not _REMOVES_LABELS.search(text):
         yield f"Replace_Dots is off ({places['Replace_Dots']}). {_DOTTED_LABELS} No scenario shows this. Turn it on."
-    if "opensearch" in kinds and _keeps_dotted_labels(shipper.program, text):
+    if "opensearch" in kinds and _keeps_dotted_labels(shipper, text):
         yield f"The config sends the pods' labels with their dots. {_DOTTED_LABELS} No scenario shows this."
     if shipper.title in ("Alloy", "Promtail") and "loki" in kinds:
         retries = min((int(count) for count in _RETRIES.findall(text)), default=None, key=lambda count: count or float("inf"))
@@ -46,7 +50,7 @@ def unmeasured_costs(shipper: FoundShipper) -> Iterator[str]:
         yield "The disk cost omits rotated and deleted logs that the shipper holds open. In a long outage these can fill the node's disk."
 
 
-def _keeps_dotted_labels(program: str, text: str) -> bool:
-    if program == "vector":
-        return "kubernetes_logs" in text and "pod_labels" not in text
-    return program == "fluentd" and "kubernetes_metadata" in text and not re.search(r"de_?dot|skip_labels\s+true", text)
+def _keeps_dotted_labels(shipper: FoundShipper, text: str) -> bool:
+    if shipper.program != "fluentd":
+        return shipper.settings.indexes_pod_labels
+    return "kubernetes_metadata" in text and not re.search(r"de_?dot|skip_labels\s+true", text) and not _REMOVES_LABELS.search(text)

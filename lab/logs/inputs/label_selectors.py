@@ -14,10 +14,8 @@ _REQUIREMENT = re.compile(r"(?:^|,)\s*(?P<key>[\w./-]+)\s*(?:==?\s*(?P<value>[\w
 
 def missing_options(path: LogPath, writers: WriterPods) -> list[str]:
     """Return the options without which this input skips the writers."""
-    if path.selectors is None:
-        return []
-    options = [f"--writer-label {shlex.quote(f'{key}={value}')}" for key, value in _unmet(path.selectors.pod, writers.all_labels)]
-    for key, value in _unmet(path.selectors.namespace, writers.all_namespace_labels):
+    options = [f"--writer-label {shlex.quote(f'{key}={value}')}" for key, value in _unmet(path.filters.pod_labels, writers.all_labels)]
+    for key, value in _unmet(path.filters.namespace_labels, writers.all_namespace_labels):
         options.append(f"--writer-namespace {value}" if key == _NAMESPACE_NAME else f"--writer-namespace-label {key}={value}")
     sets_name = any(option.startswith(f"--writer-label {NAME_LABEL}=") for option in options)
     if sets_name and writers.namespace == LAB_NAMESPACE and not any(option.startswith("--writer-namespace") for option in options):

@@ -1,15 +1,14 @@
-"""Makes sure that the shipper reads the logs of the lab's pods, and finds the inputs that do not."""
+"""Makes sure that the shipper reads the logs of the lab's pods."""
 
 import posixpath
 import re
-from collections.abc import Iterator
+from functools import partial
 
 from lab.core.formatting import join_with_and
 from lab.logs.formats.settings import LogPath, Settings
 from lab.logs.formats.text import mistake
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.globs import fixed_folder, is_within, matches
-from lab.logs.inputs.label_selectors import missing_options
 from lab.logs.inputs.variables import POD_LOG_LINKS, POD_LOGS
 from lab.logs.writer_pods import WriterPods
 
@@ -29,23 +28,27 @@ def connect_pod_logs(container: Container, settings: Settings, pods: WriterPods)
     reading = [path for path, folder in matched.items() if not _exclusion(path, folder, pods.namespace)]
     if matched:
         first = (reading or list(matched))[0]
-        _check_readable(container, settings, first, matched[first], pods)
+        _check_readable(container, first, matched[first], pods)
         return reading
-    for step in (_select_lab_pods, _mount_logs):
+    for step in (partial(_select_lab_pods, container), partial(_mount_logs, container, settings)):
         for path in settings.log_paths:
-            if step(container, settings, path, pods):
+            if step(path, pods):
                 return [path]
     cause = f"it reads {join_with_and(list(dict.fromkeys(settings.log_patterns)))}, where the lab cannot put the logs of several pods"
-    hint = _namespace_option(container, settings.log_paths[0])
+    hint = namespace_option(container, settings.log_paths[0])
     raise mistake(settings.log_patterns[0], cause, hint or f"for the test, let it read {PODS_FOLDER}/*/*/*.log")
 
 
-def untested_sentences(container: Container, settings: Settings, reading: list[LogPath], pods: WriterPods) -> Iterator[str]:
-    """Yield a sentence for each input that gets none of the writers' lines."""
-    for path in settings.log_paths:
-        if path not in reading or missing_options(path, pods):
-            option = " ".join([*([] if path in reading else [_namespace_option(container, path)]), *missing_options(path, pods)]).strip()
-            yield f"The path {path.pattern} ({path.pattern.where}) gets no line." + (f" To test it, use {option}." if option else "")
+def skips_links(container: Container, path: LogPath, namespace: str) -> bool:
+    """Return whether a path finds only links to the pods' logs, which its input does not follow."""
+    folder = _matched_folder(container, path.pattern, namespace)
+    return not path.filters.follows_links and (folder == LINKS_FOLDER or is_within(path.pattern, LINKS_FOLDER))
+
+
+def matched_file(path: LogPath, namespace: str) -> str | None:
+    """Return the name under which a path finds the log of one of the lab's pods, if that is known."""
+    mounted = (f"{fixed_folder(path.pattern)}/{example}" for example in _examples(namespace).values())
+    return next((file for file in (*writer_files(namespace), *mounted) if matches(path.pattern, file)), None)
 
 
 def reads_writers(container: Container, path: LogPath, namespace: str) -> bool:
@@ -83,7 +86,7 @@ def _exclusion(path: LogPath, folder: str, namespace: str) -> str | None:
     return next((pattern for pattern in path.excluded if matches(pattern, file) or matches(pattern, posixpath.basename(file))), None)
 
 
-def _namespace_option(container: Container, path: LogPath) -> str:
+def namespace_option(container: Container, path: LogPath) -> str:
     """Return the option with which the path would read the writers' logs, or an empty text. The candidates are the words in it."""
     for namespace in ["default", *re.findall(r"[a-z0-9]+(?:-[a-z0-9]+)*", path.pattern)]:
         if (folder := _matched_folder(container, path.pattern, namespace)) and not _exclusion(path, folder, namespace):
@@ -91,20 +94,18 @@ def _namespace_option(container: Container, path: LogPath) -> str:
     return ""
 
 
-def _check_readable(container: Container, settings: Settings, path: LogPath, folder: str, pods: WriterPods) -> None:
+def _check_readable(container: Container, path: LogPath, folder: str, pods: WriterPods) -> None:
     pattern = path.pattern
     if excluded := _exclusion(path, folder, pods.namespace):
-        option = _namespace_option(container, path)
+        option = namespace_option(container, path)
         advice = f"in a shipper test, use {option}; otherwise remove that pattern" if option else "remove that pattern for the test"
         raise mistake(excluded, f"it skips {excluded}, and so the logs of the lab's pods ({pods.describe()})", advice)
     if folder == LINKS_FOLDER and container.node_path(PODS_FOLDER) != PODS_FOLDER:
         cause = f"the files in {LINKS_FOLDER} are links to {PODS_FOLDER}, which the container does not mount"
         raise mistake(pattern, cause, "mount the node's /var/log at /var/log")
-    if folder == LINKS_FOLDER and not settings.follows_links:
-        settings.warnings.append(f"The files in {LINKS_FOLDER} are links, and the input ({pattern.where}) skips links. Turn on `symlinks`.")
 
 
-def _select_lab_pods(container: Container, settings: Settings, path: LogPath, pods: WriterPods) -> bool:
+def _select_lab_pods(container: Container, path: LogPath, pods: WriterPods) -> bool:
     """Replace a pattern that selects other pods in the kubelet's folders."""
     pattern = path.pattern
     folder = next((folder for folder in NODE_LOG_FOLDERS if is_within(pattern, folder)), None)
@@ -122,9 +123,9 @@ def _select_lab_pods(container: Container, settings: Settings, path: LogPath, po
     for key in holders:
         container.store(key, container.entries(key.kind, key.name)[key.key].replace(pattern, _LAB_PATTERNS[folder]))
     if holders:
-        _check_readable(container, settings, path, folder, pods)
+        _check_readable(container, path, folder, pods)
         sentence = f"The path {pattern} ({pattern.where}) selects other pods than the lab's, so it is replaced by {_LAB_PATTERNS[folder]}."
-        option = _namespace_option(container, path)
+        option = namespace_option(container, path)
         container.draft.substitutions.append(sentence + (f" A shipper test keeps it with {option}." if option else ""))
     return bool(holders)
 
@@ -134,7 +135,7 @@ def _mount_logs(container: Container, settings: Settings, path: LogPath, pods: W
     pattern, start = path.pattern, fixed_folder(path.pattern)
     needed = [*settings.state_folders, *settings.state_files, *container.keys(), PODS_FOLDER, "/etc", "/usr"]
     fitting = [folder for folder, example in _examples(pods.namespace).items() if matches(pattern, f"{start}/{example}")]
-    usable = [folder for folder in fitting if folder == PODS_FOLDER or settings.follows_links]
+    usable = [folder for folder in fitting if folder == PODS_FOLDER or path.filters.follows_links]
     if not usable or any(is_within(other, start) for other in needed):
         return False
     for target, folder in {start: usable[0], PODS_FOLDER: PODS_FOLDER}.items():

@@ -82,11 +82,15 @@ def _solve(route: Sequence[PodRule], writers: WriterPods) -> WriterPods | None:
     return writers
 
 
+def words_in(texts: Sequence[str]) -> list[str]:
+    """Return the literal words of values and regular expressions, as candidates for a matching name."""
+    plain = (re.sub(r"\\[A-Za-z]|\(\?\w+[:)]|\[.*?\]|\.[*+]|\{.*?\}", " ", text).replace("\\", "") for text in texts)
+    return [re.sub(r"^(?=-)|(?<=-)$", "a", word) for text in plain for word in re.findall(r"[\w.-]+", text)]
+
+
 def _variants(test: PodTest, writers: WriterPods) -> Iterator[WriterPods]:
     """Yield the writers with words of the test as the values of its fields, beginning with the fewest changes."""
-    plain = (re.sub(r"\\[A-Za-z]|\(\?\w+[:)]|\[.*?\]|\.[*+]|\{.*?\}", " ", text).replace("\\", "") for text in test.texts)
-    words = [re.sub(r"^(?=-)|(?<=-)$", "a", word) for text in plain for word in re.findall(r"[\w.-]+", text)]
-    values = list(dict.fromkeys([*words[:30], "test", "true"]))
+    values = list(dict.fromkeys([*words_in(test.texts)[:30], "test", "true"]))
     fields = [one for one in test.fields if one.kind == "namespace" or one.kind in _ATTRIBUTES]
     for chosen in (chosen for count in (1, 2, 3) for chosen in itertools.combinations(fields[:6], count)):
         for assigned in itertools.islice(itertools.product(values, repeat=len(chosen)), _TRIES_MAX):

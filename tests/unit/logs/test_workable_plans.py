@@ -13,7 +13,7 @@ RBAC = "rbac.authorization.k8s.io/v1"
 PUSH = "http://store.example:3100/loki/api/v1/push"
 FILES = 'loki.source.file "all" {\n  targets = [{__path__ = "/var/log/pods/*/*/*.log"}]\n}\n'
 API = 'loki.source.kubernetes "all" {\n}\n'
-VECTOR = "sources:\n  pods: {type: kubernetes_logs%s}\nsinks:\n  out: {type: %s, endpoint: 'http://store.example:9200'}\n"
+VECTOR = "sources:\n  pods: {type: kubernetes_logs%s}\nsinks:\n  out: {type: %s, inputs: [pods], endpoint: 'http://store.example:9200'}\n"
 OPERATED = kubernetes_object("Alloy", "logs", apiVersion="collectors.grafana.com/v1alpha1")
 
 

@@ -79,7 +79,8 @@ def test_the_built_in_input_of_hints_is_written_out_with_its_edit(tmp_path, hint
     del config["filebeat.inputs"]
     original = shipper(tmp_path, config)
     fixed = original.fixed((), "frequent-scan").config.settings
-    assert (fixed.discovery_s, fixed.log_patterns, fixed.follows_links) == (0.5, original.config.settings.log_patterns, True)
+    assert (fixed.discovery_s, fixed.log_patterns) == (0.5, original.config.settings.log_patterns)
+    assert [path.filters.follows_links for path in fixed.log_paths] == [True]
 
 
 def test_a_version_without_fingerprints_gets_no_shorter_one(tmp_path):
