@@ -100,7 +100,7 @@ class Fix:
         choices: what the user must allow.
         buffer_bytes: the limit of the buffer that it adds or enlarges, or 0.
         outage_limits: what else ends the outage that this buffer can hold.
-        version_min: the oldest version of the program that has its edits. A fix without edits has one if the image is too old for them.
+        version_min: the oldest version of the program that has its settings. If the image is older, the fix has no edits.
         untested: further edits that no test line passes, or that no scenario can prove, as short lines. No patch has them.
         is_manual: whether a setting helps that the lab cannot write. The note names it.
     """

@@ -11,6 +11,9 @@ from lab.shippers.fixes.edits import AddArgument, Edit, Fix
 Version = tuple[int, ...]
 """This has three numbers, or none if the version is unknown."""
 
+CONTAINER_OPERATOR, MULTILINE_PARSER, FILESTREAM_PARSERS = "0.101.0", "1.8.0", "7.17.0"
+"""Advice on joining long lines needs these versions of the Collector, Fluent Bit and Filebeat."""
+
 _TAGS = {
     "fluent-bit": r"fluent-bit:v?([1-9](?:\.\d+){0,2})",
     "otel-collector": r"(?:opentelemetry-collector|otel-collector|otelcol)(?:-contrib|-k8s)?:v?(0\.\d{2,3}(?:\.\d+)?)",
@@ -22,19 +25,19 @@ _FLUENT_BIT_BY_AWS_VERSION = {"2.29": "1.9.10", "2.24": "1.9.3", "2.20": "1.8.7"
 _SINCE: Mapping[str, Mapping[str, str]] = {
     "fluent-bit": {
         "": "1.6.0",
-        r"retry_limit no_limits|multiline\.parser": "1.8.0",
+        r"retry_limit no_limits|multiline\.parser": MULTILINE_PARSER,
         r"scheduler\.cap": "1.8.7",
         r"rdkafka\.batch\.size": "1.9.0",
         r"emitter_storage\.type": "1.9.10",
     },
     "otel-collector": {
         "": "0.96.0",
-        r"operators": "0.101.0",
+        r"operators": CONTAINER_OPERATOR,
         r"stanza\.synchronouslogemitter": "0.122.0",
         r"block_on_overflow": "0.123.0",
         r"sending_queue\.(?:sizer|batch)": "0.130.0",
     },
-    "filebeat": {"": "7.17.0"},
+    "filebeat": {"": FILESTREAM_PARSERS},
 }
 """Each pattern matches edits in the form `path.of.key value`. The empty one has the oldest version for which the rules are written."""
 

@@ -11,6 +11,7 @@ from lab.shippers.fixes.edits import AddArgument, Edit, Fix
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, OUTAGES, UPDATES_IN_OUTAGE
 from lab.shippers.fixes.rules.scope import Scope, log_paths
 from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN, Storage, choose_storage, storage_as_root
+from lab.shippers.fixes.versions import FILESTREAM_PARSERS
 
 FINGERPRINTS = "9.0.0"
 """Since this version, Filebeat by default identifies a file by its first bytes."""
@@ -150,4 +151,4 @@ def _join_long_lines(inputs: list[Setting]) -> Iterator[Fix]:
         yield Fix("join-long-lines", ("long-lines",), cause, edits, note)
     elif lacking:
         note = "Use a `filestream` input with `container` as its first parser, and adapt your other parsers to it."
-        yield Fix("join-long-lines", ("long-lines",), cause, note=note, is_manual=True)
+        yield Fix("join-long-lines", ("long-lines",), cause, note=note, version_min=FILESTREAM_PARSERS, is_manual=True)

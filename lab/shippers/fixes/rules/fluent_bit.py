@@ -29,7 +29,7 @@ from lab.shippers.fixes.rules.storage import (
     storage_as_root,
     unused_name,
 )
-from lab.shippers.fixes.versions import image_version
+from lab.shippers.fixes.versions import MULTILINE_PARSER, image_version
 
 KAFKA_QUEUE_LINES = 10_000
 """Fluent Bit sleeps for a second when librdkafka's queue is full, so a smaller queue would limit the lines a second."""
@@ -295,7 +295,7 @@ def _join_long_lines(pods: Pipeline) -> Iterator[Fix]:
         note = (
             "Your own parsing depends on today's fields. Add `multiline.parser docker, cri`, and adapt the later steps to the field `log`."
         )
-        yield replace(fix, note=note, is_manual=True)
+        yield replace(fix, note=note, version_min=MULTILINE_PARSER, is_manual=True)
         return
     edits = []
     for source in inputs:

@@ -18,7 +18,7 @@ from lab.shippers.fixes.rules.storage import (
     storage_as_root,
     unused_name,
 )
-from lab.shippers.fixes.versions import newest
+from lab.shippers.fixes.versions import CONTAINER_OPERATOR, newest
 
 GATE = "stanza.synchronousLogEmitter"
 LINE_BYTES = 524_288
@@ -327,7 +327,7 @@ def _join_long_lines(pods: PodLogs) -> Iterator[Fix]:
         yield Fix("join-long-lines", ("long-lines",), cause, tuple(edits), " ".join(notes))
     elif any(all(operator["type"].text() != "container" for operator in receiver["operators"]) for receiver in pods.receivers):
         note = "The receiver parses lines in its own way. Put the `container` operator first, and adapt the later operators to it."
-        yield Fix("join-long-lines", ("long-lines",), cause, note=note, is_manual=True)
+        yield Fix("join-long-lines", ("long-lines",), cause, note=note, version_min=CONTAINER_OPERATOR, is_manual=True)
 
 
 def _no_topic_ids(pods: PodLogs) -> Iterator[Fix]:

@@ -67,7 +67,7 @@ def _with_limits(scope: Scope) -> Iterator[Fix]:
 
 def _for_version(scope: Scope, fix: Fix) -> Fix:
     """Return the fix with the version that it needs, and without its edits if the image is older."""
-    if not fix.edits:
+    if not fix.edits and not fix.version_min:
         return fix
     needed = version_needed(scope.config.program, fix.edits, fix.version_min)
     if scope.has_version(needed):
