@@ -113,7 +113,12 @@ def test_the_parquet_file_says_which_run_it_is(parquet: str) -> None:
 def chaos(folder: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     pytest.importorskip("chaoslib", reason="uv sync --group formats")
     scripts = Path(sys.executable).parent
-    environment = {**os.environ, "PATH": f"{scripts}:{os.environ.get('PATH', '')}", "HOME": str(folder), "CHAOSTOOLKIT_NO_CHECK": "1"}
+    environment = {
+        **os.environ,
+        "PATH": f"{folder}:{scripts}:{os.environ.get('PATH', '')}",
+        "HOME": str(folder),
+        "CHAOSTOOLKIT_NO_CHECK": "1",
+    }
     return ran(scripts / "chaos", "--no-version-check", *arguments, cwd=folder, env=environment)
 
 
@@ -137,10 +142,19 @@ def test_the_journal_has_the_shape_of_one_that_chaos_run_writes(stored: StoredRu
     assert chaos(tmp_path, "run", "own.json").returncode == 0
     theirs = json.loads((tmp_path / "journal.json").read_text(encoding="utf-8"))
     ours = json.loads(EXPORTERS_BY_FORMAT["chaostoolkit"](stored)["journal.json"])
-    assert set(theirs) - set(ours) <= {"chaoslib-version"}
-    assert set(ours) <= set(theirs)
+    assert set(ours) == set(theirs)
     assert set(ours["run"][0]) == set(theirs["run"][0])
     assert set(ours["steady_states"]["before"]["probes"][0]) == set(theirs["steady_states"]["before"]["probes"][0])
+
+
+@pytest.mark.parametrize("code", [0, 1])
+def test_chaos_run_deviates_if_the_labs_run_fails(stored: StoredRun, tmp_path: Path, code: int) -> None:
+    write(stored, "chaostoolkit", tmp_path)
+    (tmp_path / "lab").write_text(f"""#!/bin/sh\n[ "$1" = run ] && exit {code}\necho '"open_faults": []'\n""", encoding="utf-8")
+    (tmp_path / "lab").chmod(0o755)
+    assert chaos(tmp_path, "run", "experiment.json").returncode == code
+    assert json.loads((tmp_path / "journal.json").read_text(encoding="utf-8"))["deviated"] == bool(code)
+    assert not list(tmp_path.glob(".lab-run-*"))
 
 
 def test_the_lab_reads_its_own_experiment_back(stored: StoredRun, tmp_path: Path) -> None:

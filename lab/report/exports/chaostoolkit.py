@@ -1,7 +1,7 @@
 """Exports to Chaos Toolkit: an experiment that `chaos run` can execute through the lab, and the journal of the run.
 
-The steady-state hypothesis must be checkable at any time, so it is that no fault is active on this machine. The lab's own hypothesis is in
-the description, and its verdict in the journal.
+The steady-state hypothesis must be checkable at any time, so it is that no fault is active and that no run has failed. The lab's own
+hypothesis is in the description, and its verdict in the journal.
 """
 
 import json
@@ -13,6 +13,10 @@ from lab.report.run.sentence import summarize_run
 
 SETUP_AND_HEAL_ALLOWANCE_S = 600.0
 """Setup and healing get this time in addition to the phases. It is enough to recreate the cluster on a slow machine."""
+CHAOSLIB_VERSION = "1.44.0"
+"""The journal has the format of this version. `chaos report` needs the key."""
+_MARKER = ".lab-run-$PPID.failed"
+"""Chaos Toolkit ignores the exit code of an action, so a failed run leaves this file for a probe. The number is that of `chaos run`."""
 
 
 def export_chaostoolkit(run: StoredRun) -> ExportedFiles:
@@ -34,31 +38,37 @@ def build_experiment(run: StoredRun) -> dict[str, Any]:
     """Return the experiment in Chaos Toolkit's open specification, version 1.0.0."""
     spec = run.experiment
     phases_s = sum(float(spec.get(name, 0)) for name in ("steady_s", "outage_s", "flood_s", "recovery_s"))
+    script = f"touch {_MARKER} && lab run {experiment_file_name(run)} && rm {_MARKER}"
     return {
         "version": "1.0.0",
         "title": spec["title"],
         "description": f"{spec['hypothesis']} Executed by the Cascade Lab; run it in the folder of {experiment_file_name(run)}.",
         "tags": ["cascade-lab", spec["name"], *sorted({fault["fault"] for fault in spec.get("faults", ())})],
-        "steady-state-hypothesis": {"title": "No fault of the lab is active on this machine", "probes": [_no_fault_probe()]},
-        "method": [
-            _lab_command_activity(
-                "action", f"run {run.verdict.experiment}", ["run", experiment_file_name(run)], phases_s + SETUP_AND_HEAL_ALLOWANCE_S
-            )
+        "steady-state-hypothesis": {
+            "title": "No fault of the lab is active on this machine, and the run is as expected",
+            "probes": [_no_fault_probe(), {**_shell_activity("probe", "the run has not failed", f"test ! -e {_MARKER}"), "tolerance": 0}],
+        },
+        "method": [_shell_activity("action", f"run {run.verdict.experiment}", script, phases_s + SETUP_AND_HEAL_ALLOWANCE_S)],
+        "rollbacks": [
+            _lab_command_activity("action", "heal all faults", ["heal"], SETUP_AND_HEAL_ALLOWANCE_S),
+            _shell_activity("action", "remove the marker of a failed run", f"rm -f {_MARKER}"),
         ],
-        "rollbacks": [_lab_command_activity("action", "heal all faults", ["heal"], SETUP_AND_HEAL_ALLOWANCE_S)],
     }
 
 
 def build_journal(run: StoredRun, experiment: dict[str, Any]) -> dict[str, Any]:
     """Return the journal that `chaos run` would have written. Simulated runs are marked in its output."""
     healed = not _open_faults(run)
-    probe = experiment["steady-state-hypothesis"]["probes"][0]
+    probe, run_probe = experiment["steady-state-hypothesis"]["probes"]
+    passed = run.verdict.as_expected
     end_s = run.history.end_s
     before = {**_journal_entry(run, probe, 0.0, 0.0, {"open_faults": []}), "tolerance_met": True}
     after = {**_journal_entry(run, probe, end_s, end_s, {"open_faults": _open_faults(run)}), "tolerance_met": healed}
+    run_before = {**_journal_entry(run, run_probe, 0.0, 0.0, {"status": 0}), "tolerance_met": True}
+    run_after = {**_journal_entry(run, run_probe, end_s, end_s, {"status": int(not passed)}), "tolerance_met": passed}
     states = {
-        "before": {"steady_state_met": True, "probes": [before]},
-        "after": {"steady_state_met": healed, "probes": [after]},
+        "before": {"steady_state_met": True, "probes": [before, run_before]},
+        "after": {"steady_state_met": healed and passed, "probes": [after, run_after]},
         "during": [],
     }
     output = {
@@ -71,11 +81,12 @@ def build_journal(run: StoredRun, experiment: dict[str, Any]) -> dict[str, Any]:
     entry = _journal_entry(run, experiment["method"][0], 0.0, end_s, output)
     entry["status"] = "succeeded" if run.verdict.status == "completed" else "failed"
     return {
+        "chaoslib-version": CHAOSLIB_VERSION,
         "platform": str((run.history.header.get("host") or {}).get("kernel", "unknown")),
         "node": "cascade-lab",
         "experiment": experiment,
         "status": run.verdict.status,
-        "deviated": not healed,
+        "deviated": not (healed and passed),
         "steady_states": states,
         "run": [entry],
         "rollbacks": [],
@@ -90,6 +101,11 @@ def _no_fault_probe() -> dict[str, Any]:
 
 def _lab_command_activity(kind: str, name: str, arguments: list[str], timeout_s: float) -> dict[str, Any]:
     provider = {"type": "process", "path": "lab", "arguments": " ".join(arguments), "timeout": int(timeout_s)}
+    return {"type": kind, "name": name, "provider": provider}
+
+
+def _shell_activity(kind: str, name: str, script: str, timeout_s: float = 60.0) -> dict[str, Any]:
+    provider = {"type": "process", "path": "sh", "arguments": ["-c", script], "timeout": int(timeout_s)}
     return {"type": kind, "name": name, "provider": provider}
 
 

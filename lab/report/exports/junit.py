@@ -8,8 +8,10 @@ from typing import Literal
 
 from lab.checkers.judge import hypothesis_links
 from lab.checkers.limits import LimitResult
+from lab.checkers.order import out_of_order_reasons
 from lab.checkers.result import LinkResult
 from lab.checkers.shippers import ShipperResult
+from lab.checkers.verdict import Verdict
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.run.sentence import summarize_run
 
@@ -81,7 +83,7 @@ def build_test_cases(run: StoredRun) -> list[JunitCase]:
     return [
         *(_link_case(result, verdict.expected.links, quiet) for result in verdict.links),
         *(_limit_case(result) for result in verdict.limits),
-        _link_order_case(verdict.evidence.out_of_order),
+        _link_order_case(verdict),
         _log_accounting_case(run),
         *(_shipper_case(result) for result in verdict.shippers),
         JunitCase("the run is as expected", outcome, f"{answer}: {reasons}"),
@@ -103,8 +105,14 @@ def _limit_case(result: LimitResult) -> JunitCase:
     return JunitCase(f"limit {result.name}", outcomes[result.status], result.reason)
 
 
-def _link_order_case(wrong: list[str]) -> JunitCase:
-    return JunitCase("links fire in order of cause", "failure" if wrong else "passed", "; ".join(wrong) or "each after one of its causes")
+def _link_order_case(verdict: Verdict) -> JunitCase:
+    """Fail only for the order of the expected links, as the verdict does."""
+    name = "links fire in order of cause"
+    if wrong := out_of_order_reasons([result for result in verdict.links if result.link in verdict.expected.links]):
+        return JunitCase(name, "failure", "; ".join(wrong))
+    if others := verdict.evidence.out_of_order:
+        return JunitCase(name, "skipped", f"the experiment expects no order of these links: {'; '.join(others)}")
+    return JunitCase(name, "passed", "each after one of its causes")
 
 
 def _log_accounting_case(run: StoredRun) -> JunitCase:

@@ -14,13 +14,13 @@ from lab.core.errors import Refused
 from lab.core.series import SERIES_HELP
 from lab.report.exports.chaostoolkit import export_chaostoolkit
 from lab.report.exports.columns import SERIES_COLUMNS, export_csv
-from lab.report.exports.junit import export_junit
+from lab.report.exports.junit import build_test_cases, export_junit
 from lab.report.exports.metrics import metric_for_series
 from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from tests.support import histories
-from tests.support.histories import baseline, cascade, unknown
+from tests.support.histories import baseline, cascade, unknown, with_link
 
 
 def stored(name: str) -> StoredRun:
@@ -133,6 +133,20 @@ def test_journal_has_times_activities_and_verdict() -> None:
     assert journal["run"][0]["output"]["verdict"] == "deviated"
     assert "Kafka returned after 45 s" in journal["run"][0]["output"]["stdout"]
     assert json.loads(files["cascade.yaml"])["outage_s"] == 45
+
+
+def test_run_that_is_not_as_expected_marks_the_journal_as_deviated() -> None:
+    story = baseline().asking(limits=[{"name": "pods", "series": "pods_running", "min": 51}])
+    journal = json.loads(export_chaostoolkit(StoredRun("x", *story.judged()))["journal.json"])
+    assert (journal["deviated"], journal["run"][0]["output"]["status"], "chaoslib-version" in journal) == (True, 1, True)
+
+
+@pytest.mark.parametrize(("expected", "outcome"), [([3, 4], "failure"), ([3], "skipped")])
+def test_junit_fails_only_for_the_order_of_expected_links(expected: list[int], outcome: str) -> None:
+    history, verdict = cascade().asking(expected={"verdict": "deviated", "links": expected}).judged()
+    evidence = verdict.evidence.model_copy(update={"out_of_order": ["link 4 fired before its cause"]})
+    early = with_link(verdict, 4, fired_at_s=1.0).model_copy(update={"evidence": evidence})
+    assert [case.outcome for case in build_test_cases(StoredRun("x", history, early)) if "order" in case.name] == [outcome]
 
 
 def test_unhealed_fault_marks_the_journal_as_deviated() -> None:
