@@ -115,16 +115,15 @@ def validate_experiment(tree: CommentedMap, changed: Mapping[Location, str], nam
     Args:
         tree: as parsed.
         changed: what `apply_overrides` changed, for the messages.
-        name: shown in messages. If it is the file's path, a shipper's files are looked for next to it.
+        name: shown in messages. If it is the file's path, components and a shipper's files are looked for next to it.
 
     Raises:
         Refused: it is not a valid experiment; the message lists every error.
     """
     written = to_plain_data(tree)
     values = coerce_to_field_types(written)
-    if not is_builtin(name) and isinstance(values.get("workload"), dict):
-        overridden = [keys[1:] for keys in changed if keys[0] == "workload"]
-        locate_shipper_files(values["workload"], expand_user(name).parent, overridden)
+    if not is_builtin(name):
+        _locate_files(values, expand_user(name).parent, list(changed))
     try:
         return with_default_hypothesis(Experiment.model_validate(values, context={"links": LINK_MODULES}))
     except ValidationError as error:
@@ -284,13 +283,13 @@ def _allowed_values_hint(keys: Location) -> str:
     return f"; allowed: {words}" if (words := allowed_values_at(keys)) else ""
 
 
-def locate_shipper_files(workload: dict[str, Any], folder: Path, overridden: Sequence[Location]) -> None:
-    """Replace each path in the workload by that of the file next to the experiment, if there is one.
+def _locate_files(fields: dict[str, Any], folder: Path, overridden: Sequence[Location]) -> None:
+    """Replace each path by that of the file next to the experiment, if there is one.
 
     Args:
-        workload: the fields as written; they may have any type.
+        fields: the fields as written; they may have any type.
         folder: the folder of the experiment file.
-        overridden: the fields of the workload that come from `--set`. Their paths start in the current folder.
+        overridden: the fields that come from `--set`. Their paths start in the current folder.
     """
 
     def located(path: object, *keys: str | int) -> object:
@@ -298,14 +297,18 @@ def locate_shipper_files(workload: dict[str, Any], folder: Path, overridden: Seq
             return path
         return str(folder / path) if folder != Path() and os.path.exists(folder / path) else path  # noqa: PTH110  # It never raises.
 
+    if isinstance(components := fields.get("components"), list):
+        fields["components"] = [located(component, "components", number) for number, component in enumerate(components)]
+    if not isinstance(workload := fields.get("workload"), dict):
+        return
     config = workload.get("shipper_config")
     if isinstance(config, str) and not os.path.exists(paths.resolve_in_project(config)):  # noqa: PTH110
-        workload["shipper_config"] = located(config, "shipper_config")
+        workload["shipper_config"] = located(config, "workload", "shipper_config")
     deployment = workload.get("deployment")
     if isinstance(deployment, str):
-        workload["deployment"] = located(deployment, "deployment")
+        workload["deployment"] = located(deployment, "workload", "deployment")
     elif isinstance(deployment, dict):
         if "path" in deployment:
-            deployment["path"] = located(deployment["path"], "deployment", "path")
+            deployment["path"] = located(deployment["path"], "workload", "deployment", "path")
         if isinstance(files := deployment.get("values"), list):
-            deployment["values"] = [located(file, "deployment", "values", number) for number, file in enumerate(files)]
+            deployment["values"] = [located(file, "workload", "deployment", "values", number) for number, file in enumerate(files)]
