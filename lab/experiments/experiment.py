@@ -1,6 +1,6 @@
 """Defines the data model of an experiment, which is loaded from YAML, validated before anything starts, and stored with the run."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Any, Literal
 
@@ -356,7 +356,7 @@ class Experiment(Strict):
                 raise ValueError(f"faults.{number}.heal_at_s ({spec.heal_at_s:g}) must not be after outage_s ({self.outage_s:g})")
             if spec.fault == "churn-pods" and spec.pods_high != self.workload.pods:
                 raise ValueError(f"faults.{number}.pods_high ({spec.pods_high}) must be workload.pods ({self.workload.pods})")
-        for number, (earlier, later) in _overlapping_faults(self.faults):
+        for number, (earlier, later) in _overlapping_faults(self.faults, lambda spec: spec.fault):
             raise ValueError(
                 f"faults.{number}.inject_at_s ({later.inject_at_s:g}) must not be before "
                 f"the heal of the {later.fault} before it ({earlier.heal_at_s:g})"
@@ -374,6 +374,16 @@ class Experiment(Strict):
         self._check_limit_times()
         if self.recovery_s < self.metastable_after_s:
             raise ValueError(f"recovery_s ({self.recovery_s:g}) must be at least metastable_after_s ({self.metastable_after_s:g})")
+        return self
+
+    @model_validator(mode="after")
+    def _check_stopped_programs(self, info: ValidationInfo) -> "Experiment":
+        """Refuse faults that undo each other. Stored runs are read without a context, and keep theirs."""
+        for number, (earlier, later) in _overlapping_faults(self.faults if info.context else (), lambda spec: spec.stopped_program):
+            raise ValueError(
+                f"faults.{number}.inject_at_s ({later.inject_at_s:g}) must not be before the heal of the {earlier.fault} before it "
+                f"({earlier.heal_at_s:g}): both stop {later.stopped_program}, so they would undo each other"
+            )
         return self
 
     @model_validator(mode="after")
@@ -589,11 +599,11 @@ class Experiment(Strict):
         return [*self.faults, *self.remedies]
 
 
-def _overlapping_faults(faults: Sequence[Fault]) -> Iterator[tuple[int, tuple[Fault, Fault]]]:
-    """Yield the index and pair of faults of the same kind that overlap, because healing one would end both."""
+def _overlapping_faults(faults: Sequence[Fault], kind_of: Callable[[Fault], str]) -> Iterator[tuple[int, tuple[Fault, Fault]]]:
+    """Yield the index and pair of faults of the same kind that overlap, because healing one would end both. An empty kind never does."""
     numbered = sorted(enumerate(faults), key=lambda item: item[1].inject_at_s)
     last: dict[str, Fault] = {}
     for number, spec in numbered:
-        if spec.fault in last and spec.inject_at_s < last[spec.fault].heal_at_s:
-            yield number, (last[spec.fault], spec)
-        last[spec.fault] = spec
+        if (kind := kind_of(spec)) and kind in last and spec.inject_at_s < last[kind].heal_at_s:
+            yield number, (last[kind], spec)
+        last[kind] = spec

@@ -101,6 +101,11 @@ class Fault(Action):
     def name(self) -> str:
         return self.fault
 
+    @property
+    def stopped_program(self) -> str:
+        """Return the program that this fault freezes or stops, if any. Faults on the same one would undo each other if they overlap."""
+        return ""
+
 
 class Remedy(Action):
     """A remedy helps the system, in any phase. Healing a remedy ends it."""

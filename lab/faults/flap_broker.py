@@ -29,6 +29,10 @@ class FlapBroker(Fault):
     def blast_radius(self) -> str:
         return "the one broker, and all its clients"
 
+    @property
+    def stopped_program(self) -> str:
+        return "Kafka"
+
     def inject(self, cluster: Cluster) -> None:
         script = f"while :; do pkill -STOP -x {BROKER}; sleep {self.away_s:g}; pkill -CONT -x {BROKER}; sleep {self.back_s:g}; done"
         cluster.nodes.start(BackgroundScript(FLAP_LOOP, [cluster.core], script))

@@ -24,6 +24,10 @@ class PauseBroker(Fault):
     def blast_radius(self) -> str:
         return "the one broker, and all its clients"
 
+    @property
+    def stopped_program(self) -> str:
+        return "Kafka"
+
     def inject(self, cluster: Cluster) -> None:
         cluster.nodes.signal([cluster.core], BROKER, SIGSTOP)
 

@@ -23,6 +23,10 @@ class StopBroker(Fault):
     def blast_radius(self) -> str:
         return "the one broker, and all its clients"
 
+    @property
+    def stopped_program(self) -> str:
+        return "Kafka"
+
     def inject(self, cluster: Cluster) -> None:
         if cluster.nodes.signal([cluster.core], RESTARTER_PROGRAM, SIGSTOP):
             cluster.nodes.signal([cluster.core], BROKER, SIGTERM)

@@ -51,6 +51,10 @@ class StopNode(Fault):
     def blast_radius(self) -> str:
         return "the first app node, and its pods" if self.nodes == 1 else f"the first {self.nodes} app nodes, and their pods"
 
+    @property
+    def stopped_program(self) -> str:
+        return "the kubelet"
+
     def inject(self, cluster: Cluster) -> None:
         """Disconnect the nodes first, so that no peer sees the pods' connections close."""
         nodes = cluster.app_nodes[: self.nodes]

@@ -37,6 +37,10 @@ class StressNode(Fault):
     def blast_radius(self) -> str:
         return f"the first {self.nodes} app nodes, and their pods"
 
+    @property
+    def stopped_program(self) -> str:
+        return "the kubelet" if self.freeze_kubelet else ""
+
     def inject(self, cluster: Cluster) -> None:
         if self.freeze_kubelet:  # This comes first, because a process needs CPU to stop.
             cluster.nodes.signal(cluster.app_nodes[: self.nodes], KUBELET_PROGRAM, SIGSTOP)

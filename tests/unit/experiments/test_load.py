@@ -1,6 +1,8 @@
 """The error for an invalid experiment names the line, the field and the allowed values."""
 
 import re
+from contextlib import nullcontext
+from pathlib import Path
 
 import pytest
 
@@ -129,3 +131,32 @@ def test_fields_can_be_set_from_the_command_line() -> None:
 )
 def test_an_invalid_override_gets_a_specific_message(name: str, change: str, said: str) -> None:
     assert said in refusal(EXPERIMENTS[name].read_text(), change)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "conflicts"),
+    [
+        ("pause-broker", "flap-broker", True),
+        ("flap-broker", "stop-broker", True),
+        ("stop-node", "stress-node, freeze_kubelet: true", True),
+        ("pause-broker", "partition-broker", False),
+        ("stress-node", "kill-agents", False),
+    ],
+)
+def test_faults_that_stop_the_same_program_may_not_overlap(first: str, second: str, conflicts: bool) -> None:
+    def load(at_s: int) -> None:
+        load_experiment(
+            "baseline", ["outage_s=60", f"faults=[{{fault: {first}, heal_at_s: 30}}, {{fault: {second}, inject_at_s: {at_s}}}]"]
+        )
+
+    load(30)
+    with pytest.raises(Refused, match="would undo each other") if conflicts else nullcontext():
+        load(10)
+
+
+def test_component_is_found_beside_its_experiment_unless_it_comes_from_set(tmp_path: Path) -> None:
+    (tmp_path / "small-logger").mkdir()
+    file = tmp_path / "beside.yaml"
+    file.write_text("{name: a, title: b, hypothesis: c, components: [small-logger, elsewhere], expected: {verdict: held}}")
+    assert load_experiment(str(file)).components == [str(tmp_path / "small-logger"), "elsewhere"]
+    assert load_experiment(str(file), ["components=[small-logger]"]).components == ["small-logger"]
