@@ -117,6 +117,6 @@ def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
         step.set_detail("reading the package lists")
         # One broken source may not matter; if it does, the installation fails.
         shell.run_unchecked(["apt-get", "update", "--quiet"], timeout_s=INSTALL_TIMEOUT_S, env=quiet)
-        step.set_detail(" ".join(wanted))
+        step.set_detail("")
         shell.run(command.split(), timeout_s=INSTALL_TIMEOUT_S, env=quiet)
     return wanted

@@ -31,7 +31,7 @@ def run_command(experiment: str, changes: Sequence[str], fixes: Sequence[str] = 
     return shlex.join(["lab", "run", experiment, *(word for option in options for word in option)])
 
 
-def run_experiment(
+def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
     experiment: Experiment,
     world: str,
     out: Path | None,
@@ -40,6 +40,7 @@ def run_experiment(
     target: "RemoteTarget | None" = None,
     *,
     caps_of: Path | None = None,
+    has_next_run: bool = False,
 ) -> JudgedRun:
     """Run the experiment in a world that supports it, judge it and write the report.
 
@@ -51,6 +52,7 @@ def run_experiment(
         console: shows the progress.
         target: an existing cluster to use instead of kind.
         caps_of: the folder of a run whose caps the nodes of kind keep.
+        has_next_run: the command makes another run on kind after this one.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
@@ -66,7 +68,8 @@ def run_experiment(
     from lab.sizing.adaptation import Adaptation  # noqa: PLC0415
 
     if target is None:
-        return runner.run(experiment, out, command, console, adaptation=Adaptation.of_run(caps_of) if caps_of else None)
+        adaptation = Adaptation.of_run(caps_of) if caps_of else None
+        return runner.run(experiment, out, command, console, adaptation=adaptation, has_next_run=has_next_run)
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A bad folder fails before the installation.
     experiment = without_unavailable_shippers(experiment, console)
     with deployed(target, [experiment], console) as cluster:

@@ -64,6 +64,7 @@ def doctor_command(as_json: JsonOption = False) -> None:
     "lab up --context staging --pull-secret login.json",
     exits=ABORT_EXIT_CODES,
     see=("lab doctor", "lab run", "lab images", "lab down"),
+    verbose=True,
 )
 @with_context_options
 def up(  # one parameter an option; Typer reads them from the signature
@@ -88,12 +89,16 @@ def up(  # one parameter an option; Typer reads them from the signature
             console.text("The lab is running.")
             console.next_steps((f"lab run baseline {options}", "run the load without a fault"), (f"lab down {options}", "remove the lab"))
         return
+    if not bring_up.is_up():
+        console.text(f"Starting the lab ({local_lab.startup_time()}).")
     made = local_lab.bring_lab_up(console, images, registry, runtime_for(runtime, DEFAULT_SHIPPER) if runtime else None)
     console.text("The lab is running." if made else "The lab was already running.")
     for name, place in bring_up.ENDPOINTS.items():
         console.text(f"  {name:<22}{place}")
     console.next_steps(
-        ("lab run cascade", "cause the collapse"), ("lab run baseline", "run the load without a fault"), ("lab down", "remove the lab")
+        ("lab run cascade --stop-early", "cause the collapse"),
+        ("lab run ordinary-day", "run the control, which must hold"),
+        ("lab down", "remove the lab"),
     )
 
 

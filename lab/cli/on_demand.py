@@ -55,9 +55,9 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, Command]] = {
     "Read the results": {
         "report": Command("run_commands", "Show the result of a stored run, and write its report.", is_main=True),
         "serve": Command("reading_commands", "Show stored, live or replayed runs in the browser.", is_main=True),
-        "why": Command("reading_commands", "Explain what caused an event of a stored run."),
-        "diff": Command("reading_commands", "Compare two stored runs."),
-        "export": Command("reading_commands", "Export a stored run to another format."),
+        "why": Command("reading_commands", "Explain what caused an event of a stored run.", is_main=True),
+        "diff": Command("reading_commands", "Compare two stored runs.", is_main=True),
+        "export": Command("reading_commands", "Export a stored run to another format.", is_main=True),
     },
 }
 """This table has the commands, grouped and ordered as in the help. To add a command, add a line here."""

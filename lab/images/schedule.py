@@ -53,7 +53,8 @@ def build_parts(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup
     packages.install_missing(tools, progress)
     with _cache_lock():
         cleanup()
-        return _build_in_parallel(parts, left, made, progress, clock)
+        with progress.step(f"Making {left[0].name if len(left) == 1 else f'{len(left)} images and programs'}"):
+            return _build_in_parallel(parts, left, made, progress, clock)
 
 
 def _build_in_parallel(parts: Sequence[Part], left: list[Part], made: BuildResults, progress: Progress, clock: Clock) -> BuildResults:
@@ -137,7 +138,7 @@ def _build_part(part: Part, made: BuildResults, progress: Progress, clock: Clock
     log.parent.mkdir(parents=True, exist_ok=True)
     log.unlink(missing_ok=True)
     start = clock.now_s()
-    with progress.step(f"Making {part.name}") as step:
+    with progress.step(part.name) as step:
         step.set_detail(f"log {log}")
         result = part.make(BuildContext(step, log, made))
         write_stamp(part, made, result)

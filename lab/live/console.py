@@ -1,6 +1,7 @@
 """Shows progress: live lines on a terminal, plain lines elsewhere.
 
-Each step shows the elapsed time and its time limit, if any. It is marked as failed if its block raises an exception.
+A terminal shows every running step. A finished step leaves a line if it failed, or else unless it was part of another step, or was
+quick and has no detail. `--verbose` and the command's log have all steps.
 """
 
 import sys
@@ -19,18 +20,19 @@ from lab.adapters.clock import SystemClock
 from lab.core import screen
 from lab.core.clock import Clock
 from lab.core.errors import LabError
+from lab.core.formatting import long_duration
 from lab.live.command_log import log
 from lab.live.printable import escape_control_characters
 
-PLAIN_PROGRESS_INTERVAL_S = 30.0
-"""Without a terminal, a step is printed at this interval if its detail has changed."""
-SILENCE_S_MAX = 300.0
-"""A step is printed after this long even without a change, because CI servers stop a job that prints nothing for ten minutes."""
+SIGN_OF_LIFE_INTERVAL_S = 60.0
+"""Without a terminal, a long step or a run prints its state at this interval."""
+QUICK_STEP_S = 2.0
+"""Chosen: nobody wonders what happened in a shorter pause."""
 VERBOSE: ContextVar[bool] = ContextVar("verbose", default=False)
 """This is true while a command runs with `--verbose`."""
 
 
-@dataclass
+@dataclass(eq=False)
 class _RunningStep:
     clock: Clock
     title: str
@@ -44,9 +46,13 @@ class _RunningStep:
         self.detail = text
 
     @property
+    def elapsed_s(self) -> float:
+        return self.clock.now_s() - self.started_s
+
+    @property
     def elapsed_text(self) -> str:
         """Format the elapsed time of the step, and its time limit."""
-        return f"{self.clock.now_s() - self.started_s:.1f} s" + (f" of {self.allowed_s:.0f} s allowed" if self.allowed_s else "")
+        return f"{self.elapsed_s:.1f} s" + (f" of {self.allowed_s:.0f} s allowed" if self.allowed_s else "")
 
 
 class LabConsole:
@@ -70,20 +76,25 @@ class LabConsole:
         self._errors = Console(stderr=True, highlight=False, soft_wrap=True)
         self._lock = threading.Lock()
         self._bars: Bars | None = None
+        self._running: list[_RunningStep] = []
 
     @contextmanager
     def step(self, title: str, allowed_s: float | None = None) -> Iterator[_RunningStep]:
         """Show a step while the block runs."""
         opened = _RunningStep(self._clock, title, allowed_s, self._clock.now_s())
         good = False
+        self._running.append(opened)
         try:
             with self._display_step(opened):
                 yield opened
             good = True
         finally:
             opened.ended.set()
-            log.info("%s: %s %s %s", "done" if good else "FAILED", title, opened.elapsed_text, opened.detail)
-            self._print_finished_step(opened, good=good)
+            is_outermost = self._running[0] is opened
+            self._running.remove(opened)
+            log.info("%s: %s", "done" if good else "FAILED", _with_detail(f"{title} ({opened.elapsed_text})", opened.detail))
+            if self.verbose or not good or (is_outermost and (opened.detail or opened.elapsed_s >= QUICK_STEP_S)):
+                self._print_finished_step(opened, good=good)
 
     def line(self, *texts: str) -> None:
         """Print each text as one line."""
@@ -124,14 +135,15 @@ class LabConsole:
 
     def _print_finished_step(self, opened: _RunningStep, *, good: bool) -> None:
         """Print a step. Only a terminal gets a successful step cut to one line, and only a failed step has its time limit."""
-        took = f"{self._clock.now_s() - opened.started_s:.1f} s" if good and not self.verbose else opened.elapsed_text
-        if good and not self.verbose and self.rich.is_interactive:
-            title = screen.shorten(escape_control_characters(opened.title), self.columns - len(took) - 3)
-            lines = [screen.shorten(escape_control_characters(f"✓ {title} {took} {opened.detail}".rstrip()), self.columns)]
+        is_brief = good and not self.verbose
+        took = f"({long_duration(opened.elapsed_s) if is_brief else opened.elapsed_text})"
+        took = "" if is_brief and opened.elapsed_s < QUICK_STEP_S else f" {took}"
+        title, ending = escape_control_characters(opened.title), escape_control_characters(_with_detail(took, opened.detail))
+        if is_brief and self.rich.is_interactive:
+            title = screen.shorten(title, self.columns - len(took) - 2)
+            lines = [screen.shorten(f"✓ {title}{ending}", self.columns)]
         else:
-            title = escape_control_characters(opened.title)
-            whole = f"{'✓' if good else '✗'} {opened.title} {took} {opened.detail}"
-            lines = screen.wrap(escape_control_characters(whole.rstrip()), 4, self.columns)
+            lines = screen.wrap(f"{'✓' if good else '✗'} {title}{ending}", 4, self.columns)
         shown = Text("\n".join(lines))
         shown.stylize("green" if good else "red", 0, 1)
         shown.stylize("dim", 2 + len(title))
@@ -147,7 +159,7 @@ class LabConsole:
         with self._lock:
             if self._bars is None:
                 spinner = SpinnerColumn("dots" if self.rich.encoding.startswith("utf") else "line")
-                state = TextColumn("{task.fields[step].elapsed_text} {task.fields[step].detail}", style="dim", markup=False)
+                state = TextColumn("({task.fields[step].elapsed_text}) {task.fields[step].detail}", style="dim", markup=False)
                 self._bars = Bars(spinner, TextColumn("{task.description}"), state, console=self.rich, transient=True, refresh_per_second=4)
                 self._bars.start()
             task = self._bars.add_task(opened.title, total=None, step=opened)
@@ -161,13 +173,18 @@ class LabConsole:
                     self._bars = None
 
     def _print_progress_periodically(self, opened: _RunningStep) -> None:
-        told, told_s = None, opened.started_s
-        while not opened.ended.wait(PLAIN_PROGRESS_INTERVAL_S):
-            if self.verbose or opened.detail != told or self._clock.now_s() - told_s >= SILENCE_S_MAX:
-                told, told_s = opened.detail, self._clock.now_s()
-                took = opened.elapsed_text if self.verbose else f"{told_s - opened.started_s:.0f} s"
-                state = f"{took}: {told}" if told else took
-                self.text(f"… {opened.title} {state}", hang=4)
+        """Print one line for the outermost step, with the state of the newest step within it."""
+        while not opened.ended.wait(SIGN_OF_LIFE_INTERVAL_S):
+            running = list(self._running)
+            if running and running[0] is opened:
+                newest = running[-1]
+                state = opened.detail if newest is opened else _with_detail(newest.title, newest.detail, ", ")
+                line = _with_detail(f"… {opened.title} ({long_duration(opened.elapsed_s)})", state)
+                self.text(line if self.verbose or newest is opened else screen.shorten(line, self.columns), hang=4)
+
+
+def _with_detail(text: str, detail: str, separator: str = ": ") -> str:
+    return f"{text}{separator}{detail}" if detail else text
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:

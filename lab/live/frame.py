@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from lab.checkers.links.table import LINKS
 from lab.core.formatting import NBSP, number, short_node
 from lab.live.strips import Glyphs, SparklineScale, StyledText, TimeScale, merge_same_style, node_strip, phase_ruler, sparkline
-from lab.report.run.state import LinkStatus, OpenFault, RunState
+from lab.report.run.state import TIMED_PHASES, LinkStatus, OpenFault, RunState
 from lab.runner.injector import WATCHDOG_GRACE_S
 
 StyledLine = list[StyledText]
@@ -104,13 +104,18 @@ def _format_latest_counts(snapshot: RunState, target: str, **series: str) -> str
     return ", ".join(f"{count:.0f} {word}" for count, word in counts if count or (count == 0 and word == counts[0][1])) or "?"
 
 
-def describe_active_fault(active: OpenFault, at_s: float, origin_s: float = 0.0) -> str:
+def has_clock(state: RunState) -> bool:
+    """Return whether the steady phase is over. Until then its length is open, and so is the zero of the report's clock."""
+    return any(phase in state.begun for phase in TIMED_PHASES[1:])
+
+
+def describe_active_fault(active: OpenFault, at_s: float, zero_s: float = 0.0) -> str:
     """Describe an active fault and when it will be healed."""
     if active.heal_at_s is None:
         return f"{active.name} {active.change}"
     left_s = active.heal_at_s - at_s
     when = f"heals in {format_duration(left_s)}" if left_s > 0 else f"heal due {format_duration(-left_s)} ago"
-    return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + WATCHDOG_GRACE_S - origin_s:.0f} s)"
+    return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + WATCHDOG_GRACE_S - zero_s:+.0f} s)"
 
 
 def _header_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
@@ -121,7 +126,8 @@ def _header_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     left = "" if snapshot.left_s is None else f"{format_duration(snapshot.left_s)} left"
     dash = f" {canvas.glyphs.dash} "
     style = "bold" if not snapshot.ended else "bold yellow"
-    clock, progress = f"{dash}at {snapshot.at_s - snapshot.origin_s:.0f} s", dash.join(filter(None, (where, left)))
+    clock = f"{dash}at {round(snapshot.at_s - snapshot.clock.zero_s):+} s" if has_clock(snapshot) else ""
+    progress = dash.join(filter(None, (where, left)))
     if canvas.is_wide:
         return [[(title, style), (dash + progress + clock, "")]]
     return [[(title, style), (clock, "")], [(progress, "")]]
@@ -186,7 +192,7 @@ def _pod_count_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
 
 
 def _fault_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    texts = [(describe_active_fault(entry, snapshot.at_s, snapshot.origin_s), "yellow") for entry in snapshot.faults.values()]
+    texts = [(describe_active_fault(entry, snapshot.at_s, snapshot.clock.zero_s), "yellow") for entry in snapshot.faults.values()]
     texts = texts or [("none open", "")]
     width = LABEL_COLUMNS if canvas.is_wide else 6
     if canvas.is_wide:

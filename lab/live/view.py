@@ -14,20 +14,23 @@ from rich.segment import Segment, Segments
 from rich.text import Text
 
 from lab.core.errors import Unavailable
+from lab.core.formatting import NBSP, offset
 from lab.core.screen import wrap
 from lab.history.history import Event
-from lab.live.console import VERBOSE
-from lab.live.frame import Canvas, format_pod_counts, lay_out_frame, sparkline_value_texts
+from lab.live.command_log import log
+from lab.live.console import SIGN_OF_LIFE_INTERVAL_S, VERBOSE
+from lab.live.frame import Canvas, format_pod_counts, has_clock, lay_out_frame, sparkline_value_texts
 from lab.live.keys import KeyHandler, read_keys
 from lab.live.monitor import monitor_run
 from lab.live.printable import escape_control_characters
+from lab.live.story import tell_event, tell_state
 from lab.live.strips import ASCII_GLYPHS, UNICODE_GLYPHS
 from lab.report.run.state import LinkStatus, RunState, RunTracker
 
 REFRESH_HZ = 1
 """The view counts in whole seconds, and each redraw takes CPU that the probes need."""
-STATUS_LINE_INTERVAL_S = 10.0
-"""Without a terminal, a status line is printed at most at this interval, which keeps a CI log short."""
+VERBOSE_STATUS_INTERVAL_S = 10.0
+"""Without a terminal, `--verbose` prints the whole state at this interval."""
 FREE_LINES_BELOW_VIEW = 2
 """These lines stay free below the view, for the run's own progress and the cursor."""
 
@@ -64,55 +67,54 @@ class TerminalOutput:
 
 
 class PlainLineOutput:
-    """Prints one line per change, for output that is not a terminal. `--verbose` adds a periodic line with the whole state."""
+    """Tells the run line by line, for output that is not a terminal. Lines after the steady phase have the report's clock.
+
+    `--verbose` prints every phase and state of a fault instead, and the whole state more often. The command's log always has those states.
+    """
 
     def __init__(self, model: RunTracker, console: Console) -> None:
         self._tracker = model
         self._console = console
-        self._next_s = STATUS_LINE_INTERVAL_S
         self._verbose = VERBOSE.get()
-        self._sizes_nodes = False
-        self._told: dict[str, str] = {}
+        self._interval_s = VERBOSE_STATUS_INTERVAL_S if self._verbose else SIGN_OF_LIFE_INTERVAL_S
+        self._next_s = self._interval_s
+        self._has_clock = False
+        self._told_links: set[int] = set()
         self._lock = threading.Lock()
 
     def observe(self, event: Event) -> None:
-        if event.kind == "run":
-            self._sizes_nodes = _sizes_nodes(event)
-        message = self._tracker.observe(event)
-        if message:
-            self._print_timed_line(event.at_s, message)
-            if event.kind == "phase" and event["phase"] == "steady" and self._sizes_nodes:
-                self._print_timed_line(event.at_s, "the lab first sizes the nodes, which lengthens this phase by up to a few minutes")
-        elif event.at_s >= self._next_s:
-            self._next_s = event.at_s + STATUS_LINE_INTERVAL_S
+        detail, state = self._tracker.observe(event), self._tracker.state
+        if event.kind == "phase" and not self._has_clock:
+            self._next_s = event.at_s + self._interval_s
+            if has_clock(state):
+                self._print(event.at_s, f"The experiment begins. {state.clock.note}")
+                self._has_clock = True
+        if detail and not self._verbose:
+            log.info("%s", escape_control_characters(detail))
+        if line := (detail if self._verbose else None) or tell_event(event, state):
+            self._print(event.at_s, line)
+        elif event.kind == "sample" and event.at_s >= self._next_s:
+            self._next_s = event.at_s + self._interval_s
             snapshot = self._tracker.snapshot(event.at_s)
-            for line in [format_status_line(snapshot)] if self._verbose else self._changed_counts(snapshot):
-                self._print_timed_line(event.at_s, line)
+            self._print(event.at_s, format_status_line(snapshot) if self._verbose else f"… {tell_state(snapshot)}")
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
-        for message in self._tracker.update_links(links):
-            self._print_timed_line(self._tracker.state.at_s, message)
+        """Print each link once, with the time at which it fired. It takes some seconds to confirm a link, so that time is past."""
+        self._tracker.update_links(links)
+        for at_s, link, title in sorted((one.fired_at_s, one.link, one.title) for one in links if one.fired_at_s is not None):
+            if link not in self._told_links:
+                self._told_links.add(link)
+                self._print(at_s, f"link {link} fired: {title}")
 
-    def _changed_counts(self, snapshot: RunState) -> list[str]:
-        """Return a line for the pods and one for the gossip pool, each only if its counts have changed."""
-        counts = {"pods": format_pod_counts(snapshot), "Consul members": sparkline_value_texts(snapshot)["members"]}
-        changed = {name: text for name, text in counts.items() if text != self._told.get(name, "?")}
-        self._told |= changed
-        return [f"{name}: {text}" for name, text in changed.items()]
-
-    def _print_timed_line(self, at_s: float, text: str) -> None:
+    def _print(self, at_s: float, text: str) -> None:
         state = self._tracker.state
-        label = "SIMULATED, " if state.simulated and text.startswith("phase ") else ""
-        line = f"{at_s - state.origin_s:6.0f} s  {label}{escape_control_characters(text)}"
+        time = f"{offset(at_s - state.clock.zero_s).replace(NBSP, ' '):>7}  " if self._has_clock else ""
+        label = "SIMULATED: " if state.simulated and not time else ""
+        line = f"{time}{label}{escape_control_characters(text)}"
+        log.info("%s", line)
         with self._lock:
-            for part in [line] if self._verbose else wrap(line, len(f"{at_s - state.origin_s:.0f} s    ")):
+            for part in [line] if self._verbose else wrap(line, len(time.lstrip()) + 2):
                 self._console.print(part, markup=False, highlight=False, soft_wrap=True)
-
-
-def _sizes_nodes(header: Event) -> bool:
-    """Return whether the lab caps the nodes of this run. It does not in the simulator or on an existing cluster."""
-    is_on_kind = header.get("world") != "simulated" and "context" not in (header.get("host") or {})
-    return is_on_kind and bool(header.get("experiment", {}).get("shape", {}).get("capped"))
 
 
 class LiveView:

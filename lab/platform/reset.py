@@ -14,6 +14,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, Kube, Object, label_selector
 from lab.core.agents import parse_member_name, pod_of_member
 from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
+from lab.core.formatting import pluralize
 from lab.core.progress import Progress
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
 from lab.logs.containers import refuse_crashing_shipper
@@ -109,7 +110,7 @@ def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: 
     if overlay.agents_per_pod > 1:
         _await_idle_pool(cluster, kube, progress, pods * overlay.agents_per_pod)
     if overlay.consul_and_vault:
-        title = f"{pods} pods behind the load balancer"
+        title = f"{pluralize(pods, 'pod')} behind the load balancer"
         _await_service(cluster, progress, title, lambda: _describe_missing_backends(cluster, pods), BALANCER_TIMEOUT_S)
 
 
@@ -162,7 +163,7 @@ def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods:
             progress, cluster.clock, "a Consul leader", lambda: None if cluster.consul().leader() else "no leader yet", SETTLE_TIMEOUT_S
         )
         cluster.unseal_vault(progress, overlay.vault)
-    wait_until(progress, cluster.clock, f"{pods} workload pods", lambda: describe_missing_pods(kube, pods), SETTLE_TIMEOUT_S)
+    wait_until(progress, cluster.clock, pluralize(pods, "workload pod"), lambda: describe_missing_pods(kube, pods), SETTLE_TIMEOUT_S)
     if not overlay.consul_and_vault:
         return
     stale: list[str] = []
@@ -270,7 +271,7 @@ def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, ove
         kube.scale(name, 0, kind=CORE_KINDS[name])
         _delete_pods_of_service(kube, name)
     wait_until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_TIMEOUT_S)
-    with progress.step(f"Applying the overlay {overlay.annotation or 'with the default manifests'}"):
+    with progress.step("Applying the experiment's manifests"):
         restore_deployment(kube)
         overlays.apply_overlay(overlay, kube, cluster.apply)
 

@@ -16,6 +16,27 @@ _UNITS_BY_SUFFIX = (
 )
 """The suffix of a series' name gives its unit. The longest match counts."""
 
+_SUBJECTS_BY_SERIES = {
+    "kafka_answer_ms": "Kafka's response time",
+    "log_backlog_bytes": "backlog of logs on {}",
+    "shipped_lines_per_s": "log lines that reach Kafka",
+    "node_throttled_ratio": "throttled CPU periods of {}",
+    "lease_gap_s": "time since {} renewed its lease",
+    "cri_latency_ms": "response time of the runtime on {}",
+    "members_left": "members that left the gossip pool",
+    "members_failed": "failed members of the gossip pool",
+    "agent_read_ms": "read through a Consul agent",
+    "consul_read_ms": "read from Consul's servers",
+    "consul_write_ms": "write to Consul's servers",
+    "vault_login_ms": "login to {}",
+    "vault_health_code": "HTTP status of {}",
+    "lb_backends_live": "healthy backends of the load balancer",
+    "lb_config_age_s": "time for which the load balancer is stale",
+    "lb_answer_ms": "request through the load balancer",
+    "deploy_ms": "canary deploy",
+}
+"""The series that make links fire are named in words. `{}` stands for the target."""
+
 _READY_CHANGE_TEXTS = {"True": "became Ready", "False": "became NotReady", "Unknown": "was lost: Ready became Unknown"}
 
 
@@ -43,9 +64,11 @@ def _describe_action(event: Event) -> str:
 
 def _describe_sample(event: Event) -> str:
     target = short_node(str(event["target"]))
+    series = event["series"]
+    subject = _SUBJECTS_BY_SERIES[series].format(target) if series in _SUBJECTS_BY_SERIES else f"{series} of {target}"
     if event["value"] is None:
-        return f"{event['series']} of {target}: no value ({event.get('reason') or 'no reason given'})"
-    return f"{event['series']} of {target}: {number(event['value'], series_unit(event['series']))}"
+        return f"{subject}: no value ({event.get('reason') or 'no reason given'})"
+    return f"{subject}: {number(event['value'], series_unit(series))}"
 
 
 _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {

@@ -77,7 +77,7 @@ class LifeCycle:
                 self.folder = choose_folder(name, out, Path("runs"), self._clock)
                 require_free_space(self._state)
                 with self._progress.step("Healing faults of earlier runs") as step:
-                    step.set_detail(", ".join(claim_and_heal(self.ledger, self._cluster)) or "nothing to heal")
+                    step.set_detail(", ".join(claim_and_heal(self.ledger, self._cluster)))
                 yield
             except Interrupted as interrupted:
                 raise Aborted(f"start the {noun}", f"interrupted by {interrupted}", "run it again") from interrupted

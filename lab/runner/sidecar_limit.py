@@ -82,7 +82,7 @@ class SidecarLimit:
 
     def _read_cpu_s(self) -> dict[str, float]:
         """Return the CPU time that each running sidecar has used, by its container's id."""
-        used_s = {}
+        used_s: dict[str, float] = {}
         for cluster, _, pod in self._pods():
             if container := _sidecar_in(pod["status"].get("containerStatuses", ())).get("containerID", "").rpartition("//")[2]:
                 used_s |= {name: usage[0] for name, usage in cluster.nodes.cgroup_usage(pod["spec"]["nodeName"], [container]).items()}

@@ -74,7 +74,7 @@ class FixTest:
             f"This takes {describe_minutes([self.unfixed, self.fixed])}. There is no run of {self.unfixed.name} from the last hour "
             "to compare with, so it first runs without the fix."
         )
-        run = dispatch.run_experiment(self.unfixed, "kind", None, command, console)
+        run = dispatch.run_experiment(self.unfixed, "kind", None, command, console, has_next_run=True)
         console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
         return run
 

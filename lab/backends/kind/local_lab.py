@@ -73,7 +73,7 @@ def bring_lab_up(
 
 def _announce_restart_if_light(console: LabConsole) -> None:
     if is_light():
-        console.text(f"The lab was started for a shipper test, without Consul and Vault, so it is started again ({_startup_time()}).")
+        console.text(f"The lab was started for a shipper test, without Consul and Vault, so it is started again ({startup_time()}).")
 
 
 def _start_cluster(console: LabConsole, runtime: NodeRuntime | None, first: Overlay | None, *, light: bool = False) -> bool:
@@ -161,10 +161,11 @@ def ensure_can_build(console: LabConsole) -> None:
 
 def startup_notice(*, light: bool = False) -> str:
     """Return a sentence that says that the lab is started first, and how long that takes."""
-    return f"The lab is not running, so it is started first ({_startup_time(light=light)})"
+    return f"The lab is not running, so it is started first ({startup_time(light=light)})"
 
 
-def _startup_time(*, light: bool = False) -> str:
+def startup_time(*, light: bool = False) -> str:
+    """Return how long it takes to start the lab, with the images that are missing."""
     if not images.missing_image_share(light=light):
         return "about a minute"
     if light and not images.missing_image_share():

@@ -89,12 +89,14 @@ def up(
     cluster.delete_tallies()  # They belong to an earlier cluster.
     cascade = load_experiment("cascade")
     overlay = first or overlays.Overlay.from_experiment(cascade)
-    create_with_manifests(progress, cluster, runtime or CONTAINERD, overlay, light=light)
+    with progress.step(f"Creating a Kubernetes cluster of {len(cluster.roles)} nodes with kind"):
+        create_with_manifests(progress, cluster, runtime or CONTAINERD, overlay, light=light)
     if light:  # Kafka is not awaited, because the test restarts it with the shipper's listeners.
         with contextlib.closing(cluster.kube()) as kube:
             wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_TIMEOUT_S)
     if first is None:
-        start_pods(progress, cluster, cascade.workload.pods, overlay)
+        with progress.step(f"Starting Kafka, Consul, Vault, the load balancer and {cascade.workload.pods} pods"):
+            start_pods(progress, cluster, cascade.workload.pods, overlay)
         cluster.mark_pristine(cascade.workload.pods)
     write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
     return True
@@ -162,7 +164,8 @@ def recreate(
 ) -> bool:
     """Recreate the cluster, keeping the images and the host's settings. Without `runtime`, the app nodes keep their container runtime."""
     runtime = runtime or cluster.runtime
-    with progress.step(f"Removing the old cluster ({why})"):
+    with progress.step("Removing the old cluster") as step:
+        step.set_detail(why)
         cluster.remove()
     paths.CLUSTER_STAMP.unlink(missing_ok=True)
     return up(progress, cluster, runtime, first, light=light)

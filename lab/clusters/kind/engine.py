@@ -166,6 +166,7 @@ def _start_own_engine(progress: Progress, clock: Clock) -> Engine:
         end_s = clock.now_s() + START_TIMEOUT_S
         while clock.now_s() < end_s:
             if ping(DEFAULT_HOST) == "answers":
+                step.set_detail("lab down stops it")
                 return Engine(DEFAULT_HOST, ours=True)
             if not Path(f"/proc/{pid}/exe").exists():
                 break

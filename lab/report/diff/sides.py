@@ -1,15 +1,17 @@
 """Aligns two runs at Kafka's return, or at what each has instead, so that charts can show both."""
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
+from pathlib import PurePath
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, peak_value
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.formatting import short_node
+from lab.core.formatting import join_with_and, short_node
 from lab.history.history import History, Sample
 from lab.report.panels import ChartLine, Panel, build_panels, legend_row
 from lab.report.run.chain import STEADY_SHOWN_S, TimeAxis
@@ -65,8 +67,15 @@ def align_run(letter: str, name: str, history: History, verdict: Verdict) -> Ali
     if times is None:
         raise Refused(f"compare {name}", "its steady phase never ended, so it cannot be aligned", "choose another run")
     clock = IncidentClock.from_history(history)
-    label = f"{letter} {history.header['experiment']['name']}{' (simulated)' if is_simulated(history) else ''}"
+    label = f"{letter} {history.header['experiment']['name']}{_describe_fixes(history)}{' (simulated)' if is_simulated(history) else ''}"
     return AlignedRun(label, name, history, verdict, times, clock)
+
+
+def _describe_fixes(history: History) -> str:
+    """Return the fixes in the run's command, as ` with broker-quota`, or "" if it has none."""
+    names = re.findall(r" --fix[ =]('[^']+'|\S+)", str(history.header.get("command", "")))
+    fixes = [PurePath(name.strip("'")).name or name for name in names]
+    return f" with {join_with_and(fixes)}" if fixes else ""
 
 
 def common_axis(sides: Sequence[AlignedRun]) -> TimeAxis:

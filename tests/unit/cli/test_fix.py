@@ -37,7 +37,8 @@ def runs(monkeypatch):
     """Replace runs on kind. The platform collapses unless it is expected to hold."""
     made = []
 
-    def run(experiment, _world, out, *_, caps_of=None):
+    def run(experiment, _world, out, *_, caps_of=None, has_next_run=False):
+        assert has_next_run == (caps_of is None and not experiment.stop_early), "only a comparison made for a fix has a next run"
         story = histories.baseline() if experiment.expected.verdict == "held" else histories.cascade()
         folder = out or Path("runs", str(len(made)))
         store_run(folder, experiment, story.verdict())

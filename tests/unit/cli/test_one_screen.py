@@ -101,9 +101,8 @@ def test_the_dry_run_of_a_fix_counts_the_changed_lines_that_only_verbose_prints(
 def test_progress_without_a_terminal_has_short_lines_and_repeats_none(lab):
     lines = lab("watch", "run", "--speed", "1000").out.splitlines()
     assert max(map(len, lines)) <= COLUMNS
-    counts = [line.partition(" s  ")[2] for line in lines if " s  pods: " in line]
-    assert len(counts) > 1
-    assert all(map(str.__ne__, counts, counts[1:]))
+    assert sum("pods: " in line for line in lines) > 1
+    assert len(set(lines)) == len(lines) <= 45
 
 
 def test_the_line_for_scripts_stays_and_verbose_has_the_rest(lab):

@@ -140,6 +140,6 @@ def test_missing_events_make_the_verdict_unknown(lab: Lab, tmp_path: Path) -> No
 
 def test_watch_counts_second_from_the_steady_phase_and_at_from_the_preparation(lab: Lab, run: Path) -> None:
     text = lab("watch", run, "--second", 125).text
-    assert "at 125 s" in text
+    assert "at +35 s" in text
     assert text == lab("watch", run, "--at", 125 + histories.STEADY).text
     assert lab("watch", run, "--second", 1, "--at", 1).code == 2

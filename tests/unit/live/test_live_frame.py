@@ -28,7 +28,7 @@ def many_nodes(count: int) -> list[Event]:
 
 def test_80_by_24_terminal_shows_everything() -> None:
     assert lines(STORY, 79, 22) == [
-        "cascade · outage 15 s of 40 s · 2 min 40 s left · at 56 s",
+        "cascade · outage 15 s of 40 s · 2 min 40 s left · at -25 s",
         "         ▏steady▏outage ▏flood  ▏recovery",
         "w2       ───────────······························",
         "w3       ──────────▒······························ not Ready 1 s",
@@ -36,7 +36,7 @@ def test_80_by_24_terminal_shows_everything() -> None:
         "members       █    ▇······························ 44 alive, 9 failed",
         "backlog            ▁······························ 12.3 kB in fullest pod",
         "pods     41 running, 9 evicted",
-        "faults   pause-broker injected, heals in 25 s (watchdog at 111 s)",
+        "faults   pause-broker injected, heals in 25 s (watchdog at +30 s)",
         "● 0 Kafka away -38s ● 1 log flood -32s  ○ 3 NotReady        ○ 10 no calm",
         KEYS,
     ]
@@ -44,7 +44,7 @@ def test_80_by_24_terminal_shows_everything() -> None:
 
 def test_40_columns_show_everything_abbreviated() -> None:
     assert lines(STORY, 39, 22) == [
-        "cascade · at 56 s",
+        "cascade · at -25 s",
         "outage 15 s of 40 s · 2 min 40 s left",
         "              ▏ste▏outa▏floo▏recovery",
         "w2            ───────··················",
@@ -54,7 +54,7 @@ def test_40_columns_show_everything_abbreviated() -> None:
         "backlog 12.3k       ▁··················",
         "pods  41 running, 9 evicted",
         "fault pause-broker injected",
-        "      heals in 25 s (watchdog at 111 s)",
+        "      heals in 25 s (watchdog at +30 s)",
         "● 0 Kafka away -38s ● 1 log flood -32s",
         "○ 3 NotReady        ○ 10 no calm",
         KEYS,
@@ -107,7 +107,7 @@ def test_where_there_is_little_room_the_chain_and_the_head_stay_longest() -> Non
 
 def test_before_anything_is_known_there_are_question_marks_and_no_zeros() -> None:
     assert lines([], 79, 22, None, 0) == [
-        "waiting for the run · start 0 s · at 0 s",
+        "waiting for the run · start 0 s",
         "",
         "p99                                                ?",
         "members                                            ?",
@@ -126,12 +126,12 @@ def test_simulated_run_is_labelled_in_the_header() -> None:
 
 def test_ended_run_shows_its_status() -> None:
     ended = [*STORY, event(90, "end", status="aborted", reason="the disk is full")]
-    assert lines(ended, 79, 22, now_s=500)[0] == "cascade · aborted: the disk is full · at 69 s"
+    assert lines(ended, 79, 22, now_s=500)[0] == "cascade · aborted: the disk is full · at -12 s"
 
 
 def test_overdue_heal_is_shown() -> None:
     one = OpenFault("x", "injected", 100.0)
-    assert describe_active_fault(one, 104.0) == "x injected, heal due 4 s ago (watchdog at 130 s)"
+    assert describe_active_fault(one, 104.0) == "x injected, heal due 4 s ago (watchdog at +130 s)"
     assert describe_active_fault(OpenFault("x", "open", None), 104.0) == "x open"
 
 

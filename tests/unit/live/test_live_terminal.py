@@ -126,8 +126,8 @@ def test_through_a_pipe_there_are_plain_lines(stored: Path) -> None:
     ran = subprocess.run([*LAB, "watch", str(stored)], env={**os.environ, **ENV}, capture_output=True, text=True, check=True)
     lines = ran.stdout.splitlines()
     assert "\x1b" not in ran.stdout
-    assert any(line.endswith("phase outage of 45 s") for line in lines)
-    assert any("link 3 (Nodes NotReady) fired at" in line for line in lines)
+    assert "    0 s  Kafka is back" in lines
+    assert any(" s  link 3 fired: Nodes NotReady" in line for line in lines)
     assert lines[-1] == f"the run has ended: {stored}"
 
 
@@ -140,7 +140,7 @@ def test_killed_run_is_distinguished_from_an_active_one(stored: Path, tmp_path: 
 def test_one_moment_can_be_printed(stored: Path) -> None:
     command = [*LAB, "watch", str(stored), "--at", "130"]
     ran = subprocess.run(command, env={**os.environ, **ENV, "COLUMNS": "80", "LINES": "24"}, capture_output=True, text=True, check=True)
-    assert ran.stdout.splitlines()[0] == "cascade · flood 35 s of 1 min 15 s · 2 min 40 s left · at 125 s"
+    assert ran.stdout.splitlines()[0] == "cascade · flood 35 s of 1 min 15 s · 2 min 40 s left · at +35 s"
     assert "● 3 NotReady +17s" in ran.stdout
     assert "○ 10 no calm" in ran.stdout.splitlines()[-1]
     assert ran.stdout.endswith("\n")

@@ -45,45 +45,55 @@ def verbose() -> Iterator[None]:
     VERBOSE.reset(token)
 
 
-def test_without_a_terminal_each_change_is_one_entry_that_is_wrapped_and_never_cut() -> None:
-    ticks = [sample(78 + second, "pods_running", "lab", 50 if second < 45 else 7) for second in range(90)]
-    end = event(199, "end", status="aborted", reason="a long reason " * 20)
-    lines = told(console(terminal=False), [*STORY, *ticks, end]).splitlines()
-    assert [line.partition("pods: ")[2] for line in lines if "pods: " in line] == [
-        "50 running",
-        "50 running, 9 evicted",
-        "7 running, 9 evicted",
+def test_without_a_terminal_each_thing_that_happens_is_one_line_on_one_clock() -> None:
+    later = [
+        event(78, "node", node="w3", ready="False"),
+        *(event(102, "fault", fault="pause-broker", target="broker", change=change) for change in ("witnessed", "healed", "closed")),
+        event(102, "phase", phase="flood", state="begin"),
+        event(110, "node", node="w3", ready="True"),
+        event(111, "fault", fault="made-up", target="cascade-lab-w1", change="injected"),
+        *(sample(at_s, "pods_running", "lab", 7) for at_s in range(112, 190)),
+        event(199, "end", status="completed", reason=""),
     ]
-    assert any("node w3: not Ready" in line for line in lines)
-    assert max(map(len, lines)) <= 100
-    assert " ".join(" ".join(lines).split()).count("a long reason") == 20
-    assert len([line for line in lines if " s  " in line and "sizes the nodes" not in line]) <= 12
+    assert told(console(terminal=False), [*STORY, *later]).splitlines() == [
+        "The load is running, and the lab measures the steady state.",
+        "The experiment begins. Times count from Kafka's return.",
+        "  -39 s  Kafka is frozen",
+        "  -26 s  node w3 is NotReady",
+        "    0 s  Kafka is back",
+        "   +8 s  node w3 is Ready again",
+        "   +9 s  made-up is injected",
+        "  +20 s  … nodes: 2 of 2 Ready; pods: 7 running, 9 evicted",
+        "  +80 s  … nodes: 2 of 2 Ready; pods: 7 running, 9 evicted",
+    ]
 
 
-@pytest.mark.parametrize(("facts", "told_times"), [({}, 1), ({"world": "simulated"}, 0), ({"host": {"context": "staging"}}, 0)])
-def test_the_log_says_that_sizing_lengthens_the_steady_phase(facts: dict[str, object], told_times: int) -> None:
-    story = [
-        event(0, "run", experiment={"steady_s": 30, "shape": {"capped": True}}, **facts),
-        event(5, "phase", phase="steady", state="begin"),
-    ]
-    assert told(console(terminal=False), story).count("sizes the nodes") == told_times
+def test_a_long_line_is_wrapped_and_never_cut() -> None:
+    shown = told(console(terminal=False), [*STORY, event(199, "end", status="aborted", reason="a long reason " * 20)])
+    assert max(map(len, shown.splitlines())) <= 100
+    assert " ".join(shown.split()).count("a long reason") == 20
+
+
+def test_a_simulated_run_is_labelled() -> None:
+    story = [event(0, "run", experiment={}, world="simulated"), event(5, "phase", phase="steady", state="begin")]
+    assert told(console(terminal=False), story).startswith("SIMULATED")
 
 
 @pytest.mark.usefixtures("verbose")
 def test_verbose_adds_a_status_line_every_10_s() -> None:
     ticks = [sample(78 + second, "pods_running", "lab", 50 - second) for second in range(21)]
     lines = told(console(terminal=False), [*STORY, *ticks, event(99, "end", status="completed", reason="")]).splitlines()
-    assert [line.strip().split("  ", 1)[1] for line in lines if "|" not in line] == [
+    assert [line.strip().split("  ", 1)[-1] for line in lines if "|" not in line] == [
         "phase prepare",
         "phase steady of 40 s",
-        "the lab first sizes the nodes, which lengthens this phase by up to a few minutes",
+        "The experiment begins. Times count from Kafka's return.",
         "phase outage of 40 s",
         "fault pause-broker on broker: open",
         "fault pause-broker on broker: injected",
         "node w3: not Ready (Unknown)",
         "run completed",
     ]
-    assert [line.split(" s")[0].strip() for line in lines if "|" in line] == ["0", "29", "40", "56", "66", "76"]
+    assert [line.split(" s")[0].strip() for line in lines if "s  phase: " in line] == ["-25", "-15", "-5"]
 
 
 @pytest.mark.usefixtures("verbose")
@@ -97,17 +107,19 @@ def test_status_line_has_the_same_facts_as_the_screen() -> None:
 def test_a_link_that_fires_is_a_line() -> None:
     shown = console(terminal=False)
     lines = PlainLineOutput(RunTracker(), shown)
-    lines.update_links(LINK_STATUSES)
-    lines.update_links(LINK_STATUSES)
-    assert [line.strip() for line in text(shown).splitlines()] == [
-        "0 s  link 0 (Kafka away) fired at +64\u00a0s from the start of the steady phase",
-        "0 s  link 1 (Logs pile up, then flood) fired at +70\u00a0s from the start of the steady phase",
+    for each in STORY:
+        lines.observe(each)
+    for links in (LINK_STATUSES, LINK_STATUSES, [], LINK_STATUSES):
+        lines.update_links(links)
+    assert [line for line in text(shown).splitlines() if "link" in line] == [
+        "  -38 s  link 0 fired: Kafka away",
+        "  -32 s  link 1 fired: Logs pile up, then flood",
     ]
 
 
 def test_a_dumb_terminal_gets_lines(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TERM", "dumb")
-    assert "phase outage of 40 s" in told(console(terminal=True), STORY)
+    assert "Kafka is frozen" in told(console(terminal=True), STORY)
 
 
 def test_a_view_that_does_not_understand_an_event_gives_up_once_and_the_run_goes_on() -> None:

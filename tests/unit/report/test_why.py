@@ -42,10 +42,10 @@ FROM, AGES = between(140, END, constant(None), constant(20.0)), between(140, END
     [
         (7, "vault_health_code", "vault-0", between(140, END, constant(None), constant(200)), "timed out after 5 s", "vault-0: no value"),
         (7, "vault_sealed", "vault-1", between(140, END, constant(1), constant(0)), "", "vault_sealed of vault-1: 1"),
-        (8, "lb_config_age_s", "balancer", AGES, "", "lb_config_age_s of balancer: 16 s"),
-        (8, "lb_backends_live", "balancer", between(140, END, constant(3), constant(PODS)), "", "lb_backends_live of balancer: 3"),
-        (8, "lb_answer_ms", "balancer", FROM, "timed out after 10 s", "lb_answer_ms of balancer: no value"),
-        (9, "deploy_ms", "canary", FROM, "failed at token: status 500", "deploy_ms of canary: no value (failed at token: status 500)"),
+        (8, "lb_config_age_s", "balancer", AGES, "", "the load balancer is stale: 16 s"),
+        (8, "lb_backends_live", "balancer", between(140, END, constant(3), constant(PODS)), "", "healthy backends of the load balancer: 3"),
+        (8, "lb_answer_ms", "balancer", FROM, "timed out after 10 s", "request through the load balancer: no value"),
+        (9, "deploy_ms", "canary", FROM, "failed at token: status 500", "canary deploy: no value (failed at token: status 500)"),
     ],
 )
 def test_the_platforms_links_are_shown_by_what_broke_and_lead_to_a_step(  # one case a row
@@ -84,8 +84,8 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
     told_of = [describe_event(event).replace(NBSP, " ") for event in explain_link(history, verdict, 3).path]
     assert told_of == [
         "node worker2 was lost: Ready became Unknown",
-        "lease_gap_s of worker2: 13 s",
-        "log_backlog_bytes of worker2: 255 kB",
+        "time since worker2 renewed its lease: 13 s",
+        "backlog of logs on worker2: 255 kB",
         "fault pause-broker on kafka: healed",
         "timeline step release begins",
     ]
