@@ -1,7 +1,9 @@
 """Reads the caps, weights and pinning that the kernel applies to the lab's nodes."""
 
-from lab.platform.weights import CPU_WEIGHTS
+from lab.experiments.load import load_experiment
+from lab.platform.weights import cpu_weights
 
+CASCADE_WEIGHTS = cpu_weights(load_experiment("cascade").shape.pods_weight)
 NO_LIMITS = {"app_caps": {0}, "core_cap": 0, "control_cap": 0, "consul_caps": [0, 0, 0], "weights": {100}, "pinned": {False}}
 
 
@@ -14,6 +16,6 @@ def cpu_limits(cluster):
         "core_cap": nodes.cpu_settings(cluster.core).cap_cores,
         "control_cap": nodes.cpu_settings(cluster.control).cap_cores,
         "consul_caps": [nodes.cpu_settings(cluster.core, group).cap_cores for group in nodes.consul_cgroups(cluster.core).values()],
-        "weights": {weight for node in cluster.app_nodes for weight in nodes.cpu_weights(node, CPU_WEIGHTS).values()},
+        "weights": {round(weight) for node in cluster.app_nodes for weight in nodes.cpu_weights(node, CASCADE_WEIGHTS).values()},
         "pinned": {len(app.cpus) < len(app.machine_cpus) for app in apps},
     }

@@ -19,6 +19,7 @@ from lab.checkers.series import has_enough_samples, samples_after_steady, series
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import open_main
 from lab.core import paths
+from lab.core.nodes import PODS
 from lab.history.history import History
 from lab.report.fix_effect import FIX_FILE
 from lab.sizing.record import stored_settings
@@ -29,7 +30,7 @@ from tests.cluster.command import (
     verdict,
     wait_for,
 )
-from tests.cluster.cpu_limits import NO_LIMITS, cpu_limits
+from tests.cluster.cpu_limits import CASCADE_WEIGHTS, NO_LIMITS, cpu_limits
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
@@ -98,7 +99,7 @@ def test_the_cascade_measures_what_its_verdict_rests_on(cascade):
     assert speed.speed_up(history, times)
     weights = samples_after_steady(history.samples("pods_cpu_weight"), times)
     assert has_enough_samples(weights)
-    assert series_percentile(weights, 0.5) == pytest.approx(100 * experiment["shape"]["pods_weight"], rel=0.01)
+    assert series_percentile(weights, 0.5) == pytest.approx(CASCADE_WEIGHTS[PODS], rel=0.01)
 
 
 def test_the_cascade_leaves_a_usable_lab(cascade):

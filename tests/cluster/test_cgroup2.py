@@ -6,11 +6,11 @@ import sys
 
 import pytest
 
-from lab.platform.weights import CPU_WEIGHTS
 from lab.report.folder import read_header
 from lab.sizing.record import stored_settings
 from tests.cluster import cgroup2
 from tests.cluster.command import lab, verdict
+from tests.cluster.cpu_limits import CASCADE_WEIGHTS
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 LAB = f"{sys.executable} -m lab.cli"
@@ -30,5 +30,5 @@ def test_the_cascade_happens_on_cgroup_2(tmp_path, before):
     run = runs[1] if runs[1].exists() else runs[0]
     assert code == 0, verdict(run)["reasons"]
     assert read_header(run)["host"]["cgroup"] == "v2"
-    assert stored_settings(run)["cpu_weights"] == CPU_WEIGHTS
+    assert stored_settings(run)["cpu_weights"] == CASCADE_WEIGHTS
     assert subprocess.run(["mountpoint", "-q", "/sys/fs/cgroup/cpu"], check=False).returncode == 0

@@ -3,6 +3,7 @@
 import json
 import signal
 import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 
@@ -15,7 +16,7 @@ from lab.clusters.kind.cluster import open_clusters, open_main
 from lab.core.errors import Aborted
 from lab.experiments.neighbour import is_neighbour
 from lab.runner.heal import HEAL_TIMEOUT_S
-from tests.cluster.background import running_small
+from tests.cluster.background import running, running_small
 from tests.cluster.command import (
     CLEAN,
     LAB,
@@ -26,6 +27,7 @@ from tests.cluster.command import (
     status,
     wait_for,
 )
+from tests.cluster.cpu_limits import NO_LIMITS, cpu_limits
 
 pytestmark = pytest.mark.cluster
 
@@ -35,12 +37,15 @@ HEALED_WITHIN_S = 10.0
 
 def test_a_run_that_is_killed_in_the_outage_is_healed_without_a_command(tmp_path, up):
     up()
-    with running_small(tmp_path, "outage_s=900") as run:
+    with running([sys.executable, "-m", "tests.cluster.capped_run"], tmp_path) as run:
         run.await_event("fault", change="witnessed")
-        assert "pause-broker" in status()["open_faults"]
+        assert sorted(status()["open_faults"]) == ["cpu-limits", "pause-broker"]
+        caps = {"app_caps": {1.0}, "core_cap": 2.0, "consul_caps": [1.5] * 3}
+        assert cpu_limits(open_main()) == {**NO_LIMITS, **caps, "weights": {50, 10_000}, "pinned": {True}}
         assert not kafka_answers()
         _assert_second_run_is_refused(run, tmp_path)
     wait_for(lambda: status() == CLEAN)
+    assert cpu_limits(open_main()) == NO_LIMITS
     wait_for(kafka_answers)
 
 

@@ -20,7 +20,7 @@ def test_a_shipper_test_starts_without_consul_and_lab_up_adds_it(tmp_path):
     assert lab("down").code == 0
     tested = lab("shipper", "test", "syslog-ng", "--scenario", "control", "--out", str(tmp_path / "run"), timeout_s=3600)
     assert tested.code == 0, tested.text
-    assert "Applying the overlay" not in tested.text
+    assert "Applying the experiment's manifests" not in tested.text
     assert images_in_nodes() == {"kafka", "workload", "syslog-ng"}
     wait_for(lambda: [pod["metadata"]["name"] for pod in open_main().kube().pods() if pod_ready(pod)] == ["kafka-0"], 60)
     assert [lab(command).code for command in ("doctor", "heal")] == [0, 0]

@@ -15,12 +15,12 @@ from lab.adapters import packages
 from lab.adapters.clock import SystemClock
 from lab.core import paths
 from lab.live.console import terminal
-from lab.platform.weights import CPU_WEIGHTS
 from lab.report.folder import read_header
 from lab.shippers.scorecard.history import read_shipper_test
 from lab.sizing.record import stored_settings
 from tests.cluster import cgroup2
 from tests.cluster.command import lab, verdict
+from tests.cluster.cpu_limits import CASCADE_WEIGHTS
 from tests.cluster.machine import machine
 from tests.cluster.systemd import registry, root_folder
 from tests.cluster.systemd.box import CACHE, CHECKOUT, USER, booted
@@ -101,7 +101,7 @@ class TestReadme:
             if verdict(run)["verdict"] != "unknown":
                 break
         assert answer.code == 0, answer.text
-        assert (read_header(run)["host"]["cgroup"], stored_settings(run)["cpu_weights"]) == ("v2", CPU_WEIGHTS)
+        assert (read_header(run)["host"]["cgroup"], stored_settings(run)["cpu_weights"]) == ("v2", CASCADE_WEIGHTS)
 
     def test_a_quick_shipper_test_proves_its_faults_and_counts_all_lines(self, box):
         answer = box.as_user(".venv/bin/lab shipper test syslog-ng --quick --out runs/shipper", 1500)

@@ -57,7 +57,7 @@ def test_up_starts_the_platform_of_cascade(up):
     cluster, cascade = open_main(), load_experiment("cascade")
     with contextlib.closing(cluster.kube()) as kube:
         assert overlays.is_applied(kube, overlays.Overlay.from_experiment(cascade))
-    assert 0 < cluster.pristine_pods() <= cascade.workload.pods
+    assert cluster.pristine_pods() == cascade.workload.pods
 
 
 def test_a_second_up_changes_nothing(up):
