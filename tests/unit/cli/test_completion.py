@@ -49,4 +49,4 @@ def test_bash_completes_commands_experiments_and_fields(tmp_path: Path) -> None:
         f"COMP_WORDS=({shlex.join(words)}); COMP_CWORD={len(words) - 1}; _lab_completion lab; echo ${{COMPREPLY[*]}}" for words in lines
     ]
     result = subprocess.run(["bash", "-c", "\n".join([". ~/.bashrc", *calls])], env=environment, capture_output=True, text=True, check=True)
-    assert result.stdout.splitlines() == ["validate", "cascade", "workload.pods=15"]
+    assert result.stdout.splitlines() == ["validate", "cascade", "workload.pods=10"]

@@ -25,7 +25,7 @@ def backends(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> FakeBackends:
 def former(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """The built-in cascade has 35 pods and another seed, until `upgrade` is called."""
     file = tmp_path / "former.yaml"
-    file.write_text(EXPERIMENTS["cascade"].read_text().replace("  pods: 15", "  pods: 35").replace("seed: 20190115", "seed: 5"))
+    file.write_text(EXPERIMENTS["cascade"].read_text().replace("  pods: 10", "  pods: 35").replace("seed: 20190115", "seed: 5"))
     monkeypatch.setitem(EXPERIMENTS, "cascade", file)
     return file
 
@@ -50,7 +50,7 @@ def test_a_study_without_a_finished_run_gets_todays_experiment(backends: FakeBac
     backends.fails_at = 1
     lab(*SWEEP, "--repeat", "1")
     upgrade(former)
-    assert (lab(*SWEEP, "--repeat", "1").code, [run.experiment.workload.pods for run in backends.runs]) == (0, [35, 15])
+    assert (lab(*SWEEP, "--repeat", "1").code, [run.experiment.workload.pods for run in backends.runs]) == (0, [35, 10])
 
 
 def test_a_sweep_of_format_1_takes_the_experiment_of_its_first_round(backends: FakeBackends, former: Path, lab: Lab) -> None:

@@ -40,7 +40,7 @@ def test_a_new_experiment_validates_and_passes_a_dry_run(lab: Lab) -> None:
 
 def test_validate_names_all_that_is_wrong_in_each_file_and_ends_with_2(lab: Lab) -> None:
     good = EXPERIMENTS["cascade"].read_text()
-    Path("a.yaml").write_text(good.replace("pods: 15", "pods: many"))
+    Path("a.yaml").write_text(good.replace("pods: 10", "pods: many"))
     Path("b.yaml").write_text(good)
     Path("c.yaml").write_text(good.replace("verdict: deviated", "verdict: broken"))
     answer = lab("experiments", "validate", "a.yaml", "b.yaml", "c.yaml")

@@ -33,8 +33,8 @@ def test_the_schema_path_is_relative_within_the_checkout() -> None:
 
 
 def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: Path) -> None:
-    lines = copy_with_overrides(tmp_path / "mine.yaml", "cascade", ["workload.pods=7", "seed=3", "faults=[]"]).splitlines()
-    assert "  pods: 7" in lines
+    lines = copy_with_overrides(tmp_path / "mine.yaml", "cascade", ["workload.backlog_s=0", "seed=3", "faults=[]"]).splitlines()
+    assert "  backlog_s: 0" in lines
     assert not re.search("#.*7,000", copy_with_overrides(tmp_path / "mine.yaml", "log-burst", ["workload.flood_lines_per_s=14000"]))
     assert lines[lines.index("seed: 3") + 2].endswith("lab run baseline")  # the comment on the next line stays
-    assert any(line.startswith("  watches: 3000  ") and "# One pod" in line for line in lines)
+    assert any(line.startswith("  watches: 2000  ") and "# One pod" in line for line in lines)

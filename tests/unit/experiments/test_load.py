@@ -51,7 +51,7 @@ def test_a_file_without_the_fields_for_consul_keeps_one_service_and_no_cap() -> 
 
 
 def test_two_faults_that_scale_the_app_are_refused() -> None:
-    faults = "faults=[{fault: rolling-update, heal_at_s: 9}, {fault: churn-pods, heal_at_s: 9, pods_low: 1, pods_high: 15}]"
+    faults = "faults=[{fault: rolling-update, heal_at_s: 9}, {fault: churn-pods, heal_at_s: 9, pods_low: 1, pods_high: 10}]"
     assert "both churn-pods and rolling-update" in refusal(CASCADE, faults)
 
 
@@ -62,10 +62,10 @@ def test_cascade_has_no_synthetic_log_burst() -> None:
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
-        ("pods: 15", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, backlog_s, compared_shippers"),
-        ("pods: 15", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
-        ("pods: 15", "pods:", "workload.pods is empty"),
-        ("pods: 15", "pods: true", "workload.pods is true"),
+        ("pods: 10", "podz: 35", "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, backlog_s, compared_shippers"),
+        ("pods: 10", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
+        ("pods: 10", "pods:", "workload.pods is empty"),
+        ("pods: 10", "pods: true", "workload.pods is true"),
         ("steady_s: 40", "steady_s: .nan", "steady_s is .nan; allowed: a number of seconds, 10 to 3600, or a time such as 90s or 5m"),
         ("steady_s: 40", "steady_s: 1h30m", "steady_s is 1h30m (5400 seconds, too long)"),
         ("pause-broker", "pause-brokr", "faults.0.fault is pause-brokr; allowed: pause-broker, flap-broker, "),
@@ -82,7 +82,7 @@ def test_a_wrong_field_is_named_with_its_line_and_what_is_allowed(old: str, new:
 
 
 def test_all_errors_are_reported_at_once() -> None:
-    answer = refusal(CASCADE.replace("hypothesis:", "hypothesi:").replace("pods: 15", "pods: -1"))
+    answer = refusal(CASCADE.replace("hypothesis:", "hypothesi:").replace("pods: 10", "pods: -1"))
     assert len(answer.splitlines()) == 3
     assert "line 1: hypothesis: the field is missing" in answer
 
