@@ -83,6 +83,7 @@ def simulate_and_report(experiment: Experiment, out: Path | None, command: str, 
         job = create_jobs({experiment.seed: experiment}, lambda _: command)[experiment.seed]
         with console.step(f"Simulating {experiment.name}", RUN_TIMEOUT_S) as step:
             judged = execute_job(job, folder, _progress_callback(step, clock))
+            step.set_detail(f"seed {experiment.seed}")
         console.line(SIMULATED_NOTICE)
         return judged
 

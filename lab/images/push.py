@@ -56,10 +56,11 @@ def push_tags(progress: Progress, registry: str, tags: Sequence[str]) -> None:
     """
     names = [name_in_registry(registry, tag) for tag in tags]
     for index, (tag, name) in enumerate(zip(tags, names, strict=True)):
-        with progress.step(f"Pushing {name}"):
+        with progress.step(f"Pushing {name}") as step:
             result = _docker_push(tag, name)
             if result.code or not (digest := re.search(r"digest: (sha256:[0-9a-f]{64})", result.out)):
                 raise _push_error(result.err.strip()[-300:], names[index:])
+            step.set_detail(digest[1][: len("sha256:") + 12])
         records = read_json(cache() / PUSHED_IMAGES_FILE)
         pushed = PushedImage(containers.image_id(tag) or "", digest[1], target.engine_architecture())
         records[registry] = {**records.pop(registry, {}), tag: asdict(pushed)}

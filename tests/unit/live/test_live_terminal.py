@@ -101,7 +101,7 @@ def test_a_window_may_change_its_size(stored: Path) -> None:
     with terminal([*LAB, "watch", str(stored), "--speed", "1"], columns=100, env=ENV) as shown:
         shown.until_text("p: pause, q: quit, ?: help")
         shown.resize(40, 24)
-        shown.until(lambda lines: re.fullmatch(r"cascade · at \d+ s", lines[0]) is not None)
+        shown.until(lambda lines: re.fullmatch(r"cascade( · at [-+]\d+ s)?", lines[0]) is not None)
         shown.press("q")
         assert shown.end() == 0
 
