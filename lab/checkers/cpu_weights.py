@@ -1,8 +1,25 @@
-"""Tells of the CPU weights that changed during a run, which `lab.probes.cpu_weights` has recorded."""
+"""Reports the CPU weights that changed during a run, and how much CPU the weights left kubelet and runtime."""
 
+from statistics import fmean, median
+
+from lab.checkers.links.log_flood import flood_period_s
 from lab.checkers.links.nodes_not_ready import join_names
+from lab.checkers.run_times import RunTimes
+from lab.checkers.series import present_values, samples_between, steady_values
 from lab.core.formatting import pluralize
 from lab.history.history import History
+
+
+def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None:
+    """Return the median CPU use of the app nodes' kubelet and runtime in the flood, as a share of their steady use, if it was measured."""
+    if (flood := flood_period_s(history, times)) is None:
+        return None
+    shares = []
+    for node in history.targets("sidecar_cpu_cores"):
+        samples = history.samples("system_services_cpu_cores", node)
+        if (normal_cores := fmean(steady_values(samples, times) or [0.0])) > 0:
+            shares += [cores / normal_cores for cores in present_values(samples_between(samples, *flood))]
+    return median(shares) if shares else None
 
 
 def restored_warnings(history: History) -> list[str]:

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from lab.checkers import actions, blast_radius, cpu_weights, limits, quota, sight, speed, time_lapse, trust
+from lab.checkers import actions, blast_radius, clock_jumps, coverage, cpu_weights, limits, quota, sight, speed, time_lapse, trust
 from lab.checkers.claims import compute_claims
 from lab.checkers.doubts import Answer, Doubt, could_explain_any_result, could_hide_failure, merge_verdicts
 from lab.checkers.links import log_flood, metastable
@@ -46,17 +46,22 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     taken = recovery.actions if recovery else []
     limited = limits.check_limits(history, times, requests)
     backlog_doubts, backlog_failures = _backlog_reasons(links, expected) if has_kafka(history) else ([], [])
+    broke_limit = expected.limits_only and any(limit.status == "broken" for limit in limited)
+    hypothesis = hypothesis_links(links, header["experiment"])
+    undoubted = merge_verdicts(hypothesis, [], broke_limit=broke_limit)
+    speed_doubts, speed_warnings = speed.check_speed(history, times, links, undoubted) if times else ([], [])
     doubts = [
         *trust.find_doubts(history, times, requests),
         *could_hide_failure(limits.unknown_reasons(limited)),
         *(_fault_doubts(history, times, links) if times else ()),
         *could_explain_any_result(actions.inconclusive_reasons(taken)),
         *could_hide_failure(backlog_doubts),
+        *could_hide_failure(coverage.unknown_reasons(history, times, links, hypothesis) if times and undoubted == "held" else ()),
+        *speed_doubts,
     ]
     broken = [*limits.broken_reasons(limited), *backlog_failures]
     wrong_order = out_of_order_reasons(links)
-    broke_limit = expected.limits_only and any(limit.status == "broken" for limit in limited)
-    answer = merge_verdicts(hypothesis_links(links, header["experiment"]), doubts, broke_limit=broke_limit)
+    answer = merge_verdicts(hypothesis, doubts, broke_limit=broke_limit)
     cost = trust.measure_lab_cost(history)
     status, _ = trust.read_end_status(history)
     neighbour = judge_neighbour(history, times) if times else None
@@ -74,7 +79,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "expected": expected,
             "as_expected": sound and as_expected(answer, links, expected),
             "reasons": [*(doubt.reason for doubt in doubts), *broken, *actions.other_reasons(taken), *findings],
-            "warnings": _warnings(history, times, links, cost),
+            "warnings": [*_warnings(history, times, links, cost), *speed_warnings],
             "links": links,
             "limits": limited,
             "metastable": _metastable_verdict(history, links),
@@ -143,7 +148,6 @@ def _fault_doubts(history: History, times: RunTimes, links: Sequence[LinkResult]
         *blast_radius.unknown_reasons(history, times),
         *quota.unknown_reasons(history),
         *trust.why_chain_unfinished(history, times, links),
-        *speed.unknown_reasons(history, times, links),
     ]
     return could_explain_any_result(reasons)
 
@@ -152,7 +156,7 @@ def _warnings(history: History, times: RunTimes | None, links: Sequence[LinkResu
     return [
         *trust.collect_warnings(history, times, cost),
         *cpu_weights.restored_warnings(history),
-        *(speed.speed_warnings(history, times, links) if times else ()),
+        *clock_jumps.jump_warnings(history),
         *_model_warnings(history, links),
     ]
 
@@ -169,7 +173,7 @@ def _backlog_reasons(links: Sequence[LinkResult], expected: ExpectedVerdict) -> 
         return [], []
     if (growth := logs.evidence.get("backlog_growth_bytes_per_s")) is None:
         return ["it is unknown whether the backlog keeps growing: it has too few samples after the last fault; raise recovery_s"], []
-    return [], [f"the backlog of logs kept growing by {number(growth, 'B/s')}, so the shippers do not catch up"] if growth else []
+    return [], [f"the backlog of logs kept growing by {number(growth, 'B/s')}, so the shippers do not catch up"] if growth > 0 else []
 
 
 def _neighbour_reasons(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> list[str]:

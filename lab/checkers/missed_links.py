@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.checkers import trust
+from lab.checkers import cpu_weights, trust
 from lab.checkers.links import log_flood
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names, ready_intervals
 from lab.checkers.result import LinkResult
@@ -65,6 +65,14 @@ def _kubelets_kept_their_cpu(run: _Run, link: int) -> str | None:
     return trust.explain_surviving_nodes(share) if is_relevant else None
 
 
+def _flood_left_kubelets_their_cpu(run: _Run, link: int) -> str | None:
+    if link not in LINKS_OF_LOST_NODES or first_loss_times_s(run.history, run.times):
+        return None
+    if (share := cpu_weights.system_cpu_share_in_flood(run.history, run.times) or 0.0) <= trust.SAFE_SYSTEM_CPU_SHARE:
+        return None
+    return f"kubelet and runtime kept {share:.0%} of their normal CPU in the flood; lower shape.cap_multiple, or raise shape.pods_weight"
+
+
 def _flood_was_short(run: _Run, link: int) -> str | None:
     flood = next(result for result in run.links if result.link == log_flood.LINK.number)
     return_s = log_flood.broker_release_s(run.history, run.times)
@@ -95,6 +103,7 @@ def _earlier_link_was_quiet(run: _Run, link: int) -> str | None:
 _EXPLANATIONS: tuple[Callable[[_Run, int], str | None], ...] = (
     _kubelets_kept_their_cpu,
     _flood_was_short,
+    _flood_left_kubelets_their_cpu,
     _nodes_never_returned,
     _earlier_link_was_quiet,
 )

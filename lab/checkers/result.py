@@ -7,7 +7,7 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 from lab.checkers.run_times import RunTimes
-from lab.history.history import Event, History
+from lab.history.history import Event, History, Sample
 
 Status = Literal["fired", "quiet", "unknown", "unmeasured"]
 """A link is unknown if its measurement failed, and unmeasured if the run has no such measurement."""
@@ -61,6 +61,7 @@ class Link:
         ruled_out: returns those of the causes that the evidence of a result excludes.
         series: without any sample of it, the run did not measure the link, which does not affect the verdict; "" if every run measures it.
         sources: series that must have no gaps for the link to be quiet. The first is that of its measure; a run may lack the others.
+        used_samples: returns the samples of the first source that the link uses, if it leaves some out.
         shown_by: kinds of events, or series, that show that it fired.
         shown_if: the same by series, if only some of the samples show it.
         check: judges a history; None for link 10, which is judged from the others.
@@ -77,6 +78,7 @@ class Link:
     ruled_out: Callable[[LinkResult], Collection[int]] = lambda _: ()
     series: str = ""
     sources: Sequence[str] = ()
+    used_samples: Callable[[History], Sequence[Sample]] | None = None
     shown_by: Collection[str] = ()
     shown_if: Mapping[str, Callable[[Event, LinkResult], bool]] = field(default_factory=dict)
     check: Callable[[History, RunTimes], LinkResult] | None

@@ -20,7 +20,7 @@ class RunTimes:
         settled_s: the load has settled and the nodes are sized; the steady range is measured from here.
         steady_end_s: end of the steady phase; no link fires before.
         release_s: heal of the last fault; None without one.
-        flood_end_s: end of the flood; None without one.
+        flood_end_s: planned end of the flood phase; None without one. `log_flood.flood_period_s` has the measured end.
         end_s: end of the recovery phase; later events are not judged.
     """
 

@@ -5,6 +5,7 @@ from itertools import groupby, pairwise
 from operator import attrgetter
 from statistics import median
 
+from lab.checkers.clock_jumps import lease_gaps
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_kafka
 from lab.checkers.series import MISSING_SHARE_MAX, by_target, peak_value, present_values, samples_between, steady_samples
@@ -31,18 +32,19 @@ def require_sight(link: Link, result: LinkResult, history: History, times: RunTi
     sources = [name for name in link.sources if has_kafka(history) or name not in KAFKA_SERIES]
     sources = [name for name in sources if name == link.sources[0] or any(point.asked for point in history.samples(name))]
     changes: dict[str, object] = {}
+    used = {link.sources[0]: link.used_samples(history)} if link.used_samples and result.status == "quiet" else {}
     if result.status == "quiet":
-        gaps = (describe_gaps(history, times, name, (times.steady_end_s, times.end_s)) for name in sources)
+        gaps = (describe_gaps(history, times, name, (times.steady_end_s, times.end_s), used.get(name)) for name in sources)
         if why := next(filter(None, gaps), None):
             changes = {"status": "unknown", "reason": why}
-    if sources and (why := describe_gaps_at_end(history, times, sources[0])):
+    if sources and (why := describe_gaps_at_end(history, times, sources[0], used.get(sources[0]))):
         changes |= {"recovered_at_s": None, "evidence": {**result.evidence, UNSEEN_AT_END: why}}
     return result.model_copy(update=changes) if changes else result
 
 
-def describe_gaps_at_end(history: History, times: RunTimes, series: str) -> str | None:
+def describe_gaps_at_end(history: History, times: RunTimes, series: str, samples: Sequence[Sample] | None = None) -> str | None:
     """Apply `describe_gaps` to the last `UNSEEN_S_MAX` of the run."""
-    return describe_gaps(history, times, series, (max(times.steady_end_s, times.end_s - UNSEEN_S_MAX), times.end_s))
+    return describe_gaps(history, times, series, (max(times.steady_end_s, times.end_s - UNSEEN_S_MAX), times.end_s), samples)
 
 
 def describe_gaps(
@@ -50,7 +52,7 @@ def describe_gaps(
 ) -> str | None:
     """Return a sentence if a series was not seen for `UNSEEN_S_MAX` in a row within the period, or for most of it.
 
-    Absent samples count like those without a value. `samples` are those of a series that is not in the history.
+    Absent samples count like those without a value. `samples` replace those of the history.
     """
     begin_s, end_s = period_s
     seen = _seen_samples(history, series, history.samples(series) if samples is None else samples)
@@ -85,7 +87,7 @@ def _stale_periods(history: History) -> list[tuple[float, float]]:
     peaks_s = [peak_value(history.samples("lease_gap_s", node)) or 0 for node in history.targets("lease_gap_s")]
     if history.header.get("world") == "simulated" or min(peaks_s, default=0) <= UNSEEN_S_MAX:
         return []
-    ticks = groupby(history.samples("lease_gap_s"), key=attrgetter("at_s"))
+    ticks = groupby(lease_gaps(history), key=attrgetter("at_s"))
     newest = [(at_s, min(present_values(points), default=0)) for at_s, points in ticks]
     stale = [list(row) for is_stale, row in groupby(newest, key=lambda tick: tick[1] > UNSEEN_S_MAX) if is_stale]
     return [(row[0][0] - row[0][1], row[-1][0]) for row in stale]

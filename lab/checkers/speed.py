@@ -3,45 +3,79 @@
 from collections.abc import Sequence
 from statistics import median
 
+from lab.checkers.doubts import Answer, Doubt, could_explain_any_result, could_hide_failure
+from lab.checkers.links.metastable import first_failure_s
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import present_values, samples_between, steady_values
+from lab.checkers.series import present_values, samples_between
+from lab.checkers.sight import describe_gaps
+from lab.checkers.trust import prepared_settings
 from lab.experiments.time_lapse import FLOOD_S
 from lab.history.history import History
 
 SERIES = "host_work_ms"
-SPEED_UP_MAX = 1.3
-"""Under a fixed cap, a faster machine is a larger node. The calibration allows the same factor."""
-WINDOW_S = 2 * FLOOD_S
-"""This time after the last fault covers the flood and the return of the lost nodes."""
+REFERENCE_SETTING = "caps_host_work_ms"
+"""A run that takes its caps from another one stores that run's speed in this setting."""
+SPEED_FACTOR_MAX = 1.3
+"""Under a fixed cap, a faster machine is a larger node. Chosen: twice the 15 % by which a shared machine drifts between runs."""
+BEFORE_FAILURE_S = 30.0
+"""The speed in this time before the first failure counts. It covers a node's grace period, and the links' sliding windows."""
 SAMPLES_MIN = 5
 
 
-def speed_up(history: History, times: RunTimes) -> float | None:
-    """Return how many times as fast the machine was after the last fault as in the steady range, if the run measured that."""
-    samples, begin_s = history.samples(SERIES), times.from_release_s
-    before, after = steady_values(samples, times), present_values(samples_between(samples, begin_s, min(times.end_s, begin_s + WINDOW_S)))
-    if min(len(before), len(after)) < SAMPLES_MIN or median(after) <= 0:
-        return None
-    return median(before) / median(after)
+def reference_work_ms(history: History) -> float | None:
+    """Return the median of `host_work_ms` when the caps were set, in this run or in the one that they came from."""
+    if inherited := _inherited_work_ms(history):
+        return inherited
+    times = RunTimes.from_history(history)
+    return _median_work_ms(history, times.settled_s, times.steady_end_s) if times else None
 
 
-def unknown_reasons(history: History, times: RunTimes, links: Sequence[LinkResult]) -> list[str]:
-    """Return a reason if an expected link stayed quiet on nodes that could do more work than their caps were meant to allow."""
-    expected = history.header["experiment"]["expected"]["links"]
-    if any(result.status == "quiet" and result.link in expected for result in links) and (change := _describe_speed_up(history, times)):
-        return [f"{change}, so the quiet links prove nothing: run again"]
-    return []
+def check_speed(history: History, times: RunTimes, links: Sequence[LinkResult], answer: Answer) -> tuple[list[Doubt], list[str]]:
+    """Return the doubts and the warnings. A changed speed is a doubt if it could explain `answer`, the verdict without any doubts."""
+    if (reference_ms := reference_work_ms(history)) is None:
+        return [], []
+    experiment, is_compared = history.header["experiment"], _inherited_work_ms(history) is not None
+    origin = "in the run that set the caps" if is_compared else "when the caps were set"
+    doubts, warnings = list[Doubt](), list[str]()
+    if answer == "held" and (gaps := describe_gaps(history, times, SERIES, (times.steady_end_s, times.end_s))):
+        doubts += could_hide_failure([f"the machine's speed is unknown, because {gaps}"])
+    if (speed_up := reference_ms / (_fastest_work_ms(history, times) or reference_ms)) > SPEED_FACTOR_MAX:
+        change = f"the machine was {speed_up:.1f} times as fast as {origin}"
+        if answer == "held" or any(result.status == "quiet" and result.link in experiment["expected"]["links"] for result in links):
+            doubts += could_explain_any_result([f"{change}, so the quiet links prove nothing: run again"])
+        else:
+            warnings.append(f"{change}, so the nodes had more capacity than the experiment asks for")
+    if (slowdown := (_work_ms_before_failure(history, times, links) or reference_ms) / reference_ms) > SPEED_FACTOR_MAX:
+        change = f"the machine was {slowdown:.1f} times as slow as {origin}"
+        # A flood can itself slow down cores that share a cache. So an expected collapse counts unless the normal load filled the nodes.
+        is_decisive = is_compared or experiment["expected"]["verdict"] == "held" or slowdown >= experiment["shape"]["cap_multiple"]
+        if answer == "deviated" and is_decisive:
+            doubts += could_explain_any_result([f"{change}, which could explain the failure: run again"])
+        else:
+            warnings.append(f"{change}, so the nodes had less capacity than the experiment asks for")
+    return doubts, warnings
 
 
-def speed_warnings(history: History, times: RunTimes, links: Sequence[LinkResult]) -> list[str]:
-    """Warn of a faster machine, unless the verdict is unknown for that reason."""
-    if unknown_reasons(history, times, links) or not (change := _describe_speed_up(history, times)):
-        return []
-    return [f"{change}, so the nodes had more capacity than the experiment asks for"]
+def _inherited_work_ms(history: History) -> float | None:
+    stored = prepared_settings(history).get(REFERENCE_SETTING)
+    return stored if isinstance(stored, int | float) and stored > 0 else None
 
 
-def _describe_speed_up(history: History, times: RunTimes) -> str | None:
-    if (factor := speed_up(history, times)) is None or factor <= SPEED_UP_MAX:
-        return None
-    return f"the machine became {factor:.1f} times as fast after the caps were set"
+def _fastest_work_ms(history: History, times: RunTimes) -> float | None:
+    """Return the lowest of three medians: of the flood, of the flood with the return of the lost nodes, and of all judged time."""
+    periods = [(times.from_release_s, min(times.end_s, times.from_release_s + length_s)) for length_s in (FLOOD_S, 2 * FLOOD_S)]
+    return min(filter(None, (_median_work_ms(history, *period) for period in (*periods, (times.steady_end_s, times.end_s)))), default=None)
+
+
+def _work_ms_before_failure(history: History, times: RunTimes, links: Sequence[LinkResult]) -> float | None:
+    """Return the median before the first failure, or that of all judged time if no link from 3 on fired."""
+    if (failed_s := first_failure_s(links)) is None:
+        return _median_work_ms(history, times.steady_end_s, times.end_s)
+    begin_s = max(failed_s - BEFORE_FAILURE_S, times.steady_end_s)
+    return _median_work_ms(history, begin_s, begin_s + BEFORE_FAILURE_S)
+
+
+def _median_work_ms(history: History, begin_s: float, end_s: float) -> float | None:
+    values = [value for value in present_values(samples_between(history.samples(SERIES), begin_s, end_s)) if value > 0]
+    return median(values) if len(values) >= SAMPLES_MIN else None

@@ -2,12 +2,14 @@
 
 import difflib
 import json
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.core.errors import Refused
 from lab.core.paths import resolve_in_project
-from lab.experiments.experiment import Experiment
+from lab.experiments.experiment import LINKS_THAT_NEED_CONSUL, Experiment
+from lab.experiments.links import FIRST_PLATFORM_LINK, LINK_MODULES, METASTABLE_LINK
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,9 +82,40 @@ def fix_settings(unfixed: Experiment, names: Sequence[str]) -> list[str]:
     return settings
 
 
+def whole_platform_links(experiment: Experiment) -> list[int]:
+    """Return the hypothesis of a fix: that of the experiment, and every link of the platform that its faults do not fire directly.
+
+    An empty hypothesis stays empty, since it already means all of these links.
+    """
+    if not experiment.hypothesis_links:
+        return []
+    left_out = {link for fault in experiment.faults for link in fault.own_links if link >= FIRST_PLATFORM_LINK}
+    if left_out or not experiment.recovery_s:  # Link 10 would follow from the fault, or could not be judged.
+        left_out.add(METASTABLE_LINK)
+    if not experiment.workload.consul_and_vault:
+        left_out |= LINKS_THAT_NEED_CONSUL
+    return sorted({*experiment.hypothesis_links, *(link for link in LINK_MODULES if link >= FIRST_PLATFORM_LINK and link not in left_out)})
+
+
+def is_command_of_fix(command: str) -> bool:
+    """Return whether a stored command tested a fix, with `--fix` or as an arm of a sweep, and chose no hypothesis of its own.
+
+    Raises:
+        ValueError: the command has an unclosed quotation.
+    """
+    words = [word for word in shlex.split(command) if word != "--set"]
+    settings = ("components=", *(setting for fix in FIXES.values() for setting in fix.settings))
+    is_arm = any(
+        word.startswith(settings) and words[place + 1 : place + 3] == ["expected.verdict=held", "expected.links=[]"]
+        for place, word in enumerate(words)
+    )
+    return ("--fix" in words or is_arm) and not any(word.startswith("hypothesis_links=") for word in words)
+
+
 def expect_to_hold(unfixed: Experiment) -> list[str]:
-    """Return the changes with which an experiment expects the platform to hold."""
+    """Return the changes with which an experiment expects the whole platform to hold."""
     return [
+        *([f"hypothesis_links={json.dumps(links, separators=(',', ':'))}"] if (links := whole_platform_links(unfixed)) else []),
         "expected.verdict=held",
         "expected.links=[]",
         *(["expected.limits_only=true"] if unfixed.expected.limits_only else []),

@@ -15,3 +15,6 @@ LINK_MODULES = {
     9: "deploys_failed",
     10: "metastable",
 }
+FIRST_PLATFORM_LINK = 3
+"""The links from this one on show a failure of the platform. Earlier ones only show the outage, the flood and its load."""
+METASTABLE_LINK = 10

@@ -1,6 +1,7 @@
 """Validates the parts of a history's first event that checkers and reports use."""
 
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Annotated, Any
 
@@ -8,6 +9,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationErr
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import NAME_PATTERN, Expected, Experiment, Shape, Workload
+from lab.experiments.fixes import is_command_of_fix, whole_platform_links
 from lab.experiments.limits import Limit
 
 FORMAT = 1
@@ -101,4 +103,12 @@ def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
     own = fields["experiment"]
     completed = header.experiment.model_dump(mode="json", exclude={"neighbour", "limits", "runbook"} - own.keys())
     as_written = {field: own[field] for field in ("expected", "limits") if field in own}
-    return {**fields, "experiment": {**completed, **as_written}}
+    return {**fields, "experiment": {**completed, **as_written, **_hypothesis_of_fix(fields)}}
+
+
+def _hypothesis_of_fix(fields: Mapping[str, Any]) -> dict[str, list[int]]:
+    """Return the links that a fix must keep quiet. An older run of a fix has stored only those of its experiment."""
+    with suppress(ValueError):  # The experiment may have a fault that this installation lacks.
+        if is_command_of_fix(str(fields.get("command"))):
+            return {"hypothesis_links": whole_platform_links(Experiment.model_validate(fields["experiment"]))}
+    return {}

@@ -79,7 +79,7 @@ def _logs_behind_s(verdict: Verdict) -> float | None:
         return None
     if logs.fired_at_s is None:
         return 0.0
-    return math.inf if logs.recovered_at_s is None else logs.recovered_at_s - logs.fired_at_s
+    return math.inf if logs.recovered_at_s is None else float(logs.evidence.get("behind_s", logs.recovered_at_s - logs.fired_at_s))
 
 
 def _line_counts(verdict: Verdict) -> ShipperResult | Logs | None:
@@ -95,6 +95,16 @@ def _lost_lines_share(verdict: Verdict) -> float | None:
 def _undelivered_lines_share(verdict: Verdict) -> float | None:
     logs = _line_counts(verdict)
     return (logs.written - logs.delivered - logs.filtered) / logs.written if logs and logs.written else None
+
+
+def _waiting_lines_share(verdict: Verdict) -> float | None:
+    logs = _line_counts(verdict)
+    return max(0, logs.written - logs.delivered - logs.filtered - logs.lost) / logs.written if logs and logs.written else None
+
+
+def has_growing_backlog(verdict: Verdict) -> bool:
+    """Return whether the backlog of logs was still growing at the end of the run."""
+    return (BACKLOG_GROWTH_FIGURE.of(verdict) or 0) > 0
 
 
 def _system_services_share_min(verdict: Verdict) -> float | None:
@@ -119,7 +129,8 @@ INCIDENT_FIGURES_WITH_LATENCIES = (
     *INCIDENT_FIGURES[:2],
     _key_figure("Consul's p99, steady", "consul_ms_p99_steady", "answer ms"),
     _key_figure("Consul's p99, peak", "consul_ms_p99_peak", "answer ms"),
-    INCIDENT_FIGURES[3],
+    _key_figure("Consul's reads with errors, peak", "consul_failed_share_peak", "share"),
+    Figure("gossip members and replacements gone", "members_gone", "", partial(_link_evidence, 5, "members_gone")),
 )
 """This variant of `INCIDENT_FIGURES` has Consul's p99 as link 6 measures it, instead of the ratio that sweeps store."""
 OUTAGE_FIGURES = (
@@ -132,13 +143,16 @@ RECOVERY_FIGURE = Figure("recovered after", "recovered_after_s", "s", recovered_
 BACKLOG_GROWTH_FIGURE = Figure(
     "growth of the backlog at the end", "backlog_growth_bytes_per_s", "B/s", partial(_link_evidence, 1, "backlog_growth_bytes_per_s")
 )
-COST_FIGURES = (
+LOST_LINES_FIGURE = Figure("lines lost", "lines_lost_share", "share", _lost_lines_share)
+WAITING_LINES_FIGURE = Figure("lines still waiting at the end", "lines_waiting_share", "share", _waiting_lines_share)
+UNDELIVERED_LINES_FIGURE = Figure("lines lost or still waiting at the end", "lines_undelivered_share", "share", _undelivered_lines_share)
+"""This is the sum of the lost and the waiting lines."""
+_DELAY_FIGURES = (
     Figure("users' requests after the steady phase: failed", "requests_failed_share", "share", _failed_requests_share),
     Figure("users' requests after the steady phase: p99", "requests_ms_p99", "answer ms", _request_latency_ms_p99),
     Figure("logs behind for", "logs_behind_s", "s", _logs_behind_s),
-    Figure("lines lost or still waiting at the end", "lines_undelivered_share", "share", _undelivered_lines_share),
-    BACKLOG_GROWTH_FIGURE,
 )
+COST_FIGURES = (*_DELAY_FIGURES, LOST_LINES_FIGURE, WAITING_LINES_FIGURE, BACKLOG_GROWTH_FIGURE)
 """A remedy could make these figures worse."""
 SYSTEM_CPU_FIGURE = Figure(
     "CPU of kubelet and runtime, lowest share of their use at rest", "system_services_share_min", "share", _system_services_share_min
@@ -146,8 +160,6 @@ SYSTEM_CPU_FIGURE = Figure(
 """This figure is a ratio, so it can be compared between hosts."""
 OTHER_NODES_FIGURE = Figure("nodes lost besides the injected ones", "other_nodes_lost", "", _other_nodes_lost)
 """Only a run whose fault takes nodes down on purpose has this figure."""
-LOST_LINES_FIGURE = Figure("lines lost", "lines_lost_share", "share", _lost_lines_share)
-"""This figure leaves out the lines that still wait, so it tells a slow shipper from one that drops lines."""
 QUOTA_FIGURES = (
     Figure("producers throttled for", "quota_throttled_s", "s", partial(field_at_path, path="quota.throttled_s")),
     Figure("quota: time to catch up, measured", "quota_catch_up_s", "s", partial(field_at_path, path="quota.catch_up_s")),
@@ -159,10 +171,13 @@ QUOTA_FIGURES = (
 FIGURES = (
     *INCIDENT_FIGURES,
     SYSTEM_CPU_FIGURE,
-    *COST_FIGURES,
+    *_DELAY_FIGURES,
+    UNDELIVERED_LINES_FIGURE,
+    BACKLOG_GROWTH_FIGURE,
     OTHER_NODES_FIGURE,
     *OUTAGE_FIGURES,
     RECOVERY_FIGURE,
     LOST_LINES_FIGURE,
     *QUOTA_FIGURES,
+    WAITING_LINES_FIGURE,
 )

@@ -6,7 +6,7 @@ from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core import screen
 from lab.core.formatting import join_with_and
-from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE, COST_FIGURES
+from lab.report.chain_figures import COST_FIGURES, has_growing_backlog
 from lab.report.common_time import CommonTime
 from lab.report.recovery_count import has_collapsed
 from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
@@ -60,6 +60,14 @@ def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdi
         return f"It is not known whether {name} prevents the collapse, because the run with it cannot be judged."
     if several:
         return _describe_counts(name, fixed, unfixed)
+    if fixed[0].expected.limits_only:
+        results = ["kept" if run.verdict == "held" else "broken" for run in (fixed[0], *unfixed[:1])]
+        without = f", and {results[1]} without it" if unfixed else ""
+        return f"The limits were {results[0]} with {name}{without}. They alone decide this experiment."
+    return _describe_pair(name, fixed, unfixed)
+
+
+def _describe_pair(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
     fired = _fired_links(fixed[0])
     if fixed[0].verdict != "held":
         quiet = sorted(link for run in unfixed for link in _fired_links(run) if fixed[0].link(link).status == "quiet")
@@ -77,7 +85,7 @@ def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdi
 def growing_backlog_lines(fixed: Sequence[Verdict]) -> Iterator[str]:
     """Yield a sentence if the platform held with the fix, but the run failed because its shippers fell further behind."""
     held = [run for run in fixed if run.verdict == "held" and not run.expected.backlog_may_grow]
-    if growing := sum(bool(BACKLOG_GROWTH_FIGURE.of(run)) for run in held):
+    if growing := sum(map(has_growing_backlog, held)):
         runs = f" in {growing} of {len(fixed)} runs" if len(fixed) > 1 else ""
         yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
 

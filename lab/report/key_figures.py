@@ -19,6 +19,7 @@ class KeyFigures:
         consul_ms_p99_steady: the p99 of Consul's reads in the steady phase, as link 6 measures it.
         consul_ms_p99_peak: the highest p99 within 20 s, through the agents or at the servers.
         consul_ms_p99_threshold: the p99 at which link 6 fires.
+        consul_failed_share_peak: the highest share of reads within 20 s that failed with an error. They have no latency.
         vault_outage_s: the time in which Vault had no active instance, or its logins failed.
         requests, requests_failed: the users' requests.
         deploys, deploys_failed: the canary deploys.
@@ -29,6 +30,7 @@ class KeyFigures:
     consul_ms_p99_steady: float | None
     consul_ms_p99_peak: float | None
     consul_ms_p99_threshold: float | None
+    consul_failed_share_peak: float | None
     vault_outage_s: float | None
     requests: int | None
     requests_failed: int | None
@@ -56,6 +58,7 @@ class KeyFigures:
             consul_ms_p99_steady=consul.steady.high if consul and consul.steady else None,
             consul_ms_p99_peak=consul.peak if consul else None,
             consul_ms_p99_threshold=evidence(6, "threshold_ms"),
+            consul_failed_share_peak=evidence(6, "failed_share_peak"),
             vault_outage_s=evidence(7, "outage_s"),
             requests=users.n if users else None,
             requests_failed=users.failed if users else None,

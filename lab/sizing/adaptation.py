@@ -3,6 +3,8 @@
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from lab.checkers.speed import reference_work_ms
+from lab.history.history import HISTORY_FILE, History
 from lab.sizing.calibration import Calibration
 from lab.sizing.caps import CpuCaps
 from lab.sizing.corrections import Corrections
@@ -17,12 +19,14 @@ class Adaptation:
         corrections: the values for this machine.
         caps: those of the run that this one is compared with, or None if the run sets its own.
         may_calibrate: the run measures the cost of a line in its warm-up, unless `calibration` still fits.
+        caps_host_work_ms: the machine's speed when `caps` were set, if that run measured it.
     """
 
     corrections: Corrections = field(default_factory=Corrections)
     caps: CpuCaps | None = None
     calibration: Calibration | None = None
     may_calibrate: bool = False
+    caps_host_work_ms: float | None = None
 
     @classmethod
     def of_run(cls, folder: Path) -> "Adaptation | None":
@@ -31,4 +35,5 @@ class Adaptation:
         if "core_cap_cores" not in (caps := settings.get("caps", {})):
             return None
         fixed = CpuCaps(caps["app_cap_cores"], caps["core_cap_cores"], caps.get("consul_cap_cores", 0.0))
-        return cls(Corrections(settings.get("calibrated_values") or settings.get("corrections", {})), fixed)
+        work_ms = reference_work_ms(History.read(folder / HISTORY_FILE))
+        return cls(Corrections(settings.get("calibrated_values") or settings.get("corrections", {})), fixed, caps_host_work_ms=work_ms)

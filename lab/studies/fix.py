@@ -56,7 +56,7 @@ class FixTest:
         unfixed = load_experiment(source, changes)
         expectations = [*expect_to_hold(unfixed), "expected.backlog_may_grow=false"]
         fixed = load_experiment(source, [*expectations, *changes, *fix_settings(unfixed, names)])
-        if fixed.model_dump(exclude={"expected"}) == unfixed.model_dump(exclude={"expected"}):
+        if fixed.model_dump(exclude={"expected", "hypothesis_links"}) == unfixed.model_dump(exclude={"expected", "hypothesis_links"}):
             raise Refused(f"test {join_with_and(names)}", f"{unfixed.name} already has this fix", "remove the option --fix")
         return cls(tuple(names), fixed, unfixed)
 

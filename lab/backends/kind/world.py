@@ -14,6 +14,7 @@ from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
 from lab.backends.kind.machine import host_facts, machine_key
 from lab.backends.shipper_input import deployment_facts
+from lab.checkers.speed import REFERENCE_SETTING
 from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup
@@ -135,6 +136,8 @@ class KindWorld:
         found = replace(loop, experiment=self._experiment).run(self._console, use, adaptation.caps)
         if adaptation.calibration:
             found["sizing"]["line_cpu_s"] = adaptation.calibration.line_cpu_s
+        if adaptation.caps_host_work_ms:
+            found[REFERENCE_SETTING] = adaptation.caps_host_work_ms
         self._checked |= {
             **found,
             "calibrated_values": dict(adaptation.corrections.values),

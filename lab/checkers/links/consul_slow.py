@@ -58,13 +58,12 @@ class _Reads:
     samples: Series
     p99: Series
     failing: Series
-    judged_p99: Series
 
     @classmethod
     def from_samples(cls, place: str, samples: Series, times: RunTimes) -> "_Reads":
         reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"])
         p99, failing = sliding_p99(reads), failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
-        return cls(place, reads, *(samples_after_steady(series, times) for series in (p99, failing, _with_failures(p99, failing))))
+        return cls(place, reads, samples_after_steady(p99, times), samples_after_steady(failing, times))
 
     def confirmed_at_s(self, threshold_ms: float) -> float | None:
         """Return the first time at which a window was too slow or had too many failures."""
@@ -95,7 +94,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     least_ms, longer_ms = _throttling_allowance_ms(history)
     bound = max(SLOW_P99_FACTOR * (usual.high - longer_ms), least_ms)
     evidence = {"threshold_ms": round(bound, 1), **_collect_evidence(history, times, reached, steady_ms)}
-    peak_ms = peak_value([*agents.judged_p99, *servers.judged_p99])
+    evidence["failed_share_peak"] = peak_value([*agents.failing, *servers.failing])
+    peak_ms = peak_value([*agents.p99, *servers.p99])
     common = {"steady": usual, "peak": peak_ms, "evidence": evidence}
     bad = [(reads, at_s) for reads in (agents, servers) if (at_s := reads.confirmed_at_s(bound)) is not None]
     if not bad:
@@ -106,7 +106,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("quiet", f"the p99 stayed below {number(bound, 'ms')}{note}", **common)
     confirmed_s = min(at_s for _, at_s in bad)
     back_s = latest_time_s([reads.recovered_at_s(max(RECOVERED_P99_FACTOR * usual.high, least_ms / 2), confirmed_s) for reads, _ in bad])
-    reason = f"the {_describe_rise(usual.high, peak_ms)}; {_describe_bad_reads([reads for reads, _ in bad], bound)}"
+    rise = f"the {_describe_rise(usual.high, peak_ms)}; " if (peak_ms or 0) >= bound else ""
+    reason = f"{rise}{_describe_bad_reads([reads for reads, _ in bad], bound)}"
     onset_s = max(min(failures_onset_s(reads.samples, READ_WINDOW_S, at_s, bound) for reads, at_s in bad), times.steady_end_s)
     return LINK.result("fired", reason, fired_at_s=onset_s, recovered_at_s=back_s, **common)
 
@@ -132,9 +133,8 @@ def agent_reads(history: History) -> list[Sample]:
 
 
 def judged_p99(samples: Series) -> list[Sample]:
-    """Return the sliding p99 that charts show. A window whose failures alone fire the link has the value of the time-out."""
-    reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"])
-    return _with_failures(sliding_p99(reads), failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN))
+    """Return the sliding p99 that charts show. A read that timed out counts with its time-out, and other failures have no latency."""
+    return sliding_p99(with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"]))
 
 
 def slowest_p99(history: History, times: RunTimes | None) -> list[Sample]:
@@ -150,11 +150,6 @@ def slowest_p99(history: History, times: RunTimes | None) -> list[Sample]:
         newest[place] = point
         slowest.append(Sample(point.at_s, peak_value([other for other in newest.values() if point.at_s - other.at_s < READ_WINDOW_S])))
     return slowest
-
-
-def _with_failures(p99: Series, failing: Series) -> list[Sample]:
-    failed_s = {point.at_s for point in failing if (point.value or 0) >= FAILED_SHARE_MIN}
-    return [Sample(point.at_s, TIMED_OUT_MS["agent_read_ms"]) if point.at_s in failed_s else point for point in p99]
 
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:
@@ -204,6 +199,8 @@ def _collect_evidence(history: History, times: RunTimes, reached: Series, steady
 
 
 def _describe_slowdown(result: LinkResult, _: RunTimes) -> str:
+    if (failed := result.evidence.get("failed_share_peak")) and (result.peak or 0) < result.evidence["threshold_ms"]:
+        return f"up to {number(failed, 'share')} of Consul's reads failed"
     return f"Consul's {_describe_rise(result.steady.high if result.steady else None, result.peak)}"
 
 
@@ -219,6 +216,7 @@ LINK = Link(
     unit="ms",
     causes=(2, 4, 5),
     sources=("agent_read_ms", "consul_read_ms"),
+    used_samples=agent_reads,
     shown_if={
         "agent_read_ms": lambda sample, result: _is_bad_read(sample, result) and not found_no_agent(sample),
         "consul_read_ms": _is_bad_read,

@@ -8,9 +8,10 @@ import bisect
 import math
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from operator import itemgetter
 from statistics import median_low
+from typing import Any
 
 from lab.checkers.pod_changes import PodChange, find_pod_changes
 from lab.checkers.result import Link, LinkResult
@@ -143,7 +144,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
         distinct = len(gone_members(history, times))
         if faults := _agent_loss_faults_before(history, min(onsets)):
             evidence["faults"] = faults
-        reason = f"{pluralize(distinct, 'member')} failed or left, in a pool of {pool:,}; "
+        replacements = " and replacements" if distinct > pool else ""
+        reason = f"{pluralize(distinct, 'member')}{replacements} {_departure_verb(evidence)}, in a pool of {pool:,}; "
         reason += f"up to {100 * (peak_value(later) or 0):.0f} % of it changed within {CHURN_WINDOW_S} s"
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
@@ -230,6 +232,7 @@ def _collect_evidence(history: History, times: RunTimes, pool: int) -> dict[str,
     return {
         "pool": pool,
         "members_gone": len(gone_members(history, times)),
+        "gone_states": sorted({e["state"] for e in unplanned_member_changes(history) if times.is_judged(e.at_s)} & set(GONE_STATES)),
         "gone_share_at_once_peak": peak_value(samples_after_steady(gone_share(history, times), times)),
         "joins_per_s_peak": peak_value(samples_after_steady(history.samples("joins_per_s"), times)),
         "false_positives_peak": peak_value(samples_after_steady(history.samples("gossip_false_positives"), times)),
@@ -239,10 +242,15 @@ def _collect_evidence(history: History, times: RunTimes, pool: int) -> dict[str,
     }
 
 
+def _departure_verb(evidence: Mapping[str, Any]) -> str:
+    return " or ".join(evidence.get("gone_states") or GONE_STATES)
+
+
 def _describe_churn(result: LinkResult, _: RunTimes) -> str:
     """Describe the churn. With their replacements, more members can be gone than the pool had."""
     gone, pool = result.evidence["members_gone"], result.evidence["pool"]
-    return f"{gone} of {pool} gossip members failed or left" if gone <= pool else f"{gone} gossip members and replacements failed or left"
+    members = f"{gone} of {pool} gossip members" if gone <= pool else f"{gone} gossip members and replacements"
+    return f"{members} {_departure_verb(result.evidence)}"
 
 
 LINK = Link(

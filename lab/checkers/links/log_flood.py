@@ -12,11 +12,13 @@ from lab.checkers.series import (
     first_target_to_reach,
     has_enough_samples,
     peak_value,
+    percentile,
     present_values,
     recovery_time_s,
     samples_after_steady,
     samples_between,
     steady_range,
+    steady_samples,
     steady_values,
     timed_values,
 )
@@ -46,8 +48,8 @@ WATCHED_S_MIN = 15.0
 def backlog_growth_bytes_per_s(backlog: Series, times: RunTimes, normal_bytes: float, noise_bytes: float) -> float | None:
     """Return how fast the backlog grew in the second half of the time after the last fault and the flood phase.
 
-    The first half is left out, because a shipper may still pause between retries. The result is 0 if the backlog shrank or grew by no
-    more than `noise_bytes`, and None if it is above `normal_bytes` and was not watched for long enough.
+    The first half is left out, because a shipper may still pause between retries. The result is negative if the backlog shrank, 0 if it
+    changed by no more than `noise_bytes`, and None if it is above `normal_bytes` and was not watched for long enough.
     """
     calm_from_s = max(times.from_release_s, times.flood_end_s or 0.0)
     samples = samples_between(backlog, (calm_from_s + times.end_s) / 2, times.end_s)
@@ -56,7 +58,7 @@ def backlog_growth_bytes_per_s(backlog: Series, times: RunTimes, normal_bytes: f
         latest = timed_values(samples_between(backlog, times.end_s - WATCHED_S_MIN, times.end_s))
         return 0.0 if latest and latest[-1][1] <= normal_bytes else None
     slope = linear_regression([at_s for at_s, _ in points], [size for _, size in points]).slope
-    return round(slope, 1) if slope * watched_s > noise_bytes else 0.0
+    return round(slope, 1) if abs(slope) * watched_s > noise_bytes else 0.0
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -67,10 +69,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
     later = samples_after_steady(backlog, times)
     if usual is None or not present_values(later):
         return LINK.result("unknown", "too few log_backlog_bytes samples")
-    threshold = backlog_threshold(fmean(steady_values(backlog, times)), fmean(steady_values(shipped, times) or [0.0]))
-    normal_bytes = max(2 * usual.high, threshold / 5)
-    # A shipper that falls behind even before the fault has a large steady backlog, so only its variation counts as noise.
-    noise_bytes = max(2 * (usual.high - usual.low), threshold / 5)
+    threshold, normal_bytes = _backlog_levels(history, backlog, times)
+    # A shipper that falls behind even before the fault has a large and growing steady backlog, and neither is noise.
+    variation = _variation_bytes(steady_samples(backlog, times))
+    level = min(fmean(steady_values(backlog, times)), variation)
+    noise_bytes = max(2 * variation, backlog_threshold(level, fmean(steady_values(shipped, times) or [0.0])) / 5)
     evidence = {
         "backlog_bound_bytes": threshold,
         "backlog_growth_bytes_per_s": backlog_growth_bytes_per_s(backlog, times, normal_bytes, noise_bytes),
@@ -86,10 +89,68 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if onsets:
         reason = f"the backlog reached {_format_bytes(peak_value(later) or 0)}; in the steady state it was {_format_bytes(usual.high, 1)}"
         back_s = recovery_time_s(later, normal_bytes, min(onsets))
+        evidence["behind_s"] = _behind_s(samples_between(later, min(onsets), math.inf), threshold, normal_bytes)
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the backlog samples are missing", **common)
     return LINK.result("quiet", f"the backlog stayed below {_format_bytes(threshold)}", **common)
+
+
+def _backlog_levels(history: History, backlog: Series, times: RunTimes) -> tuple[float, float]:
+    """Return the backlog in bytes that fires the link, and the one up to which it is normal."""
+    steady = steady_values(backlog, times) or [0.0]
+    threshold = backlog_threshold(fmean(steady), fmean(steady_values(history.samples("shipped_lines_per_s"), times) or [0.0]))
+    return threshold, max(2 * percentile(steady, 0.99), threshold / 5)
+
+
+def _variation_bytes(backlog: Series) -> float:
+    """Return the width of the band in which the backlog varies around its trend."""
+    points = timed_values(backlog)
+    slope = linear_regression([at_s for at_s, _ in points], [size for _, size in points]).slope
+    residuals = [size - slope * at_s for at_s, size in points]
+    return percentile(residuals, 0.99) - percentile(residuals, 0.01)
+
+
+def _behind_s(backlog: Series, threshold: float, normal_bytes: float) -> float:
+    """Add up the periods that begin when the backlog reaches the threshold, and end when it is normal again."""
+    total_s, is_behind = 0.0, True
+    for (at_s, size), (next_s, _) in itertools.pairwise(timed_values(backlog)):
+        is_behind = size >= threshold or (is_behind and size > normal_bytes)
+        total_s += next_s - at_s if is_behind else 0.0
+    return round(total_s, 1)
+
+
+def drained_at_s(history: History, times: RunTimes, since_s: float) -> float | None:
+    """Return when the backlog that waited at `since_s` had drained, or None if the run did not see that.
+
+    It has drained once it is below the link's threshold, and is normal or falls no further. A later backlog is an effect of the failure.
+    """
+    if not (backlog := total_backlog(history)):
+        return since_s
+    threshold, normal_bytes = _backlog_levels(history, backlog, times)
+    earlier = timed_values(samples_between(backlog, since_s - BACKLOG_SUSTAINED_S, since_s))[-1:]
+    points = [*earlier, *timed_values(samples_between(backlog, since_s, times.end_s))]
+    for (at_s, size), (_, next_size) in itertools.pairwise([*points, (times.end_s, -1.0)]):
+        if size <= normal_bytes or (size < threshold and next_size >= size):
+            return max(at_s, since_s)
+    return None
+
+
+def burst_end_s(history: History, times: RunTimes) -> float:
+    """Return when the synthetic log burst ended, or 0 if the run had none."""
+    return (times.flood_end_s or times.end_s) if history.first_event("locust", profile="flood") else 0.0
+
+
+def flood_period_s(history: History, times: RunTimes) -> tuple[float, float] | None:
+    """Return the time from Kafka's return or a synthetic burst until the backlog had drained, or else until the end of the run.
+
+    Return None without a flood: an outage whose backlog stayed below the link's threshold has none.
+    """
+    if burst := history.first_event("locust", profile="flood", change="start"):
+        return burst.at_s, drained_at_s(history, times, burst_end_s(history, times)) or times.end_s
+    if (begin_s := flood_at_s(history, times)) is None or check(history, times).status != "fired":
+        return None
+    return begin_s, drained_at_s(history, times, begin_s) or times.end_s
 
 
 def _format_bytes(size_bytes: float, decimals: int = 0) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Collection
 from statistics import fmean
 from typing import Any
 
+from lab.checkers.clock_jumps import lease_gaps
 from lab.checkers.conditions import is_unanswered
 from lab.checkers.links.nodes_not_ready import describe_node_count
 from lab.checkers.node_stops import stopped_nodes
@@ -25,7 +26,7 @@ from lab.checkers.series import (
     steady_values,
     with_timeouts_as_values,
 )
-from lab.core.formatting import number, pluralize
+from lab.core.formatting import NBSP, number, pluralize
 from lab.history.history import History, Sample
 
 LEASE_S = 8.0
@@ -93,8 +94,9 @@ def check(history: History, times: RunTimes) -> LinkResult:
         fired_at_s, node = min((at_s, node) for node, at_s in onsets.items())
         back_s = recovery_time_s([point for point in later if point.target in onsets], max(MISSED_RENEWAL_GAP_S, baseline.high), fired_at_s)
         left = f"; kubelet and runtime got {number(min(shares.values()), 'share')} of the CPU that they use at rest" if shares else ""
-        reason = f"{_describe_node_count(history, onsets, len(nodes))} starved, {node} first; "
-        reason += f"the longest lease gap was {peak_value(later):.0f} s{left}"
+        verb = "starved" if (peak_value(later) or 0) >= LEASE_S else "ran short of CPU"
+        reason = f"{_describe_node_count(history, onsets, len(nodes))} {verb}, {node} first; "
+        reason += f"the longest lease gap was {peak_value(later):.0f} s{left if (back_s or math.inf) > times.from_release_s else ''}"
         return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the lease samples are missing", **common)
@@ -103,7 +105,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 def _without_stopped_nodes(history: History, series: str) -> Series:
     """Leave out the nodes of the fault stop-node, whose silence is no lack of CPU."""
-    stopped, samples = stopped_nodes(history), history.samples(series)
+    stopped, samples = stopped_nodes(history), lease_gaps(history) if series == "lease_gap_s" else history.samples(series)
     return [sample for sample in samples if sample.target not in stopped] if stopped else samples
 
 
@@ -251,7 +253,7 @@ def _collect_evidence(onsets: dict[str, float], throttled: Series, cri: Series, 
 def _describe_starvation(result: LinkResult, _: RunTimes) -> str:
     if blocked := result.evidence.get("blocked"):
         return f"the container runtime of {pluralize(len(blocked), 'node')} was blocked"
-    return f"{pluralize(len(result.evidence['nodes']), 'node')} had no CPU left for kubelet and runtime"
+    return f"{pluralize(len(result.evidence['nodes']), 'node')} ran short of CPU (longest lease gap {result.peak or 0:.0f}{NBSP}s)"
 
 
 LINK = Link(

@@ -19,7 +19,9 @@ from lab.checkers.series import (
     steady_range,
     steady_samples,
 )
+from lab.checkers.sight import UNSEEN_S_MAX
 from lab.core.formatting import NBSP
+from lab.core.reasons import ReasonCode
 from lab.experiments.vault import ACTIVE_STATUS
 from lab.history.history import History, Sample
 
@@ -35,17 +37,34 @@ FAILED_LOGINS_MIN = 3
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when no instance is active for `NO_ACTIVE_INSTANCE_S`, an unsealed instance becomes sealed, or several logins in a row fail."""
     health = history.samples("vault_health_code")
-    silence = seconds_since_good_value(health, lambda code: code == ACTIVE_STATUS)
+    silence = _seconds_without_active_instance(health)
     later = samples_after_steady(silence, times)
     usual = steady_range(silence, times)
     led = any(point.value == ACTIVE_STATUS for point in steady_samples(health, times))
     if usual is None or not led or not present_values(later):
         return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
-    outage_s = round(sum(end_s - begin_s for begin_s, end_s in outage_periods_s(history, times)), 1)
+    periods = outage_periods_s(history, times)
+    outage_s = round(sum(end_s - begin_s for begin_s, end_s in periods), 1)
     evidence = {**_collect_evidence(history, times), "outage_s": float(outage_s)}
+    if periods and periods[-1][1] >= later[-1].at_s:
+        evidence["down_at_end"] = True
     common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
     calm = "an instance was active the whole time, and logins worked"
-    return judge_conditions(LINK, _failure_conditions(history, times, later), times, calm, **common)
+    result = judge_conditions(LINK, _failure_conditions(history, times, later), times, calm, **common)
+    if result.status == "fired" and outage_s:
+        return result.model_copy(update={"reason": f"{_describe_outage(result, times)}; {result.reason}"})
+    return result
+
+
+def _seconds_without_active_instance(health: Series) -> list[Sample]:
+    """Return the time since an instance was active, at each check. It starts again after a gap, in which nothing is known."""
+    stretches: list[list[Sample]] = []
+    for point in (point for point in health if point.reason_code != ReasonCode.PROBE_FAILED):
+        gap_s_min = NO_ACTIVE_INSTANCE_S if point.value is not None else 2 * NO_ACTIVE_INSTANCE_S  # A time-out delays its sample.
+        if not stretches or point.at_s - stretches[-1][-1].at_s >= gap_s_min:
+            stretches.append([])
+        stretches[-1].append(point)
+    return [age for stretch in stretches for age in seconds_since_good_value(stretch, lambda code: code == ACTIVE_STATUS)]
 
 
 def _failure_conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
@@ -87,14 +106,13 @@ def _first_failed_login_at_s(logins: Series, failures: Sample) -> float:
 
 def outage_periods_s(history: History, times: RunTimes) -> list[tuple[float, float]]:
     """Return the periods in which no instance was active or logins kept failing. Interruptions below the link's thresholds do not count."""
-    silence = samples_after_steady(
-        seconds_since_good_value(history.samples("vault_health_code"), lambda code: code == ACTIVE_STATUS), times
-    )
+    silence = samples_after_steady(_seconds_without_active_instance(history.samples("vault_health_code")), times)
     periods = [(point.at_s - point.value, point.at_s) for point in silence if point.value and point.value >= NO_ACTIVE_INSTANCE_S]
     failed = samples_after_steady(consecutive_failures(history.samples("vault_login_ms")), times)
     for index, (login, following) in enumerate(pairwise([*failed, Sample(times.end_s, 0.0)])):
         if (login.value or 0) >= FAILED_LOGINS_MIN:
-            periods.append((failed[max(0, index + 1 - FAILED_LOGINS_MIN)].at_s, following.at_s))
+            moments_s = [point.at_s for point in (*failed[max(0, index + 1 - FAILED_LOGINS_MIN) : index + 1], following)]
+            periods += [(from_s, to_s) for from_s, to_s in pairwise(moments_s) if to_s - from_s <= UNSEEN_S_MAX]
     merged: list[tuple[float, float]] = []
     for begin_s, end_s in sorted(periods):
         if merged and begin_s <= merged[-1][1]:
@@ -119,7 +137,8 @@ def _describe_outage(result: LinkResult, _: RunTimes) -> str:
     """Describe the failure. Vault only counts as down if a login failed."""
     if not (outage_s := result.evidence.get("outage_s")):
         return result.reason.partition(";")[0].replace("an instance", "a Vault instance").replace("no instance", "no Vault instance")
-    return f"Vault {'was down' if result.evidence['logins_failed_after'] else 'had no active instance'} for {outage_s:.0f}{NBSP}s"
+    length = f"{'at least ' if result.evidence.get('down_at_end') else ''}{outage_s:.0f}{NBSP}s"
+    return f"Vault {'was down' if result.evidence['logins_failed_after'] else 'had no active instance'} for {length}"
 
 
 LINK = Link(

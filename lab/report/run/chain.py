@@ -8,7 +8,7 @@ from typing import Any
 from lab.checkers.actions import action_results
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links import metastable
-from lab.checkers.links.log_flood import flood_at_s
+from lab.checkers.links.log_flood import flood_period_s
 from lab.checkers.links.nodes_not_ready import ready_intervals
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
@@ -130,10 +130,8 @@ def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, ori
     for action in action_results(history, {}):
         if action.started_at_s is not None:
             periods.append((action.action, "action", action.started_at_s, action.ended_at_s or max(end_s, action.started_at_s)))
-    burst = history.first_event("locust", profile="flood", change="start")
-    start_s = burst.at_s if burst else flood_at_s(history, times) if times else None
-    if start_s is not None:
-        periods.append(("Log flood", "flood", start_s, times.flood_end_s if times and times.flood_end_s is not None else end_s))
+    if times and (flood := flood_period_s(history, times)):
+        periods.append(("Log flood", "flood", *flood))
     return [{"label": label, "kind": kind, **time.period_geometry(begin - origin_s, end - origin_s)} for label, kind, begin, end in periods]
 
 

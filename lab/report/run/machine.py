@@ -1,8 +1,11 @@
 """Describes the machine of a run, and what the check before the fault found there."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
+from lab.checkers.cpu_weights import system_cpu_share_in_flood
+from lab.checkers.run_times import RunTimes
+from lab.core.nodes import KUBELET, PODS
 from lab.history.history import History
 
 
@@ -25,8 +28,20 @@ def describe_machine(history: History) -> list[str]:
         *(f"The cap read back from {', '.join(nodes)} was {limits}." for limits, nodes in groups.items()),
         *(_describe_sizing(sizing) if sizing else []),
         *([] if share is None else [f"On a full node, kubelet and runtime kept {share:.0%} of their normal CPU{when}."]),
+        *_describe_weight(history, settings),
         *(f"The lab adapted the run to this machine: {reason}." for reason in settings["correction_reasons"]),
     ]
+
+
+def _describe_weight(history: History, settings: Mapping[str, Any]) -> Iterator[str]:
+    """Say that the lab chose the pods' CPU weight, and how much CPU that left kubelet and runtime in the flood."""
+    if weights := settings.get("cpu_weights"):
+        yield (
+            f"The pods had {weights[PODS] / weights[KUBELET]:.0f} times the CPU weight of the kubelet. This weight is the lab's choice "
+            "(shape.pods_weight), so that a full node starves its kubelet; it is not known from the incident."
+        )
+    if (times := RunTimes.from_history(history)) and (share := system_cpu_share_in_flood(history, times)) is not None:
+        yield f"In the flood, kubelet and runtime kept {share:.0%} of their normal CPU (the median of all app nodes' samples)."
 
 
 def _describe_sizing(sizing: Mapping[str, Any]) -> list[str]:

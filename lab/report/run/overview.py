@@ -207,7 +207,8 @@ class Overview:
         if figures.consul_ms_p99_peak is None:
             return Row("consul", "Consul's read p99", "", is_bad=False, curve=curve)
         figure = " → ".join(number(p99_ms, "answer ms") for p99_ms in (figures.consul_ms_p99_steady, figures.consul_ms_p99_peak))
-        return Row("consul", "Consul's read p99", figure, self._fired(6) is not None, "steady state → peak", curve=curve)
+        failed = f"; up to {number(share, 'share')} errors" if (share := figures.consul_failed_share_peak) else ""
+        return Row("consul", "Consul's read p99", figure, self._fired(6) is not None, f"steady state → peak{failed}", curve=curve)
 
     def _vault_row(self) -> Row | None:
         if not (checks := self.history.samples("vault_health_code")):
@@ -222,7 +223,7 @@ class Overview:
         if self._times:
             periods += [(begin_s, end_s, ("down", "down")) for begin_s, end_s in outage_periods_s(self.history, self._times)]
         calm = "an instance sealed" if has_fired else "" if outage_s is None else "no outage"
-        figure = f"down for {outage_s:.0f}{NBSP}s" if outage_s else calm
+        figure = f"down for {'at least ' if self._evidence(7, 'down_at_end') else ''}{outage_s:.0f}{NBSP}s" if outage_s else calm
         return Row("vault", "Vault", figure, has_fired, strips=[Strip("", period_parts(periods, self.time))])
 
     def _backends_row(self) -> Row | None:

@@ -5,13 +5,14 @@ from collections.abc import Mapping, Sequence
 
 from lab.checkers import lost_port, time_lapse
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.links.metastable import LINK_NUMBER, first_failure_s, had_fault
+from lab.checkers.links.metastable import LINK_NUMBER, LINKS_THAT_MUST_RECOVER, first_failure_s, had_fault
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pod_changes import PodChange, count_updated_pods, find_pod_changes, update_periods_s
 from lab.checkers.pool import Pool
-from lab.checkers.recovery import measure_recovery, was_stopped_early
+from lab.checkers.recovery import NOT_MEASURED, measure_recovery, platform_conditions, was_stopped_early
 from lab.checkers.run_times import RunTimes
+from lab.checkers.sight import UNSEEN_AT_END
 from lab.checkers.trust import SATURATED_REASON
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
@@ -31,6 +32,7 @@ LINK_PRIORITY = (3, 4, 5, 2)
 """The sentence on the cluster names as many links as fit, in this order of importance. Links that a user has added come first."""
 SERVICE_LINKS = (6, 7, 8, 9)
 """These links have a sentence of their own, so that their figures are never left out."""
+LINK_SUBJECTS = {3: "the nodes", 4: "the pods", 5: "gossip", 6: "Consul", 7: "Vault", 8: "the load balancer", 9: "deploys"}
 
 
 def summarize_run(history: History, verdict: Verdict) -> str:
@@ -231,7 +233,18 @@ def _describe_recovery(history: History, verdict: Verdict) -> str:
         return ""
     if recovery.status == "unknown":
         return "; the system may have recovered"
-    return "; the system did not recover" if verdict.metastable.verdict else "; the system had not recovered by the end"
+    outcome = "did not recover: at the end," if verdict.metastable.verdict else "had not recovered by the end:"
+    return f"; the system {outcome} {_describe_remaining_problems(history, verdict)}"
+
+
+def _describe_remaining_problems(history: History, verdict: Verdict) -> str:
+    """Name the links that had not recovered at the end, or else the other conditions of a recovery that were not met."""
+    fired = [link for link in verdict.links if link.status == "fired" and link.link in LINKS_THAT_MUST_RECOVER]
+    if out := [link.link for link in fired if link.recovered_at_s is None and UNSEEN_AT_END not in link.evidence]:
+        return f"{join_with_and([LINK_SUBJECTS.get(link, f'link {link}') for link in out])} had not returned to normal"
+    times = RunTimes.from_history(history)
+    conditions = platform_conditions(history, times) if times else {}
+    return join_with_and([problem for problem, since_s in conditions.items() if since_s is None and not problem.endswith(NOT_MEASURED)])
 
 
 def _had_time_to_recover(history: History) -> bool:

@@ -4,7 +4,7 @@ import math
 from dataclasses import dataclass
 
 from lab.core.formatting import join_with_and
-from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE
+from lab.report.chain_figures import has_growing_backlog
 from lab.report.sweep.link_table import VerdictsByVariant, conclusive_verdicts
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
 
@@ -34,7 +34,7 @@ class Conclusion:
         best = max(held, key=lambda name: sum(held[name]) / max(1, len(held[name])))
         wins = others and all(compare_outcomes(held[best], held[name], error_rate) > 0 for name in held if name != best)
         against_first = {name: compare_outcomes(held[name], held[first], error_rate) for name in others}
-        behind = (values for values, arm in runs.items() if any(run.verdict == "held" and BACKLOG_GROWTH_FIGURE.of(run) for run in arm))
+        behind = (values for values, arm in runs.items() if any(run.verdict == "held" and has_growing_backlog(run) for run in arm))
         return cls(first, against_first, best if wins else None, tuple(", ".join(values) for values in behind))
 
     @property

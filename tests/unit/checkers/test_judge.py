@@ -169,7 +169,7 @@ def test_evicted_replacements_repeated_failures_and_reads_before_the_release_do_
     verdict = story.during("agent_read_ms", "agents", (60, 70), 900.0, 2.0).verdict()
     claims = verdict.evidence.claims
     assert (claims.pods_evicted_share, claims.members_gone_share, claims.agent_read_p99_ratio, claims.met) == (0.2, 10 / 53, 1, False)
-    assert (verdict.metastable.verdict, verdict.metastable.judged_at_s, verdict.metastable.recovered_at_s) == (False, 230, 163)
+    assert (verdict.metastable.verdict, verdict.metastable.judged_at_s, verdict.metastable.recovered_at_s) == (False, 272, 163)
 
 
 @pytest.mark.parametrize(

@@ -70,7 +70,7 @@ def test_nothing_fires_on_the_noise_of_a_busy_machine_and_missing_probes_do_not_
 def test_a_cascade_fires_each_link_after_its_cause_and_does_not_recover() -> None:
     story = aging(vault(cascade().with_platform(), (130, END), None), "lb_config_age_s", "balancer", (125, END))
     links = no_deploys(story, (140, END)).verdict().links
-    assert [links[number].fired_at_s for number in (0, 1, 3, 4, 5, 10)] == [50, 52, 112, 122, 121, 230]
+    assert [links[number].fired_at_s for number in (0, 1, 3, 4, 5, 10)] == [50, 52, 112, 122, 121, 272]
     assert [link.after for link in links] == [None, 0, 1, 2, 3, 2, 2, 6, 4, 8, 9]
     assert (links[4].lag_s, links[0].recovered_at_s, links[10].evidence["still_out"]) == (10, FLOOD, [3, 4, 5, 6, 7, 8, 9])
     assert {link.recovered_at_s for link in links[2:]} == {None}
@@ -141,7 +141,12 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
         (8, lambda s: s.during("lb_backends_live", "balancer", (100, 160), 20, 50), (100, 160), "60 % of its backends"),
         (8, lambda s: s.during("lb_answer_ms", "balancer", (100, 105), None, 6.0), (100, 122), "25 % of the requests"),
         (9, lambda s: no_deploys(s, (100, 140)), (101, 141), "10 deploys in a row failed; failures of 60 deploys: 10 at serve"),
-        (10, lambda _: reads(contained(), (110, 245), 900.0), (230, 263.5), "still out of the steady range: 6 (Consul slow)"),
+        (
+            10,
+            lambda _: reads(contained(), (110, 260), 900.0),
+            (272, 278.5),
+            "flood had ended, these links had not recovered: 6 (Consul slow)",
+        ),
     ],
 )
 def test_a_link_fires_and_recovers(link: int, change, times_s: tuple[float, float | None], reason: str) -> None:

@@ -16,7 +16,7 @@ def test_a_run_without_a_neighbour_has_no_verdict_on_one() -> None:
     ("change", "condition", "reason"),
     [
         (lambda s: s.add(70, "node", node=histories.NODES[3], ready="Unknown"), "calm", "its nodes stayed Ready"),
-        (churned, "poisoned", "link 5 (Gossip churns): 12 members failed or left, in a pool of 33"),
+        (churned, "poisoned", "link 5 (Gossip churns): 12 members failed, in a pool of 33"),
         (lambda s: s.during("neighbour_agent_read_ms", "agents", (70, 90), 3000, 2), "poisoned", "link 6"),
         (lambda s: churned(s).add(70, "neighbour_node", node=NODES[1], ready="Unknown"), "unknown", "its own nodes had trouble: link 3"),
         (lambda s: s.drop("neighbour_agent_read_ms"), "unknown", "link 6"),

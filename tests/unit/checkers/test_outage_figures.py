@@ -62,6 +62,17 @@ def test_a_shipper_that_is_behind_before_the_fault_cannot_hide_its_growth() -> N
     assert not verdict.as_expected
 
 
+def test_growth_in_a_steady_phase_as_long_as_the_watch_is_no_noise() -> None:
+    story = histories.baseline().asking(expected=MUST_NOT_GROW, hypothesis_links=[3, 4, 6])
+    story.series("log_backlog_bytes", APP_NODES[0], growing).drop_kind("phase", phase="heal")
+    verdict = story.add(RECOVERY + 60, "phase", phase="heal", state="begin").verdict()
+    assert verdict.link(1).evidence["backlog_growth_bytes_per_s"] == pytest.approx(20_000, rel=0.01)
+
+
+def test_a_draining_backlog_has_a_negative_growth() -> None:
+    assert with_backlog(lambda at_s: 5e6 - 1000 * at_s).link(1).evidence["backlog_growth_bytes_per_s"] == pytest.approx(-1000, rel=0.05)
+
+
 def test_a_backlog_without_samples_at_the_end_is_unknown() -> None:
     verdict = with_backlog(lambda at_s: growing(at_s) if at_s < END - 90 else None)
     assert (verdict.verdict, "unknown whether the backlog keeps growing" in verdict.reasons[0]) == ("unknown", True)

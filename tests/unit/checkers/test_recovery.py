@@ -62,7 +62,7 @@ def test_recovery_needs_the_full_load_for_the_stable_time(ended_s, status, after
     [
         (200, False, "recovered 105\u00a0s after Kafka's return."),
         (END - 10, None, "may have recovered."),
-        (END + 1, None, "had not recovered by the end."),
+        (END + 1, None, "had not recovered by the end: pods were terminating."),
     ],
 )
 def test_a_run_without_actions_needs_the_same_evidence_for_a_recovery(until_s, lasted, ending):
@@ -74,7 +74,7 @@ def test_a_run_without_actions_needs_the_same_evidence_for_a_recovery(until_s, l
 def test_a_failure_without_a_fault_is_no_recovery():
     history, verdict = histories.baseline().add(100, "node", node=histories.APP_NODES[0], ready="Unknown").judged()
     assert (verdict.link(10).status, verdict.metastable.verdict) == ("unknown", None)
-    assert "the system had not recovered by the end." in summarize_run(history, verdict)
+    assert "the system had not recovered by the end: the nodes had not returned to normal." in summarize_run(history, verdict)
 
 
 def test_a_run_that_was_stopped_early_says_nothing_about_a_recovery():

@@ -65,9 +65,10 @@ def test_an_evicted_pod_counts_although_the_update_created_it():
 
 @pytest.mark.parametrize("reason", [RESET, "RemoteDisconnected: Remote end closed connection without response", "connection refused"])
 def test_a_read_that_finds_no_agent_does_not_make_consul_slow(reason):
-    verdict = agent_reads(platform(), (100, END), None, reason=reason).verdict()
+    verdict = agent_reads(platform(), (100, 125), None, reason=reason).verdict()
     assert (verdict.link(6).status, verdict.evidence.claims.agent_read_ms_p99_after_release) == ("quiet", 2)
-    assert verdict.link(6).reason.endswith("without 380 reads of pods that were gone, ending or starting")
+    assert verdict.link(6).reason.endswith("without 50 reads of pods that were gone, ending or starting")
+    assert agent_reads(platform(), (100, END), None, reason=reason).link(6).status == "unknown"
 
 
 @pytest.mark.parametrize(

@@ -91,7 +91,7 @@ def test_limit_applies_to_the_worst_shipper(series, most, counts, status):
     ],
 )
 def test_the_sentence_after_the_collapse_states_the_lost_lines(rows, sentence):
-    assert f"{summarize_run(*run(*rows))} ".partition("did not recover. ")[2].startswith(sentence)
+    assert f"{summarize_run(*run(*rows))} ".partition("had not returned to normal. ")[2].startswith(sentence)
 
 
 def test_report_and_exports_have_the_lost_lines():
