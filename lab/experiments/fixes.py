@@ -10,6 +10,8 @@ from lab.core.errors import Refused
 from lab.core.paths import resolve_in_project
 from lab.experiments.experiment import LINKS_THAT_NEED_CONSUL, Experiment
 from lab.experiments.links import FIRST_PLATFORM_LINK, LINK_MODULES, METASTABLE_LINK
+from lab.faults.stop_node import StopNode
+from lab.faults.stress_node import StressNode
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +92,8 @@ def whole_platform_links(experiment: Experiment) -> list[int]:
     if not experiment.hypothesis_links:
         return []
     left_out = {link for fault in experiment.faults for link in fault.own_links if link >= FIRST_PLATFORM_LINK}
+    if any(isinstance(fault, StressNode) and fault.freeze_kubelet for fault in experiment.faults):
+        left_out.update(StopNode.own_links)  # That node is lost on purpose too.
     if left_out or not experiment.recovery_s:  # Link 10 would follow from the fault, or could not be judged.
         left_out.add(METASTABLE_LINK)
     if not experiment.workload.consul_and_vault:

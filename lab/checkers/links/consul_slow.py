@@ -134,7 +134,9 @@ def agent_reads(history: History) -> list[Sample]:
 
 def judged_p99(samples: Series) -> list[Sample]:
     """Return the sliding p99 that charts show. A read that timed out counts with its time-out, and other failures have no latency."""
-    return sliding_p99(with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"]))
+    reads = with_timeouts_as_values(samples, TIMED_OUT_MS["agent_read_ms"])
+    # A failed read stands in for a missing p99, so that the chart's legend says "no answer".
+    return [read if read.value is None and p99.value is None else p99 for read, p99 in zip(reads, sliding_p99(reads), strict=True)]
 
 
 def slowest_p99(history: History, times: RunTimes | None) -> list[Sample]:

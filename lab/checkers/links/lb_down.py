@@ -36,6 +36,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     later = samples_after_steady(age, times)
     usual = steady_range(age, times)
     if usual is None or not present_values(later):
+        if present_values(steady_samples(age, times)):
+            return LINK.result("unknown", f"too few lb_config_age_s samples{'; raise steady_s' if usual is None else ''}")
         return LINK.result("unknown", "the balancer never matched Consul's catalog in the steady phase")
     lost = _percent_after_steady(_lost_backend_share(history, times), times)
     common = {"steady": usual, "peak": peak_value(later), "evidence": _collect_evidence(history, times)}

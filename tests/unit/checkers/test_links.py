@@ -121,11 +121,11 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
     [
         (0, lambda s: s.series("kafka_answer_ms", "broker", lambda at_s: None if at_s in (*range(50, 95), 200) else 4), (50, 95), "45 s"),
         (1, lambda s: s.during("shipped_lines_per_s", "logs", (FLOOD, RECOVERY), 2000.0, 25.0), (95, 95), "the backlog reached"),
-        (2, lambda s: late_renewal(throttled(s)), (101, 103), f"1 of 5 app nodes starved, {NODE} first"),
-        (2, lambda s: throttled(s).during("cri_latency_ms", NODE, (105, 130), None, 60.0, every_s=5), (101, 101), "starved"),
+        (2, lambda s: late_renewal(throttled(s)), (101, 103), f"1 of 5 app nodes ran short of CPU, {NODE} first"),
+        (2, lambda s: throttled(s).during("cri_latency_ms", NODE, (105, 130), None, 60.0, every_s=5), (101, 101), "short of CPU"),
         (2, lambda s: aging(s.drop("node_throttled_ratio"), "lease_gap_s", NODE, (100, 112)), (101, 112), "lease gap was 11 s"),
         (2, lambda s: throttled(blocked(s), (160, 166)), (101, 221), "blocked although CPU was available"),
-        (2, lambda s: late_renewal(throttled(blocked(s), (95, 230))), (96, 103), "starved"),
+        (2, lambda s: late_renewal(throttled(blocked(s), (95, 230))), (96, 103), "short of CPU"),
         (4, lambda s: s.during("evictions_total", "lab", (0, 130), 2, 9), (130, 130), "7 pods were evicted"),
         (4, lambda s: s.drop("pods_running").add(100, "pod", pod="app-00", **EVICTING), (100, None), "50 ran in the steady state"),
         (5, lambda s: s.members(range(10), 100.5, "alive", 1), (106, 128), "0 members failed or left"),
@@ -145,7 +145,7 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
             10,
             lambda _: reads(contained(), (110, 260), 900.0),
             (272, 278.5),
-            "flood had ended, these links had not recovered: 6 (Consul slow)",
+            "these links had not recovered: 6 (Consul slow)",
         ),
     ],
 )

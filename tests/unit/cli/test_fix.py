@@ -11,16 +11,18 @@ import pytest
 
 from lab.backends.judging import JudgedRun
 from lab.core.paths import project
-from lab.experiments.fixes import FIXES
+from lab.experiments.fixes import FIXES, is_command_of_fix
 from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
 from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment
 from lab.sizing.corrections import Corrections
-from lab.studies.fix import FixTest
+from lab.studies.fix import FixTest, arms_with_fixes
 from tests.support import histories
 from tests.support.command_line import SET_SHORT
 from tests.unit.cli.fake_backends import HELD, LOST, unknown
+
+STEADY_FOR_ALL_LINKS = ("--set", "steady_s=20")
 
 
 def store_run(folder, experiment, verdict, age=timedelta(0), **header):
@@ -76,7 +78,7 @@ def test_the_first_fix_makes_the_run_without_it_and_later_ones_reuse_its_caps(la
     assert answer.code == lab("run", "cascade", "--fix", "vault-raft").code == 0
     assert runs == [("kafka-python", None), ("rsyslog", Path("runs/0")), ("kafka-python", Path("runs/0"))]
     last = answer.text[answer.text.index("rsyslog prevented the collapse: links ") :]
-    assert all(words in last for words in ("with the fix", "lines lost or still waiting", "a kill loses the lines"))
+    assert all(words in last for words in ("with the fix", "lines lost", "lines still waiting", "a kill loses the lines"))
 
 
 def test_another_quota_multiple_reuses_the_run_without_the_fix_and_the_simulator_refuses_a_quota(lab, runs):
@@ -119,6 +121,27 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     assert test.find_unfixed_run(None) is None
 
 
+@pytest.mark.parametrize(("name", "links"), [("cascade", list(range(3, 11))), ("log-loss", [3, 4, 10]), ("domino", [3, 6, 7, 8, 9])])
+def test_a_fix_must_keep_all_links_of_the_platform_quiet_in_a_run_and_in_a_sweep(name, links):
+    source = read_source(name)
+    arm = arms_with_fixes(source, [], [], ["slow-eviction"])[1].partition(": ")[2]
+    assert FixTest.load(source, [], ["slow-eviction"]).fixed.hypothesis_links == links
+    assert load_experiment(source, shlex.split(arm)).hypothesis_links == links
+
+
+@pytest.mark.parametrize(
+    ("options", "is_fix"),
+    [
+        ("--fix rsyslog", True),
+        ("--set kafka.quota=true --set expected.verdict=held --set 'expected.links=[]'", True),
+        ("--set outage_s=5 --set expected.verdict=held --set 'expected.links=[]'", False),
+        ("--set 'hypothesis_links=[3]' --fix rsyslog", False),
+    ],
+)
+def test_a_stored_fix_is_recognized_by_its_command(options, is_fix):
+    assert is_command_of_fix(f"lab run cascade {options}") == is_fix
+
+
 def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     test = FixTest.load(read_source("cascade"), [], ["sidecar-limit"])
@@ -127,7 +150,10 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
     assert test.find_unfixed_run(None) is None  # Without a record of corrections, the user chose these values.
     settings = {"caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5}, "corrections": fewer | {"shape.cap_period_s": 0.75}}
     with Path("runs/adapted/history.jsonl").open("a") as history:
-        history.write(json.dumps({"kind": "phase", "phase": "steady", "state": "end", "settings": settings}) + "\n")
+        history.write(
+            json.dumps({"seq": 1, "at_s": 30, "cause": None, "kind": "phase", "phase": "steady", "state": "end", "settings": settings})
+            + "\n"
+        )
     assert test.find_unfixed_run(None) == Path("runs/adapted")
 
 
@@ -153,14 +179,27 @@ def test_a_limit_below_the_shippers_need_fails_although_the_nodes_hold(lab, cpu,
     shutil.copytree(project() / "manifests/mitigations/sidecar-limit", "limit")
     patch = Path("limit/logger.yaml")
     patch.write_text(re.sub(r"cpu: \d+m", f"cpu: {cpu}", patch.read_text()))
-    answer = lab("run", "cascade", "--world", "sim", *SET_SHORT, "--fix", "limit")
+    answer = lab("run", "cascade", "--world", "sim", *SET_SHORT, *STEADY_FOR_ALL_LINKS, "--fix", "limit")
     assert (answer.code, "verdict held" in answer.text, "The fix fails nevertheless" in answer.text) == (code, True, code == 1), answer.text
 
 
 @pytest.mark.slow
 def test_the_command_in_a_simulated_run_repeats_it_with_its_file_settings_and_fix(lab):
     Path("my file.yaml").write_text(read_source("cascade").text)
-    answer = lab("run", "my file.yaml", "--world", "sim", *SET_SHORT, "--fix", "sidecar-limit", "--seed", "3", "--out", "first")
+    answer = lab(
+        "run",
+        "my file.yaml",
+        "--world",
+        "sim",
+        *SET_SHORT,
+        *STEADY_FOR_ALL_LINKS,
+        "--fix",
+        "sidecar-limit",
+        "--seed",
+        "3",
+        "--out",
+        "first",
+    )
     assert (answer.code, answer.text.split("\n\n")[1].startswith("Simulated: ")) == (0, True), answer.text
     command = History.read(Path("first/history.jsonl")).header["command"]
     assert lab(*shlex.split(command)[1:], "--out", "again").code == 0

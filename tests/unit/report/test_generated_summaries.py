@@ -145,12 +145,13 @@ CLAUSES = {
     r"Starting (\d+) s after Kafka's outage of (\d+) s": lambda p, lag, s: is_outage(p, s) and near(lag, p.first_s - p.outage[1]),
     r"Without an injected fault": lambda p: p.outage == NEVER and not p.by_update,
     r"With no other fault": lambda p: p.outage == NEVER and p.by_update,
-    r"(\d+) nodes? had no CPU left for kubelet and runtime": lambda p, n: (
+    r"(\d+) nodes? ran short of CPU \(longest lease gap \d+ s\)": lambda p, n: (
         p.starved != NEVER and n == 1 and (p.starved[0] >= min(p.first_s, p.outage[0]) or p.outage == NEVER)
     ),
     r"(\d+) nodes? became NotReady": lambda p, n: p.lost != NEVER and n == p.lost_nodes,
     r"(\d+) of (\d+) pods were evicted": lambda p, n, of: n == p.evicted and PODS <= of <= PODS + len(p.replaced_at_s),
-    r"Vault was down for (\d+) s": lambda p, s: abs(s - (min(p.vault_down[1], END) - p.vault_down[0])) <= 2,
+    r"Vault was down for (\d+) s": lambda p, s: p.vault_down[1] < END and abs(s - (p.vault_down[1] - p.vault_down[0])) <= 2,
+    r"Vault was down for at least (\d+) s": lambda p, s: p.vault_down[1] >= END and abs(s - (END - p.vault_down[0])) <= 2,
     r"(\d+) of (\d+) user requests failed": lambda _, n, of: (n, of) == count_user_requests(),
     r"(\d+) of (\d+) deploys failed": lambda p, n, of: (n, of) == (count_failed_deploys(p), 60),
     r"nothing else left its steady state": lambda p: not p.failures,
@@ -165,7 +166,12 @@ CLAUSES = {
     r"the system recovered (\d+) s after the start of the flood phase": lambda p, s: not p.by_update and recovered_after(p, s, FLOOD),
     r"the system recovered (\d+) s before the start of the flood phase": lambda p, s: not p.by_update and recovered_after(p, -s, FLOOD),
     r"the system may have recovered": lambda p: END - STABLE_S <= p.back_s + 2 < END and not p.stopped_early,
-    r"the system (?:did not recover|had not recovered by the end)": lambda p: p.back_s > END - 12 and not p.stopped_early,
+    r"the system (?:did not recover: at the end,|had not recovered by the end:)": lambda p: p.back_s > END - 12 and not p.stopped_early,
+    r"the nodes(?=[a-zV, ]* had not returned)": lambda p: p.lost != NEVER and p.lost[1] > END - 12,
+    r"the pods(?=[a-zV, ]* had not returned)|pods were missing": lambda p: p.pods_missing_until_s > END,
+    r"Vault(?=[a-z, ]* had not returned)": lambda p: p.vault_down != NEVER and p.vault_down[1] > END - 12,
+    r"deploys(?= had not returned)": lambda p: p.failed_deploys != NEVER and p.failed_deploys[1] > END - 12,
+    r"had not returned to normal": lambda p: bool(p.failures),
 }
 
 

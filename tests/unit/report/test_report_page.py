@@ -104,7 +104,7 @@ def test_settings_from_the_preparation_override_the_header() -> None:
 
 def test_fault_and_flood_are_shaded_where_they_were() -> None:
     spans = drawn(rendered("cascade")[2])["shades"]
-    assert [(span["kind"], span["begin_s"], span["end_s"]) for span in spans] == [("fault", -44.8, 0.3), ("flood", 0, 75)]
+    assert [(span["kind"], span["begin_s"], span["end_s"]) for span in spans] == [("fault", -44.8, 0.3), ("flood", 0, 117)]
     assert drawn(rendered("baseline")[2])["shades"] == []
 
 
@@ -261,7 +261,7 @@ def test_no_chart_makes_refused_requests_look_fast(series: str, chart: str) -> N
 
 
 def test_the_chart_and_link_6_both_leave_out_reads_whose_pod_is_gone() -> None:
-    story = platform().drop("agent_read_ms").during("agent_read_ms", "any", (100, 150), None, 2, reason="closed connection")
+    story = platform().drop("agent_read_ms").during("agent_read_ms", "any", (100, 125), None, 2, reason="closed connection")
     history = story.history()
     rows = legend_rows(next(panel for panel in build_panels(history) if panel.id == "agents"), RunTimes.from_history(history))
     assert [row["label"] for row in rows] == ["each read", "pod gone, not counted", "p99 over 20 s"]
@@ -273,7 +273,7 @@ def test_the_tile_of_consul_has_the_peak_of_its_charts(failing_s) -> None:
     story = platform().drop("agent_read_ms").during("agent_read_ms", "slow", (100, 150), 900, 2)
     history = story.during("agent_read_ms", "failing", (100, 100 + failing_s), None, 2, reason="No cluster leader").history()
     peaks = [peak_value(line.points) for panel in build_panels(history) for line in panel.lines if "over 20 s" in line.label]
-    assert judge(history, None).link(6).peak == max(peaks) == (10_000 if failing_s == 50 else 900)
+    assert judge(history, None).link(6).peak == max(peaks) == 900
 
 
 def test_the_loggers_of_an_older_run_never_use_more_than_their_node() -> None:

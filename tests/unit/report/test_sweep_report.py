@@ -61,10 +61,11 @@ def test_an_unknown_run_is_in_no_pool_table_plot_or_summary() -> None:
 
 
 def test_logs_are_behind_until_they_are_back_and_undelivered_if_lost_or_waiting() -> None:
-    late = [[with_link(cascade().verdict(), 1, recovered_at_s=back_s)] for back_s in (200.0, None)]
+    late = [[with_link(cascade().verdict(), 1, recovered_at_s=back_s, evidence={})] for back_s in (200.0, None)]
     table = columns([BASELINE], *late, [with_link(BASELINE, 1, status="unknown")])
     assert (table["logs behind for"], table["logs_behind_s"]) == (["0 s", "148 s", "not seen", "-"], ["0", "148", "inf", ""])
     assert table["lines_undelivered_share"] == ["0", "0.1", "0.1", "0"]
+    assert (table["lines_lost_share"][1], table["lines_waiting_share"][1]) == ("0.075", "0.025")
 
 
 def test_a_figure_that_no_run_has_gets_no_column() -> None:

@@ -1,6 +1,5 @@
 """Tests that a calibration adapts the experiments to a machine once, and that no run changes the next one."""
 
-import json
 from types import SimpleNamespace
 
 import pytest
@@ -15,6 +14,7 @@ from lab.sizing.adaptation import Adaptation
 from lab.sizing.calibration import CACHE_FILE
 from lab.sizing.caps import DoesNotFit, SizingMissed
 from lab.sizing.corrections import Corrections
+from tests.support import histories
 
 CONTROLS = ("cascade", "ordinary-day", "baseline", "rehearsal")
 
@@ -146,8 +146,10 @@ def test_another_workload_gets_the_backlog_of_cascade_from_one_extra_run(start):
 
 def test_an_arm_that_keeps_the_caps_of_a_run_without_faults_gets_the_calibrated_backlog(start, tmp_path):
     settings = start(machine := Machine(work_speed=3), name="baseline").settings
-    (tmp_path / "history.jsonl").write_text(json.dumps({"kind": "phase", "phase": "steady", "state": "end", "settings": settings}) + "\n")
-    assert start(machine, given=Adaptation.of_run(tmp_path)).experiment == start(machine).experiment
+    story = histories.baseline().drop_kind("phase", phase="steady", state="end").during("host_work_ms", "host", (0, 50), 1.5, 3)
+    story.add(50, "phase", phase="steady", state="end", settings=settings)
+    arm = start(machine, given=Adaptation.of_run(histories.store(story.stop(120).history(), tmp_path / "first")))
+    assert (arm.experiment, arm.settings["caps_host_work_ms"]) == (start(machine).experiment, 1.5)
 
 
 def test_arms_with_different_multiples_get_the_same_pods(use_machine):
