@@ -85,7 +85,7 @@ class FakeBackends:
         folder.mkdir(parents=True)
         caps = {"app_cap_cores": (sizing or 0) / 10, "core_cap_cores": 0.5}
         settings = {"caps": caps, "sizing": {**caps, "fixed": fixed}} if sizing else {}
-        steady = {"kind": "phase", "phase": "steady", "state": "end", "at_s": 10.0, "settings": settings}
+        steady = {"seq": 0, "cause": None, "kind": "phase", "phase": "steady", "state": "end", "at_s": 10.0, "settings": settings}
         (folder / "history.jsonl").write_text(f"{json.dumps(steady)}\n")
         if len(self.runs) <= self.misses:
             raise SizingMissed("size the nodes", "the use keeps changing", "run it again")

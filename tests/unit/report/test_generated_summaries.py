@@ -157,6 +157,7 @@ CLAUSES = {
     r"nothing else left its steady state": lambda p: not p.failures,
     r"Nothing left its steady state in (\d+) s": lambda p, s: not p.failures and p.starved == p.outage == NEVER and s == 240,
     r"(\d+) nodes stayed Ready": lambda p, n: p.lost == NEVER and n == 7,
+    r"1 link could not be judged": lambda p: p.agents_gone,
     r"no pod was evicted": lambda p: not p.evicted,
     # No plan makes Consul slow, so any other clause on it is wrong.
     r"Consul's p99 stayed below its threshold \((\d+)[.\d]* ms before, at most (\d+)[.\d]* ms after\)": lambda _, *p99: max(p99) < 250,
@@ -186,7 +187,7 @@ def test_every_clause_is_true_and_nothing_important_is_left_out(seed):
         rest = re.sub(pattern, "", rest)
     assert re.fullmatch(r"(and|[ ,;:.])*", rest), (rest, summary)
     assert ("replaced" in summary) == bool(plan.replaced_at_s)
-    assert "Consul's p99" in summary
+    assert ("Consul's p99" in summary) != plan.agents_gone
     assert ("Vault" in summary) == (plan.vault_down != NEVER)
     assert ("NotReady" in summary) == (plan.lost != NEVER)
     assert ("recover" in summary) == (bool(plan.failures) and (not plan.stopped_early or "system recovered" in summary))
