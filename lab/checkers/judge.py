@@ -17,6 +17,7 @@ from lab.checkers.requests import summarize_requests
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes, has_consul, has_kafka
 from lab.checkers.series import latest_time_s
+from lab.checkers.services import service_warnings
 from lab.checkers.shippers import read_log_accounting, shipper_results
 from lab.checkers.verdict import Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.core.formatting import number
@@ -154,6 +155,7 @@ def _fault_doubts(history: History, times: RunTimes, links: Sequence[LinkResult]
 
 def _warnings(history: History, times: RunTimes | None, links: Sequence[LinkResult], cost: trust.LabCost) -> list[str]:
     return [
+        *service_warnings(history, times),
         *trust.collect_warnings(history, times, cost),
         *cpu_weights.restored_warnings(history),
         *clock_jumps.jump_warnings(history),

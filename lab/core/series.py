@@ -53,6 +53,7 @@ SERIES_HELP = {
     "consul_open_queries": "Open HTTP connections at the Consul servers: one per blocking query, and a few of other clients.",
     "consul_cpu_cores": "CPU cores used by a Consul server; only on kind.",
     "consul_throttled_ratio": "Share of scheduler periods in which a Consul server's own cap throttled it; only on kind.",
+    "consul_applied_index": "Raft index of the latest probe write that a Consul server has applied; only on kind.",
     "leader_changes": "Changes of the Consul leader since the start of the run.",
     "members_returned": "Members that returned after they were marked as failed, since the start of the run.",
     "gossip_phantoms": "Members marked as alive although their process has ended.",
@@ -116,7 +117,7 @@ LOG_FILE_SERIES = frozenset({"gossip_handoff_dropped"})
 
 NOT_SIMULATED = frozenset(
     {"system_services_cpu_cores", "host_idle_ratio", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
-    | {"consul_cpu_cores", "consul_throttled_ratio", THROTTLE_SERIES}
+    | {"consul_cpu_cores", "consul_throttled_ratio", "consul_applied_index", THROTTLE_SERIES}
     | {"consul_open_queries", "pods_cpu_weight", "host_work_ms"}
     | RUNTIME_SERIES
     | LOG_FILE_SERIES

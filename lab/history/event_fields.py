@@ -21,6 +21,8 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "cpu_weight": ("node", "group", "change"),
     "kube_event": ("object", "reason", "message"),
     "member_change": ("member", "state"),
+    "service_exit": ("service", "reason"),
+    "log_file": ("name",),
     "locust": ("change",),
     "backlog": ("state",),
     "quota": ("change",),
@@ -30,6 +32,7 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
 COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "accounting": ("written", "delivered", "backlog", "gone_with_pod", "unaccounted", "duplicates", "dropped"),
     "sample": ("timeout_s",),
+    "log_file": ("lines", "lines_left_out", "restarts", "oom_kills"),
     "backlog": ("written",),
     "quota": ("bytes_per_s", "normal_bytes_per_s"),
     "sidecar_limit": ("use_cores", "limit_cores"),

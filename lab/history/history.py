@@ -24,6 +24,8 @@ from lab.core.stored import find_stored, open_stored, uncompressed_bytes
 from lab.history.event_fields import validation_error
 from lab.history.header import FORMAT, complete_header
 
+LOGS_FOLDER = "logs"
+"""This folder of a run has a file NAME.log for each `log_file` event without a problem."""
 HISTORY_FILE = "history.jsonl"
 HISTORY_BYTES_MAX = 400_000_000
 """The limit is three times what the longest experiment (four hours) writes. Reading that takes about 2 GB of memory."""

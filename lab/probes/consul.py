@@ -1,8 +1,11 @@
 """Measures link 6: Consul's latency at the servers and through the pods' agents, its leader changes, and its servers' load and CPU use."""
 
+import itertools
+import json
 from collections.abc import Sequence
 
 from lab.adapters.consul import Consul
+from lab.adapters.kube import PODS, Kube
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.nodes import CpuCounters, Nodes
@@ -24,8 +27,12 @@ def server_reads(client: Consul, clock: Clock) -> Probe:
 
 
 def server_writes(client: Consul, clock: Clock) -> Probe:
-    """Time writes of one small key through the leader, as often as `server_reads`."""
-    return latency("consul_write_ms", "servers", lambda: client.write(PROBE_KV_KEY, "1"), clock, interval_s=1.0, timeout_s=10.0)
+    """Time writes of one small key through the leader, as often as `server_reads`.
+
+    Each has a new value, because newer versions of Consul otherwise keep the key's index, which `applied_index` reads.
+    """
+    values = map(str, itertools.count())
+    return latency("consul_write_ms", "servers", lambda: client.write(PROBE_KV_KEY, next(values)), clock, interval_s=1.0, timeout_s=10.0)
 
 
 def agent_reads(client: Consul, clock: Clock) -> Probe:
@@ -55,6 +62,31 @@ def leader_changes(client: Consul) -> Probe:
     return polling_probe(
         "consul_leader", lambda: [measured("leader_changes", "servers", count)], interval_s=2.0, timeout_s=5.0, max_in_flight=1
     )
+
+
+def server_proxy_path(server: str, path: str) -> str:
+    """Return the path at which the Kubernetes API forwards a request to one Consul server."""
+    return f"{PODS}/{server}:{HTTP_PORT}/proxy{path}"
+
+
+def applied_index(kube: Kube, server: str) -> Probe:
+    """Return a probe of the Raft index of the last of `server_writes` that this server has applied.
+
+    A stale read of the key shows the server's own state. `/v1/agent/self` has the exact index, but costs more of the server's capped CPU,
+    and waits for Raft's main loop, so a server whose loop is stuck would not answer.
+    """
+
+    def read() -> int:
+        answer = kube.text(server_proxy_path(server, f"/v1/kv/{PROBE_KV_KEY}?stale="), timeout_s=5.0)
+        try:
+            return int(json.loads(answer)[0]["ModifyIndex"])
+        except (ValueError, LookupError, TypeError) as error:
+            raise Unavailable(f"read the applied index of {server}", "the answer has no index") from error
+
+    def measure() -> list[Reading]:
+        return [measured("consul_applied_index", server, read)]
+
+    return polling_probe(f"applied_index_{server}", measure, interval_s=10.0, timeout_s=5.0, max_in_flight=1, wait_share=0.1)
 
 
 def open_queries(nodes: Nodes, core_nodes: Sequence[str]) -> Probe:

@@ -31,6 +31,7 @@ from lab.probes.lab import LabCpu
 from lab.probes.lb import balancer_answers, balancer_config
 from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, node_pressure, runtime_latency
 from lab.probes.pods import PodWatch, pod_count_probe
+from lab.probes.services import SERVICE_POD_SELECTOR, ServiceWatch
 from lab.probes.shippers import BacklogProbe, ShipperUsageProbe, ShipperWatch
 from lab.probes.stolen import StealTimeProbe
 from lab.probes.tallies import TalliesProbe
@@ -86,7 +87,8 @@ def standard_watches(context: ProbeContext) -> list[Watch]:
     """Return the watches of a run. Start them before the probes, which read their caches."""
     events = EventWatch(context.kube.events_collection(), context.clock)
     optional: list[Watch] = [*([context.members] if context.consul_and_vault else []), *([context.shippers] if context.topics else [])]
-    return [context.pods, context.ready, *context.leases, events, *optional]
+    services = ServiceWatch(KubeCollection(context.kube, PODS, {"labelSelector": SERVICE_POD_SELECTOR}))
+    return [context.pods, context.ready, *context.leases, events, services, *optional]
 
 
 def standard_probes(context: ProbeContext) -> list[Probe]:

@@ -83,6 +83,8 @@ _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
     "pod": _describe_pod_event,
     "cpu_weight": lambda event: f"the CPU weight of {event['group']} on {short_node(event['node'])} changed: {event['change']}",
     "kube_event": "Kubernetes about {0[object]}: {0[reason]}, {0[message]}".format,
+    "service_exit": "{0[service]} exited: {0[reason]}".format,
+    "log_file": lambda event: f"log of {event['name']}: {event.get('problem') or 'saved'}",
     "member_change": lambda event: f"gossip member {event['member']}: {event['state']}",
     "locust": lambda event: f"load generator: {event.get('profile', 'load')} {'starts' if event['change'] == 'start' else 'stops'}",
     "answers": lambda event: f"pods that answered users: {len(event['pods'])}",

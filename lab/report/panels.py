@@ -62,6 +62,8 @@ class Panel:
     bound: tuple[float, str] | None = None
     tall: bool = False
     subject: str = ""
+    extreme: Literal["peak", "low"] = "peak"
+    """The legend gives this value of each line."""
 
 
 NODE_COLOURS = ("n1", "n2", "n3", "n4", "n5", "n6")
@@ -126,15 +128,16 @@ def split_off_zero_panels(panels: Iterable[Panel], begin_s: float, end_s: float)
 
 def legend_rows(panel: Panel, times: RunTimes | None) -> list[dict[str, str]]:
     """Return the steady range and the peak of each line as text, for readers who cannot see the chart."""
-    return [legend_row(line, panel.unit, times) for line in panel.lines]
+    return [legend_row(line, panel, times) for line in panel.lines]
 
 
-def legend_row(line: ChartLine, unit: str, times: RunTimes | None) -> dict[str, str]:
+def legend_row(line: ChartLine, panel: Panel, times: RunTimes | None) -> dict[str, str]:
     """Return one row of `legend_rows`. The peak is that of the judged time; the page's script narrows it to the time shown."""
     shown = [point for point in (line.points if line.own is None else line.own) if not times or times.begin_s <= point.at_s <= times.end_s]
+    unit, extreme = panel.unit, min(present_values(shown), default=None) if panel.extreme == "low" else peak_value(shown)
     steady = format_range(usual.low, usual.high, unit) if times and (usual := steady_range(shown, times)) else "-"
     gaps = " or no answer" if unit == "ms" and any(point.value is None and point.target and point.asked for point in shown) else ""
-    return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(peak_value(shown), unit) + gaps}
+    return {"label": line.label, "tone": line.tone, "style": line.style, "steady": steady, "peak": number(extreme, unit) + gaps}
 
 
 def embedded_chart_data(panel: Panel, begin_s: float, end_s: float, origin_s: float = 0.0) -> dict[str, Any]:
@@ -284,7 +287,15 @@ def _machine_idle_panel(history: History) -> Panel:
     whole = ChartLine("all cores", "ink", cores.pop("host", []))
     lines = [ChartLine(core, tone, cores[core], "dash") for core, tone in zip(cores, itertools.cycle(NODE_COLOURS))]
     note = "Dashed: the cores that nodes are pinned to."
-    return Panel("idle", "Idle CPU of the machine", "share", [whole, *lines], note if lines else "", bound=(IDLE_SHARE_MIN, "saturated"))
+    return Panel(
+        "idle",
+        "Idle CPU of the machine",
+        "share",
+        [whole, *lines],
+        note if lines else "",
+        bound=(IDLE_SHARE_MIN, "saturated"),
+        extreme="low",
+    )
 
 
 def _system_services_note(history: History) -> str:
@@ -371,6 +382,7 @@ def _consul_panels(history: History) -> list[Panel]:
         _latency_panel("servers", "Consul at the servers", servers),
         Panel("consul-cpu", "CPU of Consul's servers", "cores", _lines_per_target(history, "consul_cpu_cores"), bound=cap),
         Panel("consul-throttled", "Consul's servers throttled", "share", _lines_per_target(history, "consul_throttled_ratio"), throttled),
+        Panel("applied", "Applied Raft index", "", _lines_per_target(history, "consul_applied_index"), "A lagging server stays flat."),
         Panel("leader", "Changes of Consul's leader", "", [series_line(history, "leader_changes", "since the start", "ink")]),
     ]
 

@@ -1,6 +1,7 @@
 """Maps the addresses of `lab serve` to pages. The HTTP server is in `lab.adapters.site`."""
 
 import math
+import re
 import threading
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -10,7 +11,7 @@ from prometheus_client.core import Metric
 
 from lab.core.errors import LabError, Refused
 from lab.core.stored import find_stored, open_stored
-from lab.history.history import HISTORY_FILE, History
+from lab.history.history import HISTORY_FILE, LOGS_FOLDER, History
 from lab.history.tail import HistoryTail
 from lab.report.exports.dashboard import live_dashboard
 from lab.report.exports.openmetrics import prometheus_text
@@ -74,6 +75,8 @@ class ReportSite:
                 return self._live_page_for(name)
             case ["runs", name, file] if file in CONTENT_TYPE_BY_RUN_FILE:
                 return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], _read_run_file(self._run_folder(name), file))
+            case ["runs", name, part, file] if part == LOGS_FOLDER and re.fullmatch(r"[\w.-]+\.log", file):
+                return HttpReply(200, "text/plain; charset=utf-8", _read_run_file(self._run_folder(name), f"{part}/{file}"))
             case ["runs", name, part, "report.html"]:
                 return HttpReply(200, HTML_CONTENT_TYPE, _read_run_file(self._inner_folder(name, part), "report.html"))
             case _:

@@ -81,6 +81,9 @@ class World(CappedNodes, Protocol):
             Aborted: a shipper has had enough time; the message has a sample of its records or the end of its log.
         """
 
+    def save_logs(self, folder: Path, last_s: float) -> list[dict[str, Any]]:
+        """Store what the services logged in the last `last_s` seconds in the run's `folder`. Return the fields of `log_file` events."""
+
     def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went. The runner calls this once, after the run."""
 
@@ -106,6 +109,8 @@ class Phases:
     _phase: str | None = None
     _profile: tuple[str, int] | None = None
     _sampling: Sampling | None = None
+    _logs_since_s: float = 0.0
+    """The logs include the preparation only if it fails, because it restarts the services."""
     _flood_step: int | None = None
     _backlog: BacklogWriter | None = None
 
@@ -137,12 +142,13 @@ class Phases:
         self.record_if_possible("phase", sync=True, phase="heal", state="end")
         return failed
 
-    def finish_recording(self, *, completed: bool) -> list[str]:
-        """Stop sampling, count the samples and the log lines, and return any problems."""
+    def finish_recording(self, folder: Path, *, completed: bool) -> list[str]:
+        """Stop sampling, save the services' logs, count the samples and the log lines, and return any problems."""
         problems: list[str] = []
         if self._sampling is not None:
             problems += [f"{name} did not end" for name in self._sampling.stop()]
             self.record_if_possible("lab", samples=self._sampling.samples, samples_late=self._sampling.samples_late)
+        self._save_logs(folder)
         if completed:
             with self.progress.step("Counting log lines") as step:
                 try:
@@ -159,6 +165,17 @@ class Phases:
         except LabError:
             return None
 
+    def _save_logs(self, folder: Path) -> None:
+        with self.progress.step("Saving the services' logs") as step:
+            try:
+                files = self.world.save_logs(folder, self.recorder.now_s() - self._logs_since_s)
+            except Exception as error:  # noqa: BLE001  # Missing logs must not cost the run its result.
+                files = [{"name": "all logs", "problem": f"{type(error).__name__}: {error}"[:300]}]
+            for file in files:
+                self.record_if_possible("log_file", **file)
+            if missing := [file["name"] for file in files if "problem" in file]:
+                step.set_detail(f"not saved: {', '.join(missing)}")
+
     def _run_prepare_phase(self) -> None:
         self._begin_phase("prepare")
         with self.progress.step(f"Preparing the platform with {pluralize(self.experiment.workload.pods, 'pod')}"):
@@ -172,6 +189,7 @@ class Phases:
 
     def _run_steady_phase(self) -> None:
         phase = self._begin_phase("steady")
+        self._logs_since_s = self.recorder.now_s()
         if self._sampling is not None:
             self._sampling.start()
         run_s_max = 2 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment)

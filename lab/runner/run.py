@@ -102,7 +102,7 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
 
         def finish(status: Status) -> list[str]:
             try:
-                problems = phases.finish_recording(completed=status == "completed")
+                problems = phases.finish_recording(folder, completed=status == "completed")
                 if (requests := requests_for_history(folder)) is not None:
                     phases.record_if_possible("requests", rows=requests)
             finally:

@@ -267,6 +267,9 @@ class FakeWorld:
     def logs_arrive(self, waited_s: float) -> bool:
         return True
 
+    def save_logs(self, folder: Path, last_s: float) -> list[dict[str, Any]]:
+        return []
+
     def count_log_lines(self) -> dict[str, Any]:
         return {"written": 3, "delivered": 3, "backlog": 0, "gone_with_pod": 0, "unaccounted": 0, "duplicates": 0}
 

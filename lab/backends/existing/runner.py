@@ -16,6 +16,7 @@ from lab.adapters.coordinator import start_with_heartbeat
 from lab.adapters.kube import label_selector
 from lab.backends import judging, observation, provenance, time_lapse
 from lab.backends.kind import runner
+from lab.backends.service_logs import save_service_logs
 from lab.clusters.existing.cluster import ExistingCluster
 from lab.core import paths
 from lab.core.errors import LabError
@@ -142,6 +143,10 @@ class ExistingWorld:
     def logs_arrive(self, waited_s: float) -> bool:
         """Return whether each shipper has delivered a line."""
         return self._probe_context is None or observation.logs_arrive(self._probe_context, waited_s)
+
+    def save_logs(self, folder: Path, last_s: float) -> list[dict[str, Any]]:
+        """Store the logs of the services."""
+        return save_service_logs(self.cluster, self._kube, folder, last_s, on_kind=False)
 
     def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went."""

@@ -2,6 +2,7 @@
 
 import platform
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import replace
 from functools import cached_property
 from importlib.metadata import version
@@ -13,6 +14,7 @@ from lab.adapters.niceness import at_niceness
 from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
 from lab.backends.kind.machine import host_facts, machine_key
+from lab.backends.service_logs import save_service_logs
 from lab.backends.shipper_input import deployment_facts
 from lab.checkers.speed import REFERENCE_SETTING
 from lab.clusters.kind import doctor
@@ -32,7 +34,7 @@ from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
 from lab.platform.weights import cpu_weights
 from lab.probes.cluster_group import group_probes, group_watches
-from lab.probes.consul import consul_cpu_probe
+from lab.probes.consul import applied_index, consul_cpu_probe
 from lab.probes.cpu_weights import CpuWeightWatch
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.nodes import idle_cpu_probe, speed_probe
@@ -177,7 +179,7 @@ class KindWorld:
             check.apply_caps(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
 
     def probes(self) -> Sequence[Probe]:
-        """Return the standard probes, those of the machine and of Consul's CPU, and those of the neighbours."""
+        """Return the standard probes, those of the machine and of each Consul server, and those of the neighbours."""
         cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
         machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})]
         if self._experiment.shape.capped:
@@ -186,10 +188,12 @@ class KindWorld:
             return [*group_probes([self._context, *self._further_contexts]), *machine]
         has_consul = self._experiment.workload.consul_and_vault
         consul = [consul_cpu_probe(self.cluster.nodes, self.cluster.core, self.cluster.clock)] if has_consul else []
+        servers = self.cluster.nodes.consul_cgroups(self.cluster.core) if has_consul else {}
         return [
             *standard_probes(self._context),
             *machine,
             *consul,
+            *(applied_index(self._context.kube, server) for server in servers),
             *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other)),
         ]
 
@@ -231,6 +235,11 @@ class KindWorld:
     def logs_arrive(self, waited_s: float) -> bool:
         """Return whether each shipper has delivered a line."""
         return observation.logs_arrive(self._context, waited_s, self._deployment)
+
+    def save_logs(self, folder: Path, last_s: float) -> list[dict[str, Any]]:
+        """Store the logs of the services and of the kubelets."""
+        with closing(self.cluster.kube()) as kube:
+            return save_service_logs(self.cluster, kube, folder, last_s, on_kind=True)
 
     def count_log_lines(self) -> dict[str, Any]:
         """Count where every log line went, except those of a calibration, which were all delivered before the fault."""

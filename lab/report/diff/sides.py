@@ -110,7 +110,7 @@ def overlay_charts(sides: Sequence[AlignedRun]) -> list[tuple[Panel, list[dict[s
         for key, (panel, points) in _chart_lines_by_key(run).items():
             _, lines, words = charts.setdefault(key, (panel, [], []))
             lines.append(ChartLine(run.label, tone, [Sample(point.at_s - run.origin_s, point.value) for point in points]))
-            words.append(legend_row(ChartLine(run.label, tone, points), panel.unit, run.times))
+            words.append(legend_row(ChartLine(run.label, tone, points), panel, run.times))
     named = []
     for (panel_id, label), (panel, lines, words) in charts.items():
         labels = [name for other_id, name in charts if other_id == panel_id]

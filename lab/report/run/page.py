@@ -91,6 +91,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         logs=log_accounting_shares(verdict),
         reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
         settings=settings_by_group(history),
+        log_files=history.events_of("log_file"),
         machine=machine.describe_machine(history),
         fidelity=[verdict.fidelity] if isinstance(verdict.fidelity, str) else verdict.fidelity,
     )
@@ -290,7 +291,7 @@ def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Seque
         "fired": when(result.fired_at_s),
         "lag": lag,
         "steady": formatting.format_range(steady.low, steady.high, unit) if steady else "-",
-        "n": f"n {steady.n}" if steady else "",
+        "n": f"{steady.n:,} samples" if steady else "",
         "peak": format_peak(result),
         "back": back,
         "reason": result.reason.replace("cascade-lab-", ""),

@@ -248,16 +248,17 @@ var lab = (() => {
   };
   const drawAll = () => charts.forEach(draw);
 
-  // A legend gives the peak of the time shown, because the axis next to it is scaled to that time.
+  // A legend gives the peak or low of the time shown, because the axis next to it is scaled to that time.
   const showPeaks = () => {
     for (const { panel, values } of charts) {
       values.forEach((place, index) => {
-        if (!place?.matches(".peak")) return;
+        if (!place?.matches(".peak, .low")) return;
         const { x, y } = ownValues(panel.lines[index]);
         const shown = y.filter((value, at) => x[at] >= view[0] && x[at] <= view[1]);
         const present = shown.filter((value) => value !== null);
         const gaps = shown.includes(null) && place.nextElementSibling.textContent.endsWith("no answer") ? " or no answer" : "";
-        place.dataset.rest = present.length ? "peak " + words(Math.max(...present), panel.unit) + gaps : "no sample";
+        const [name, extreme] = place.matches(".low") ? ["low ", Math.min] : ["peak ", Math.max];
+        place.dataset.rest = present.length ? name + words(extreme(...present), panel.unit) + gaps : "no sample";
         if (!place.matches(".live")) place.textContent = place.dataset.rest;
       });
     }

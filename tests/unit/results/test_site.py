@@ -68,6 +68,20 @@ def metrics(site: ReportSite) -> dict[str, dict[str, float]]:
     }
 
 
+@pytest.mark.slow
+def test_the_report_links_to_logs_that_the_site_serves(tmp_path: Path) -> None:
+    story = baseline().add(1, "log_file", name="consul-0", lines=1).add(1, "log_file", name="vault-0", problem="no")
+    folder = histories.store(story.history(), tmp_path / "run")
+    os.utime(folder / HISTORY_FILE, (NOW_S - 3600, NOW_S - 3600))
+    (folder / "logs").mkdir()
+    (folder / "logs/consul-0.log").write_text("stepping down")
+    (folder / "other.log").touch()
+    site = ReportSite(RunIndex(tmp_path, FakeClock()))
+    [link] = re.findall(r'href="(logs/[^"]+)"', site.answer("/runs/run/report.html").body.decode())
+    assert site.answer(f"/runs/run/{link}").body == b"stepping down"
+    assert site.answer("/runs/run/logs/..%2Fother.log").status == 404
+
+
 def test_the_first_page_lists_the_runs_newest_first(site: ReportSite) -> None:
     page = site.answer("/").body.decode()
     assert re.findall(r'href="/runs/([^/"]+)/report.html"', page) == ["20260111T000000Z-cascade", "20260110T000000Z-baseline"]

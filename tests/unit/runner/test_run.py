@@ -314,6 +314,13 @@ def test_a_failure_to_count_log_lines_does_not_fail_the_run(harness: Harness) ->
     assert harness.history.events[-1]["reason"] == "log lines were not counted: division by zero"
 
 
+def test_a_failure_to_save_the_logs_does_not_fail_the_run(harness: Harness) -> None:
+    harness.world.save_logs = lambda *_: 1 / 0
+    outcome = harness.run()
+    assert (outcome.status, outcome.reason, outcome.error) == ("completed", "", None)
+    assert "division by zero" in harness.history.first_event("log_file")["problem"]
+
+
 def test_a_load_that_cannot_be_stopped_does_not_stop_the_healing(harness: Harness) -> None:
     harness.world.generator.stop = lambda: 1 / 0
     outcome = harness.run()
