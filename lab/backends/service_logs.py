@@ -30,6 +30,9 @@ _CREDENTIAL = re.compile(
 """This matches the value of a credential's field, and a token of Vault 1.0 or later."""
 _KUBELET_START = "systemd[1]: Started kubelet"
 _KUBELET_OOM_KILL = "kubelet.service: Failed with result 'oom-kill'"
+_RAFT_WAITS_FOR_CONSUL = re.compile(r"^\d+ @.*\n#.*\(\*Raft\)\.runLeader[.+]", re.MULTILINE)
+_CONSUL_WAITS_FOR_LEADER_LOOP = re.compile(r"\(\*WaitGroup\)\.Wait\+.*\n#.*\(\*Server\)\.monitorLeadership\+")
+"""A server that keeps both of these stacks has the deadlock of https://github.com/hashicorp/consul/issues/6852."""
 
 LogSource = Callable[[], tuple[str, int]]
 """A source returns its text, and the number of lines that the size limit has left out."""
@@ -72,12 +75,21 @@ def _write_logs(sources: Mapping[str, LogSource], folder: Path, secrets: Sequenc
             (folder / f"{name}.log").write_text(redact(text, secrets), encoding="utf-8")
         except (LabError, OSError) as error:
             return {"name": name, "problem": redact(reason(error) if isinstance(error, LabError) else str(error), secrets)}
-        exits = {"restarts": text.count(_KUBELET_START), "oom_kills": text.count(_KUBELET_OOM_KILL)} if name.startswith("kubelet") else {}
-        return {"name": name, "lines": text.count("\n"), "lines_left_out": left_out, **exits}
+        return {"name": name, "lines": text.count("\n"), "lines_left_out": left_out, **find_failures(text)}
 
     folder.mkdir(exist_ok=True)
     with ThreadPoolExecutor(max(1, len(sources))) as pool:
         return list(pool.map(write, sorted(sources)))
+
+
+def find_failures(text: str) -> dict[str, int]:
+    """Return what the verdict needs from a log, since it reads only the history."""
+    found = {
+        "restarts": text.count(_KUBELET_START),
+        "oom_kills": text.count(_KUBELET_OOM_KILL),
+        "raft_is_blocked": bool(_RAFT_WAITS_FOR_CONSUL.search(text) and _CONSUL_WAITS_FOR_LEADER_LOOP.search(text)),
+    }
+    return {name: value for name, value in found.items() if value}
 
 
 def redact(text: str, secrets: Sequence[str]) -> str:

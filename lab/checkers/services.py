@@ -17,7 +17,7 @@ STUCK_S_MIN = 60
 def service_warnings(history: History, times: RunTimes | None) -> list[str]:
     """Return a sentence for each such failure."""
     clock = IncidentClock.from_history(history)
-    stuck = [*_stale_balancer(history, times, clock), *_lagging_servers(history, times, clock)] if times else []
+    stuck = [*_lagging_servers(history, times, clock), *_stale_balancer(history, times, clock)] if times else []
     return [*_container_exits(history, clock), *_kubelet_exits(history), *stuck]
 
 
@@ -61,7 +61,12 @@ def _lagging_servers(history: History, times: RunTimes, clock: IncidentClock) ->
                 first_seen_s = {other: at_s for at_s, other in reversed(of_all) if other > index and seen_s[0] <= at_s <= seen_s[-1]}
                 begin_s, end_s = min(first_seen_s.values(), default=0), max(first_seen_s.values(), default=0)
                 periods += [(begin_s, end_s)] if end_s - begin_s >= STUCK_S_MIN else []
-        if periods:
+        if periods and history.first_event("log_file", name=f"{server}-goroutines", raft_is_blocked=True):
+            yield (
+                f"{server} deadlocked after changes of the leader (hashicorp/consul#6852), and answered stale reads with old data "
+                f"{_describe_longest(periods, clock)}; a restart of that server ends it"
+            )
+        elif periods:
             yield f"the applied Raft index of {server} stood still {_describe_longest(periods, clock)}, while others advanced"
 
 

@@ -1,12 +1,13 @@
 """Tests that a run keeps the logs that can be read, without secrets."""
 
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from lab.adapters.kube import NAME_LABEL
 from lab.adapters.secrets import VaultKeys
-from lab.backends.service_logs import redact, save_service_logs
+from lab.backends.service_logs import find_failures, redact, save_service_logs
 from lab.core import paths
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
@@ -60,3 +61,8 @@ def test_credentials_are_redacted(line):
 @pytest.mark.parametrize("line", ["failed to fetch token: context deadline exceeded", "consul.(*Server).monitorLeadership+0x1c4"])
 def test_errors_stay_readable(line):
     assert redact(line, []) == line
+
+
+@pytest.mark.parametrize(("server", "failures"), [("deadlocked", {"raft_is_blocked": True}), ("healthy", {})])
+def test_the_deadlock_is_found_in_the_stacks_of_a_real_server(server, failures):
+    assert find_failures((Path(__file__).parents[2] / f"data/recorded/consul-stacks/{server}.txt").read_text()) == failures

@@ -58,3 +58,5 @@ def test_a_balancer_is_stale_if_it_differs_and_renders_nothing(differs, seconds,
 def test_a_server_lags_if_its_index_stands_while_another_moves(leader, follower, lags):
     story = phases_only().series("consul_applied_index", "consul-0", leader, 10).series("consul_applied_index", "consul-1", follower, 10)
     assert ["Raft index of consul-1" in warning for warning in warnings_of(story)] == [True] * lags
+    story.add(END, "log_file", name="consul-1-goroutines", raft_is_blocked=True)
+    assert ["consul-1 deadlocked" in warning for warning in warnings_of(story)] == [True] * lags
