@@ -163,7 +163,7 @@ class Handlers:
 
     @command(on_existing=True, skip_on_exit=True)
     def container_log(self, node: str, pod: str, container: str, since_utc_s: float, bytes_max: int) -> tuple[str, int]:
-        """Return the log of a container in the lab's pod `NAME_UID`, and the number of lines that are left out."""
+        """Return the log of a container in the lab's pod NAME_UID, and the number of lines that are left out."""
         return service_logs.fit_lines(service_logs.read_container_log(self._node(node).root, pod, container, since_utc_s), bytes_max)
 
     @command(skip_on_exit=True)

@@ -39,7 +39,7 @@ def read_container_log(root: Path, pod: str, container: str, since_utc_s: float)
 
     Args:
         root: is the root of the node's file system.
-        pod: is `NAME_UID` of a pod in the lab's namespace.
+        pod: is NAME_UID of a pod in the lab's namespace.
         container: is the container's name.
         since_utc_s: is a Unix time.
 
