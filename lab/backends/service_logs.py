@@ -49,9 +49,16 @@ def save_service_logs(cluster: PlatformCluster, kube: Kube, folder: Path, last_s
         pods, problems = [], [{"name": "services", "problem": reason(error)}]
     for pod in (pod for pod in pods if pod["spec"].get("nodeName")):
         name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
-        read = partial(cluster.nodes.send_to, pod["spec"]["nodeName"], Handlers.container_log)
         for container in (container["name"] for container in pod["spec"]["containers"]):
-            sources[service_name(pod, container)] = partial(read, f"{name}_{uid}", container, since_utc_s, FILE_BYTES_MAX)
+            sources[service_name(pod, container)] = partial(
+                cluster.nodes.send_to,
+                pod["spec"]["nodeName"],
+                Handlers.container_log,
+                f"{name}_{uid}",
+                container,
+                since_utc_s,
+                FILE_BYTES_MAX,
+            )
         if on_kind and pod["metadata"]["labels"][NAME_LABEL] == "consul":
             sources[f"{name}-goroutines"] = partial(_read_goroutines, kube, name)
     for node in cluster.roles if on_kind else ():

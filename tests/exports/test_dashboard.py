@@ -14,6 +14,9 @@ from lab.report.template import TEMPLATE_FOLDER
 from tests.exports.test_accepted import NEEDS_PROMTOOL, ran
 from tests.support import histories
 
+DATA_SOURCE_FIELDS = [".annotations.list[0].step", ".annotations.list[0].titleFormat"]
+"""Grafana's Prometheus data source reads these from an annotation, but the dashboard's schema does not list them."""
+
 
 def lost(given: Any, kept: Any, place: str = "") -> list[str]:
     """Yield the places where Grafana's types dropped or changed a value of `given`, such as an unknown field."""
@@ -37,18 +40,18 @@ def board() -> dict[str, Any]:
 
 
 def test_grafanas_own_types_know_every_field_of_the_dashboard(board: dict[str, Any]) -> None:
-    assert lost(board, through_grafana(board)) == []
+    assert lost(board, through_grafana(board)) == DATA_SOURCE_FIELDS
 
 
 def test_grafanas_own_types_know_every_field_of_an_exported_dashboard() -> None:
     board = json.loads(stored_run_dashboard(StoredRun("x", *histories.baseline().judged())))
-    assert lost(board, through_grafana(board)) == []
+    assert lost(board, through_grafana(board)) == DATA_SOURCE_FIELDS
 
 
 def test_the_check_finds_a_field_that_grafana_does_not_know(board: dict[str, Any]) -> None:
     board["panels"][0]["gridPos"]["width"] = 3
     board["refreshing"] = "5s"
-    assert lost(board, through_grafana(board)) == [".panels[0].gridPos.width", ".refreshing"]
+    assert lost(board, through_grafana(board)) == [*DATA_SOURCE_FIELDS, ".panels[0].gridPos.width", ".refreshing"]
 
 
 @NEEDS_PROMTOOL
