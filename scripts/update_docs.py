@@ -117,12 +117,6 @@ def tried_pairs_table() -> str:
     return _markdown_table(("program", "has run with faults", "has run without outages and restarts"), rows)
 
 
-def source_file_block(path: str) -> str:
-    """Return a complete file of the project."""
-    text = (project() / path).read_text(encoding="utf-8").rstrip()
-    return f'```{Path(path).suffix.lstrip(".").replace("py", "python").replace("yml", "yaml")} title="{path}"\n{text}\n```'
-
-
 def command_output_block(command: str) -> str:
     """Return what a command prints about the recorded run of `lab example`."""
     with TemporaryDirectory() as folder:
@@ -247,7 +241,6 @@ def _markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 
 GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
-    "source": source_file_block,
     "output": command_output_block,
     "scorecard": scorecard_block,
     "sweep": sweep_table,
