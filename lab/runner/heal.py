@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
 from lab.core.cluster import Cluster
 from lab.core.errors import LabError, NotHealed
@@ -11,7 +11,9 @@ from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
 from lab.faults.operator_action import Targets
 from lab.faults.table import ACTIONS, OPERATOR_ACTIONS, SHIPPER_TEST_FAULTS
-from lab.platform.cluster import ManagedCluster
+
+if TYPE_CHECKING:
+    from lab.platform.cluster import ManagedCluster
 
 SHIPPER_TEST_HEAL_TIMEOUT_S = 120.0
 """The writers are gone only when their kubelets have ended them, which takes over 30 s beside the 30 shippers of a fix on 2 cores."""
@@ -63,6 +65,8 @@ def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -
 
 def _has_ended_with_cluster(entry: Entry, cluster: Cluster) -> bool:
     """Return whether the entry is a setting of a cluster that has stopped, as after a reboot. The lab never reuses such a cluster."""
+    from lab.platform.cluster import ManagedCluster  # noqa: PLC0415  # A simulated run loads this module, but no client.
+
     return entry.fault in (BROKER_QUOTA, CPU_LIMITS) and isinstance(cluster, ManagedCluster) and not cluster.running_nodes()
 
 
