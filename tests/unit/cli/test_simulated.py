@@ -71,7 +71,7 @@ def test_repeats_have_a_seed_and_a_folder_each_and_one_summary(tmp_path: Path) -
     assert seventh != eighth == history_sha256(made(tmp_path / "here", "seed=8", "agents=3000", tight))
     verdict = json.loads((tmp_path / "runs" / "seed-7" / "verdict.json").read_text())
     assert verdict["links"][1]["peak"] == pytest.approx(3000 / 10 * open_run(made(tmp_path / "small")).links[1].peak, rel=0.1)
-    assert "of 5 sampled nodes (of 1,500) starved" in verdict["links"][2]["reason"]
+    assert "of 5 sampled nodes (of 1,500) ran short of CPU" in verdict["links"][2]["reason"]
     assert any("Gossip is approximated: one member in 7 is simulated" in line for line in verdict["fidelity"])
 
 
