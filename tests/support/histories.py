@@ -9,6 +9,7 @@ import json
 import math
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
@@ -127,10 +128,10 @@ class Story:
 
     def _made(self) -> History:
         entries = [*self.events, *(sample for samples in self.samples.values() for sample in samples)]
-        return History(list(_with_causes(sorted(entries, key=lambda event: event[0]))))
+        return History(list(_with_causes(sorted(entries, key=itemgetter(0)))))
 
 
-@functools.lru_cache(maxsize=4)
+@functools.lru_cache(maxsize=16)
 def _judged(history: History) -> tuple[History, Verdict]:
     return history, judge(history, requests())
 
@@ -144,9 +145,14 @@ def _with_causes(entries: Iterable[RecordedEvent]) -> Iterator[Event]:
     """Add causes as the recorder does: a fault follows its step or its last change, and other events follow the likeliest cause."""
     causes = CauseTracker()
     fault_cause: int | None = None
+    sample_cause: int | None = None  # Only other events change it, and nearly all events are samples.
     for seq, (at_s, kind, fields) in enumerate(entries):
+        if kind == "sample":
+            yield Event(seq, at_s, kind, sample_cause, fields)
+            continue
         yield Event(seq, at_s, kind, fault_cause if kind == "fault" else causes.likely_cause(kind, fields), fields)
         causes.remember_event(seq, kind, fields)
+        sample_cause = causes.likely_cause("sample", {})
         fault_cause = seq if kind in {"fault", "step"} else fault_cause
 
 

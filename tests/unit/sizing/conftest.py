@@ -37,6 +37,7 @@ def use_machine(monkeypatch, tmp_path):
     monkeypatch.setattr(calibration, "local_lab", SimpleNamespace(ensure_engine_for=lambda *_: None, ensure_cluster_for=lambda *_: None))
     monkeypatch.setattr(kind_world.KindCluster, "state", tmp_path)
     monkeypatch.setattr(kind_world.KindCluster, "kind_create_pids", lambda _: [])
+    monkeypatch.setattr(kind_world, "linked_modules_of_image", lambda _: "not recorded")
 
     def use_machine(machine):
         def execute(request, world, *_):
