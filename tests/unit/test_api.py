@@ -54,6 +54,7 @@ def test_a_missing_sample_is_not_a_number(stored: Path) -> None:
     assert sum(int(np.isnan(each).sum()) for each in values) == missing
 
 
+@pytest.mark.slow
 def test_all_series_make_a_data_frame(stored: Path) -> None:
     pytest.importorskip("pandas", reason="uv sync --group formats")
     run = api.open_run(stored)
@@ -108,6 +109,7 @@ def test_a_wrong_argument_is_refused_before_anything_starts(arguments: dict[str,
     assert started == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("call", "message"),
     [
@@ -138,6 +140,7 @@ def test_the_first_test_on_containers_says_how_long_it_takes(
     assert started == ["reaper", "cluster"]
 
 
+@pytest.mark.slow
 def test_the_api_and_the_plugin_run_on_an_existing_cluster(
     stored: Path, started: list[str], pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:

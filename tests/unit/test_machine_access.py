@@ -3,6 +3,8 @@
 import ast
 import re
 
+import pytest
+
 from lab.core.paths import project
 
 ALLOWED = (
@@ -25,6 +27,7 @@ def reads_kernel(text: str) -> bool:
     return any(map(KERNEL.fullmatch, texts)) or "psutil" in imported
 
 
+@pytest.mark.slow
 def test_only_the_agent_and_the_engine_s_start_read_the_kernel_s_files() -> None:
     found = {
         str(path.relative_to(project())) for path in (project() / "lab").rglob("*.py") if reads_kernel(path.read_text(encoding="utf-8"))

@@ -3,12 +3,15 @@
 import ast
 import re
 
+import pytest
+
 from lab.core.paths import project
 
 FUNCTION_LINES_MAX = 70
 PLACES = ("lab", "images", "loadtests", "tests")
 
 
+@pytest.mark.slow
 def test_no_function_is_too_long_to_read() -> None:
     for path in (path for place in PLACES for path in (project() / place).rglob("*.py")):
         functions = [node for node in ast.walk(ast.parse(path.read_bytes())) if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]

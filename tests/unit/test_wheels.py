@@ -53,6 +53,7 @@ def test_every_runtime_package_has_a_wheel_for_each_supported_python(locked, sys
     assert ("numba" in {package["name"] for package in packages}) == ((system, machine) != ("darwin", "x86_64"))
 
 
+@pytest.mark.slow
 def test_without_numba_the_container_commands_load_and_the_simulator_explains_what_is_missing(tmp_path, monkeypatch):
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
     script = """

@@ -17,6 +17,8 @@ from lab.adapters.dask_cluster import run_jobs_on_dask
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
 from tests.support.dask_local import local_cluster
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def scheduler() -> Iterator[str]:

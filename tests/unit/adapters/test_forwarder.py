@@ -26,6 +26,7 @@ def ends():
             near_end.kill()
 
 
+@pytest.mark.slow
 def test_a_server_that_does_not_read_holds_up_no_other_connection_and_an_answer_arrives_complete(ends):
     server, connect = ends
     answer = bytes(range(256)) * 40_000

@@ -23,6 +23,8 @@ from lab.core.errors import Refused, Unavailable
 from tests.support.fakes import eventually, has_ended
 from tests.support.programs import require
 
+pytestmark = pytest.mark.slow
+
 API_VERSION = "client.authentication.k8s.io/v1"
 PRINT_TOKEN = f"""printf '{{"kind": "ExecCredential", "apiVersion": "{API_VERSION}", "status": {{"token": "%s"}}}}' """
 

@@ -19,6 +19,8 @@ from lab.core.nodes import Nodes
 from lab.core.paths import project
 from tests.support.fakes import eventually
 
+pytestmark = pytest.mark.slow
+
 NODES = ("core", "one")
 
 

@@ -48,6 +48,7 @@ def test_no_route_outside_of_the_lab_s_range_is_touched():
             set_blackhole_route("0.0.0.0/0", present=present)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(subprocess.run([*ALONE, "true"], check=False, capture_output=True).returncode != 0, reason="no user namespaces here")
 def test_a_blackhole_route_is_added_and_removed_once():
     env = {"PYTHONPATH": str(project() / "lab"), "PATH": os.environ["PATH"]}

@@ -155,6 +155,7 @@ def test_a_fault_that_cannot_be_undone_delays_no_other(tmp_path, monkeypatch):
     assert undone == ["quick", "slow"]
 
 
+@pytest.mark.slow
 def test_saved_texts_and_counters_outlive_a_session(start, tmp_path):
     start().call("save_text", name="machine", text="as it was")
     counters = tmp_path / "undo" / "tally"
@@ -170,6 +171,7 @@ def test_saved_texts_and_counters_outlive_a_session(start, tmp_path):
     assert list(counters.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_one_owner_has_the_lab_until_its_last_session_ends(start):
     first, again, other = start("one"), start("one"), start("two")
     assert first.call("claim", who="process 1")["answer"] is None

@@ -9,7 +9,7 @@ import pytest
 
 from lab.agent.sockets import count_accepted_connections
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the node agent runs on Linux")
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="the node agent runs on Linux")]
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "::ffff:127.0.0.1"])

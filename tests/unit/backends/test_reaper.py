@@ -35,6 +35,7 @@ def test_an_existing_or_kept_cluster_gets_no_reaper(is_up: bool, keep: bool, mon
     assert lab._reaper is None
 
 
+@pytest.mark.slow
 def test_the_reaper_notices_a_killed_session(tmp_path: Path) -> None:
     """The plugin and the SIGKILL are real. The reaper is replaced by a program that records the end of its standard input."""
     heard = tmp_path / "heard"

@@ -92,6 +92,7 @@ def test_the_verdict_of_a_single_cluster_has_no_blast_radius():
     assert "blast_radius" not in histories.baseline().verdict().to_json()
 
 
+@pytest.mark.slow
 def test_report_exports_and_sweep_show_each_cluster():
     history, verdict = lose_node(story({"a": (60, 100), "b": (70, END)}), APP_NODES[0], 60, 100).judged()
     assert (

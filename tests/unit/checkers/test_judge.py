@@ -172,6 +172,7 @@ def test_evicted_replacements_repeated_failures_and_reads_before_the_release_do_
     assert (verdict.metastable.verdict, verdict.metastable.judged_at_s, verdict.metastable.recovered_at_s) == (False, 272, 163)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "story", [platform, cascade, unknown, lambda: killed().asking(limits=[{"name": "a", "series": "joins_per_s", "max": 1}])]
 )

@@ -12,6 +12,7 @@ def test_a_run_without_a_neighbour_has_no_verdict_on_one() -> None:
     assert story(pods=0).verdict().evidence.neighbour is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "condition", "reason"),
     [
@@ -45,6 +46,7 @@ def test_neighbour_pool_figures_come_from_its_own_agents() -> None:
     assert (after.phantoms, after.false_positives_at_any.peak, after.agent_reads_after.failed, after.server_reads_after) == (1, 1, 0, None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pool", "expected", "ill", "as_expected", "said"),
     [

@@ -83,6 +83,7 @@ def test_node_seconds_add_up_over_the_nodes_until_the_run_ends() -> None:
     assert histories.baseline().link(3).evidence["not_ready_node_s"] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("inactive_s", "failing_s", "outage_s"),
     [

@@ -11,6 +11,7 @@ def measured(story: Story) -> Pool:
     return story.verdict().evidence.pool
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "calm_after_s", "said"),
     [

@@ -77,6 +77,7 @@ def test_a_failure_without_a_fault_is_no_recovery():
     assert "the system had not recovered by the end: the nodes had not returned to normal." in summarize_run(history, verdict)
 
 
+@pytest.mark.slow
 def test_a_run_that_was_stopped_early_says_nothing_about_a_recovery():
     stopped = histories.cascade().add(END - 1, "recovery", state="stopped early, because the expected links have fired")
     assert ">did not recover<" in render_report(*histories.cascade().judged())
@@ -131,6 +132,7 @@ def test_a_run_that_ended_early_never_says_that_it_did_not_recover():
     assert "the system recovered" in summarize_run(history, verdict)
 
 
+@pytest.mark.slow
 def test_actions_by_hand_become_a_runbook_that_can_be_loaded(tmp_path):
     run = judge_and_report(histories.store(acted(histories.contained(), "shed-queries", 130, 220, step=None).history(), tmp_path / "run"))
     (step,) = load_runbook(str(run.folder / "runbook.yaml"))
@@ -141,6 +143,7 @@ def test_actions_by_hand_become_a_runbook_that_can_be_loaded(tmp_path):
     assert "  link 3 recovered after 12 s" in run.summary().splitlines()
 
 
+@pytest.mark.slow
 def test_stored_runs_are_compared_with_their_control(tmp_path):
     stories = {"cpu": acted(brief_collapse(), "add-app-cpu", 130), "none": acted(histories.cascade(), "do-nothing", 130, 140)}
     compare_runbooks([str(histories.store(story.history(), tmp_path / name)) for name, story in stories.items()], tmp_path / "out")
@@ -149,6 +152,7 @@ def test_stored_runs_are_compared_with_their_control(tmp_path):
     assert (tmp_path / "out" / "recovery.html").read_text().count("<polyline") == 2 * 3  # These runs have no requests to chart.
 
 
+@pytest.mark.slow
 def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued(tmp_path, monkeypatch):
     ran = []
 
@@ -169,6 +173,7 @@ def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued
     assert 'href="01-do-nothing/report.html"' in (tmp_path / "recovery.html").read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("collapses", "is_decided"), [(2, False), (3, True)])
 def test_a_run_that_never_collapsed_is_no_recovery(tmp_path, monkeypatch, collapses, is_decided):
     def run(_runner, planned, experiment, *_):

@@ -39,12 +39,14 @@ def test_failed_members_of_evicted_pods_add_up():
     assert replace_pods(platform(), 12, 15, "failed", end="evicting").link(5).status == "fired"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("departure", ["left", "failed"])
 def test_a_fast_rolling_update_is_no_churn_and_no_eviction_but_the_same_changes_without_it_are_churn(departure):
     assert {link.status for link in updating(replace_pods(platform(), 40, 3, departure)).verdict().links} == {"quiet"}
     assert replace_pods(platform(), 40, 3, departure).link(5).status == "fired"
 
 
+@pytest.mark.slow
 def test_evictions_and_flapping_members_count_during_a_rolling_update():
     evicted = updating(replace_pods(platform(), 4, 3, end="evicting"))
     assert [evicted.link(number).status for number in (4, 5)] == ["fired", "fired"]
@@ -71,6 +73,7 @@ def test_a_read_that_finds_no_agent_does_not_make_consul_slow(reason):
     assert agent_reads(platform(), (100, END), None, reason=reason).link(6).status == "unknown"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pods", "bad_s", "latency_ms", "status"),
     [(0, 2, None, "fired"), (3, 2, None, "quiet"), (3, 2, 4000, "quiet"), (3, 5, 4000, "fired"), (PODS, 20, None, "quiet")],

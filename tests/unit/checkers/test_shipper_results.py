@@ -56,6 +56,7 @@ def test_shipper_that_is_still_behind_shows_a_lower_bound_for_its_time():
     assert shipper_cells(result)[COLUMNS.index("Time to catch up")].split() == ["over", f"{END - FLOOD:.0f}", "s"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("series", "most", "counts", "status"),
     [
@@ -75,6 +76,7 @@ def test_limit_applies_to_the_worst_shipper(series, most, counts, status):
     assert (verdict.limits[0].status, verdict.as_expected) == (status, status == "kept")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("rows", "sentence"),
     [
@@ -94,6 +96,7 @@ def test_the_sentence_after_the_collapse_states_the_lost_lines(rows, sentence):
     assert f"{summarize_run(*run(*rows))} ".partition("had not returned to normal. ")[2].startswith(sentence)
 
 
+@pytest.mark.slow
 def test_report_and_exports_have_the_lost_lines():
     history, verdict = run(row("rsyslog"), row("fluent-bit", 1234))
     files = {
@@ -108,6 +111,7 @@ def test_report_and_exports_have_the_lost_lines():
     assert ('<b class="status fired">1,234 (' in page, page.count('<i class="gap"')) == (True, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("counts", [{"dropped": 5}, {"backlog": 9000, "stuck": True}, {}])
 def test_run_with_missing_lines_keeps_its_verdict_but_is_never_green(counts):
     history, verdict = run(row("fluent-bit-daemonset", **counts))

@@ -98,6 +98,7 @@ def test_a_limit_on_a_series_that_ends_early_is_unknown(series):
     assert [one.verdict().limits[0].status for one in (story.copy(), blanked(story, series, from_s=100))] == ["kept", "unknown"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("series", [None, "nodes_not_ready", "pods_running", "pods_terminating", "consul_read_ms", "members_alive"])
 def test_a_recovery_that_was_not_seen_to_last_is_unknown_and_does_not_end_the_run(series):
     history, verdict = blanked(contained(), series, from_s=240).judged()
@@ -111,6 +112,7 @@ def test_nodes_that_were_last_seen_lost_do_not_show_a_lasting_failure():
     assert without_kubernetes(cascade(), 130).link(10).evidence["still_out"] == [5, 6]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("series", ["lease_gap_s", "nodes_not_ready", "members_alive", "agent_read_ms"])
 def test_a_neighbour_that_is_out_of_sight_is_not_calm(series):
     assert blanked(neighbours.story(), f"neighbour_{series}", from_s=100).verdict().evidence.neighbour.condition == "unknown"

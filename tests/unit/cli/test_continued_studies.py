@@ -34,6 +34,7 @@ def upgrade(former: Path) -> None:
     shutil.copy(EXPERIMENTS["baseline"].with_name("cascade.yaml"), former)
 
 
+@pytest.mark.slow
 def test_each_arm_of_a_sweep_keeps_its_experiment(backends: FakeBackends, former: Path, lab: Lab) -> None:
     command = (*SWEEP, "--set", "faults.0.heal_at_s=20", "--arm", "few: workload.pods=10", "--arm", "control: faults=[]")
     assert lab(*command, "--repeat", "1").code == 0

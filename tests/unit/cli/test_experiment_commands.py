@@ -4,6 +4,8 @@ import json
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from lab.core.paths import project
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, load_experiment
@@ -30,6 +32,7 @@ def test_the_output_of_show_is_a_valid_experiment(lab: Lab) -> None:
     assert Experiment.model_validate_json(as_json.text) == load_experiment("./kept.yaml")
 
 
+@pytest.mark.slow
 def test_a_new_experiment_validates_and_passes_a_dry_run(lab: Lab) -> None:
     born = lab("experiments", "new", "My Test (2).yml", "--from", "flapping", "--set", "workload.pods=3")
     assert (born.code, born.text.strip()) == (0, "wrote My Test (2).yml; run it with: lab run './My Test (2).yml'")
@@ -66,5 +69,6 @@ def test_make_takes_the_path_of_an_experiment_that_holds_spaces() -> None:
     assert ran.stdout == "run|my  file.yaml|--world|sim|"
 
 
+@pytest.mark.slow
 def test_each_line_of_a_title_is_a_comment_in_a_dry_run(lab: Lab) -> None:
     assert "# cascade: Kafka away\n# echo this\n" in lab("run", "cascade", "--dry-run", "--set", "title=Kafka away\necho this").text

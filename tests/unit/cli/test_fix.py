@@ -73,6 +73,7 @@ def test_an_unknown_name_lists_the_fixes_and_a_fix_without_effect_is_refused(lab
     assert "already has this fix" in lab("run", "cascade", "--fix", "rsyslog", "--set", "workload.shipper=rsyslog").text
 
 
+@pytest.mark.slow
 def test_the_first_fix_makes_the_run_without_it_and_later_ones_reuse_its_caps(lab, runs):
     answer = lab("run", "cascade", "--fix", "rsyslog")
     assert answer.code == lab("run", "cascade", "--fix", "vault-raft").code == 0
@@ -81,6 +82,7 @@ def test_the_first_fix_makes_the_run_without_it_and_later_ones_reuse_its_caps(la
     assert all(words in last for words in ("with the fix", "lines lost", "lines still waiting", "a kill loses the lines"))
 
 
+@pytest.mark.slow
 def test_another_quota_multiple_reuses_the_run_without_the_fix_and_the_simulator_refuses_a_quota(lab, runs):
     assert lab("run", "cascade", "--fix", "broker-quota").code == 0
     assert lab("run", "cascade", "--fix", "broker-quota", "--set", "kafka.quota_multiple=3").code == 0

@@ -33,6 +33,7 @@ def test_run_announces_its_page_before_it_touches_the_cluster(lab: Lab, monkeypa
     assert opened == opens
 
 
+@pytest.mark.slow
 def test_example_opens_its_replay(lab: Lab, monkeypatch: pytest.MonkeyPatch, opened: list[str]) -> None:
     def interrupt(_):
         raise KeyboardInterrupt

@@ -19,6 +19,7 @@ def _own_logs(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(command_log, "log_folder", lambda: tmp_path / "logs")
 
 
+@pytest.mark.slow
 def test_help_and_version_are_available(lab) -> None:
     assert lab("-h").out.startswith("Usage: ")
     assert lab("--version").out.startswith("cascade-lab 0.")
@@ -70,6 +71,7 @@ def test_a_log_that_cannot_be_written_stops_nothing(lab, monkeypatch: pytest.Mon
     assert lab("judge", str(run)).code in (0, 3)
 
 
+@pytest.mark.slow
 def test_a_pipe_that_nobody_reads_does_not_change_the_exit_code(run: Path) -> None:
     read, write = os.pipe()
     os.close(read)
@@ -80,6 +82,7 @@ def test_a_pipe_that_nobody_reads_does_not_change_the_exit_code(run: Path) -> No
     assert "verdict" in normal.stdout
 
 
+@pytest.mark.slow
 def test_output_lost_to_a_full_disk_is_reported(run: Path) -> None:
     with Path("/dev/full").open("w") as full:
         ran = subprocess.run([*LAB, "judge", str(run)], stdout=full, stderr=subprocess.PIPE, text=True, check=False)

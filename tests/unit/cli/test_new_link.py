@@ -23,6 +23,8 @@ from tests.support import histories
 from tests.support.command_line import Lab
 from tests.support.histories import END, between, constant
 
+pytestmark = pytest.mark.slow
+
 
 def check(history: History, times: RunTimes) -> LinkResult:
     used = samples_after_steady(read_series(history, "disk_used_ratio"), times)

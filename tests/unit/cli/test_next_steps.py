@@ -28,6 +28,7 @@ def without_path(lab, monkeypatch, capsys):
     return call
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", [".venv/bin/lab", "'/my tools/bin/lab'"])
 def test_the_next_steps_of_a_run_work_as_printed(without_path, program):
     histories.store(histories.contained().history(), Path("first lab run 1"))
@@ -71,6 +72,7 @@ def stored(folder, written_s):
     os.utime(Path(folder, "history.jsonl"), (written_s, written_s))
 
 
+@pytest.mark.slow
 def test_report_and_why_take_the_run_that_was_written_last(lab, monkeypatch):
     stored("runs/example", 100)
     stored("runs/20260101T120000Z-reproduce/cascade", 200)
@@ -89,6 +91,7 @@ def test_without_a_run_there_is_no_last_one(lab, command):
     assert (answer.code, "runs/ has no finished run" in answer.text) == (2, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [

@@ -79,7 +79,8 @@ def check_suggested_commands(text):
         ALL[" ".join(path)].make_context(path[-1], words)
 
 
-@pytest.mark.parametrize("command", [pytest.param(line, marks=[pytest.mark.slow] if "sim" in line.split() else []) for line in ANSWERS])
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ANSWERS)
 def test_a_command_ends_with_one_screen_that_begins_with_its_answer(lab, command):
     answer = lab(*shlex.split(command))
     assert (answer.code in (0, 1)) == (ANSWERS[command] != "error: "), answer.text
@@ -90,6 +91,7 @@ def test_a_command_ends_with_one_screen_that_begins_with_its_answer(lab, command
     check_suggested_commands(answer.text)
 
 
+@pytest.mark.slow
 def test_the_dry_run_of_a_fix_counts_the_changed_lines_that_only_verbose_prints(lab):
     brief, whole = (lab("shipper", "fix", "otel-collector", "--allow", "all", "--dry-run", *more).text for more in ([], ["--verbose"]))
     shown, changed = (re.findall(r"(?m)^\+.*", text) for text in (brief, whole))
@@ -98,6 +100,7 @@ def test_the_dry_run_of_a_fix_counts_the_changed_lines_that_only_verbose_prints(
     assert "\n@@ " in whole
 
 
+@pytest.mark.slow
 def test_progress_without_a_terminal_has_short_lines_and_repeats_none(lab):
     lines = lab("watch", "run", "--speed", "1000").out.splitlines()
     assert max(map(len, lines)) <= COLUMNS
@@ -105,6 +108,7 @@ def test_progress_without_a_terminal_has_short_lines_and_repeats_none(lab):
     assert len(set(lines)) == len(lines) <= 45
 
 
+@pytest.mark.slow
 def test_the_line_for_scripts_stays_and_verbose_has_the_rest(lab):
     brief, whole = lab("judge", "run").out, lab("judge", "run", "--verbose").out
     for text in (brief, whole):

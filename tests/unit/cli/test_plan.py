@@ -27,6 +27,7 @@ def test_phases_and_faults_come_in_order_with_their_times_and_their_undo() -> No
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_says_how_it_is_undone(fault: str) -> None:
     needed = {"pods_low": 10, "pods_high": 15} if fault == "churn-pods" else {}
@@ -35,6 +36,7 @@ def test_every_fault_says_how_it_is_undone(fault: str) -> None:
     assert json.loads(lines[number + 2])["order"] in {"send_signal", "end_loop", "run", "write"}
 
 
+@pytest.mark.slow
 def test_a_dry_run_names_the_overlays_images_and_creates_no_key(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(gossip_key, "KEYS_DIR", tmp_path / "secrets")
     lines = planned("gossip-cure", "consul.version=1.2.3", "consul.encryption=on", "vault.storage=raft")

@@ -32,6 +32,7 @@ def test_why_tells_the_path_from_a_link_to_its_step(lab: Lab, run: Path) -> None
     assert "likely but not proven" in text
 
 
+@pytest.mark.slow
 def test_diff_prints_a_table_and_writes_a_page(lab: Lab, run: Path, tmp_path: Path) -> None:
     other = histories.store(histories.baseline().history(), tmp_path / "baseline")
     text = lab("diff", run, other).text
@@ -42,6 +43,7 @@ def test_diff_prints_a_table_and_writes_a_page(lab: Lab, run: Path, tmp_path: Pa
     assert page.read_text(encoding="utf-8").startswith("<!doctype html>")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("form", "first"), [("junit", "junit.xml"), ("openmetrics", "summary.txt"), ("csv", "series.csv"), ("chaostoolkit", "experiment.json")]
 )
@@ -52,6 +54,7 @@ def test_export_writes_the_files_of_a_format_and_names_them(lab: Lab, form: str,
     assert lab("export", "old", "--format", form, "--out", "new/place").text.startswith(f"new/place/{first}")
 
 
+@pytest.mark.slow
 def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(lab: Lab) -> None:
     made = lab("example")
     assert (made.code, Path("runs/example/report.html").is_file(), "SIMULATED" in made.text) == (0, True, False)
@@ -61,6 +64,7 @@ def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(l
     assert sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 400_000  # It has the whole recovery phase.
 
 
+@pytest.mark.slow
 def test_the_recorded_shipper_test_has_its_scorecards_and_no_path_of_a_machine(lab: Lab) -> None:
     made = lab("example", "--shippers", "--verbose")
     assert (made.code, made.text.count("Scorecard of")) == (0, 5)
@@ -69,6 +73,7 @@ def test_the_recorded_shipper_test_has_its_scorecards_and_no_path_of_a_machine(l
     assert (lab("judge", "runs/example-shippers").code, lab("example", "--shippers").code, lab("example").code) == (1, 2, 0)
 
 
+@pytest.mark.slow
 def test_the_recorded_fix_applies_as_printed_and_links_to_its_tests(lab: Lab) -> None:
     made = lab("example", "--fix")
     assert (made.code, lab("example", "--fix", "--shippers").code) == (0, 2)
@@ -87,6 +92,7 @@ def test_a_run_of_format_1_keeps_its_verdict() -> None:
     assert (verdict.requests.n, verdict.requests.profiles["steady"].latency_ms_p99) == (1400, 1419.02)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["judge", "report", "why", "diff old", "watch", "watch --at 40"])
 def test_every_command_opens_that_compressed_run(lab: Lab, command: str) -> None:
     answer = lab(*command.split(), shutil.copytree(FORMAT_1, "old"))
@@ -104,6 +110,7 @@ def test_verdict_is_printed_when_the_disk_is_full(lab: Lab, tmp_path: Path, comm
     assert {place.name for place in folder.iterdir()} == {"history.jsonl", "verdict.json"}
 
 
+@pytest.mark.slow
 def test_escape_sequences_of_a_run_are_shown_as_text(lab: Lab, tmp_path: Path) -> None:
     story = histories.cascade().add(200.0, "kube_event", object="Pod/app-1", reason="Unhealthy", message="probe: \x1b]0;title\x07\x1b[2J")
     folder = histories.store(story.history(), tmp_path / "run")
@@ -122,6 +129,7 @@ def test_a_name_that_lab_run_refuses_is_refused_and_nothing_is_written(lab: Lab,
     assert {place.name for place in tmp_path.rglob("*")} == {"runs", "run", "history.jsonl"}
 
 
+@pytest.mark.slow
 def test_concurrent_judges_of_one_run_do_not_conflict(run: Path) -> None:
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(judge_and_report, [run] * 4))

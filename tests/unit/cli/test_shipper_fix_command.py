@@ -73,6 +73,7 @@ def scenario_names(test):
     return {one.name for scenarios in test.rounds for one in scenarios}
 
 
+@pytest.mark.slow
 def test_the_patch_applies_and_a_second_fix_changes_nothing(lab):
     answer = lab("shipper", "fix", "team.conf", *BOTH, "--out", "out")
     assert (answer.code, result()["outcome"], Path("team.conf").read_text()) == (0, "fixed", CONFIG), answer.text
@@ -84,6 +85,7 @@ def test_the_patch_applies_and_a_second_fix_changes_nothing(lab):
     assert (result("again")["outcome"], Path("team.conf").read_text()) == ("no loss", patched)
 
 
+@pytest.mark.slow
 def test_write_changes_the_file_and_no_report_has_the_password(lab):
     answer = lab("shipper", "fix", "team.conf", *BOTH, "--write", "--out", "out")
     assert (result()["written"], "refresh_interval" in Path("team.conf").read_text().lower()) == (True, True)
@@ -91,6 +93,7 @@ def test_write_changes_the_file_and_no_report_has_the_password(lab):
     assert not any("hunter2" in text for text in shown)
 
 
+@pytest.mark.slow
 def test_only_the_fix_with_a_pair_is_in_the_patch(lab, made_up):
     made_up.lost = lambda scenario, config: 300 if scenario == "outage" else needs_its_setting(scenario, config)
     assert lab("shipper", "fix", "team.conf", *BOTH, "--out", "out").code == 1
@@ -99,6 +102,7 @@ def test_only_the_fix_with_a_pair_is_in_the_patch(lab, made_up):
     assert [bool(fix["pairs"]) for fix in result()["fixes"] if fix["state"] == "offered"] == [True]
 
 
+@pytest.mark.slow
 def test_no_patch_is_offered_or_written_if_a_scenario_gets_worse(lab, made_up):
     made_up.lost = lambda scenario, config: 300 * (("refresh_interval" in config) == (scenario == "control"))
     assert lab("shipper", "fix", "team.conf", "--scenario", "control,short-lived-pods", "--write", "--out", "out").code == 6
@@ -106,6 +110,7 @@ def test_no_patch_is_offered_or_written_if_a_scenario_gets_worse(lab, made_up):
     assert [(fix["state"], fix["worse"]) for fix in result()["fixes"] if fix["state"] != "not needed"] == [("harmful", ["control"])]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("tests_with_the_loss", "code"), [(1, 0), (2, 6)])
 def test_a_new_loss_that_no_single_fix_explains_is_tested_again(lab, made_up, tests_with_the_loss, code):
     def lost(scenario, config):
@@ -118,6 +123,7 @@ def test_a_new_loss_that_no_single_fix_explains_is_tested_again(lab, made_up, te
     assert ("control was worse with these fixes" in " ".join(result()["notes"])) == (code == 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("unknown_tests", "code"), [(1, 0), (2, 3)])
 def test_an_unknown_result_is_tested_again(lab, made_up, unknown_tests, code):
     def lost(scenario, config):
@@ -128,6 +134,7 @@ def test_an_unknown_result_is_tested_again(lab, made_up, unknown_tests, code):
     assert (answer.code, len(made_up.tests), Path("out/fix.patch").exists()) == (code, 2, code == 0), answer.text
 
 
+@pytest.mark.slow
 def test_a_stored_test_gives_the_scenarios_and_narrows_the_fixes(lab, made_up):
     made_up.lost = lambda scenario, config: 0 if scenario == "outage" else needs_its_setting(scenario, config)
     assert lab("shipper", "test", "team.conf", *BOTH, "--out", "before").code == 1
@@ -147,6 +154,7 @@ def test_a_stored_test_without_a_loss_runs_nothing(lab, made_up):
     assert (len(made_up.tests), result()["outcome"]) == (1, "no loss")
 
 
+@pytest.mark.slow
 def test_the_versions_share_no_topic_object_state_or_port_of_the_node(lab, made_up, tmp_path):
     config = CONFIG.replace("cri\n", "cri\n    DB /var/log/flb.db\n")
     pod = {
@@ -204,6 +212,7 @@ def test_a_dry_run_shows_the_diff_as_unproven_and_without_the_password(lab, made
     assert re.search(r"(?is)Unproven patch.*\+ *refresh_interval.*This patch is unproven.*To try", answer.text)
 
 
+@pytest.mark.slow
 def test_a_patch_that_hangs_a_busy_node_is_not_offered(lab, made_up):
     def lost(scenario, config):
         hangs = scenario == "busy-node" and "refresh_interval" in config
@@ -217,6 +226,7 @@ def test_a_patch_that_hangs_a_busy_node_is_not_offered(lab, made_up):
     assert "test-busy/report.html#panel-scenario-0" in Path("out/report.html").read_text()
 
 
+@pytest.mark.slow
 def test_result_names_the_version_the_longest_outage_and_the_untested_edits(lab, made_up):
     made_up.lost = lambda scenario, config: 300 * (scenario == "backlog" and "no_limits" not in config.partition("s3")[0])
     config = Path(__file__).parents[2] / "data" / "shipper-inputs" / "census" / "fix-untested.conf"
@@ -227,6 +237,7 @@ def test_result_names_the_version_the_longest_outage_and_the_untested_edits(lab,
     assert ("These settings need Fluent Bit" in summary, "Untested edits" in summary) == (True, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lost_with_retries", "code"), [(250, 0), (900, 6)])
 def test_lines_with_a_changed_type_count_only_if_retries_lose_more_of_them(lab, made_up, lost_with_retries, code):
     def lost(scenario, config):
@@ -239,6 +250,7 @@ def test_lines_with_a_changed_type_count_only_if_retries_lose_more_of_them(lab, 
     assert (answer.code, "field-changes-type" in answer.text) == (code, True), answer.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("tests_with_the_loss", "code"), [(1, 0), (2, 6)])
 def test_the_last_test_repeats_a_new_loss_that_no_single_fix_explains(lab, made_up, tests_with_the_loss, code):
     settings = {**SETTINGS, "backlog": "filesystem", "rolling-update": "read_from_head", "oversized-line": "message.max.bytes"}
@@ -253,12 +265,14 @@ def test_the_last_test_repeats_a_new_loss_that_no_single_fix_explains(lab, made_
     assert ("long-lines was worse with these fixes" in " ".join(result()["notes"])) == (code == 0)
 
 
+@pytest.mark.slow
 def test_quick_fix_says_that_it_has_left_out_the_busy_node(lab, made_up):
     assert lab("shipper", "fix", "team.conf", "--quick", *BOTH, "--out", "out").code == 0
     assert not any("busy-node" in scenario_names(test) for test in made_up.tests)
     assert "among them busy-node" in " ".join(result()["notes"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scenario", "before", "after", "code"),
     [
@@ -281,12 +295,14 @@ def test_harm_without_a_loss_counts_against_a_fix_unless_the_original_does_it_to
     assert {"refused", "status-503", "rejected-line", "dead-output"} <= scenario_names(made_up.tests[0])
 
 
+@pytest.mark.slow
 def test_the_command_for_the_cascade_names_the_patched_copy_of_a_stock_config(lab, made_up):
     made_up.lost = lambda scenario, config: 200 if scenario == "short-lived-pods" and "check_interval" not in config else 0
     lab("shipper", "fix", "filebeat", *BOTH, "--out", "out")
     assert result()["edge_command"] == "lab edge cascade --shipper filebeat.yml"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limits", [{}, {"memory": "100Mi"}, {"cpu": "200m"}])
 def test_a_container_without_a_cpu_limit_gets_the_command_for_the_cascade(lab, limits):
     mounts = [{"name": "c", "mountPath": "/fluent-bit/etc"}, {"name": "l", "mountPath": "/var/log"}]

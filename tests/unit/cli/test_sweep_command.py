@@ -58,6 +58,7 @@ def folders(backends: FakeBackends) -> list[str]:
     return [run.folder for run in backends.runs]
 
 
+@pytest.mark.slow
 def test_every_variant_runs_in_every_round_and_has_its_own_row(backends: FakeBackends, lab: Lab) -> None:
     answer = lab(*VERSIONS, "--set", "workload.agents_per_pod=5", "--verbose")
     assert answer.code == 0
@@ -84,6 +85,7 @@ def test_runbooks_are_compared_by_sweep_as_by_the_older_command(lab: Lab) -> Non
     assert lab("sweep", "rehearsal", "--runbook", "add-app-cpu", "--vary", "outage_s=1,2", *common).code == 2
 
 
+@pytest.mark.slow
 def test_the_runs_of_a_round_have_equal_caps_unless_they_change_only_the_shape(backends: FakeBackends, lab: Lab) -> None:
     arms = ("--arm", "few: workload.pods=10", "--arm", "many: workload.pods=40", "--arm", "long: workload.pods=10 outage_s=200")
     shapes = ("--arm", "roomy: workload.pods=40 shape.cap_multiple=4.8", "--arm", "tight: workload.pods=10 shape.cap_multiple=1.2")
@@ -191,6 +193,7 @@ def test_an_edit_of_the_experiment_does_not_reach_the_later_runs(backends: FakeB
     assert (lab(*OWN_FILE, "--repeat", "2").code, len(backends.runs)) == (0, 4)
 
 
+@pytest.mark.slow
 def test_an_edit_of_a_component_stops_the_sweep_and_other_files_do_not(backends: FakeBackends, lab: Lab, component: Path) -> None:
     command, patch = (*CASCADE, "--arm", f"limit: components=[{component}]"), Path("shared/patch.yaml")
     assert lab(*command).code == 0
@@ -222,6 +225,7 @@ def test_an_edit_of_a_file_that_a_deployment_includes_is_refused(backends: FakeB
     assert (answer.code, "changed since the sweep started: the shipper main.conf" in answer.text) == (2, True)
 
 
+@pytest.mark.slow
 def test_a_sweep_of_a_fix_stops_once_it_has_a_winner_and_stays_stopped(backends: FakeBackends, lab: Lab) -> None:
     backends.outcome = lambda _, experiment: HELD if experiment.workload.shipper == "rsyslog" else LOST
     command = (*CASCADE, "--fix", "rsyslog", "--repeat", "10", "--stop-early")
@@ -249,6 +253,7 @@ def test_an_edited_manifest_is_refused(backends: FakeBackends, lab: Lab, monkeyp
     assert "changed since the sweep started: manifests/kustomization.yaml" in lab(*CASCADE).text
 
 
+@pytest.mark.slow
 def test_a_comment_in_a_manifest_or_a_component_does_not_stop_a_sweep(backends, lab, component, monkeypatch, tmp_path):
     shutil.copytree(project() / "manifests", tmp_path / "project/manifests")
     monkeypatch.setattr("lab.core.paths.project", lambda: tmp_path / "project")
@@ -270,6 +275,7 @@ def test_only_an_edit_of_the_stock_shipper_in_use_stops_a_sweep(backends, lab, m
         assert lab(*command).code == code
 
 
+@pytest.mark.slow
 def test_a_sweep_with_digests_of_whole_files_continues_until_their_content_changes(backends, lab, component):
     command, plan = (*CASCADE, "--arm", f"limit: components=[{component}]"), Path("here/sweep.json")
     assert lab(*command).code == 0

@@ -94,6 +94,7 @@ def test_one_network_is_one_conflict(monkeypatch):
     assert firewall.routes_into_range(host.LAB_ADDRESS_RANGE) == [network]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="a network of its own takes root")
 @pytest.mark.parametrize("address", ["172.17.0.1/16", "", None])
 def test_docker_s_bridge_gets_its_address_back(address):

@@ -37,6 +37,7 @@ def test_formulas_are_escaped_and_other_cells_are_unchanged(cell, written):
     assert read(csv_text(["=name", "b"], [[cell, 1]])) == [["'=name", "b"], [written, "1"]]
 
 
+@pytest.mark.slow
 @settings(max_examples=150, derandomize=True, deadline=None)
 @given(st.lists(st.text(' \t\r\n;,"=+-@a', max_size=6), min_size=1, max_size=3), st.sampled_from(",;\t"))
 def test_no_cell_starts_like_a_formula_whichever_separator_the_spreadsheet_expects(row, delimiter):

@@ -139,6 +139,7 @@ def run(line: str, monkeypatch: pytest.MonkeyPatch) -> int:
     return int(ended.value.code or 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", [name for name, file in PAGES.items() if blocks(file) or spans(file)])
 def test_commands_work_in_the_order_of_the_page(page: str, checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for block in blocks(PAGES[page]):
@@ -159,11 +160,13 @@ def test_commands_work_in_the_order_of_the_page(page: str, checkout: Path, monke
 PYTHON = [block for file in PAGES.values() for block in blocks(file) if block.language == "python" and not block.title]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("block", PYTHON, ids=lambda block: block.place)
 def test_a_python_example_runs(block: Block, checkout: Path) -> None:
     exec(compile("\n".join(block.lines), block.place, "exec"), {})
 
 
+@pytest.mark.slow
 def test_the_tutorial_has_a_config_to_which_its_recorded_patch_applies(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     subprocess.run(["git", "init", "--quiet"], check=True)
     for line in (command for block in blocks(PAGES["docs/shippers/tutorial.md"]) for command in block.commands):

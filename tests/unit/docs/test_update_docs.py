@@ -8,6 +8,7 @@ from lab.core.paths import project
 from scripts.update_docs import SWEEP_COLUMNS, generate_part, manual_pages, regenerate_parts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", manual_pages(), ids=lambda page: str(page.relative_to(project())))
 def test_a_page_is_up_to_date(page: Path) -> None:
     text = page.read_text(encoding="utf-8")

@@ -161,11 +161,13 @@ def two_files(tmp_path, monkeypatch):
     monkeypatch.setenv("KUBECONFIG", f"{tmp_path / '1'}:{tmp_path / '2'}")
 
 
+@pytest.mark.slow
 def test_a_context_is_found_as_kubectl_finds_it(two_files):
     context = kubeconfig.resolve_context("a", None)
     assert (context.server, context.options) == ("https://127.0.0.1:1", "--context a")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "why"), [(None, "never takes the current one"), ("c", "has a, b"), ("b", "no-such-plugin is not installed")]
 )

@@ -13,6 +13,7 @@ from lab.experiments.dump import SCHEMA_COMMENT, copy_with_overrides, schema_pat
 from lab.experiments.load import EXPERIMENTS, SCHEMA_PATH, load_experiment
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("base", sorted(EXPERIMENTS))
 def test_a_draft_copies_its_base_with_comments_and_matches_the_schema(tmp_path: Path, base: str) -> None:
     mine = tmp_path / "mine.yaml"

@@ -157,6 +157,7 @@ def answers(text: str, *changes: str) -> None:
         load_experiment(ExperimentSource("generated", decode_text(text.encode("utf-8", "surrogatepass"), "read it")), changes)
 
 
+@pytest.mark.slow
 @seed(1)
 @given(text=st.one_of(st.text(max_size=40), st.text(alphabet="ab:-?[]{}#&*!|>'\"%@` \n\t0,", max_size=25)))
 @settings(max_examples=40)
@@ -165,6 +166,7 @@ def test_parser_never_crashes_on_random_text(text: str) -> None:
     answers(f"{CASCADE}\nconsul: {text}")
 
 
+@pytest.mark.slow
 @seed(2)
 @given(tree=st.dictionaries(NAMES, TREES, max_size=5))
 @settings(max_examples=40)
@@ -173,6 +175,7 @@ def test_loader_never_crashes_on_random_field_values(tree: dict[str, object]) ->
     answers(json.dumps({**base, **tree}))
 
 
+@pytest.mark.slow
 @seed(3)
 @given(place=WHERE, value=SCALARS.map(str) | st.text(max_size=20))
 @settings(max_examples=40)

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from short_run import opened
 
 from lab.core.paths import project
@@ -27,6 +28,7 @@ def copy_with_the_fault(root: Path) -> None:
     (root / "lab/faults/table.py").write_text(new)
 
 
+@pytest.mark.slow
 def test_a_new_fault_is_run_judged_shown_and_exported_and_its_run_opens_in_other_versions(tmp_path: Path) -> None:
     copy_with_the_fault(tmp_path)
     run, old = tmp_path / "run", shutil.copytree(project() / "tests/data/recorded/format-1", tmp_path / "old")

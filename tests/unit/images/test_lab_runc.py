@@ -14,6 +14,7 @@ ASKED = {"process": {"capabilities": {"bounding": ["CAP_KILL", "CAP_SYS_RESOURCE
 WITHHELD = {"process": {"capabilities": {"bounding": ["CAP_KILL"], "effective": []}, "oomScoreAdj": 0}}
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(shutil.which("jq") is None, reason="the wrapper calls jq, which nodes have and this machine lacks")
 @pytest.mark.parametrize(("bounding", "wanted"), [("000001fffeffffff", WITHHELD), ("000001ffffffffff", ASKED)])
 def test_the_wrapper_drops_capabilities_that_the_host_withholds(tmp_path, bounding, wanted):

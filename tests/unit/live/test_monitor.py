@@ -50,6 +50,7 @@ def test_fired_links_stay_fired_as_the_history_grows() -> None:
     assert before == histories.FIRED
 
 
+@pytest.mark.slow
 def test_monitor_without_a_page_judges_the_last_events_before_it_exits(tmp_path: Path) -> None:
     append(tmp_path, [event for event in CASCADE.events if event.at_s <= 100])
     changes: queue.Queue = queue.Queue()
@@ -59,6 +60,7 @@ def test_monitor_without_a_page_judges_the_last_events_before_it_exits(tmp_path:
     assert fired(changes.queue[-1]) == histories.FIRED
 
 
+@pytest.mark.slow
 def test_page_is_served_before_during_and_after_the_run_on_another_port_if_the_first_is_taken(tmp_path: Path, monkeypatch) -> None:
     changes: queue.Queue = queue.Queue()
     with listen(0) as taken:
@@ -76,6 +78,7 @@ def test_page_is_served_before_during_and_after_the_run_on_another_port_if_the_f
         get(address)
 
 
+@pytest.mark.slow
 def test_second_run_of_a_command_gets_its_own_links_and_page(tmp_path, monkeypatch):
     monkeypatch.setattr("lab.live.monitor.LIVE_PAGE_PORT", 0)
     with serve_live_page() as address:

@@ -33,6 +33,7 @@ def handshake(folder, broker, host, ca, client_pem=""):
     return ends[1].read() == b"line"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "volume",
     [

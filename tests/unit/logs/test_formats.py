@@ -326,6 +326,7 @@ def test_oversized_yaml_is_refused(tmp_path, text, message):
 PIECES = st.sampled_from([*"\n\t \"'{}[]()<>:;,=#@$*&!`\\/", "${", "${X}", "null", "[]", "{}", "é", "\0", "..", "0", "- ", ": "])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("program", FORMATS)
 @settings(max_examples=30, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(edits=st.lists(st.tuples(st.integers(0, 1200), st.integers(0, 25), PIECES), min_size=1, max_size=3))

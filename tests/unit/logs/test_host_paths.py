@@ -7,7 +7,7 @@ import pytest
 from lab.logs import host_paths
 from tests.unit.logs.test_listeners import deployment
 
-pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the scripts need the GNU programs of a node")
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="the scripts need the GNU programs of a node")]
 
 
 class LocalNode:

@@ -256,6 +256,7 @@ def test_example_for_filebeat_loads():
     assert [output.title for output in deployment.outputs] == ["elasticsearch.example.com:9200"]
 
 
+@pytest.mark.slow
 def test_damaged_output_is_loaded_or_refused(tmp_path):
     chance, pieces = np.random.default_rng(87), [*"\n \"'{}[]():;,=#@$*/", "${X}", "null", "[]", "{}", "é", "99999"]
     for config in [entry[0] for entry in OUTPUTS] * 6:

@@ -271,6 +271,7 @@ def test_error_of_kustomize_has_no_password(tmp_path):
     assert PASSWORD not in error
 
 
+@pytest.mark.slow
 @settings(max_examples=80, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(index=st.integers(0, 200), value=st.sampled_from([None, "", "x", "/", 7, True, [], ["x"], [{}], {}, {"name": "x"}]))
 def test_loader_never_crashes_on_a_wrong_field(tmp_path, index, value):

@@ -221,6 +221,7 @@ def test_loki_keeps_equal_entries_once():
     assert (lines.distinct, lines.duplicates) == ({"app": 2}, 1)
 
 
+@pytest.mark.slow
 def test_loki_limits_the_size_of_a_request_and_the_rate_of_each_node():
     output = Output("loki")
 
@@ -297,6 +298,7 @@ DAMAGED = st.builds(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["loki", "splunk", "json", "opensearch", "otlp-grpc"])
 @settings(derandomize=True, max_examples=200, deadline=None, database=None)
 @given(

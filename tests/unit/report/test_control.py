@@ -3,12 +3,16 @@
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from lab.checkers.judge import judge
 from lab.history.history import History
 from lab.report.run.control import find_control_run
 from lab.report.run.page import render_report
 from tests.support import histories
 from tests.support.histories import baseline, cascade, contained
+
+pytestmark = pytest.mark.slow
 
 
 def stored(place: Path, story: histories.Story, name: str, faults: list[dict[str, Any]], day: int, pods: int = 50) -> History:

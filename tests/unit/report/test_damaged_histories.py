@@ -6,6 +6,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 from rich.console import Console
@@ -88,6 +89,7 @@ def use(folder: Path) -> None:
             make(StoredRun("run", history, verdict))
 
 
+@pytest.mark.slow
 @settings(max_examples=40, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(damages())
 def test_a_damaged_history_is_refused_or_shown(tmp_path: Path, events: list[dict[str, Any]]) -> None:

@@ -55,6 +55,7 @@ def with_idle_cpu(story, target, span_s, *, capped=True):
     return story
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("story", "verdict", "others", "sentence"),
     [
@@ -111,6 +112,7 @@ def test_the_picture_has_an_arrow_for_each_wave():
     assert 'id="moves"' not in render_report(*histories.baseline().judged())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("target", "span_s", "verdict"),
     [
@@ -155,6 +157,7 @@ def test_a_quiet_link_proves_nothing_if_steal_time_was_high_and_a_node_never_ret
     assert (f"{SECOND} never returned" in judged.reasons[0]) == (judged.verdict == "unknown")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("later_ms", "links", "result", "said_in"),
     [

@@ -27,6 +27,7 @@ def stored(name: str) -> StoredRun:
     return StoredRun(name, *getattr(histories, name)().judged())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["junit", "openmetrics", "csv", "chaostoolkit"])
 def test_simulated_export_is_labelled_dated_and_reproducible(form: str) -> None:
     run = StoredRun("x", *unknown().opened(world="simulated", started_utc=None).judged(), datetime(2026, 1, 15, tzinfo=UTC))
@@ -88,6 +89,7 @@ def test_each_sample_keeps_its_time_and_missing_ones_are_not_zero() -> None:
     assert lines[-1] == "# EOF"
 
 
+@pytest.mark.slow
 def test_equal_timestamps_are_made_distinct() -> None:
     story = baseline().add(1.0, "sample", series="agent_read_ms", target="agents", value=3.0)
     lines = export_openmetrics(StoredRun("x", *story.judged()))["series.txt"].decode().splitlines()

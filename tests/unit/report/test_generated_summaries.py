@@ -176,6 +176,7 @@ CLAUSES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(60))
 def test_every_clause_is_true_and_nothing_important_is_left_out(seed):
     plan = draw_plan(seed)
@@ -202,6 +203,7 @@ def test_a_new_pod_that_the_heal_takes_back_is_no_replacement():
     assert summarize_run(*story.judged()).startswith("The rolling update replaced 1 pod. Nothing left")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "name"), [("fault", "churn-pods"), ("fault", "redeploy-agents"), ("action", "scale-app")])
 def test_pods_that_a_step_of_the_lab_changes_are_not_named(kind, name):
     story = platform().add(100, "pod", pod="app-00", change="terminating")

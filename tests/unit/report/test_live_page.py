@@ -120,6 +120,7 @@ def test_text_of_experiments_and_pods_is_escaped() -> None:
     assert "&lt;img src=z&gt;" in answer["parts"]
 
 
+@pytest.mark.slow
 def test_replay_is_shared_ends_with_the_report_and_starts_again(tmp_path: Path) -> None:
     (histories.store(CASCADE, tmp_path / "run") / "report.html").write_text("the report")
     clock = FakeClock()

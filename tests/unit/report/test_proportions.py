@@ -21,6 +21,7 @@ def test_a_count_is_shown_with_its_interval_rounded_outwards():
     assert [format_count(*count) for count in ((0, 3), (5, 5), (0, 0))] == ["0 of 3 (0 to 71 %)", "5 of 5 (47 to 100 %)", "-"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("share", [0.1, 0.3, 0.5])
 def test_looking_after_every_round_finds_a_false_difference_less_often_than_the_error_rate(share):
     """Add up the exact probability of every sequence of up to seven rounds that ends with a decision."""

@@ -76,6 +76,7 @@ def test_at_most_two_sentences_say_what_happened(story, pattern: str) -> None:
     assert len(sentence.split()) <= 65
 
 
+@pytest.mark.slow
 def test_a_simulated_summary_has_the_clauses_of_a_real_one() -> None:
     history, verdict = read_and_judge(RECORDED_RUN_FOLDER)
     simulated = History([replace(history.events[0], fields={**history.events[0].fields, "world": "simulated"}), *history.events[1:]])
@@ -268,6 +269,7 @@ def test_the_chart_and_link_6_both_leave_out_reads_whose_pod_is_gone() -> None:
     assert (rows[-1]["peak"], judge(history, None).link(6).status) == (f"2{NBSP}ms", "quiet")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("failing_s", [0, 1, 50])
 def test_the_tile_of_consul_has_the_peak_of_its_charts(failing_s) -> None:
     story = platform().drop("agent_read_ms").during("agent_read_ms", "slow", (100, 150), 900, 2)

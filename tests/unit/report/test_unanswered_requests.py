@@ -79,6 +79,7 @@ def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, Stor
     assert re.search(r"all after steady</th><td>240</td><td>120</td><td>5\W+ms</td><td>&gt;10\W+s</td>", page)
 
 
+@pytest.mark.slow
 def test_exports_count_unanswered_requests_as_slowest(judged: dict[str, StoredRun]) -> None:
     files = {arm: {**export_csv(run), **export_openmetrics(run)} for arm, run in judged.items()}
     seen = {}
@@ -97,6 +98,7 @@ def test_exports_count_unanswered_requests_as_slowest(judged: dict[str, StoredRu
     assert b'cascade_lab_limit_broken{experiment="baseline",limit="users wait"' in files["refusing"]["summary.txt"]
 
 
+@pytest.mark.slow
 def test_the_python_api_counts_unanswered_requests_as_slowest(arms: dict[str, Path]) -> None:
     runs = {arm: open_run(folder) for arm, folder in arms.items()}
     assert "request_latency_ms" in runs["fast"].series_names()

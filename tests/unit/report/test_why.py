@@ -37,6 +37,7 @@ def test_the_loss_of_a_node_is_its_first_trouble_unless_kubernetes_saw_another_w
 FROM, AGES = between(140, END, constant(None), constant(20.0)), between(140, END, lambda at_s: at_s - 139, constant(0.0))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("link", "series", "target", "shape", "reason", "said"),
     [

@@ -196,6 +196,7 @@ def test_the_dashboard_asks_only_for_metrics_that_are_served() -> None:
     assert asked <= served
 
 
+@pytest.mark.slow
 def test_a_simulated_run_is_labelled_wherever_it_is_listed(site: ReportSite, runs: Path) -> None:
     story = baseline().opened(world="simulated")
     histories.store(story.history(), runs / "20260113T000000Z-baseline-sim")
@@ -205,6 +206,7 @@ def test_a_simulated_run_is_labelled_wherever_it_is_listed(site: ReportSite, run
     assert "A baseline and B baseline (simulated)" in compared
 
 
+@pytest.mark.slow
 def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(site: ReportSite, runs: Path) -> None:
     for name, content in {
         "20260201T000000Z-bytes": b'{"seq":0,"at_s":0,"kind":"caf\xe9","cause":null}\n',

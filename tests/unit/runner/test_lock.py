@@ -69,6 +69,7 @@ NOBODY = 65534
 as_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files to another user")
 
 
+@pytest.mark.slow
 @as_root
 def test_another_user_sees_a_run_and_sees_when_it_is_over() -> None:
     """`lab status` relies on this. The other user may read the lock file but not write it."""
@@ -90,6 +91,7 @@ def test_another_user_sees_a_run_and_sees_when_it_is_over() -> None:
         assert seen_by_nobody(0o600), "an unreadable lock must count as held"
 
 
+@pytest.mark.slow
 @as_root
 def test_a_folder_that_another_user_has_made_is_refused_and_left_alone(path: Path) -> None:
     path.parent.mkdir()

@@ -353,6 +353,7 @@ def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_
     assert (going, harness.ledger.open_entries()) == ([], [])
 
 
+@pytest.mark.slow
 def test_the_recovery_phase_can_end_early(harness: Harness) -> None:
     outcome = harness.run(recovery_s=120.0, recovery_ends_early=True, recovery_stable_s=0.5)
     assert outcome.status == "completed"

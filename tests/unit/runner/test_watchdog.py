@@ -18,6 +18,8 @@ from lab.history.history import History
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from tests.support.fakes import eventually, has_ended
 
+pytestmark = pytest.mark.slow
+
 HERE = Path(__file__).parent
 
 

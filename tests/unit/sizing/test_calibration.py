@@ -92,6 +92,7 @@ def test_a_file_with_more_pods_than_fit_runs_with_fewer_and_the_same_load_on_eac
     assert any("workload.watches stays as you set it" in line for line in machine.lines) == ("workload.watches=9" in settings)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("speed", "work_speed", "cores"), [(0.7, 0.5, ROOMY), (1, 1, 2), (1, 3, 2), (1.5, 6, ROOMY), (5, 5, ROOMY)])
 def test_the_flood_lasts_equally_long_on_any_machine(start, speed, work_speed, cores):
     experiment = start(machine := Machine(speed=speed, work_speed=work_speed, cores=cores)).experiment
@@ -102,6 +103,7 @@ def test_the_flood_lasts_equally_long_on_any_machine(start, speed, work_speed, c
     assert experiment.outage_s == 60 or experiment.workload.backlog_s > 900, "only a long backlog needs a longer pause"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("speed", "work_speed", "is_lowered"), [(0.7, 0.7, False), (3, 3, False), (1, 1.2, False), (1, 4.5, True)])
 def test_consul_gets_less_spare_cpu_only_where_busy_work_is_cheap_compared_with_idle_use(start, speed, work_speed, is_lowered):
     machine = Machine(speed=speed, work_speed=work_speed, cores=ROOMY)

@@ -36,6 +36,7 @@ def test_a_steady_machine_gets_exact_caps_at_once(start):
     assert machine.elapsed_s == 50
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("excess", [0.5, -0.3])
 @pytest.mark.parametrize("decay_s", [20, 40, 60])
 @pytest.mark.parametrize("seed", range(3))
@@ -52,6 +53,7 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
     assert machine.limits[APP][0] / sum(machine.demand()) == pytest.approx(1.5, rel=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
     noise = 1 + 0.085 * np.random.default_rng(seed).standard_normal(100)  # The node's use scatters by 6 %, as on the cluster.

@@ -50,6 +50,7 @@ def test_a_search_takes_at_least_three_runs() -> None:
     assert estimate_threshold(OUTAGE, [(300, False)] * 3, hint=600).converged
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("axis", [OUTAGE, SearchAxis(300, 30)], ids=["rising", "falling"])
 def test_a_simulated_search_is_near_the_edge_after_some_seven_runs(axis: SearchAxis) -> None:
     edges = np.random.default_rng(1).uniform(50, 250, 60)

@@ -66,6 +66,7 @@ def test_equal_thresholds_are_stated_once() -> None:
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("axis", [SearchAxis(5, 300), SearchAxis(300, 5)], ids=["rising", "falling"])
 @seed(1)
 @given(runs=st.lists(st.tuples(st.sampled_from([5, 10, 20, 40, 80, 300]), st.booleans(), st.booleans()), min_size=1, max_size=8))

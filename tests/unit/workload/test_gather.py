@@ -12,6 +12,7 @@ PYTHON = "/usr/bin/python3" if Path("/etc/debian_version").exists() and Path("/u
 """The image has Debian's Python or the official one. That of conda finds its libraries by relative paths, which the script cannot copy."""
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may change its root folder")
 def test_the_gathered_python_runs_alone_and_has_what_the_sidecars_import(tmp_path):
     subprocess.run([PYTHON, "-I", str(GATHER), str(tmp_path)], check=True)

@@ -95,6 +95,7 @@ def values_by_key(text):
     return [{key.lower(): value if isinstance(value, list) else [value] for key, value in section.items()} for section in sections]
 
 
+@pytest.mark.slow
 def test_random_edit_of_a_classic_config_gives_the_intended_tree_and_keeps_the_rest():
     rng = np.random.default_rng(0)
     for _ in range(400):

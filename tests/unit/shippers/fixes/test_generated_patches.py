@@ -124,6 +124,7 @@ def form(content):
     return re.findall(rb"# (?:pod )?remark \d+", content), content.startswith(b"\xef\xbb\xbf"), set(re.findall(rb"\r?\n", content))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(12))
 @pytest.mark.parametrize("program", GENERATORS)
 def test_a_fix_changes_only_its_settings_and_a_second_one_changes_nothing(tmp_path, monkeypatch, program, seed):

@@ -82,6 +82,7 @@ def leaves(tree, path=()):
 GENERATORS = {"fluent-bit": generate_fluent_bit, "otel-collector": generate_collector, "filebeat": generate_filebeat}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 @pytest.mark.parametrize("program", GENERATORS)
 def test_fixes_apply_load_and_leave_nothing_to_fix(tmp_path, program, seed):
@@ -104,6 +105,7 @@ def test_fixes_apply_load_and_leave_nothing_to_fix(tmp_path, program, seed):
     assert alone not in original.fixed(allowed, alone).usable(allowed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("program", "config"), [("fluent-bit", fluent_bit), ("otel-collector", collector), ("filebeat", filebeat)])
 def test_every_subset_loads_and_has_a_volume_for_its_state(tmp_path, program, config):
     variants = [deploy(tmp_path, program, config())]

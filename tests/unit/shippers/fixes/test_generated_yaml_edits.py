@@ -115,6 +115,7 @@ def check_one_edit(rng):
     assert changed <= (edit[0] in ("remove", "drop")), (text, edit, edited)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_random_edit_gives_the_intended_tree_and_keeps_the_rest(seed):
     rng = np.random.default_rng(seed)

@@ -111,6 +111,7 @@ def config_patch(name="agent.yaml"):
     return patch_of(name, [offsets(config_of(name).files[0].path)])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["agent.yaml", "my logs/größe 1.yaml", 'a"b\\c.yaml'])
 @pytest.mark.parametrize(
     "convert",
@@ -132,6 +133,7 @@ def test_git_applies_the_patch_and_the_file_keeps_its_form(tmp_path, name, conve
     assert lines_of(patch, "+") == ["db: /state/tail.db"]
 
 
+@pytest.mark.slow
 def test_an_edit_goes_into_the_included_file_and_notes_describe_the_pod(tmp_path):
     files = {
         "etc/fluent-bit.conf": "@INCLUDE pods.conf\n[OUTPUT]\n    Name kafka\n    Brokers b1.example:9092\n    Topics events\n",
@@ -165,6 +167,7 @@ def test_a_stock_shipper_is_patched_as_a_new_file(tmp_path):
     assert snapshot(paths.project() / "manifests/shippers") == stock
 
 
+@pytest.mark.slow
 def test_a_piped_config_becomes_a_new_file_unless_it_has_a_password(pipe):
     pipe(CONFIG)
     git_apply(config_patch("-"))
@@ -178,6 +181,7 @@ def as_list(*documents):
     return "apiVersion: v1\nkind: List\nitems:\n" + "".join("- " + textwrap.indent(text, "  ")[2:] for text in documents)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "files",
     [
@@ -198,6 +202,7 @@ def test_manifests_only_gain_lines(tmp_path, files):
     assert patch_of("deploy", [offsets()]).diff == b""
 
 
+@pytest.mark.slow
 def test_manifests_in_json_stay_json(tmp_path):
     write(tmp_path, {"all.json": json.dumps(yaml.safe_load(as_list(CONFIG_MAP, DAEMON_SET)), indent=2)})
     git_apply(patch_of("all.json", EDITS))
@@ -356,6 +361,7 @@ def test_the_shown_diff_hides_a_secret_that_follows_the_daemon_set(tmp_path):
     assert "hunter2" not in patch.shown_diff()
 
 
+@pytest.mark.slow
 def test_paths_start_at_the_common_parent_outside_git_and_the_current_folder(tmp_path, monkeypatch):
     write(tmp_path, {"there/agent.yaml": CONFIG, "here/other": ""})
     monkeypatch.chdir("here")

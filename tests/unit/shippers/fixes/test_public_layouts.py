@@ -39,6 +39,7 @@ def patched_tree(path, allowed=()):
     return tree_of(path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("allowed", [(), ALL])
 def test_paths_that_no_test_line_passes_stay(allowed):
     before, after = tree_of("fix-untested.conf"), patched_tree("fix-untested.conf", allowed)
@@ -49,6 +50,7 @@ def test_paths_that_no_test_line_passes_stay(allowed):
     assert after["service"] == before["service"]
 
 
+@pytest.mark.slow
 def test_untested_edits_are_named_and_loki_gets_at_most_an_hour():
     fixes = usable("fix-untested.conf", ALL)
     expected = {"input tail (edge.*): refresh_interval 1", "output s3: storage.total_limit_size 1G"}
@@ -56,6 +58,7 @@ def test_untested_edits_are_named_and_loki_gets_at_most_an_hour():
     assert longest_outage(fixes, 1000).seconds <= 3600
 
 
+@pytest.mark.slow
 def test_an_old_collector_gets_only_its_own_settings():
     config = config_of("fix-old-collector.yaml")
     fixes = {fix.name: fix for fix in find_fixes(config, ALL)}
@@ -66,6 +69,7 @@ def test_an_old_collector_gets_only_its_own_settings():
     assert "operators" not in tree["receivers"]["filelog"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("allowed", "limit", "has_id"), [((), "4", False), (ALL, "28", True)])
 def test_limited_retries_stay_or_come_with_ids(allowed, limit, has_id):
     (output,) = patched_tree("fix-rejected-line.conf", allowed)["pipeline"]["outputs"]

@@ -116,6 +116,7 @@ def test_file_cannot_take_the_name_of_another_scenario_or_its_pods(tmp_path, nam
         names(scenarios=[tmp_path / name])
 
 
+@pytest.mark.slow
 def test_damaged_file_is_read_or_refused(tmp_path):
     draw, accepted = np.random.default_rng(1), 0
     for _ in range(300):

@@ -102,6 +102,7 @@ def test_only_a_sampler_gets_a_share():
     assert [cell(sampler, sampler), cell(grep, grep)] == [("no loss, 1,000 filtered", 0), ("1,000 lost", 1)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("share", [0.02, 0.1, 0.5, 0.95])
 def test_random_sampler_passes_and_a_long_gap_behind_it_does_not(share):
     chance = np.random.default_rng(7)
@@ -134,6 +135,7 @@ def test_duplicates_fail_only_above_a_limit(limit, expected):
     assert cell(follow(700, WHOLE * 10), duplicates_max=limit) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mask", "written"), [(r"\w{32,}", 500), (r"[a-z0-9]{16,}", 500), (r"\b\d{6}\b", 110_000), (r"\d{13,16}", 500)])
 def test_masked_lines_are_not_lost(mask, written):
     pattern = re.compile(mask)

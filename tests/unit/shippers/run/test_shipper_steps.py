@@ -77,6 +77,7 @@ def test_loss_says_if_the_config_allows_a_longer_pause_than_the_wait(tmp_path, p
     assert (verdict.outcome, any("--wait 2015" in note for note in verdict.notes)) == ("failed", has_note)
 
 
+@pytest.mark.slow
 def test_a_loss_asks_for_no_longer_wait_if_its_round_has_waited_that_long(tmp_path):
     it, notes = Habits(timeout_s=30, retry_pause_s=160), []
     for others in ({}, {"slow": Habits(late_s=190, flush_s=100)}):
@@ -147,6 +148,7 @@ def test_rate_limit_excuses_a_fast_step_among_slow_ones(tmp_path):
     assert (count.missing, count.filtered) == (0, pytest.approx(37_000, abs=500))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_exploration_finds_a_loss_shortens_it_and_its_file_repeats_it(tmp_path, seed):
     habits = {"it": Habits(rereads_logs=True, retry_pause_s=10)}
@@ -161,6 +163,7 @@ def test_exploration_finds_a_loss_shortens_it_and_its_file_repeats_it(tmp_path, 
     assert all("step: " + outage in (judged.folder / name).read_text() for name in ("summary.md", "report.html"))
 
 
+@pytest.mark.slow
 def test_exploration_of_a_sound_shipper_passes_within_its_time(tmp_path):
     judged = Lab({"it": Habits()}).run(tmp_path, explore_minutes=8)
     (remark,) = remarks(judged.scorecard)
@@ -187,6 +190,7 @@ def test_only_a_pass_with_scenarios_left_mentions_thorough(tmp_path):
     assert (["--thorough" in remark for remark in remarks(sound.scorecard)], list(remarks(lossy.scorecard))) == ([True], [])
 
 
+@pytest.mark.slow
 def test_cost_has_the_peaks_and_the_burst_as_a_multiple_of_the_control(tmp_path):
     figures = cost(Lab({"it": Habits(lines_per_s=2100)}).run(tmp_path, "control", "backlog"))
     held = 220 * 510

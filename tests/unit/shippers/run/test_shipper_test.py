@@ -58,6 +58,7 @@ def test_user_can_wait_longer_for_a_very_late_shipper(tmp_path, wait_s, exit_cod
     assert Lab({"it": Habits(late_s=150)}).run(tmp_path, "kill-in-outage", wait_s=wait_s).scorecard.exit_code == exit_code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lines_per_s", "still_arriving", "exit_code"), [(60, False, 0), (20, True, 3)])
 def test_slow_shipper_is_waited_for_while_lines_come_and_never_called_lossy(tmp_path, lines_per_s, still_arriving, exit_code):
     judged = Lab({"it": Habits(lines_per_s=lines_per_s)}).run(tmp_path, "outage")
@@ -122,6 +123,7 @@ def test_rate_limit_excuses_the_control_but_not_a_kill_at_a_lower_rate(tmp_path)
     assert (killed.filtered, killed.lost) == (0, pytest.approx(750, abs=30))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("pause_s", "exit_code"), [(0, 1), (2000, 0)])
 def test_wait_follows_the_pause_between_the_shippers_retries(tmp_path, pause_s, exit_code):
     lab = Lab({"it": Habits(retry_pause_s=pause_s)})
@@ -131,6 +133,7 @@ def test_wait_follows_the_pause_between_the_shippers_retries(tmp_path, pause_s, 
     assert (counts(judged)["outage"].stuck, judged.scorecard.exit_code) == (bool(exit_code), exit_code)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("second_retry_s", "lost"), [(100, 0), (130, 40)])
 def test_wait_covers_one_more_pause_after_the_last_late_line(tmp_path, second_retry_s, lost):
     lab = Lab({"it": Habits(retry_pause_s=60, late_s=50)})
@@ -153,6 +156,7 @@ def test_losses_are_restated_in_terms_that_do_not_depend_on_the_scenario(full, t
     assert extents == ["what is older than about 300 s", "all that it held at a kill in an outage"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("idle_for_s", "outcome"), [(100, "unknown"), (235, "failed")])
 def test_saturation_after_the_outage_does_not_excuse_skipped_lines(tmp_path, idle_for_s, outcome):
     lab = Lab({"it": Habits(timeout_s=20)})

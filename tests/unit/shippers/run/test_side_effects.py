@@ -124,6 +124,7 @@ def test_harm_fails_a_scenario_without_a_loss(tmp_path):
     assert "blocked a healthy output in dead-output" in summarize(card)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("hangs", "late_s", "expected"),
     [(False, 50, ("no loss", "passed")), (False, 130, ("no loss", "unknown")), (True, 130, ("stuck", "passed"))],
