@@ -9,9 +9,9 @@ export EXPERIMENT RUN
 SOURCES      := lab tests images loadtests manifests scripts .ci
 PYTHON_FILES  = $(SOURCES) $(shell grep -rIlE '^.!/usr/bin/env python' scripts)
 SHELL_FILES   = $(shell grep -rIlE '^.!.*[/ ](ba)?sh$$' $(SOURCES) --exclude='*.py' --exclude='*.yaml')
-# pytest gets one process more than there are cores, because some tests wait for a terminal or a browser.
+CORES         = $(shell getconf _NPROCESSORS_ONLN)
 # Bytecode caching is forced on; otherwise each process would compile all tests again, which takes 7 s.
-PARALLEL_PYTEST = PYTHONDONTWRITEBYTECODE= PYTEST_XDIST_AUTO_NUM_WORKERS=$$(($$(getconf _NPROCESSORS_ONLN) + 1)) .venv/bin/pytest -q -n auto --dist loadfile
+PARALLEL_PYTEST = PYTHONDONTWRITEBYTECODE= .venv/bin/pytest -q --dist loadfile
 
 .DEFAULT_GOAL := help
 .PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-slow test-cluster test-cascade test-systemd timing lint check
@@ -82,16 +82,17 @@ heal: .venv/.runtime
 calibrate: .venv/.runtime
 	@$(LAB) calibrate
 
-## test: run the quick tests, which need no cluster and no browser
+## test: run the quick tests, which need no network, root, Docker or other program
+# Each process collects all tests, so more than four would save little time.
 test: setup
-	@scripts/readers "$(CACHE)"
-	@$(PARALLEL_PYTEST) -m 'not (cluster or browser or slow or timing or docs)'
+	@$(PARALLEL_PYTEST) -n $(CORES) --maxprocesses 4 -m quick tests/unit tests/sim
 
-## test-slow: run the tests that use Chromium, Prometheus, the simulator, a terminal, Locust or the installed package
+## test-slow: run the tests that take long or need other programs, such as Chromium, helm and Prometheus, which it downloads
+# It gets one process more than there are cores, because some tests wait for a terminal or a browser.
 test-slow: setup
 	@scripts/programs
 	@scripts/readers "$(CACHE)"
-	@$(PARALLEL_PYTEST) -m '(browser or slow) and not (cluster or timing or docs)'
+	@$(PARALLEL_PYTEST) -n $$(($(CORES) + 1)) -m '(browser or slow) and not (cluster or timing or docs)'
 
 ## test-cluster: start the lab, run the tests on it, and remove it; QUICK=1 skips those that are long or depend on the machine's speed
 test-cluster: setup
@@ -126,8 +127,7 @@ lint: setup
 check: setup
 	@.venv/bin/ruff check $(PYTHON_FILES)
 	@.venv/bin/ruff format --check $(PYTHON_FILES)
-	@.venv/bin/mypy
-	@.venv/bin/mypy --platform darwin
+	@printf '%s\n' linux darwin | xargs -P 2 -I {} .venv/bin/mypy --platform {} --cache-dir .mypy_cache/{}
 	@.venv/bin/lint-imports
 	@.venv/bin/shellcheck $(SHELL_FILES)
 	@$(MAKE) --no-print-directory test test-slow docs

@@ -11,6 +11,8 @@ from hypothesis import given, settings, strategies
 from lab.adapters import engine_address
 from tests.support import programs
 
+pytest_plugins = ["tests.support.quick"]
+
 os.environ["PATH"] += f":/usr/sbin:{programs.FOLDER}"  # Debian installs HAProxy into /usr/sbin, which only root has on PATH.
 
 gc.set_threshold(200_000, 20, 50)  # Imports and histories create many objects, and little garbage.

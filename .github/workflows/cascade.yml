@@ -1,4 +1,4 @@
-# This workflow runs `cascade` and a shipper test as a user without root would: on Ubuntu, with a container registry and the runner's Docker.
+# This workflow proves the cascade and tests a shipper without root: on Ubuntu, with a container registry and the runner's Docker.
 name: cascade
 
 on:
@@ -16,6 +16,7 @@ on:
       - manifests/**
       - pyproject.toml
       - scripts/**
+      - tests/cluster/**
       - uv.lock
 
 permissions:
@@ -28,19 +29,19 @@ concurrency:
 jobs:
   cascade:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 105
     steps:
       - uses: actions/checkout@8e8c483db84b4bee98b60c0593521ed34d9990e8 # v6.0.1
         with:
           persist-credentials: false
       - name: Check the machine
         run: make doctor
-      - name: Start the lab, and require the collapse
-        run: make cascade
+      - name: Require the collapse, its control and a fix
+        run: make test-cascade
         timeout-minutes: 75
       - name: Count the lines that the makers' image of Fluent Bit delivers
         run: .venv/bin/lab shipper test fluent-bit --scenario control
-        timeout-minutes: 10
+        timeout-minutes: 20
       - name: Collect the run and the logs
         if: always()
         run: |

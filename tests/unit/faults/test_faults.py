@@ -171,6 +171,7 @@ def test_a_fault_is_healed_from_the_ledger_of_another_version(cluster: Any, tmp_
         ("churn-pods", {"half_period_s": 15}, ["scale 10", "sleep 15", "scale 35", "sleep 15"]),
     ],
 )
+@pytest.mark.needs("shuf")
 def test_a_repeating_fault_runs_its_steps_in_order(
     cluster: Any, agent: Shell, name: str, settings: dict[str, float], cycle: list[str]
 ) -> None:
@@ -258,6 +259,7 @@ def test_a_frozen_broker_that_still_answers_shows_no_effect(cluster: Any) -> Non
     assert not chosen.has_effect(cluster)
 
 
+@pytest.mark.needs("shuf")
 def test_a_reader_never_finds_the_count_of_agents_half_written(cluster: Any, agent: Shell, tmp_path: Path) -> None:
     """A reader that opened the file before a wave gets the complete old number."""
     count = tmp_path / "lab-kill-agents.count"

@@ -12,7 +12,7 @@ import urllib3
 from lab.adapters.kube import Kube
 from lab.core.errors import Aborted, Refused
 from lab.faults.table import SHIPPER_TEST_FAULTS
-from lab.images import build
+from lab.images import build, golang
 from lab.images.table import image_of_part
 from lab.logs import install
 from lab.logs.deployment import BrokerAddress, HttpAddress, OutputKind
@@ -125,7 +125,8 @@ def test_an_address_that_cannot_be_served_is_refused_without_a_cluster(deploymen
         install.require_compatible(deployments)
 
 
-def test_every_kind_has_a_server_whose_images_can_be_built():
+def test_every_kind_has_a_server_whose_images_can_be_built(monkeypatch):
+    monkeypatch.setattr(golang, "toolchain_version", lambda: "go1.26.0")
     assert set(SERVERS) == set(get_args(OutputKind))
     assert {program: image_of_part(program).tag for program in pod.IMAGES} == pod.IMAGES
     assert all(file.exists() for part in build.with_dependencies(list(pod.IMAGES), ()) for file in part.files)
