@@ -93,6 +93,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the backlog samples are missing", **common)
+    if (peak_value(later) or 0) >= threshold:
+        return LINK.result("quiet", f"the backlog was above {_format_bytes(threshold)} for less than {BACKLOG_SUSTAINED_S} s", **common)
     return LINK.result("quiet", f"the backlog stayed below {_format_bytes(threshold)}", **common)
 
 
