@@ -92,15 +92,21 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "requests": None if requests is None else summarize_requests(requests, history, times),
             "fidelity": header.get("fidelity"),
             "lab": cost,
-            "evidence": Evidence(
-                claims=compute_claims(history, times) if times and has_consul(history) else None,
-                strict_order=fired_in_number_order(links),
-                out_of_order=wrong_order,
-                pool=measure_pool_recovery(history, times) if times else None,
-                neighbour=neighbour,
-                blast_radius=blast_radius.measure_blast_radius(history, times) if times else None,
-            ),
+            "evidence": _collect_evidence(history, times, links, neighbour),
         }
+    )
+
+
+def _collect_evidence(
+    history: History, times: RunTimes | None, links: Sequence[LinkResult], neighbour: NeighbourVerdict | None
+) -> Evidence:
+    return Evidence(
+        claims=compute_claims(history, times) if times and has_consul(history) else None,
+        strict_order=fired_in_number_order(links),
+        out_of_order=out_of_order_reasons(links),
+        pool=measure_pool_recovery(history, times) if times else None,
+        neighbour=neighbour,
+        blast_radius=blast_radius.measure_blast_radius(history, times) if times else None,
     )
 
 

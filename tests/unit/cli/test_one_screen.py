@@ -31,8 +31,8 @@ ANSWERS = {
     "export run --format junit": "junit",
     "watch run --second 250": "",
     f"run {SIM}": "The platform ",
-    f"run {SIM} --fix sidecar-limit": "sidecar-limit",
-    f"run {SIM} --fix sidecar-limit --repeat 2": "The platform ",
+    f"run {SIM} --set steady_s=20 --fix sidecar-limit": "sidecar-limit",
+    f"run {SIM} --set steady_s=20 --fix sidecar-limit --repeat 2": "The platform ",
     f"sweep {SIM} --vary workload.pods=10,11,12,13,14 --repeat 1 --out sweep": "There is no winner.",
     "run cascade --dry-run": "This is only printed",
     "sweep cascade --fix rsyslog --out sweep --dry-run": "This would run",
@@ -142,7 +142,7 @@ def test_each_recorded_shipper_alone_has_all_its_losses_on_the_screen():
 
 @pytest.mark.slow
 def test_the_report_of_a_fix_opens_with_its_effect_and_its_cost_also_when_written_again(lab, tmp_path):
-    lab(*shlex.split(f"run {SIM} --fix sidecar-limit --out fixed"))
+    lab(*shlex.split(f"run {SIM} --set steady_s=20 --fix sidecar-limit --out fixed"))
     first = (tmp_path / "fixed" / "report.html").read_text()
     header = first.partition("<header")[2].partition("</header>")[0]
     assert re.search(r"(?s)<h1>The platform held, as expected.</h1>.*sidecar-limit", header)

@@ -96,7 +96,8 @@ def test_vaults_outage_and_the_failures_are_the_same_everywhere(exported, output
     for name in ("terminal", "report", "junit"):
         assert f"Vault was down for {outage}, {deploys} deploys failed and {requests} user requests failed" in outputs[name]
     for name in ("overview", "diff's overview"):
-        assert f"Vault down for {outage} Users' requests {requests} failed Deploys {deploys} failed" in outputs[name]
+        assert f"Vault down for {outage} Balancer's" in outputs[name]
+        assert f"Users' requests {requests} failed Deploys {deploys} failed" in outputs[name]
         assert f"Nodes {exported['nodes_lost',]:.0f} became NotReady" in outputs[name]
     for row, value in (("Vault's outage", outage), ("users' requests that failed", requests), ("deploys that failed", deploys)):
         assert f"{row} {value} {value}" in outputs["diff"]
