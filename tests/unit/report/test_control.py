@@ -40,7 +40,7 @@ def test_the_control_is_the_nearest_run_with_the_same_workload_and_no_fault(tmp_
         ("links that fired", "0, 1, 2, 3, 4, 5, 6, 10", "none"),
         ("nodes NotReady after the release", "4", "0"),
     ]
-    assert "Its control, calm" in render_report(asked, verdict, found)
+    assert "Without the fault: calm" in render_report(asked, verdict, found)
 
 
 def test_a_run_with_other_measured_caps_is_no_control(tmp_path: Path) -> None:
