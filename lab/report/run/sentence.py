@@ -8,7 +8,8 @@ from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.metastable import LINK_NUMBER, LINKS_THAT_MUST_RECOVER, first_failure_s, had_fault
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
-from lab.checkers.pod_changes import PodChange, count_updated_pods, find_pod_changes, update_periods_s
+from lab.checkers.node_stops import stopped_nodes
+from lab.checkers.pod_changes import ROLLING_UPDATE, PodChange, count_updated_pods, find_pod_changes, update_periods_s
 from lab.checkers.pool import Pool
 from lab.checkers.recovery import NOT_MEASURED, measure_recovery, platform_conditions, was_stopped_early
 from lab.checkers.run_times import RunTimes
@@ -19,6 +20,7 @@ from lab.core.formatting import NBSP, join_with_and, number, pluralize
 from lab.history.history import History
 from lab.report.key_figures import KeyFigures
 from lab.report.run.clusters import describe_blast_radius
+from lab.report.run.failover import FAILOVER_FAULTS, find_failovers
 from lab.report.run.opening import describe_trigger, first_trigger_s
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
 from lab.report.run.quota import describe_quota
@@ -63,7 +65,9 @@ def _describe_events(history: History, verdict: Verdict) -> str:
     changes = [
         change for change in find_pod_changes(history) if change.cause in ("update", "outside") and times.is_judged(change.event.at_s)
     ]
-    if losses and any(loss.is_injected for loss in losses):
+    if failovers := find_failovers(history, times.end_s):
+        effects = " ".join(failover.sentences for failover in failovers) + _describe_side_effects(history, times, verdict)
+    elif losses and any(loss.is_injected for loss in losses):
         effects = f"{summarize_injected_loss(losses)}{_describe_recovery(history, verdict)}."
         effects += _as_sentence(_describe_services(verdict, times))
     elif _any_link_fired(verdict):
@@ -71,6 +75,19 @@ def _describe_events(history: History, verdict: Verdict) -> str:
     else:
         effects = _describe_no_effect(history, times, verdict) + _as_sentence(_describe_services(verdict, times))
     return f"{_describe_pod_changes(history, changes)}{effects}"
+
+
+def _describe_side_effects(history: History, times: RunTimes, verdict: Verdict) -> str:
+    """Return the sentences that follow those on a failover: other faults, the requests, and the links that are not the failover itself."""
+    others = sorted({event["fault"] for event in history.events_of("fault")} - FAILOVER_FAULTS - {ROLLING_UPDATE})
+    text = f" The run also injected {join_with_and(others)}." if others else ""
+    told = (4, 5) if stopped_nodes(history) and verdict.link(3).status != "fired" else ()
+    fired = (result for result in verdict.links if result.status == "fired" and result.link not in (*told, *SERVICE_LINKS))
+    text += _as_sentence([describe(result, times) for result in fired if (describe := LINKS[result.link].describe)])
+    figures, services = KeyFigures.from_verdict(verdict), _describe_services(verdict, times)
+    if figures.requests_failed == 0:
+        services.append(f"none of {figures.requests:,} user requests failed")
+    return text + _as_sentence(services, _describe_recovery(history, verdict))
 
 
 def _describe_pod_changes(history: History, changes: Sequence[PodChange]) -> str:

@@ -11,7 +11,15 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.checkers.consul_reads import found_no_agent
-from lab.checkers.incident_clock import FIRST_FAULT, FLOOD_START, KAFKA_RETURN, LAST_KAFKA_RETURN, STEADY_END, STEADY_START, IncidentClock
+from lab.checkers.incident_clock import (
+    FLOOD_START,
+    KAFKA_RETURN,
+    LAST_KAFKA_RETURN,
+    STEADY_END,
+    STEADY_START,
+    IncidentClock,
+    name_first_fault,
+)
 from lab.checkers.links.consul_slow import READ_WINDOW_S, WINDOW_READS_MIN, capped_p99
 from lab.checkers.links.log_flood import is_broker_fault
 from lab.checkers.result import LinkResult
@@ -125,7 +133,8 @@ class RunState:
                 zero_s = self.kafka_returns_s[-1]
             return IncidentClock(zero_s, KAFKA_RETURN if len(heals_s) == 1 else LAST_KAFKA_RETURN)
         if injections_s := _numbers(fault.get("inject_at_s") for fault in faults):
-            return IncidentClock(steady_end_s + min(injections_s), FIRST_FAULT)
+            first = next((fault.get("fault") for fault in faults if fault.get("inject_at_s") == min(injections_s)), None)
+            return IncidentClock(steady_end_s + min(injections_s), name_first_fault(first))
         if self.planned_s("flood"):
             return IncidentClock(steady_end_s + (self.planned_s("outage") or 0.0), FLOOD_START)
         return IncidentClock(steady_end_s, STEADY_END)

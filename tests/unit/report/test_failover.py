@@ -1,0 +1,91 @@
+"""Tests the verdict, the summary and the overview's figures after stop-node and kill-consul-leader."""
+
+import re
+
+import pytest
+
+from lab.core.errors import LabError
+from lab.core.paths import project
+from lab.experiments.load import load_experiment
+from lab.report.run.failover import LEADER_SERIES, find_failovers
+from lab.report.run.sentence import summarize_run
+from tests.support.histories import APP_NODES, END, OUTAGE, baseline
+
+STOPPED, OTHER = APP_NODES[:2]
+
+
+def with_fault(name, changes=("injected", "witnessed")):
+    story = baseline().asking(faults=[{"fault": name, "inject_at_s": 0, "heal_at_s": 45}])
+    for change in changes:
+        story.add(OUTAGE, "fault", fault=name, target="any", change=change)
+    return story.add(OUTAGE + 45, "fault", fault=name, target="any", change="healed")
+
+
+def stopped_node(moved=10):
+    story = with_fault("stop-node").during("lease_gap_s", STOPPED, (OUTAGE, OUTAGE + 48), 30, 1)
+    story.add(OUTAGE + 12, "node", node=STOPPED, ready="Unknown").add(OUTAGE + 48, "node", node=STOPPED, ready="True")
+    for pod in range(10):
+        story.add(OUTAGE + 22, "pod", pod=f"app-0{pod}", node=STOPPED, change="evicting", reason="DeletionByTaintManager")
+        story.add(OUTAGE + 23, "pod", pod=f"new-{pod}", node=OTHER, change="created", reason="")
+        if pod < moved:
+            story.add(OUTAGE + 25 + pod, "pod", pod=f"new-{pod}", node=OTHER, change="running", reason="")
+    return story
+
+
+def summary(story):
+    return " ".join(summarize_run(*story.judged()).split())
+
+
+def test_the_summary_counts_from_the_stop_until_the_last_pod_runs():
+    text = summary(stopped_node())
+    assert text.startswith(
+        "Node worker2 was stopped for 45 s. Kubernetes marked it NotReady after 12 s, and its 10 pods ran elsewhere after 34 s. "
+        "The node was Ready 3 s after its restart."
+    )
+    assert "user requests failed" in text
+    assert "Kafka" not in text
+
+
+def test_pods_that_never_become_ready_have_not_moved():
+    (failover,) = find_failovers(stopped_node(moved=7).history(), END)
+    assert (failover.figure, failover.is_complete) == ("7 of 10 moved", False)
+
+
+def test_only_other_nodes_count_as_starved_or_lost():
+    story = stopped_node()
+    assert [link.status for link in story.verdict().links[2:4]] == ["quiet", "quiet"]
+    story.during("lease_gap_s", OTHER, (80, 120), 30, 1).add(90, "node", node=OTHER, ready="Unknown")
+    assert [link.evidence["nodes"] for link in story.verdict().links[2:4]] == [[OTHER], [OTHER]]
+
+
+@pytest.mark.parametrize(("unanswered_s", "status"), [(12, "quiet"), (40, "fired")])
+def test_dead_agents_explain_unanswered_reads_only_until_their_node_is_not_ready(unanswered_s, status):
+    story = stopped_node().during("agent_read_ms", "agents", (OUTAGE, OUTAGE + unanswered_s), None, 2, every_s=0.5)
+    assert story.link(6).status == status
+
+
+@pytest.mark.parametrize(
+    ("back_s", "words"), [(OUTAGE + 2, "Consul had no leader for 2.3 s"), (END, "Consul did not answer in the remaining 240.0 s")]
+)
+def test_the_time_without_a_leader_ends_with_the_first_answer(back_s, words):
+    story = with_fault("kill-consul-leader")
+    for series in LEADER_SERIES:
+        story.drop(series).during(series, "servers", (OUTAGE, back_s), None, 300)
+    assert words in summary(story)
+
+
+def test_no_election_is_reported_if_no_leader_was_killed():
+    assert summary(with_fault("kill-consul-leader", ["injected"])).startswith("This run cannot be judged")
+
+
+def test_the_first_experiments_of_the_manual_have_ten_valid_lines(tmp_path):
+    files = re.findall(r"```yaml\n(.*?)```", (project() / "docs/experiments/first-experiments.md").read_text(), re.DOTALL)
+    assert [len(text.splitlines()) for text in files] == [10] * 3
+    for text in files:
+        (tmp_path / "first.yaml").write_text(text)
+        assert load_experiment(str(tmp_path / "first.yaml")).expected.limits_only
+
+
+def test_killing_the_leader_needs_consul():
+    with pytest.raises(LabError, match="consul_and_vault"):
+        load_experiment("log-loss", ["workload.consul_and_vault=false", "faults=[{fault: kill-consul-leader}]"])
