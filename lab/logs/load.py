@@ -113,15 +113,8 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
     inputs = judge_inputs(container, settings.log_paths, reading, writers)
     selected = select_writers(relabeling_routes(shipper.files) if shipper.program == OTHER_PROGRAM else [settings.pod_rules], writers)
     untested = [*inputs.untested, *selected.untested, *settings.untested]
-    warnings = [
-        *inputs.warnings,
-        *selected.warnings,
-        *draft.warnings,
-        *permission_warnings,
-        *settings.warnings,
-        *init_warnings,
-        *known_losses(shipper),
-    ]
+    warnings = [*inputs.warnings, *selected.warnings, *draft.warnings, *permission_warnings, *settings.warnings, *init_warnings]
+    warnings += known_losses(shipper)
 
     def sentences(texts: list[str]) -> tuple[str, ...]:
         return tuple(dict.fromkeys(redact(text, draft.secrets) for text in texts))

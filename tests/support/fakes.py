@@ -135,6 +135,9 @@ class FakeAgent:
         self.asked.append(command)
         return getattr(self, command)(**params)
 
+    def write_cap(self, **_: Any) -> None:
+        pass
+
     def write_cpu_weight(self, **_: object) -> None:
         pass
 

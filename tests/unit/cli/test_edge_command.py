@@ -34,7 +34,7 @@ def edge_s() -> dict[str, float]:
 def backends(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, edge_s: dict[str, float]) -> FakeBackends:
     def outcome(world: str, experiment: Experiment) -> Any:
         outage_s = max((fault.heal_at_s for fault in experiment.faults), default=0)
-        return LOST if outage_s > edge_s[world] * (2 if experiment.workload.pods < 15 else 1) else HELD
+        return LOST if outage_s > edge_s[world] * (2 if experiment.workload.pods < 10 else 1) else HELD
 
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
     return FakeBackends(monkeypatch, outcome)
@@ -98,7 +98,7 @@ def test_varying_the_shape_sizes_the_nodes_in_each_run(backends: FakeBackends, l
 
 
 def test_a_wider_range_keeps_the_runs_of_each_arm(backends: FakeBackends, lab: Lab) -> None:
-    two = ("--arm", "a", "--arm", "a 1: workload.pods=10", *NO_HINTS)
+    two = ("--arm", "a", "--arm", "a 1: workload.pods=5", *NO_HINTS)
     assert lab(*EDGE, "--vary", "outage_s=10..100", *two).text.count("the most that was tried") == 2
     before = [arm["runs"] for arm in arms()]
     assert lab(*EDGE, "--vary", "outage_s=10..400", *two).code == 0

@@ -133,6 +133,9 @@ class FakePlatform(ManagedCluster):
     def cap(self, cores, period_s=0.1):
         self.caps |= cores
 
+    def running_nodes(self):
+        return list(self.roles)
+
     def freeze(self, nodes):
         self.frozen += nodes
 
