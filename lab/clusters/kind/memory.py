@@ -19,7 +19,7 @@ HEADROOM_GIB = 1.0
 """This leaves room for the page cache, without which the nodes read their programs from disk again and again."""
 QUERY_GIB = 0.00014
 """Consul's servers and the client together need this much for a blocking query."""
-CASCADE_PODS, CASCADE_QUERIES = 15, 3000
+CASCADE_PODS, CASCADE_QUERIES = 10, 2000
 """`lab up` and `lab doctor` do not know the experiment, and assume the size of `cascade`."""
 
 

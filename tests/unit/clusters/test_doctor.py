@@ -48,8 +48,8 @@ def test_a_healthy_host_has_only_ok_findings() -> None:
     ("change", "subject", "level", "says"),
     [
         ({"cores": 1}, "processor", "missing", "1 core"),
-        ({"memory": 4 * GIB}, "memory", "missing", "4.0 GiB, 4.7 GiB needed"),
-        ({"memory": int(4.65 * GIB)}, "memory", "missing", "4.6 GiB, 4.7 GiB needed"),
+        ({"memory": 4 * GIB}, "memory", "missing", "4.0 GiB, 4.2 GiB needed"),
+        ({"memory": int(4.105 * GIB)}, "memory", "missing", "4.1 GiB, 4.2 GiB needed"),
         ({"memory": int(7.65 * GIB)}, "memory", "ok", "7.6 GiB"),
         ({"memory": round(9.7 * GIB)}, "memory", "ok", "9.7 GiB"),
         ({"kubectl_missing": True}, "kubectl", "missing", "not installed"),
@@ -158,7 +158,7 @@ def test_lab_up_requires_the_memory_of_cascade() -> None:
     assert memory.needed_bytes() == memory.needed_bytes_for(cascade())
 
 
-@pytest.mark.parametrize("workload", [{"pods": 55}, {"agents_per_pod": 10}])
+@pytest.mark.parametrize("workload", [{"pods": 60}, {"agents_per_pod": 17}])
 def test_a_large_run_is_refused_on_8_gb_and_fits_the_advised_setting(workload) -> None:
     doctor.require_memory(cascade(), {"MemTotal": int(7.65 * GIB)})
     doctor.require_memory(cascade(**workload), {"MemTotal": int(9.7 * GIB)})
