@@ -9,7 +9,8 @@ import yaml
 
 _Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _GAP = re.compile(r"(?:\s|#.*)*+")
-_PROPERTIES = re.compile(r"(?:(?:\s|#.*)*+[&!][^\s,\[\]{}]*+)*+")
+# Python 3.11.2 of Debian 12 keeps the text of a failed last repetition of `(?:...)*+`, so this pattern has an atomic group.
+_PROPERTIES = re.compile(r"(?>(?:(?:\s|#.*)*+[&!][^\s,\[\]{}]*+)*)")
 _COLON = re.compile(r"[ \t]*:")
 BLOCK_HEADER = re.compile(r"[|>][-+1-9]*")
 
