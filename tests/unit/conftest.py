@@ -3,11 +3,13 @@
 import pytest
 
 from lab.core import paths
+from lab.platform.cluster import ManagedCluster
 
 
 @pytest.fixture(scope="session", autouse=True)
-def own_cluster_group_marker(tmp_path_factory):
-    """Move the marker of a run with several clusters, because every cleanup reads and deletes it."""
+def own_state_files(tmp_path_factory):
+    """Move the marker of a run with several clusters, which every cleanup deletes, and the folder of Vault's keys, which dry runs read."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(paths, "CLUSTER_GROUP_MARKER", tmp_path_factory.mktemp("state") / "cluster-group")
+        patch.setattr(ManagedCluster, "state", tmp_path_factory.mktemp("keys"))
         yield

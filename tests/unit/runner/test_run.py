@@ -361,8 +361,11 @@ def test_the_recovery_phase_can_end_early(harness: Harness) -> None:
     assert harness.history.end_s < 120
 
 
-def test_nothing_is_injected_when_the_ledger_cannot_be_written(harness: Harness) -> None:
-    harness.at("step", lambda: (harness.state / "ledger.jsonl").symlink_to("/dev/full"), step="pause-broker", state="begin")
+def test_nothing_is_injected_when_the_ledger_cannot_be_written(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+    append_to_full_disk = Ledger(Path("/dev/full"))._append_line  # Only writes may go there, because reading that device never ends.
+    harness.at(
+        "step", lambda: monkeypatch.setattr(Ledger, "_append_line", staticmethod(append_to_full_disk)), step="pause-broker", state="begin"
+    )
     outcome = harness.run()
     assert outcome.status == "aborted"
     assert "No space left on device; nothing was injected" in outcome.reason
