@@ -3,7 +3,7 @@
 import pytest
 
 from lab.core import paths
-from lab.platform.cluster import ManagedCluster
+from lab.platform.cluster import PlatformCluster
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -11,5 +11,5 @@ def own_state_files(tmp_path_factory):
     """Move the marker of a run with several clusters, which every cleanup deletes, and the folder of Vault's keys, which dry runs read."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(paths, "CLUSTER_GROUP_MARKER", tmp_path_factory.mktemp("state") / "cluster-group")
-        patch.setattr(ManagedCluster, "state", tmp_path_factory.mktemp("keys"))
+        patch.setattr(PlatformCluster, "state", tmp_path_factory.mktemp("keys"))
         yield
