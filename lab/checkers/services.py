@@ -33,6 +33,8 @@ def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
 
 
 def _kubelet_exits(history: History) -> Iterator[str]:
+    if not history.first_event("phase", phase="steady"):  # The logs then cover the preparation, which may start kubelets.
+        return
     for file in history.events_of("log_file"):
         if count := file.get("oom_kills") or file.get("restarts"):
             verb = "was OOM-killed" if file.get("oom_kills") else "restarted"

@@ -27,6 +27,7 @@ def test_the_verdict_names_an_oom_kill_and_restarts():
     assert exited.endswith("(2 times in all)")
     assert kubelet.startswith("kubelet-worker2 restarted once")
     assert killed in story.verdict().warnings
+    assert kubelet not in warnings_of(story.drop_kind("phase", phase="steady"))
 
 
 @pytest.mark.parametrize(
