@@ -92,7 +92,7 @@ def test_rsyslog_delivers_every_line(guarded: WatchedRun) -> None:
 
 
 def test_no_file_output_or_process_of_the_run_reveals_the_key(guarded: WatchedRun) -> None:
-    assert [leaf.name for leaf in guarded.folder.iterdir() if guarded.has_secret(leaf.read_bytes())] == []
+    assert guarded.files_with_secret() == []
     assert not guarded.has_secret(guarded.output)
     assert guarded.leaked_to_processes is False
 

@@ -58,7 +58,7 @@ def test_no_line_is_lost(run):
 
 
 def test_the_quota_is_set_kept_and_removed(run):
-    events = History.read(run.folder / "history.jsonl").events_of("quota")
+    events = list(History.read(run.folder / "history.jsonl").events_of("quota"))
     assert [event["change"] for event in events] == ["set", "checked", "removed"]
     quota = verdict(run.folder)["quota"]
     assert events[1]["bytes_per_s"] == quota["bytes_per_s"] == pytest.approx(QUOTA_MULTIPLE * quota["normal_bytes_per_s"], rel=0.01)
@@ -81,7 +81,7 @@ def test_keys_are_in_one_file_that_only_its_owner_can_read(run: WatchedRun) -> N
 def test_no_file_of_a_run_contains_a_secret(run: WatchedRun) -> None:
     folder = run.folder
     assert {"history.jsonl", "verdict.json", "report.html", "experiment.json"} <= {leaf.name for leaf in folder.iterdir()}
-    assert [leaf.name for leaf in folder.iterdir() if run.has_secret(leaf.read_bytes())] == []
+    assert run.files_with_secret() == []
     assert not run.has_secret(run.output)
 
 

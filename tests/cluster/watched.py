@@ -1,5 +1,6 @@
 """Runs an experiment, and searches the process list for its secrets in the meantime."""
 
+import gzip
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -38,6 +39,10 @@ class WatchedRun:
         """Return whether the content includes one of the secrets."""
         return any(secret in text for secret in self.secrets)
 
+    def files_with_secret(self) -> list[Path]:
+        """Return the run's files that include a secret, also among its saved logs."""
+        return [file for file in self.folder.rglob("*") if file.is_file() and self.has_secret(_unpacked(file))]
+
 
 def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
     """Run `experiment` into `folder` as a user would, with some fields set."""
@@ -55,6 +60,10 @@ def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
             running.terminate()
             code = running.wait()
     return WatchedRun(folder, code, output.read_bytes(), leaked_to_processes, _secrets())
+
+
+def _unpacked(file: Path) -> bytes:
+    return gzip.decompress(file.read_bytes()) if file.suffix == ".gz" else file.read_bytes()
 
 
 def _secrets() -> tuple[bytes, ...]:
