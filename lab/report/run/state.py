@@ -199,6 +199,8 @@ class RunTracker:
             match event.kind:
                 case "run":
                     state.experiment, state.simulated = event.get("experiment", {}), event.get("world") == "simulated"
+                case "correction":
+                    state.experiment = event["experiment"]
                 case "sample":
                     self._observe_sample(event)
                 case "node":
@@ -225,13 +227,10 @@ class RunTracker:
                     return f"run {state.ended}"
             return None
 
-    def update_links(self, links: Sequence[LinkStatus]) -> list[str]:
-        """Store the status of the links, and return a sentence for each link that has fired since the last call."""
+    def update_links(self, links: Sequence[LinkStatus]) -> None:
+        """Store the status of the links."""
         with self._lock:
-            before = {link_status.link for link_status in self.state.links or () if link_status.fired_at_s is not None}
             self.state.links = links
-        fired = sorted((status.fired_at_s, status.link, status.title) for status in links if status.fired_at_s is not None)
-        return [f"link {link} ({title}) fired at {self.state.clock.describe(at_s)}" for at_s, link, title in fired if link not in before]
 
     def snapshot(self, now_s: float) -> RunState:
         """Return a copy of the state at `now_s` on the run clock, or at the newest event, if that is later."""

@@ -68,6 +68,11 @@ def test_without_a_terminal_each_thing_that_happens_is_one_line_on_one_clock() -
     ]
 
 
+def test_the_clock_follows_an_outage_that_the_warm_up_has_lengthened() -> None:
+    longer = {**STORY[0]["experiment"], "outage_s": 90, "faults": [{"fault": "pause-broker", "inject_at_s": 0, "heal_at_s": 90}]}
+    assert "-89 s  Kafka is frozen" in told(console(terminal=False), [*STORY[:3], event(21, "correction", experiment=longer), *STORY[3:]])
+
+
 def test_a_long_line_is_wrapped_and_never_cut() -> None:
     shown = told(console(terminal=False), [*STORY, event(199, "end", status="aborted", reason="a long reason " * 20)])
     assert max(map(len, shown.splitlines())) <= 100
