@@ -13,6 +13,7 @@ from lab.checkers.links.nodes_not_ready import ready_intervals
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import number, offset, short_node
+from lab.faults.kill_consul_leader import KILL_CONSUL_LEADER
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded_chart_data, node_colour
@@ -125,7 +126,8 @@ def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, ori
         if event["change"] == "injected":
             opened[title] = event.at_s
         if event["change"] == "healed" and title in opened:
-            periods.append((title, "fault", opened.pop(title), event.at_s))
+            begin_s = opened.pop(title)  # A kill is a moment, so it is drawn as one second.
+            periods.append((title, "fault", begin_s, begin_s + 1 if event["fault"] == KILL_CONSUL_LEADER else event.at_s))
     periods += [(title, "fault", at_s, end_s) for title, at_s in opened.items()]
     for action in action_results(history, {}):
         if action.started_at_s is not None:
