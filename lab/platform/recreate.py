@@ -34,6 +34,8 @@ def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, k
     try:
         if why := why_unrecoverable(cluster, kube):
             return why
+        if not keep and cluster.pristine_pods() == 0:  # It is new. The reset waits for its services, however slowly they start.
+            return None
         if not keep and _unready_pods(kube, cluster.clock.utc()):
             delete_workload_pods(cluster, kube)
             wait_until(

@@ -39,3 +39,12 @@ def test_a_cluster_whose_api_is_silent_is_neither_waited_for_nor_paused(cluster,
     kube.nodes = silent
     pause_unrecoverable(cluster, kube)
     assert (needs_recreate(cluster, kube, FakeProgress(), keep=True), cluster.frozen) == ("its API server does not answer", [])
+
+
+def test_a_new_cluster_whose_services_start_slowly_is_not_created_again(cluster, kube):
+    kube.status["kafka"] = {}
+    cluster.clock.sleep(100)
+    cluster.mark_pristine(0)
+    assert needs_recreate(cluster, kube, FakeProgress(), keep=False) is None
+    cluster.mark_dirty()
+    assert "not ready" in needs_recreate(cluster, kube, FakeProgress(), keep=False)
