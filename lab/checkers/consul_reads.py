@@ -12,8 +12,6 @@ from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, History, Sample
 
 READ_TIMEOUT_S = TIMED_OUT_MS["agent_read_ms"] / 1000
-ENDPOINT_REMOVAL_S = 3.0
-"""A Service still sends requests to the pods of a NotReady node for this long. Chosen: kube-proxy updates its rules once a second."""
 
 
 def found_no_agent(read: Sample | Event) -> bool:
@@ -26,7 +24,7 @@ def reads_that_reached_consul(history: History, slow_ms: float, window_s: float)
 
     The probe does not know which pod a read went to. So if a share of the pods is ending or starting, that share of the reads in each
     window may be slow or fail, and these reads are left out. They do count if a read at the servers was also bad at that time.
-    The same holds for all unanswered reads while Kubernetes still routes to the pods of a stopped node.
+    The same holds for all unanswered reads while a node is stopped, because the probe's Service keeps routing to its dead pods.
 
     Args:
         history: the run.
@@ -46,9 +44,7 @@ def reads_that_reached_consul(history: History, slow_ms: float, window_s: float)
         if not is_bad(window[-1]) or _within(bad_at_servers, at_s - READ_TIMEOUT_S, at_s + READ_TIMEOUT_S):
             return False
         sent_s = window[-1].started_s or at_s
-        if window[-1].value is None and any(
-            stop.at_s <= at_s and sent_s <= min(stop.not_ready_s, stop.healed_s) + ENDPOINT_REMOVAL_S for stop in stops
-        ):
+        if window[-1].value is None and any(stop.at_s <= at_s and sent_s <= stop.healed_s for stop in stops):
             return True
         share = max(present_values(_within(changing, at_s - window_s, at_s)), default=0.0)
         return sum(map(is_bad, window)) <= math.ceil(share * len(window))

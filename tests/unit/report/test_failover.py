@@ -58,8 +58,8 @@ def test_only_other_nodes_count_as_starved_or_lost():
     assert [link.evidence["nodes"] for link in story.verdict().links[2:4]] == [[OTHER], [OTHER]]
 
 
-@pytest.mark.parametrize(("unanswered_s", "status"), [(12, "quiet"), (40, "fired")])
-def test_dead_agents_explain_unanswered_reads_only_until_their_node_is_not_ready(unanswered_s, status):
+@pytest.mark.parametrize(("unanswered_s", "status"), [(45, "quiet"), (70, "fired")])
+def test_dead_agents_explain_unanswered_reads_only_while_their_node_is_stopped(unanswered_s, status):
     story = stopped_node().during("agent_read_ms", "agents", (OUTAGE, OUTAGE + unanswered_s), None, 2, every_s=0.5)
     assert story.link(6).status == status
 
