@@ -15,6 +15,7 @@ from lab.adapters.kube import NAME_LABEL, NAMESPACE, Kube, Object, label_selecto
 from lab.core.agents import parse_member_name, pod_of_member
 from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
 from lab.core.formatting import pluralize
+from lab.core.polling import poll
 from lab.core.progress import Progress
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
 from lab.logs.containers import refuse_crashing_shipper
@@ -27,6 +28,8 @@ from lab.platform.wait import wait_until
 
 SETTLE_TIMEOUT_S = 480.0
 """Starting 50 pods on new nodes takes up to 160 s on 2 cores."""
+SCALE_DOWN_TIMEOUT_S, SCALE_DOWN_POLL_S = 5.0, 0.2
+"""Chosen: a longer wait for the ReplicaSet saves nothing, because the pods' grace period is 5 s."""
 DELETE_TRIES = 3
 """On a busy host, deleting 35 pods takes longer than the time-out of one request."""
 AGENT_START_BATCH_SIZE = 25
@@ -88,9 +91,15 @@ def remove_workload(cluster: PlatformCluster, kube: Kube, progress: Progress) ->
 
 
 def delete_workload_pods(cluster: PlatformCluster, kube: Kube) -> None:
-    """Delete all workload pods without waiting."""
+    """Delete all workload pods without waiting for their end."""
     cluster.mark_dirty()  # `_start_pods` starts from no pods
     kube.scale("app", 0)
+
+    def describe_kept() -> str | None:
+        return _describe_remaining([pod for pod in kube.pods(label_selector("app")) if "deletionTimestamp" not in pod["metadata"]])
+
+    with contextlib.suppress(Unavailable):  # Until the ReplicaSet has seen its new size, it replaces every pod that is deleted.
+        poll(cluster.clock, describe_kept, SCALE_DOWN_TIMEOUT_S, SCALE_DOWN_POLL_S)
     _delete_pods_of_service(kube, "app")
 
 
