@@ -6,8 +6,11 @@ from collections.abc import Iterator
 from itertools import groupby, pairwise
 
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.node_stops import fault_times_s, find_node_stops
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import by_target, periods_above, samples_after_steady, timed_values
+from lab.core.formatting import short_node
+from lab.faults.kill_consul_leader import KILL_CONSUL_LEADER
 from lab.history.history import Event, History
 
 STUCK_S_MIN = 60
@@ -24,7 +27,11 @@ def service_warnings(history: History, times: RunTimes | None) -> list[str]:
 def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
     verbs = {"OOMKilled": "was OOM-killed", "Deleted": "was deleted"}
     exits: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
+    kills_s = fault_times_s(history, KILL_CONSUL_LEADER, "open")
     for event in history.events_of("service_exit"):
+        if kills_s and kills_s[0] <= event.at_s and event["service"].startswith("consul-") and event["reason"] == "Error":
+            kills_s.pop(0)  # This exit is the fault itself.
+            continue
         exits[event["service"], verbs.get(event["reason"], f"exited with code {event.get('exit_code')}")].append(event)
     for (service, verb), events in exits.items():
         repeated = f" ({len(events)} times in all)" if len(events) > 1 else ""
@@ -35,8 +42,9 @@ def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
 def _kubelet_exits(history: History) -> Iterator[str]:
     if not history.first_event("phase", phase="steady"):  # The logs then cover the preparation, which may start kubelets.
         return
+    by_fault = [f"kubelet-{short_node(node)}" for stop in find_node_stops(history) for node in stop.nodes]
     for file in history.events_of("log_file"):
-        if count := file.get("oom_kills") or file.get("restarts"):
+        if (count := file.get("oom_kills") or (file.get("restarts") or 0) - by_fault.count(file["name"])) > 0:
             verb = "was OOM-killed" if file.get("oom_kills") else "restarted"
             yield f"{file['name']} {verb} {'once' if count == 1 else f'{count} times'}; see logs/{file['name']}.log"
 

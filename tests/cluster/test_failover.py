@@ -39,7 +39,7 @@ def test_a_run_that_is_killed_during_stop_node_is_healed_and_the_next_run_kills_
         assert cluster.docker.nodes() == containers, "the cluster was recreated"
         assert run.events("pod", node=node, change="running")
         assert _failover(run).is_complete
-        assert any(sample["value"] for sample in run.events("sample", series="leader_changes"))
+        assert any('Heartbeat timeout from "198.' in log.read_text() for log in run.folder.glob("logs/consul-*")), "no leader was lost"
         wait_for(lambda: _consul_restarts(kube) == [0, 0, 1])
     assert status() == CLEAN
 

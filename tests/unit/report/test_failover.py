@@ -60,7 +60,10 @@ def test_only_other_nodes_count_as_starved_or_lost():
 
 @pytest.mark.parametrize(("unanswered_s", "status"), [(45, "quiet"), (70, "fired")])
 def test_dead_agents_explain_unanswered_reads_only_while_their_node_is_stopped(unanswered_s, status):
-    story = stopped_node().during("agent_read_ms", "agents", (OUTAGE, OUTAGE + unanswered_s), None, 2, every_s=0.5)
+    def read_ms(at_s):
+        return None if OUTAGE <= at_s < OUTAGE + unanswered_s and at_s % 1.5 == 0 else 2
+
+    story = stopped_node().series("agent_read_ms", "agents", read_ms, every_s=0.5)
     assert story.link(6).status == status
 
 
@@ -72,6 +75,14 @@ def test_the_time_without_a_leader_ends_with_the_first_answer(back_s, words):
     for series in LEADER_SERIES:
         story.drop(series).during(series, "servers", (OUTAGE, back_s), None, 300)
     assert words in summary(story)
+
+
+def test_only_restarts_beyond_those_of_the_fault_are_warnings():
+    node, leader = stopped_node(), with_fault("kill-consul-leader", ["open", "injected", "witnessed"])
+    for number in (2, 3):
+        node.add(END, "log_file", name=f"kubelet-worker{number}", restarts=1)
+        leader.add(OUTAGE + number, "service_exit", service=f"consul-{number}", reason="Error", exit_code=137)
+    assert [text.split()[0] for story in (node, leader) for text in story.verdict().warnings] == ["kubelet-worker3", "consul-3"]
 
 
 def test_no_election_is_reported_if_no_leader_was_killed():
