@@ -245,7 +245,7 @@ def assert_login_was_renewed_twice(foreign, limited_user, output, run_folder):
     for expired in tokens[:2]:
         result = shell.run_unchecked([kubectl(), *limited_user, f"--token={expired}", "get", "--raw=/api"], timeout_s=60)
         assert "You must be logged in" in result.err
-    written = output.encode() + b"".join(file.read_bytes() for file in run_folder.iterdir() if file.is_file())
+    written = output.encode() + b"".join(file.read_bytes() for file in run_folder.rglob("*") if file.is_file())
     assert not any(token.encode() in written for tokens_of_process in issued for token in tokens_of_process)
 
 

@@ -1,6 +1,5 @@
 """Runs an experiment, and searches the process list for its secrets in the meantime."""
 
-import gzip
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -41,7 +40,7 @@ class WatchedRun:
 
     def files_with_secret(self) -> list[Path]:
         """Return the run's files that include a secret, also among its saved logs."""
-        return [file for file in self.folder.rglob("*") if file.is_file() and self.has_secret(_unpacked(file))]
+        return [file for file in self.folder.rglob("*") if file.is_file() and self.has_secret(file.read_bytes())]
 
 
 def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
@@ -60,10 +59,6 @@ def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
             running.terminate()
             code = running.wait()
     return WatchedRun(folder, code, output.read_bytes(), leaked_to_processes, _secrets())
-
-
-def _unpacked(file: Path) -> bytes:
-    return gzip.decompress(file.read_bytes()) if file.suffix == ".gz" else file.read_bytes()
 
 
 def _secrets() -> tuple[bytes, ...]:
