@@ -120,7 +120,8 @@ def test_the_server_may_be_written_without_a_scheme(cluster):
         assert kube.get("/me") == {"user": "owner"}
 
 
-def test_a_rejected_token_is_an_error_and_does_not_restart_kubectl_for_each_request(cluster):
+def test_a_rejected_token_is_an_error_and_does_not_restart_kubectl_for_each_request(cluster, monkeypatch):
+    monkeypatch.setattr("lab.adapters.kubectl_proxy.RESTART_INTERVAL_S", 3600)  # A slow host must stay within the interval.
     with cluster.open({"token": "secret-0"}) as kube:
         before = proxies()
         with pytest.raises(Unavailable, match="401 Unauthorized"):

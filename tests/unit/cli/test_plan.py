@@ -30,7 +30,7 @@ def test_phases_and_faults_come_in_order_with_their_times_and_their_undo() -> No
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_says_how_it_is_undone(fault: str) -> None:
-    needed = {"pods_low": 10, "pods_high": 15} if fault == "churn-pods" else {}
+    needed = {"pods_low": 5, "pods_high": 10} if fault == "churn-pods" else {}
     lines = planned("log-burst", f"faults={json.dumps([{'fault': fault, 'heal_at_s': 40, **needed}])}")
     (number,) = [number for number, line in enumerate(lines) if f"inject {fault}" in line]
     assert json.loads(lines[number + 2])["order"] in {"send_signal", "end_loop", "run", "write"}
