@@ -25,7 +25,7 @@ workload:
 shape:
   cap_multiple: 2.4         # The nodes are about 40 % full.
   cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
-  pods_weight: 275          # The lab's choice, so that a flood starves the kubelet. A host with 96 cores has 96 at most.
+  pods_weight: 120          # The lab's choice, so that a flood starves the kubelet. A host with 96 cores has 96 at most.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
   consul_cap_multiple: 3.0  # This is enough for one pod's change at a time.

@@ -25,7 +25,7 @@ workload:
 shape:
   cap_multiple: 1.6
   cap_period_s: 0.5
-  pods_weight: 275
+  pods_weight: 120
   pinned: true
   core_cap_cores: 0.3
   consul_cap_multiple: 3.0
