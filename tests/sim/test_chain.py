@@ -181,10 +181,11 @@ def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_ev
     assert not any("before the first eviction" in warning for warning in verdict.warnings)
 
 
-@pytest.mark.parametrize("services", ["per-pod", "shared"])
-def test_users_requests_fail_with_the_balancer(services: str) -> None:
+@pytest.mark.parametrize("changes", [(), ("workload.services=shared", "shape.pods_weight=275")], ids=["per-pod", "shared"])
+def test_users_requests_fail_with_the_balancer(changes: tuple[str, ...]) -> None:
+    """With a shared service and the usual weight, only one node is lost, so the balancer keeps answering."""
     limit = "limits=[{name: errors, series: requests_failed_ratio, max: 1 %}]"
-    history, verdict = simulated("cascade", 20190115, limit, f"workload.services={services}")
+    history, verdict = simulated("cascade", 20190115, limit, *changes)
     unanswered_s = sum(sample.value is None for sample in history.samples("lb_answer_ms"))
     assert verdict.requests.failed == pytest.approx(unanswered_s * load_experiment("cascade").workload.requests_per_s, rel=0.1)
     assert verdict.limits[0].status == "broken"
