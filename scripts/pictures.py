@@ -45,7 +45,7 @@ KEEP_ONLY_CHARTS_JS = """(names) => {
   for (const button of section.querySelectorAll("button.plain")) button.remove();
 }"""
 RECORDING_BYTES_MAX = 1_000_000
-RECORDING_SPEED = 10
+RECORDING_SPEED = 13
 """Each frame of the recording is this many seconds of the run."""
 FRAME_MS, LAST_FRAME_MS = 300, 4000
 SEEK_ANIMATIONS_JS = (
