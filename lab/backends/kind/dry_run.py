@@ -59,6 +59,7 @@ def plan_lines(experiment: Experiment) -> Iterator[str]:
     roles = {node: role for each in configs for node, role in each.roles.items()}
     nodes = Nodes(_OfflineTransport().request, lambda: {name: name for name in roles})
     cluster = PlatformCluster(configs[0].name, paths.KUBECONFIG, roles, nodes, SystemClock())
+    cluster.state = EXAMPLE_RUN_FOLDER  # The plan needs no keys, and those of a running lab may be another user's.
     further_apps = tuple(each.ports[config.APP_NODE_PORT] for each in configs[1 : layout.count_with_pods])
     cluster.endpoints = replace(cluster.endpoints, further_apps=further_apps)
     yield "# This is only printed. Times are in seconds after the steady phase begins."

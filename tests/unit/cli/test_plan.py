@@ -6,9 +6,11 @@ from pathlib import Path
 import pytest
 
 from lab.backends.kind import dry_run
+from lab.core import paths
 from lab.experiments.load import load_experiment
 from lab.faults.table import FAULTS
 from lab.platform import gossip_key
+from lab.platform.cluster import PlatformCluster
 from tests.support.command_line import Lab
 
 
@@ -25,6 +27,12 @@ def test_phases_and_faults_come_in_order_with_their_times_and_their_undo() -> No
         '    {"order": "send_signal", "nodes": ["cascade-lab-worker"], "program": "java", "number": 18}',
         "80 s: heal pause-broker",
     ]
+
+
+def test_the_plan_does_not_read_the_keys_of_a_running_lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(PlatformCluster, "state", tmp_path)
+    (tmp_path / paths.VAULT_KEYS.name).mkdir()  # Not even root can read this as a file.
+    assert "80 s: heal pause-broker" in planned("log-burst")
 
 
 @pytest.mark.slow
