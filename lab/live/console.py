@@ -179,8 +179,7 @@ class LabConsole:
             if running and running[0] is opened:
                 newest = running[-1]
                 state = opened.detail if newest is opened else _with_detail(newest.title, newest.detail, ", ")
-                line = _with_detail(f"… {opened.title} ({long_duration(opened.elapsed_s)})", state)
-                self.text(line if self.verbose or newest is opened else screen.shorten(line, self.columns), hang=4)
+                self.text(_with_detail(f"… {opened.title} ({long_duration(opened.elapsed_s)})", state), hang=4)
 
 
 def _with_detail(text: str, detail: str, separator: str = ": ") -> str:

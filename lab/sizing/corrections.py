@@ -53,7 +53,7 @@ class Corrections:
             yield f"{CONSUL_MULTIPLE} is {values[CONSUL_MULTIPLE]:g}, because this machine answers blocking queries faster than others"
         if BACKLOG in values:
             pause = f", and takes {values[OUTAGE]:g} s" if OUTAGE in values else ""
-            yield f"the outage leaves the logs of {long_duration(values[BACKLOG])}{pause}, so that the flood lasts about {FLOOD_S:g} s"
+            yield f"the outage leaves the logs of {long_duration(values[BACKLOG])}{pause}, for a flood of about {FLOOD_S:g} s"
 
 
 @functools.cache

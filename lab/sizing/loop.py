@@ -47,7 +47,7 @@ class SizingLoop:
 
     def warm_up(self, progress: Progress) -> CpuUse:
         """Return the use without caps once it is level. For a minute after the start, it can be half too high."""
-        with progress.step("Measuring the nodes' CPU use after their warm-up", WARM_UP_WINDOWS_MAX * WINDOW_S) as step:
+        with progress.step("Measuring the nodes' CPU use", WARM_UP_WINDOWS_MAX * WINDOW_S) as step:
             windows = [self._measure(), self._measure()]
             while not is_level(*windows[-2:]) and len(windows) < WARM_UP_WINDOWS_MAX:
                 windows.append(self._measure())

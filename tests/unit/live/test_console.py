@@ -46,3 +46,13 @@ def test_a_long_step_gives_signs_of_life_with_what_it_waits_for(monkeypatch):
         step.set_detail("3 ready")
         seen = [lines.get(timeout=30) for _ in range(lines.qsize() + 4)]
     assert seen[-3:] == ["… Outer (0 s): Waiting for pods, 3 ready"] * 3
+
+
+def test_a_sign_of_life_keeps_the_whole_path_of_a_log(monkeypatch):
+    monkeypatch.setattr("lab.live.console.SIGN_OF_LIFE_INTERVAL_S", 0.005)
+    console, printed, path = LabConsole(FakeClock()), queue.Queue(), f"/{'cache/' * 12}go-vault.log"
+    console.line = lambda *lines: printed.put(lines)
+    with console.step("Making 22 images and programs"), console.step("go-vault") as step:
+        step.set_detail(f"compiling, log {path}")
+        seen = [printed.get(timeout=30) for _ in range(printed.qsize() + 2)]
+    assert seen[-1][-1].endswith(path)
