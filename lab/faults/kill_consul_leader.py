@@ -12,8 +12,8 @@ KILL_CONSUL_LEADER = "kill-consul-leader"
 KILLED_FILE = "/run/lab-kill-consul-leader.address"
 """While the fault is active, this file on the core node has the killed server's address, or `NOBODY`. Otherwise it is empty or missing."""
 NOBODY = "nobody"
-LEADER_TIMEOUT_S, LEADER_POLL_S = 5.0, 0.1
-"""After an earlier kill, a request may reach the dead server or an election may be under way. An election takes up to 3 s."""
+LEADER_TIMEOUT_S, LEADER_POLL_S = 10.0, 0.1
+"""After an earlier kill, a request may reach the dead server or an election may be under way. An election takes up to 6 s."""
 
 
 class KillConsulLeader(Fault):

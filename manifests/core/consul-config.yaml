@@ -21,9 +21,10 @@ data:
     # These are the addresses of consul-address-*.yaml.
     retry_join     = ["198.19.192.20:8301", "198.19.192.21:8301", "198.19.192.22:8301"]
     retry_interval = "1s"
-    # HashiCorp advises this for production. The default of 5 is for test machines, and makes the first election take 10 s longer.
+    # HashiCorp advises 1 for production, and the default is 5. With 1 the leader's lease lasts 0.5 s, but under the lab's CPU cap a
+    # healthy leader can stall for 0.7 s.
     performance {
-      raft_multiplier = 1
+      raft_multiplier = 2
     }
     telemetry {
       disable_hostname = true

@@ -10,7 +10,7 @@ Answering blocking queries also takes the servers' time, and all others wait (se
 `LEADER_LOST_AFTER_S` seconds the leader loses its lease, and until the next one is elected there are no answers.
 
 Sources: consul agent/consul/leader.go@002aea4 and server_serf.go@024b7ae (reconcile, 256, 60 s, serial), agent/ae/ae.go (an agent's own
-writes), raft defaults with raft_multiplier 1 (manifests/core/consul-config.yaml): heartbeat and election 1 s.
+writes), raft defaults with raft_multiplier 1, as in production: heartbeat and election 1 s. The lab's servers have twice that.
 """
 
 from collections import deque
