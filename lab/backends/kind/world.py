@@ -183,7 +183,7 @@ class KindWorld:
         cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
         machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})]
         if self._experiment.shape.capped:
-            machine.append(speed_probe(self.cluster.nodes.fixed_work_cpu_s))
+            machine.append(speed_probe(self.cluster.nodes.fixed_work_cpu_s, self.cluster.clock))
         if self._group:
             return [*group_probes([self._context, *self._further_contexts]), *machine]
         has_consul = self._experiment.workload.consul_and_vault
