@@ -46,7 +46,7 @@ def agent_reads(client: Consul, clock: Clock) -> Probe:
 def leader_changes(client: Consul) -> Probe:
     """Count leader changes since the start. A leader that returns after a time without any also counts.
 
-    An election takes at least 1 s with Raft's default multiplier, so a 2 s interval misses few.
+    An election takes at least 2 s with the lab's `raft_multiplier`, so a 2 s interval misses few.
     """
     last, leaders = "", 0
 
