@@ -4,15 +4,18 @@ from collections.abc import Mapping
 from statistics import fmean
 from typing import Any
 
+from lab.checkers.headroom import CAP_MULTIPLE_MIN
 from lab.checkers.series import present_values, samples_between
 from lab.history.history import History
 
 IDLE_SHARE_MIN = 0.05
-"""With less idle time, processes wait for a core most of the time. On 2 cores, the nodes of `cascade` use at most 1.5."""
+"""With less idle time, processes wait for a core most of the time."""
 WINDOW_S = 16.0
 """A node is lost after 12 s without a heartbeat. The window adds the intervals of the node controller and of the probe."""
 WINDOW_SAMPLES_MIN = 4
 """The window must have half of its samples, so that one busy moment is not taken for all of it."""
+LOWER_CAPS_FACTOR = 0.85
+"""Where `cascade` saturates two cores, this factor frees about a tenth of the core that has three app nodes."""
 
 
 def describe_saturation(history: History, settings: Mapping[str, Any], node: str, lost_at_s: float) -> str | None:
@@ -26,3 +29,10 @@ def describe_saturation(history: History, settings: Mapping[str, Any], node: str
         if len(idle) >= WINDOW_SAMPLES_MIN and fmean(idle) < IDLE_SHARE_MIN:
             return f"in the {WINDOW_S:g} s before {node} was lost, {fmean(idle):.1%} of {what} was idle"
     return None
+
+
+def saturation_advice(cap_multiple: float) -> str:
+    """Say how to leave the machine more CPU. Lower caps come before fewer pods, because `cascade` needs two pods on each node."""
+    if (lower := round(LOWER_CAPS_FACTOR * cap_multiple, 1)) < CAP_MULTIPLE_MIN:
+        return "stop other work, or use fewer pods"
+    return f"stop other work, or make the nodes smaller with --set shape.cap_multiple={lower:g}"

@@ -15,7 +15,7 @@ from lab.checkers.headroom import headroom_warnings
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names, ready_intervals
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.saturation import describe_saturation
+from lab.checkers.saturation import describe_saturation, saturation_advice
 from lab.checkers.series import present_values, read_series
 from lab.checkers.shippers import accounting_problems, read_log_accounting
 from lab.core.nodes import KUBELET, PODS
@@ -112,7 +112,8 @@ def _untrusted_node_loss_reasons(history: History) -> list[str]:
     settings = prepared_settings(history)
     if first is None or "caps" not in settings or not (saturation := describe_saturation(history, settings, first, lost_s[first])):
         return []
-    return [f"{SATURATED_REASON}: {saturation}; stop other work, or use fewer pods"]
+    advice = saturation_advice(history.header["experiment"]["shape"]["cap_multiple"])
+    return [f"{SATURATED_REASON}: {saturation}; {advice}"]
 
 
 def _saturation_warnings(history: History, times: RunTimes) -> list[str]:

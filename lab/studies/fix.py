@@ -71,8 +71,8 @@ class FixTest:
             console.text(f"This takes {describe_minutes([self.fixed])}. The fix is compared with {folder}, and gets its caps and backlog.")
             return judging.JudgedRun.read(folder)
         console.text(
-            f"This takes {describe_minutes([self.unfixed, self.fixed])}. There is no run of {self.unfixed.name} from the last hour "
-            "to compare with, so it first runs without the fix."
+            f"This takes {describe_minutes([self.unfixed, self.fixed])}. There is no conclusive run of {self.unfixed.name} from the "
+            "last hour to compare with, so it first runs without the fix."
         )
         run = dispatch.run_experiment(self.unfixed, "kind", None, command, console, has_next_run=True)
         console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")

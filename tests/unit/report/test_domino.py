@@ -130,6 +130,13 @@ def test_a_node_that_is_lost_on_a_saturated_machine_proves_nothing(target, span_
     assert ("the machine itself was saturated" in summarize_run(history, judged)) == (verdict == "unknown")
 
 
+@pytest.mark.parametrize(("multiple", "advice"), [(2.4, "--set shape.cap_multiple=2"), (1.15, "use fewer pods")])
+def test_a_saturated_run_suggests_lower_caps_unless_the_normal_load_would_fill_them(multiple, advice):
+    story = with_idle_cpu(domino().asking(shape={"cap_multiple": multiple}), "cpu1", (SECOND_LOST_S - 20, SECOND_LOST_S))
+    (reason,) = [reason for reason in story.verdict().reasons if "saturated" in reason]
+    assert reason.endswith(advice)
+
+
 def test_saturation_only_warns_of_later_losses_and_of_nodes_without_caps():
     later = with_idle_cpu(domino().add(200, "node", node=THIRD, ready="Unknown"), "host", (170, 210))
     for story, node in ((later, THIRD), (with_idle_cpu(domino(), "host", (0, 290), capped=False), SECOND)):
