@@ -15,7 +15,7 @@ WINDOW_S = 16.0
 WINDOW_SAMPLES_MIN = 4
 """The window must have half of its samples, so that one busy moment is not taken for all of it."""
 LOWER_CAPS_FACTOR = 0.85
-"""Where `cascade` saturates two cores, this factor frees about a tenth of the core that has three app nodes."""
+"""This gives `cascade` a multiple of 2. Much less is no remedy, because its control has failed with 1.66."""
 
 
 def describe_saturation(history: History, settings: Mapping[str, Any], node: str, lost_at_s: float) -> str | None:
