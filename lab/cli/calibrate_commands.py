@@ -56,7 +56,7 @@ def calibrate(
 ) -> None:
     """Measure this machine, to adapt the experiments to it.
 
-    The first run measures the cost of a log line by itself, and a later one does if that no longer fits. This command measures it again,
+    A run measures the cost of a log line if the stored value is missing or does not fit. This command always measures it,
     in about 3 minutes. With --pods or --requests-per-s, it then shows the nodes' CPU use under that load. With --sim, fit the
     simulator's parameters to stored runs instead, and store them with their uncertainty.
     """
