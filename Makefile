@@ -112,7 +112,7 @@ timing: setup
 
 ## docs: build the documentation into site/, which opens without a server or a network
 docs: setup
-	@"$(CACHE)/tools/bin/uv" sync --quiet --frozen --inexact --group docs
+	@scripts/bootstrap "$(CACHE)" --inexact --group docs
 	@NO_MKDOCS_2_WARNING=1 .venv/bin/mkdocs build --quiet --clean
 	@.venv/bin/pytest -q -m docs tests/docs
 	@echo "docs: site/index.html"
