@@ -59,9 +59,21 @@ def kubectl() -> str:
         Refused: kubectl is not installed.
     """
     own = paths.cache() / "bin" / "kubectl"
-    if found := own if own.is_file() else shell.which("kubectl"):
+    if found := own if own.is_file() else installed_kubectl():
         return str(found)
     raise Refused("find kubectl", "it is not installed", "install it, or let the lab get one: lab images ensure")
+
+
+def installed_kubectl() -> Path | None:
+    """Return the user's kubectl, or None.
+
+    The kubectl of the Google Cloud SDK is a dispatcher: it logs in, asks the server for its version, and runs the matching `kubectl.1.N`
+    in its folder. Even `config view` then contacts the current context, so this returns the newest of those programs instead.
+    """
+    if not (program := shell.which("kubectl")):
+        return None
+    versions = [path for path in program.resolve().parent.glob("kubectl.1.[0-9][0-9]") if os.access(path, os.X_OK)]
+    return max(versions, default=program)
 
 
 def resolve_context(name: str | None, kubeconfig: Path | None) -> Context:

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from lab.adapters import shell
+from lab.adapters.kubeconfig import installed_kubectl
 from lab.core.errors import LabError, Refused, Unavailable
 from lab.images import containers, golang, nodes, target
 from lab.images.parts import BuildContext, Part, are_files_present, files_stamp, last_build_result
@@ -109,7 +110,7 @@ def kubectl_part() -> Part:
         program = golang.binary_path("kubectl")
         program.parent.mkdir(parents=True, exist_ok=True)
         if not target.is_native_platform():
-            if (own := shell.which("kubectl")) is None:
+            if (own := installed_kubectl()) is None:
                 raise Unavailable("find kubectl", "it is not installed", "brew install kubectl")
             program.unlink(missing_ok=True)  # Homebrew's file is read-only, and so is an earlier copy.
             shutil.copy(own, program)

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from lab.adapters import shell
+from lab.adapters.kubeconfig import installed_kubectl
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import cache
 from lab.core.progress import Progress
@@ -26,7 +27,7 @@ def ensure_kubectl(progress: Progress) -> Path:
     """
     if (own := golang.binary_path("kubectl")).is_file():
         return own
-    return shell.which("kubectl") or _download_once(progress, "kubectl", conda.KUBECTL, "https://kubernetes.io/docs/tasks/tools")
+    return installed_kubectl() or _download_once(progress, "kubectl", conda.KUBECTL, "https://kubernetes.io/docs/tasks/tools")
 
 
 def _download_once(progress: Progress, name: str, packages: conda.PrebuiltPackages, instructions: str) -> Path:

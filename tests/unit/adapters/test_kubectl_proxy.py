@@ -94,6 +94,14 @@ def test_requests_impersonate_the_user_of_the_context_and_keep_the_path_of_the_s
     assert cluster.server.asked == [("GET", "/prefix/me", {"labelSelector": "a in (b,c)"})]
 
 
+def test_reading_a_kubeconfig_does_not_contact_its_current_context(cluster):
+    file = Path(cluster.context({"token": "secret-1"}).files)
+    file.write_text(json.dumps({**json.loads(file.read_text()), "current-context": "staging"}))
+    with pytest.raises(Refused, match="never takes the current one"):
+        kubeconfig.resolve_context(None, file)
+    assert cluster.server.asked == []
+
+
 def test_a_token_file_may_end_with_a_newline_and_is_read_again_after_a_401(cluster, tmp_path):
     (tmp_path / "token").write_text("secret-1\n")
     with cluster.open({"tokenFile": "token"}) as kube:
