@@ -39,8 +39,10 @@ def test_a_run_that_is_killed_during_stop_node_is_healed_and_the_next_run_kills_
         assert cluster.docker.nodes() == containers, "the cluster was recreated"
         assert run.events("pod", node=node, change="running")
         assert _failover(run).is_complete
-        assert any('Heartbeat timeout from "198.' in log.read_text() for log in run.folder.glob("logs/consul-*")), "no leader was lost"
-        wait_for(lambda: _consul_restarts(kube) == [0, 0, 1])
+        wait_for(lambda: sorted(_consul_restarts(kube).values()) == [0, 0, 1])
+        (killed,) = (address for address, restarts in _consul_restarts(kube).items() if restarts)
+        logs = "".join(log.read_text() for log in run.folder.glob("logs/consul-?.log"))
+        assert _was_leader(cluster, killed, logs), f"the killed server {killed} was not the leader:\n{logs}"
     assert status() == CLEAN
 
 
@@ -51,4 +53,15 @@ def _failover(run):
 
 
 def _consul_restarts(kube):
-    return sorted(pod["status"]["containerStatuses"][0]["restartCount"] for pod in kube.pods(label_selector("consul")))
+    statuses = (pod["status"] for pod in kube.pods(label_selector("consul")))
+    return {f"{server['podIP']}:8300": server["containerStatuses"][0]["restartCount"] for server in statuses}
+
+
+def _was_leader(cluster, killed, logs):
+    """Return whether a follower missed the killed server's heartbeat, or that server restarted before then and won the election.
+
+    Until they time out, followers vote only for their last leader.
+    """
+    if f'Heartbeat timeout from "{killed}"' in logs:
+        return True
+    return 'Heartbeat timeout from ""' in logs and cluster.consul_leader() == killed
