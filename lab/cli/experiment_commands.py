@@ -174,6 +174,7 @@ def validate_command(
             wrong += 1
             console.error(error)
             continue
+        print_notices(chosen)
         links = _format_expected_links(chosen)
         faults = pluralize(len(chosen.faults), "fault")
         console.text(f"{name}: valid ({chosen.name}, {faults}, {_duration_s(chosen):.0f} s, links that fire: {links})")

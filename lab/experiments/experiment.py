@@ -1,13 +1,13 @@
 """Defines the data model of an experiment, which is loaded from YAML, validated before anything starts, and stored with the run."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Any, Literal
 
 from pydantic import AfterValidator, Field, PrivateAttr, ValidationInfo, model_validator
 from pydantic_core import PydanticCustomError
 
-from lab.core.durations import Duration, Seconds
+from lab.core.durations import Seconds
 from lab.core.nodes import CAP_PERIOD_S
 from lab.core.series import (
     COMPUTED_SERIES_HELP,
@@ -22,6 +22,7 @@ from lab.core.series import (
 from lab.core.strict import Strict
 from lab.experiments.clusters import STRESSED_NODES_MAX, SUPPORTED_FAULTS, UNSUPPORTED_FIELDS, Clusters
 from lab.experiments.consul import Consul
+from lab.experiments.fault_times import check_same_kind, check_stopped_programs, default_heal_at_s
 from lab.experiments.kafka import Kafka
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
@@ -32,7 +33,7 @@ from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, S
 from lab.experiments.time_lapse import TimeLapse, check_backlog, only_outage
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits, iter_settings
 from lab.experiments.vault import Vault
-from lab.faults.fault import Action, Fault
+from lab.faults.fault import Action
 from lab.faults.table import AnyFault, AnyRemedy
 from lab.logs import table as shipper_table
 from lab.logs.objects import read_shipper_config
@@ -133,7 +134,7 @@ class Workload(Strict):
         le=50_000,
         description="synthetic log burst: lines per second in the flood phase, on top of those for requests; 0 for none",
     )
-    backlog_s: Annotated[Duration, SIMULATED] = Field(
+    backlog_s: Annotated[float, SIMULATED] = Field(
         0,
         ge=0,
         le=BACKLOG_S_MAX,
@@ -175,7 +176,7 @@ class Shape(Strict):
         le=20,
         description="CPU cap of an app node, as a multiple of its steady use; the fault waits until that holds within 5 %",
     )
-    cap_period_s: Annotated[Duration, SIMULATED] = Field(
+    cap_period_s: Annotated[float, SIMULATED] = Field(
         CAP_PERIOD_S,
         ge=CAP_PERIOD_S,
         le=1,
@@ -194,7 +195,7 @@ class Shape(Strict):
         description="run each app node on one core, so that pods_weight counts as on a host whose cores are all busy; "
         "otherwise kubelet and runtime also use this machine's idle cores",
     )
-    kubelet_housekeeping_s: Annotated[Duration, Traits(simulated=False, calibration=True)] = Field(
+    kubelet_housekeeping_s: Annotated[float, Traits(simulated=False, calibration=True)] = Field(
         10,
         ge=1,
         le=10,
@@ -221,7 +222,7 @@ class Shape(Strict):
         description="CPU cap of each Consul server, as a multiple of the servers' mean steady use, but at least 1.2 times the leader's; "
         "0 for no cap",
     )
-    node_grace_period_s: Annotated[Duration, SIMULATED] = Field(
+    node_grace_period_s: Annotated[float, SIMULATED] = Field(
         12, ge=10, le=300, description="time without a heartbeat after which a node is NotReady; Kubernetes' default was 40 s in 2019"
     )
 
@@ -267,18 +268,20 @@ class Experiment(Strict):
         "but if expected.verdict is held, the links that the injected faults fire directly are left out",
     )
     seed: Annotated[int, SIMULATED] = Field(20190115, ge=0, description="seed of every random choice; the same seed makes the same choices")
-    steady_s: Annotated[Duration, SIMULATED] = Field(
+    steady_s: Annotated[float, SIMULATED] = Field(
         45, ge=10, le=3600, description="seconds of steady state before the timeline starts; the lab sizes the nodes first"
     )
     outage_s: Annotated[Seconds, SIMULATED] = Field(
         0, description="length of the outage phase; a fault that ends with the phase follows when --set changes this"
     )
     flood_s: Annotated[Seconds, SIMULATED] = Field(0, description="length of the flood phase, which starts when the outage ends")
-    recovery_s: Annotated[Seconds, SIMULATED] = Field(120, description="length of the recovery phase; at least metastable_after_s")
+    recovery_s: Annotated[Seconds, SIMULATED] = Field(
+        120, description="length of the recovery phase; at least metastable_after_s, unless only limits decide"
+    )
     recovery_ends_early: Annotated[bool, SIMULATED] = Field(
         default=False, description="end the run once the platform has recovered; saves time, but hides a later relapse; not simulated"
     )
-    recovery_stable_s: Annotated[Duration, SIMULATED] = Field(
+    recovery_stable_s: Annotated[float, SIMULATED] = Field(
         30, ge=1, le=3600, description="the platform has recovered once it has been steady at full load for this long"
     )
     stop_early: Annotated[bool, NOT_SIMULATED] = Field(
@@ -338,15 +341,16 @@ class Experiment(Strict):
         return self
 
     @model_validator(mode="after")
-    def _end_faults_with_outage(self) -> "Experiment":
+    def _set_default_heals(self) -> "Experiment":
         for number, spec in enumerate(self.faults):
-            if spec.ends_with_outage:
+            if spec.has_default_heal:
                 if spec.inject_at_s >= self.outage_s:
                     raise ValueError(
                         f"faults.{number}.inject_at_s ({spec.inject_at_s:g}) must be before outage_s ({self.outage_s:g}), "
                         "which ends the fault; set outage_s to the length of the outage"
                     )
-                self.faults[number] = spec.model_copy(update={"heal_at_s": float(self.outage_s)})
+                heal_at_s = default_heal_at_s(spec, self.faults, self.outage_s)
+                self.faults[number] = spec.model_copy(update={"heal_at_s": float(heal_at_s)})
         return self
 
     @model_validator(mode="after")
@@ -356,11 +360,7 @@ class Experiment(Strict):
                 raise ValueError(f"faults.{number}.heal_at_s ({spec.heal_at_s:g}) must not be after outage_s ({self.outage_s:g})")
             if spec.fault == "churn-pods" and spec.pods_high != self.workload.pods:
                 raise ValueError(f"faults.{number}.pods_high ({spec.pods_high}) must be workload.pods ({self.workload.pods})")
-        for number, (earlier, later) in _overlapping_faults(self.faults, lambda spec: spec.fault):
-            raise ValueError(
-                f"faults.{number}.inject_at_s ({later.inject_at_s:g}) must not be before "
-                f"the heal of the {later.fault} before it ({earlier.heal_at_s:g})"
-            )
+        check_same_kind(self.faults)
         for number, remedy in enumerate(self.remedies):
             if remedy.heal_at_s > self.outage_s + self.flood_s + self.recovery_s:
                 raise ValueError(f"remedies.{number}.heal_at_s ({remedy.heal_at_s:g}) must not be after the end of the recovery phase")
@@ -372,18 +372,18 @@ class Experiment(Strict):
         self._check_neighbour()
         self._check_clusters()
         self._check_limit_times()
-        if self.recovery_s < self.metastable_after_s:
-            raise ValueError(f"recovery_s ({self.recovery_s:g}) must be at least metastable_after_s ({self.metastable_after_s:g})")
+        if self.recovery_s < self.metastable_after_s and not self.expected.limits_only:
+            raise ValueError(
+                f"recovery_s ({self.recovery_s:g}) must be at least metastable_after_s ({self.metastable_after_s:g}), "
+                f"when link 10 is judged; raise recovery_s, or add --set metastable_after_s={self.recovery_s:g}"
+            )
         return self
 
     @model_validator(mode="after")
     def _check_stopped_programs(self, info: ValidationInfo) -> "Experiment":
         """Refuse faults that undo each other. Stored runs are read without a context, and keep theirs."""
-        for number, (earlier, later) in _overlapping_faults(self.faults if info.context else (), lambda spec: spec.stopped_program):
-            raise ValueError(
-                f"faults.{number}.inject_at_s ({later.inject_at_s:g}) must not be before the heal of the {earlier.fault} before it "
-                f"({earlier.heal_at_s:g}): both stop {later.stopped_program}, so they would undo each other"
-            )
+        if info.context:
+            check_stopped_programs(self.faults)
         return self
 
     @model_validator(mode="after")
@@ -576,7 +576,7 @@ class Experiment(Strict):
 
     @property
     def notices(self) -> tuple[str, ...]:
-        """Return a sentence for each side effect of the overrides that the user may not expect."""
+        """Return a note or warning for each consequence of the settings that the user may not expect."""
         return self._origin.notices
 
     def with_notice(self, notice: str) -> "Experiment":
@@ -597,13 +597,3 @@ class Experiment(Strict):
     def actions(self) -> list[Action]:
         """Return the faults, then the remedies. The timeline refers to them by their index here."""
         return [*self.faults, *self.remedies]
-
-
-def _overlapping_faults(faults: Sequence[Fault], kind_of: Callable[[Fault], str]) -> Iterator[tuple[int, tuple[Fault, Fault]]]:
-    """Yield the index and pair of faults of the same kind that overlap, because healing one would end both. An empty kind never does."""
-    numbered = sorted(enumerate(faults), key=lambda item: item[1].inject_at_s)
-    last: dict[str, Fault] = {}
-    for number, spec in numbered:
-        if (kind := kind_of(spec)) and kind in last and spec.inject_at_s < last[kind].heal_at_s:
-            yield number, (last[kind], spec)
-        last[kind] = spec

@@ -8,6 +8,7 @@ from typing import Any
 from pydantic import ValidationError
 from ruamel.yaml.comments import CommentedMap
 
+from lab.core.units import unit_of_name
 from lab.experiments.fields import KIND_FIELD_BY_LIST, Location, all_fields, allowed_values_at, schema_at
 from lab.faults.table import FAULTS, OPERATOR_ACTIONS
 
@@ -42,7 +43,7 @@ def _describe_error(detail: Any, written: Mapping[str, Any], tree: CommentedMap,
         message = f"the field is missing{_allowed_values_hint(location, kind)}"
     elif detail["type"] != "value_error":
         given = _value_as_written(written, location)
-        return f"{where}: {field} is {given}{_duration_hint(detail, given)}{_allowed_values_hint(location, kind)}"
+        return f"{where}: {field} is {given}{_converted_value_hint(detail, given, location)}{_allowed_values_hint(location, kind)}"
     return f"{where}: {message}" if message.startswith(field) else f"{where}: {field}: {message}"
 
 
@@ -66,10 +67,15 @@ def _value_as_written(written: Any, location: Location) -> str:
     return "empty" if written is None else "a group of fields" if isinstance(written, Mapping) else "a list"
 
 
-def _duration_hint(detail: Any, given: str) -> str:
-    """Explain a time with a unit that is out of bounds, because `1h30m` does not show that it is more than 3600."""
-    wrong = {"less_than_equal": "too long", "greater_than_equal": "too short"}.get(detail["type"])
-    return f" ({detail['input']:g} seconds, {wrong})" if wrong and given[-1:].isalpha() else ""
+def _converted_value_hint(detail: Any, given: str, location: Location) -> str:
+    """Explain a value with a unit that is out of bounds, because `1h30m` does not show that it is more than 3600."""
+    unit = unit_of_name(str(location[-1]))
+    is_above = {"less_than": True, "greater_than": False}.get(detail["type"].removesuffix("_equal"))
+    if unit is None or is_above is None or given[-1:].isdigit():
+        return ""
+    too_small, too_large = ("too short", "too long") if unit.quantity == "time" else ("too small", "too large")
+    converted = f"{detail['input']:g} {unit.name}".rstrip()
+    return f" ({converted}, {too_large if is_above else too_small})"
 
 
 def _line_number(tree: Any, location: Location) -> int:

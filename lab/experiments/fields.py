@@ -5,10 +5,12 @@ The descriptions come from the published schema, so that errors, completion, doc
 
 import functools
 import json
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from lab.core.units import Unit, unit_of_name
 from lab.experiments.experiment import Experiment
 from lab.experiments.links import LINK_MODULES
 
@@ -17,6 +19,7 @@ Location = tuple[int | str, ...]
 Schema = Mapping[str, Any]
 KIND_FIELD_BY_LIST = {"faults": "fault", "runbook": "action"}
 """In these lists, one field of each entry names its kind, which decides on its other fields."""
+_NUMBER_WORDS = {"integer": "a whole number", "number": "a number"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +73,8 @@ def allowed_values_at(location: Location, fault: str = "") -> str:
         location: path of the field.
         fault: the kind of fault, for a location within `faults`.
     """
-    return describe_allowed(node) if (node := schema_at(location, fault)) else ""
+    node = schema_at(location, fault)
+    return describe_allowed(node, str(location[-1]) if location else "") if node else ""
 
 
 def is_text_field(location: Location) -> bool:
@@ -78,13 +82,15 @@ def is_text_field(location: Location) -> bool:
     return allowed_values_at(location).startswith("text")
 
 
-def describe_allowed(schema: Schema) -> str:
-    """Describe a schema in words: `a whole number, 1 to 110`."""
+def describe_allowed(schema: Schema, name: str = "") -> str:
+    """Describe a schema in words: `a whole number, 1 to 110`. `name` is the field's, and gives its unit."""
     if "enum" in schema or "const" in schema:
         return _join_with_or([_as_yaml(value) for value in schema.get("enum", [schema.get("const")])])
     if "anyOf" in schema:
-        return ", or ".join(describe_allowed(resolve_ref(part)) for part in schema["anyOf"])
-    kind = schema.get("type")
+        return ", or ".join(describe_allowed(resolve_ref(part), name) for part in schema["anyOf"])
+    kind = plain_type(schema)
+    if kind in _NUMBER_WORDS:
+        return _describe_number(schema, unit_of_name(name))
     if kind == "array":
         items = resolve_ref(schema["items"])
         if "oneOf" in items:
@@ -92,14 +98,11 @@ def describe_allowed(schema: Schema) -> str:
             return f"a list of {key}s, each after a dash: - {key}: {'pause-broker' if key == 'fault' else 'add-app-cpu'}"
         return f"a list{', each with' if 'properties' in items else ' of'} {describe_allowed(items)}"
     plain = {
-        "integer": f"a whole number{_describe_bounds(schema)}",
-        "number": f"a number{_describe_bounds(schema)}",
         "boolean": "true or false",
-        "['number', 'string']": f"a number of seconds{_describe_bounds(schema)}, or a time such as {_example_durations(schema)}",
         "null": "null",
         "string": f"text that matches {schema['pattern']}" if "pattern" in schema else "text",
     }
-    return plain.get(str(kind)) or f"the fields {', '.join(schema.get('properties', {})) or 'of a fault, such as fault: pause-broker'}"
+    return plain.get(kind) or f"the fields {', '.join(schema.get('properties', {})) or 'of a fault, such as fault: pause-broker'}"
 
 
 def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> Iterator[FieldDoc]:
@@ -118,7 +121,7 @@ def _describe_field(path: str, name: str, owner: Schema) -> FieldDoc:
     part = resolve_ref(owner["properties"][name])
     default = "" if name in owner.get("required", ()) else part.get("x-default-from") or _as_yaml(part.get("default", []))
     choices = [_as_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
-    return FieldDoc(path, describe_allowed(part), default, tuple(choices), part.get("description", ""))
+    return FieldDoc(path, describe_allowed(part, name), default, tuple(choices), part.get("description", ""))
 
 
 def schema_at(location: Location, fault: str = "") -> Schema:
@@ -132,13 +135,30 @@ def schema_at(location: Location, fault: str = "") -> Schema:
 
 @functools.cache
 def experiment_schema() -> Schema:
-    """Return the schema of an experiment, with the numbers of the links."""
+    """Return the schema of an experiment, with the numbers of the links and the units of the fields."""
     schema = Experiment.model_json_schema()
     for owner, name in ((schema, "hypothesis_links"), (schema["$defs"]["Expected"], "links")):
         owner["properties"][name]["items"] = {"enum": list(LINK_MODULES), "type": "integer"}
+    for model in (schema, *schema["$defs"].values()):
+        add_units(model)
     schema["required"].remove("expected")
     schema |= {"if": {"required": ["limits"], "properties": {"limits": {"minItems": 1}}}, "else": {"required": ["expected"]}}
     return schema
+
+
+def add_units(model: Schema) -> None:
+    """Change the schema of a model so that each number whose name ends with a unit may also be text, such as `100 ms`."""
+    for name, field in model.get("properties", {}).items():
+        unit = unit_of_name(name)
+        for option in field.get("anyOf", [field]):
+            if unit and plain_type(option) in _NUMBER_WORDS:
+                option.update(type=[plain_type(option), "string"], pattern=unit.pattern)
+
+
+def plain_type(schema: Schema) -> str:
+    """Return the JSON type of a value after its conversion, which is a number even if it may be written with a unit."""
+    kind = schema.get("type", "")
+    return str(kind[0] if isinstance(kind, list) else kind)
 
 
 def schema_text() -> str:
@@ -161,11 +181,15 @@ def resolve_ref(part: Schema) -> Schema:
     return {**named, **{key: value for key, value in part.items() if key != "$ref"}}
 
 
-def _example_durations(schema: Schema) -> str:
-    """Return up to two times with units that are within the bounds of the field."""
-    times_s = {"90s": 90, "5m": 300, "30s": 30, "5s": 5, "500ms": 0.5}
-    fitting = [text for text, time_s in times_s.items() if schema.get("minimum", 0) <= time_s <= schema.get("maximum", time_s)]
-    return _join_with_or(fitting[:2])
+def _describe_number(schema: Schema, unit: Unit | None) -> str:
+    """Describe a number with its bounds, and with up to two examples of its unit that are within them."""
+    words, bounds = _NUMBER_WORDS[plain_type(schema)], _describe_bounds(schema)
+    if unit is None:
+        return f"{words}{bounds}"
+    least, most = schema.get("minimum", 0), schema.get("maximum", math.inf)
+    examples = [text for text in unit.examples if least <= (unit.parse(text) or 0) <= most] or unit.examples
+    counted = f"{words} of {unit.name}" if unit.name else words
+    return f"{counted}{bounds}, or a {unit.quantity} such as {_join_with_or(examples[:2])}"
 
 
 def _describe_bounds(schema: Schema) -> str:

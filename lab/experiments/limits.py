@@ -2,12 +2,10 @@
 
 import difflib
 import math
-import re
 from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema, field_validator, model_validator
 
-from lab.core.durations import Duration
 from lab.core.formatting import NBSP
 from lab.core.series import (
     COMPUTED_SERIES_HELP,
@@ -21,9 +19,10 @@ from lab.core.series import (
     unit_of,
 )
 from lab.core.strict import Strict
+from lab.core.units import unit_of_name
 
 Phase = Literal["steady", "outage", "flood", "recovery"]
-SecondsAfterSteady = Annotated[Duration, Field(ge=0, le=14_400)]
+SecondsAfterSteady = Annotated[float, Field(ge=0, le=14_400)]
 
 
 def _convert_to_series_unit(value: Any, info: ValidationInfo) -> Any:
@@ -33,11 +32,12 @@ def _convert_to_series_unit(value: Any, info: ValidationInfo) -> Any:
     if "series" not in info.data:  # The series is invalid, and that is the only error to report.
         return None
     series, _ = split_statistic(info.data["series"])
-    units = unit_of(series)[1]
-    match = re.fullmatch(r"([0-9]+(?:\.[0-9]+)?) ?(\S+)", value.strip())
-    if match is None or match[2] not in units:
-        raise ValueError(f"{value} does not fit {series}; allowed: a number{', also with ' + ' or '.join(units) if units else ''}")
-    return float(f"{float(match[1]) * units[match[2]]:.12g}")
+    unit = unit_of_name(series)
+    number = unit.parse(value) if unit else None
+    if number is None:
+        symbols = f", also with {' or '.join(unit.symbols)}" if unit else ""
+        raise ValueError(f"{value} does not fit {series}; allowed: a number{symbols}")
+    return number
 
 
 Bound = Annotated[

@@ -22,6 +22,7 @@ from lab.experiments.coerce import coerce_to_field_types
 from lab.experiments.dependents import BACKLOG, dependent_changes, ends_time_lapse, outage_needed_s
 from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain_errors
+from lab.experiments.fault_times import short_fault_warnings
 from lab.experiments.fields import Location, allowed_values_at, is_text_field
 from lab.experiments.hypothesis import with_default_hypothesis
 from lab.experiments.links import LINK_MODULES
@@ -88,6 +89,8 @@ def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = (
     experiment = validate_experiment(tree, changed, written.name)
     if dropped_backlog_s:
         experiment = experiment.with_notice(real_time_notice(dropped_backlog_s, experiment.faults))
+    for warning in short_fault_warnings(experiment.faults, experiment.outage_s, experiment.shape.node_grace_period_s):
+        experiment = experiment.with_notice(warning)
     values = dict(_leaf_values(experiment.model_dump()))
     user_set = {path for path in values if any(path[: len(keys)] == keys[: len(path)] for keys in changed)}
     return experiment.with_user_set(".".join(map(str, path)) for path in user_set)

@@ -6,10 +6,11 @@ from typing import Annotated, Any, ClassVar
 from pydantic import Field, model_validator
 
 from lab.core.cluster import Cluster
-from lab.core.durations import Duration, Seconds
+from lab.core.durations import Seconds
 from lab.core.strict import Strict
+from lab.faults.reach import ClusterSize
 
-Period = Annotated[Duration, Field(ge=1, le=600)]
+Period = Annotated[float, Field(ge=1, le=600)]
 """A period is at least a second, because finding the processes can take that long."""
 
 
@@ -28,18 +29,21 @@ class Action(Strict, ABC):
     only_on_kind: ClassVar[str] = ""
     """This clause says why the action is refused on an existing cluster. It is empty if the action works there."""
 
+    acts_once: ClassVar[bool] = False
+    """If this is true, `inject` does all the damage, as a kill does. `heal` then only allows the next injection of this kind."""
+
     inject_at_s: Seconds = 0
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s")
 
     @model_validator(mode="after")
     def _require_heal_after_inject(self) -> "Action":
-        if self.heal_at_s <= self.inject_at_s and not self.ends_with_outage:
+        if self.heal_at_s <= self.inject_at_s and not self.has_default_heal:
             raise ValueError(f"heal_at_s ({self.heal_at_s:g}) must be greater than inject_at_s ({self.inject_at_s:g})")
         return self
 
     @property
-    def ends_with_outage(self) -> bool:
-        """Return whether the experiment has yet to set `heal_at_s` to the end of its outage phase."""
+    def has_default_heal(self) -> bool:
+        """Return whether the experiment has yet to set `heal_at_s`, because the file does not."""
         return False
 
     @property
@@ -50,7 +54,11 @@ class Action(Strict, ABC):
     @property
     @abstractmethod
     def blast_radius(self) -> str:
-        """Describe the most that the action can affect with its settings. This is recorded before it is injected."""
+        """Describe the most that the action can affect on any cluster. This is recorded before it is injected."""
+
+    def blast_radius_on(self, size: ClusterSize) -> str:
+        """Describe the most that the action can affect on a cluster of this size, for the plan."""
+        return self.blast_radius
 
     @abstractmethod
     def inject(self, cluster: Cluster) -> None:
@@ -94,7 +102,7 @@ class Fault(Action):
     fault: str
 
     @property
-    def ends_with_outage(self) -> bool:
+    def has_default_heal(self) -> bool:
         return "heal_at_s" not in self.model_fields_set
 
     @property
@@ -105,6 +113,11 @@ class Fault(Action):
     def stopped_program(self) -> str:
         """Return the program that this fault freezes or stops, if any. Faults on the same one would undo each other if they overlap."""
         return ""
+
+    @property
+    def needs_node_not_ready(self) -> bool:
+        """Return whether the verdict is unknown unless Kubernetes marks a node NotReady, so the fault must outlast the grace period."""
+        return False
 
 
 class Remedy(Action):

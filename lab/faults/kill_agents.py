@@ -7,8 +7,10 @@ from pydantic import Field
 from lab.core.cluster import Cluster
 from lab.faults import waves
 from lab.faults.fault import Fault, Period
+from lab.faults.reach import ClusterSize
 
 KILL_LOOP = "lab-kill-agents"
+_CONSEQUENCE = "in each wave, and what is known of their pods' health"
 
 
 class KillAgents(Fault):
@@ -19,12 +21,15 @@ class KillAgents(Fault):
     own_links = (5,)
     title = "Agents killed"
     agents_lost = "Consul agents were killed"
-    share: float = Field(0.5, gt=0, le=1, description="share of each app node's agents to kill each time")
+    share: float = Field(0.5, gt=0, le=1, description="share of each app node's agents to kill each time; each node rounds up")
     every_s: Period = Field(20, description="seconds between two kills; after the default, the kubelets have restarted most agents")
 
     @property
     def blast_radius(self) -> str:
-        return f"{self.share:.0%} of the workload's Consul agents in each wave, and what is known of their pods' health"
+        return f"{waves.describe_share(self.share)} {_CONSEQUENCE}"
+
+    def blast_radius_on(self, size: ClusterSize) -> str:
+        return f"{waves.describe_count(self.share, size)} {_CONSEQUENCE}"
 
     def inject(self, cluster: Cluster) -> None:
         waves.start(cluster, KILL_LOOP, self.share, "KILL", f"sleep {self.every_s:g}")

@@ -23,6 +23,7 @@ class KillConsulLeader(Fault):
     target = "consul"
     own_links = (6,)
     title = "Consul's leader killed"
+    acts_once = True
     only_on_kind = "it signals a process of the core node"
 
     @property

@@ -16,6 +16,7 @@ class KillShipper(Fault):
     target = "shippers"
     own_links = (1,)
     title = "Shippers killed"
+    acts_once = True
 
     @property
     def blast_radius(self) -> str:

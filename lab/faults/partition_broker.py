@@ -6,6 +6,7 @@ from pydantic import Field
 
 from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
+from lab.faults.reach import format_percent
 
 IPTABLES_CHAIN = "LAB-CUT"
 """This iptables chain in the core node drops packets to the broker."""
@@ -32,7 +33,7 @@ class PartitionBroker(Fault):
 
     @property
     def blast_radius(self) -> str:
-        return f"{self.loss_ratio:.0%} of the packets from all clients to the one broker, the lab's own probe among them"
+        return f"{format_percent(self.loss_ratio)} of the packets from all clients to the one broker, the lab's own probe among them"
 
     def inject(self, cluster: Cluster) -> None:
         chance = f"-m statistic --mode random --probability {self.loss_ratio:.4f} " if self.loss_ratio < 1 else ""

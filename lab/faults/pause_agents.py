@@ -12,8 +12,10 @@ from pydantic import Field
 from lab.core.cluster import Cluster
 from lab.faults import waves
 from lab.faults.fault import Fault, Period
+from lab.faults.reach import ClusterSize
 
 PAUSE_LOOP = "lab-pause-agents"
+_CONSEQUENCE = "at a time, and what the gossip pool believes about them"
 
 
 class PauseAgents(Fault):
@@ -24,7 +26,9 @@ class PauseAgents(Fault):
     own_links = (5,)
     title = "Agents frozen"
     agents_lost = "Consul agents were frozen and resumed"
-    share: float = Field(0.5, gt=0, le=1, description="share of each app node's agents to freeze at a time, chosen at random each time")
+    share: float = Field(
+        0.5, gt=0, le=1, description="share of each app node's agents to freeze at a time, chosen at random each time; each node rounds up"
+    )
     away_s: Period = Field(
         12,
         description="seconds frozen; the default exceeds the 9.2 s (4 x log10(200) x 1 s) after which a pool of 200 declares a member dead",
@@ -33,7 +37,10 @@ class PauseAgents(Fault):
 
     @property
     def blast_radius(self) -> str:
-        return f"{self.share:.0%} of the workload's Consul agents at a time, and what the gossip pool believes about them"
+        return f"{waves.describe_share(self.share)} {_CONSEQUENCE}"
+
+    def blast_radius_on(self, size: ClusterSize) -> str:
+        return f"{waves.describe_count(self.share, size)} {_CONSEQUENCE}"
 
     def inject(self, cluster: Cluster) -> None:
         between = f"sleep {self.away_s:g}; pkill -CONT -x {waves.AGENT_PROGRAM}; sleep {self.back_s:g}"

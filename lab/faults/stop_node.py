@@ -11,6 +11,7 @@ from pydantic import Field
 from lab.core.cluster import Cluster
 from lab.core.nodes import in_parallel
 from lab.faults.fault import Fault
+from lab.faults.reach import describe_first_nodes
 from lab.faults.stress_node import KUBELET_PROGRAM
 
 STOP_NODE = "stop-node"
@@ -49,11 +50,15 @@ class StopNode(Fault):
 
     @property
     def blast_radius(self) -> str:
-        return "the first app node, and its pods" if self.nodes == 1 else f"the first {self.nodes} app nodes, and their pods"
+        return describe_first_nodes(self.nodes, APP_NODES)
 
     @property
     def stopped_program(self) -> str:
         return "the kubelet"
+
+    @property
+    def needs_node_not_ready(self) -> bool:
+        return True
 
     def inject(self, cluster: Cluster) -> None:
         """Disconnect the nodes first, so that no peer sees the pods' connections close."""

@@ -6,8 +6,10 @@ from typing import Literal
 from pydantic import Field
 
 from lab.core.cluster import Cluster
+from lab.core.formatting import pluralize
 from lab.core.nodes import PODS, BackgroundScript
 from lab.faults.fault import Fault
+from lab.faults.reach import ClusterSize, describe_first_nodes
 
 STRESS_LOOP = "lab-stress-node"
 KUBELET_PROGRAM = "kubelet"
@@ -22,7 +24,7 @@ class StressNode(Fault):
     target = "nodes"
     own_links = (2,)
     title = "Nodes under CPU load"
-    nodes: int = Field(1, ge=1, le=50, description="number of app nodes, the first ones by name")
+    nodes: int = Field(1, ge=1, le=50, description="number of app nodes, the first ones by name; all of them if the cluster has fewer")
     workers: int = Field(2, ge=1, le=64, description="busy processes per node; the default is more than any node's cap allows")
     freeze_kubelet: bool = Field(
         default=False,
@@ -35,11 +37,18 @@ class StressNode(Fault):
 
     @property
     def blast_radius(self) -> str:
-        return f"the first {self.nodes} app nodes, and their pods"
+        return f"the pods and services of up to {pluralize(self.nodes, 'app node')}"
+
+    def blast_radius_on(self, size: ClusterSize) -> str:
+        return describe_first_nodes(self.nodes, size.app_nodes)
 
     @property
     def stopped_program(self) -> str:
         return "the kubelet" if self.freeze_kubelet else ""
+
+    @property
+    def needs_node_not_ready(self) -> bool:
+        return self.freeze_kubelet
 
     def inject(self, cluster: Cluster) -> None:
         if self.freeze_kubelet:  # This comes first, because a process needs CPU to stop.

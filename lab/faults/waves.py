@@ -1,7 +1,10 @@
 """Sends waves of signals to a random share of the workload's Consul agents, and counts the signals."""
 
+import math
+
 from lab.core.cluster import Cluster
 from lab.core.nodes import BackgroundScript
+from lab.faults.reach import ClusterSize
 
 AGENT_PROGRAM = "consul"
 
@@ -33,9 +36,27 @@ def wave_script(share: float, signal: str, count: str) -> str:
 
     The file is replaced atomically, so that readers never see it empty.
     """
-    some = f"all=$(pgrep -c -x {AGENT_PROGRAM}); some=$(pgrep -x {AGENT_PROGRAM} | shuf -n $(( (all * {round(share * 100)} + 99) / 100 )))"
+    some = (
+        f"all=$(pgrep -c -x {AGENT_PROGRAM}); some=$(pgrep -x {AGENT_PROGRAM} | shuf -n $(( (all * {_whole_percent(share)} + 99) / 100 )))"
+    )
     counted = f"total=$((total + $(echo $some | wc -w))); echo $total > {count}.new; mv {count}.new {count}"
     return f'{some}; [ -z "$some" ] || {{ kill -{signal} $some; {counted}; }}'
+
+
+def describe_share(share: float) -> str:
+    """Describe the agents that one wave hits on any cluster."""
+    return f"{_whole_percent(share)} % of each app node's Consul agents (rounded up)"
+
+
+def describe_count(share: float, size: ClusterSize) -> str:
+    """Describe the agents that one wave hits on a cluster of this size. Each node rounds up, as in `wave_script`."""
+    hit = sum(math.ceil(agents * _whole_percent(share) / 100) for agents in size.agents_per_node)
+    return f"{hit} of the workload's {sum(size.agents_per_node)} Consul agents"
+
+
+def _whole_percent(share: float) -> int:
+    """Round the share for the shell, which has only integers. A share below 0.5 % must still hit an agent."""
+    return max(1, round(share * 100))
 
 
 def _count_file(name: str) -> str:

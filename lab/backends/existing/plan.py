@@ -19,6 +19,7 @@ from lab.core.formatting import pluralize
 from lab.core.image_names import DOCKER_HUB_HOSTS, parse_registry
 from lab.experiments.experiment import Experiment
 from lab.experiments.hypothesis import limit_plan_lines
+from lab.faults.reach import ClusterSize
 from lab.images import push, target
 from lab.live.console import LabConsole
 from lab.logs.table import OWN_SHIPPER
@@ -100,9 +101,10 @@ def describe_plan(plan: Plan, experiments: Sequence[Experiment], runs: int) -> I
         workload = experiment.workload
         load = f"{workload.requests_per_s:g} requests/s from {pluralize(workers_for(workload), 'Locust worker')}"
         yield f"  load      {experiment.name}: {pluralize(workload.pods, 'pod')}, {load}; app nodes may become NotReady"
+        size = ClusterSize(len(plan.nodes) - 1, workload.pods, workload.agents_per_pod)  # Exactly one node is the core node.
         for action in experiment.actions:
-            duration = f"{action.heal_at_s - action.inject_at_s:g} s, at most {WATCHDOG_GRACE_S:g} s longer"
-            yield f"  fault     {action.name} for {duration}: {action.blast_radius}"
+            duration = f"for {action.heal_at_s - action.inject_at_s:g} s, at most {WATCHDOG_GRACE_S:g} s longer"
+            yield f"  fault     {action.name} {'once' if action.acts_once else duration}: {action.blast_radius_on(size)}"
         yield from (f"  verdict   {line}" for line in limit_plan_lines(experiment))
     if any(map(runs_users_shipper, experiments)):
         yield "  egress    two of the lab's pods test the NetworkPolicy first; if your shipper could reach real brokers, the lab asks again"

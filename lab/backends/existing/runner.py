@@ -22,7 +22,7 @@ from lab.core import paths
 from lab.core.errors import LabError
 from lab.core.progress import Progress
 from lab.core.protocols import LoadGenerator, Probe, Watch
-from lab.core.text import parse_size
+from lab.core.units import parse_size
 from lab.experiments.experiment import Experiment, Shape
 from lab.images import versions
 from lab.live.console import LabConsole

@@ -21,6 +21,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.hypothesis import limit_plan_lines
 from lab.experiments.runbook import describe_trigger
 from lab.faults.fault import Action, Fault
+from lab.faults.reach import ClusterSize
 from lab.live.console import LabConsole
 from lab.platform import components, overlays
 from lab.platform.cluster import PlatformCluster
@@ -150,11 +151,10 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
             yield f"{at} {_describe_backlog_step(experiment, step.name)}"
         elif step.fault is not None:
             action = experiment.actions[step.fault]
-            if step.action == "heal":
-                yield f"{at} heal {action.name}"
-                continue
-            yield f"{at} inject {action.name}, which affects at most {action.blast_radius}"
-            yield from _undo_lines(experiment, action, cluster)
+            if step.action == "inject":
+                yield from _injection_lines(at, experiment, action, cluster)
+            else:
+                yield _undo_line(f"{at} heal {action.name}", action)
     if experiment.stop_early:
         yield "end the recovery phase a minute after the last expected link, once link 10 is decided"
     for place, planned in enumerate(experiment.runbook):
@@ -162,10 +162,18 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
         yield f"{planned.wait_s:g} s after {describe_trigger(planned, place)}: {planned.action}, which is undone {lasting}"
 
 
-def _undo_lines(experiment: Experiment, action: Action, cluster: PlatformCluster) -> Iterator[str]:
+def _injection_lines(at: str, experiment: Experiment, action: Action, cluster: PlatformCluster) -> Iterator[str]:
+    size = ClusterSize(len(cluster.app_nodes), experiment.workload.pods, experiment.workload.agents_per_pod)
+    yield f"{at} inject {action.name}{' once' if action.acts_once else ''}, which affects at most {action.blast_radius_on(size)}"
     if isinstance(action, Fault):
-        yield f"    undone by the node agent at {experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S:g} s at the latest"
+        deadline_s = experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S
+        yield _undo_line(f"    undone by the node agent at {deadline_s:g} s at the latest", action)
         yield from (_Detail(f"    {json.dumps(command)}") for command in undo_commands(action, cluster))
+
+
+def _undo_line(line: str, action: Action) -> str:
+    """Make the line a detail if the action acts once, because its heal repairs nothing."""
+    return _Detail(line) if action.acts_once else line
 
 
 def _describe_backlog_step(experiment: Experiment, state: str) -> str:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any, Literal, Protocol, get_args
 
-from lab.core.durations import parse_duration_s
+from lab.core.units import parse_duration_s
 from lab.logs.deployment import RateLimit
 from lab.logs.formats.pod_rules import PodRule, PodTest
 from lab.logs.formats.settings import InputFilters, LogPath, Settings

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-from lab.core.text import parse_size
+from lab.core.units import parse_size
 from lab.logs.formats.reader import Reader, Role
 from lab.logs.formats.text import Text, where
 

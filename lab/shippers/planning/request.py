@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.core.text import parse_size
+from lab.core.units import parse_size
 from lab.live.command_log import without_set_values
 from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.draft import dns_label
@@ -141,7 +141,7 @@ def parse_bytes(option: str, size: str | int | None) -> int | None:
     """Return the value of an option that is a size, as bytes or with a unit."""
     if size is None:
         return None
-    if not (size_bytes := int(parse_size(str(size).strip()) or 0)):
+    if not (size_bytes := int(parse_size(str(size)) or 0)):
         raise Refused(f"use {option} {size!r}", "it is not a size above 0", f"{option} 200Mi, or 1.5GB")
     return size_bytes
 

@@ -4,8 +4,8 @@ import math
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
+from lab.core.units import unit_of_name
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import parse_location
 from lab.experiments.time_lapse import only_outage, shortest_pause_s
@@ -119,9 +119,10 @@ def field_value(experiment: dict[str, Any], field: str) -> float:
 
 
 def _parse_positive_number(text: str, field: str) -> float | None:
-    """Parse a number, or a duration such as `5m` if the field is in seconds. The result has six digits, like a setting."""
+    """Parse a number, which may have a unit that fits the field, such as `5m`. The result has six digits, like a setting."""
     try:
         number: float | None = float(text)
     except ValueError:
-        number = parse_duration_s(text) if field.endswith("_s") and not field.endswith("_per_s") else None
+        unit = unit_of_name(field.rpartition(".")[2])
+        number = unit.parse(text) if unit else None
     return float(f"{number:g}") if number is not None and 0 < number < math.inf else None

@@ -69,3 +69,33 @@ def test_the_steps_that_the_experiment_needs_are_printed_in_order() -> None:
     assert steps["cascade"][-1].endswith(": run each app node on one core")
     assert steps["log-loss"][-1].endswith("and start the pods")
     assert steps["small-clusters"][0] == "step 1: create the clusters in place of the lab's"
+
+
+@pytest.mark.parametrize(
+    ("fault", "changes", "reach"),
+    [
+        ("kill-agents, share: 0.1", [], "5 of the workload's 10 Consul agents"),
+        ("kill-agents, share: 0.001", [], "5 of the workload's 10 Consul agents"),
+        ("kill-agents, share: 0.5", ["workload.pods=3"], "3 of the workload's 3 Consul agents"),
+        ("pause-agents, share: 0.5", ["workload.pods=12", "workload.agents_per_pod=3"], "19 of the workload's 36 Consul agents"),
+        ("stress-node, nodes: 9", [], "all 5 app nodes"),
+        ("stress-node, nodes: 2", [], "the first 2 app nodes"),
+        ("stress-node", [], "the first app node,"),
+        ("partition-broker, loss_ratio: 0.005", [], "0.5 % of the packets"),
+    ],
+)
+def test_the_plan_gives_the_true_reach_of_a_fault(fault: str, changes: list[str], reach: str) -> None:
+    assert f"affects at most {reach}" in "\n".join(planned("log-burst", f"faults=[{{fault: {fault}}}]", *changes))
+
+
+def test_the_plan_shows_each_kill_once_and_no_heal(lab: Lab) -> None:
+    kills = "faults=[{fault: kill-consul-leader}, {fault: kill-consul-leader, inject_at_s: 20}]"
+    text = lab("run", "log-burst", "--dry-run", "--set", kills).text
+    assert (text.count("inject kill-consul-leader once"), "heal kill" in text, "undone" in text) == (2, False, False)
+
+
+def test_the_plan_and_the_validation_warn_of_a_stop_within_the_grace_period(lab: Lab, tmp_path: Path) -> None:
+    file = tmp_path / "reboot.yaml"
+    file.write_text("{name: reboot, title: t, hypothesis: h, outage_s: 9, faults: [{fault: stop-node}], expected: {verdict: held}}")
+    for answer in (lab("run", str(file), "--dry-run"), lab("experiments", "validate", str(file))):
+        assert (answer.code, "shape.node_grace_period_s" in answer.text) == (0, True)

@@ -13,8 +13,8 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 from ruamel.yaml import YAML
 
-from lab.core.durations import parse_duration_s
 from lab.core.errors import Refused
+from lab.core.units import parse_duration_s
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
 from lab.experiments.yaml_source import decode_text, parse_fields, to_plain_data
