@@ -2,6 +2,9 @@
 
 The steady-state hypothesis must be checkable at any time, so it is that no fault is active and that no run has failed. The lab's own
 hypothesis is in the description, and its verdict in the journal.
+
+No activity has a `timeout`. The lab limits its own waits, and a first run must also get the images. At a time-out, Chaos Toolkit would
+report a deviation and kill only the shell, while the run goes on.
 """
 
 import json
@@ -11,8 +14,6 @@ from lab.history.history import Event
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.run.sentence import summarize_run
 
-SETUP_AND_HEAL_ALLOWANCE_S = 600.0
-"""Setup and healing get this time in addition to the phases. It is enough to recreate the cluster on a slow machine."""
 CHAOSLIB_VERSION = "1.44.0"
 """The journal has the format of this version. `chaos report` needs the key."""
 _MARKER = ".lab-run-$PPID.failed"
@@ -37,7 +38,6 @@ def experiment_file_name(run: StoredRun) -> str:
 def build_experiment(run: StoredRun) -> dict[str, Any]:
     """Return the experiment in Chaos Toolkit's open specification, version 1.0.0."""
     spec = run.experiment
-    phases_s = sum(float(spec.get(name, 0)) for name in ("steady_s", "outage_s", "flood_s", "recovery_s"))
     script = f"touch {_MARKER} && lab run {experiment_file_name(run)} && rm {_MARKER}"
     return {
         "version": "1.0.0",
@@ -48,9 +48,9 @@ def build_experiment(run: StoredRun) -> dict[str, Any]:
             "title": "No fault of the lab is active on this machine, and the run is as expected",
             "probes": [_no_fault_probe(), {**_shell_activity("probe", "the run has not failed", f"test ! -e {_MARKER}"), "tolerance": 0}],
         },
-        "method": [_shell_activity("action", f"run {run.verdict.experiment}", script, phases_s + SETUP_AND_HEAL_ALLOWANCE_S)],
+        "method": [_shell_activity("action", f"run {run.verdict.experiment}", script)],
         "rollbacks": [
-            _lab_command_activity("action", "heal all faults", ["heal"], SETUP_AND_HEAL_ALLOWANCE_S),
+            _lab_command_activity("action", "heal all faults", ["heal"]),
             _shell_activity("action", "remove the marker of a failed run", f"rm -f {_MARKER}"),
         ],
     }
@@ -95,17 +95,17 @@ def build_journal(run: StoredRun, experiment: dict[str, Any]) -> dict[str, Any]:
 
 
 def _no_fault_probe() -> dict[str, Any]:
-    probe = _lab_command_activity("probe", "no fault is active", ["status", "--json"], 60.0)
+    probe = _lab_command_activity("probe", "no fault is active", ["status", "--json"])
     return {**probe, "tolerance": {"type": "regex", "pattern": '"open_faults":\\s*\\[\\]', "target": "stdout"}}
 
 
-def _lab_command_activity(kind: str, name: str, arguments: list[str], timeout_s: float) -> dict[str, Any]:
-    provider = {"type": "process", "path": "lab", "arguments": " ".join(arguments), "timeout": int(timeout_s)}
+def _lab_command_activity(kind: str, name: str, arguments: list[str]) -> dict[str, Any]:
+    provider = {"type": "process", "path": "lab", "arguments": " ".join(arguments)}
     return {"type": kind, "name": name, "provider": provider}
 
 
-def _shell_activity(kind: str, name: str, script: str, timeout_s: float = 60.0) -> dict[str, Any]:
-    provider = {"type": "process", "path": "sh", "arguments": ["-c", script], "timeout": int(timeout_s)}
+def _shell_activity(kind: str, name: str, script: str) -> dict[str, Any]:
+    provider = {"type": "process", "path": "sh", "arguments": ["-c", script]}
     return {"type": kind, "name": name, "provider": provider}
 
 

@@ -59,18 +59,31 @@ def render_junit_xml(
     properties = ET.SubElement(suite, "properties")
     for key, value in facts.items():
         ET.SubElement(properties, "property", {"name": key, "value": value})
-    for case in cases:
-        element = ET.SubElement(suite, "testcase", {"classname": name, "name": case.name, "time": _format_seconds(case.time_s)})
+    for case, case_name in zip(cases, _unique_names(cases), strict=True):
+        element = ET.SubElement(suite, "testcase", {"classname": name, "name": case_name, "time": _format_seconds(case.time_s)})
         if case.outcome == "passed":
             ET.SubElement(element, "system-out").text = case.message
-        else:
-            ET.SubElement(element, case.outcome, {"message": case.message})
+        else:  # Some build servers show the attribute, but GitLab shows only the text.
+            ET.SubElement(element, case.outcome, {"message": case.message}).text = case.message
     ET.SubElement(suite, "system-out").text = summary
     for part in root.iter():
         part.text = part.text and _strip_invalid_xml_characters(part.text)
         part.attrib.update({name: _strip_invalid_xml_characters(value) for name, value in part.items()})
     ET.indent(root)
     return bytes(ET.tostring(root, encoding="utf-8", xml_declaration=True)) + b"\n"
+
+
+def _unique_names(cases: Sequence[JunitCase]) -> list[str]:
+    """Return the name of each case, with a number if it is repeated, because GitLab keeps only the first case of a name."""
+    names: list[str] = []
+    for case in cases:
+        name = _strip_invalid_xml_characters(case.name)
+        candidate, number = name, 1
+        while candidate in names:
+            number += 1
+            candidate = f"{name} ({number})"
+        names.append(candidate)
+    return names
 
 
 def build_test_cases(run: StoredRun) -> list[JunitCase]:

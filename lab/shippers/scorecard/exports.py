@@ -23,7 +23,8 @@ def export_junit(test: ShipperTest, card: Scorecard) -> dict[str, bytes]:
     cases = [_junit_case(test, shipper, verdict) for shipper in card.shippers for verdict in shipper.scenarios]
     limited = [(shipper, cost) for shipper in card.shippers for cost in shipper.cost if cost.limit and cost.name != "duplicates"]
     cases += [JunitCase(f"{one.name}: {COST_TITLES[cost.name]}", _JUNIT_OUTCOMES[cost.outcome], cost.text) for one, cost in limited]
-    cases += [JunitCase("the test finished", "error", reason) for reason in card.reasons]
+    if card.reasons:
+        cases.append(JunitCase("the test finished", "error", "\n".join(card.reasons)))
     facts = {"command": test.plan.command, "commit": str(test.plan.git.get("commit", "unknown")), "outcome": card.outcome}
     times = {"time": f"{test.end_s:.3f}", **({"timestamp": test.plan.started_utc[:19]} if test.plan.started_utc else {})}
     return {"junit.xml": render_junit_xml("shipper-test", cases, facts, summarize(card), times)}

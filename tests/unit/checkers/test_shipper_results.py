@@ -119,7 +119,7 @@ def test_run_with_missing_lines_keeps_its_verdict_but_is_never_green(counts):
     junit = EXPORTERS_BY_FORMAT["junit"](StoredRun("run", history, verdict))["junit.xml"].decode()
     assert verdict.as_expected
     shown = ['class="badge yes"' not in page, "lab shipper test fluent-bit\n" in terminal, "LINES ARE MISSING" in terminal]
-    assert [*shown, 'never arrived" />' in junit] == [bool(counts)] * 4
+    assert [*shown, "never arrived</skipped>" in junit] == [bool(counts)] * 4
 
 
 def test_lines_that_a_config_drops_before_the_fault_are_reported_apart():

@@ -19,6 +19,7 @@ from lab.core.errors import Refused
 from lab.live.console import LabConsole
 from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
+from lab.shippers.scorecard.exports import export_junit
 from lab.shippers.scorecard.stored import judge_folder
 from tests.support.fakes import FakeClock
 from tests.support.shipper_tests import FLUENT_BIT, outcome, store
@@ -62,6 +63,13 @@ def test_junit_has_a_case_for_each_scenario_with_its_advice(tmp_path):
     assert "rdkafka.message.timeout.ms 0" in cases["fluent-bit: outage"].get("message")
     assert "stopped sending" in cases["fluent-bit: topic-recreated"].get("message")
     assert code == json.loads((tmp_path / "verdict.json").read_text())["exit_code"] == 1
+
+
+def test_junit_has_one_case_with_all_reasons_why_the_test_did_not_finish(tmp_path):
+    judged = judge_folder(store(tmp_path, {"control": [outcome()]}))
+    card = judged.scorecard.model_copy(update={"reasons": ["It was interrupted.", "The history is damaged."]})
+    root = ET.fromstring(export_junit(judged.test, card)["junit.xml"])
+    assert [error.text for error in root.iter("error")] == ["It was interrupted.\nThe history is damaged."]
 
 
 @pytest.mark.parametrize(("lost", "is_green"), [(3, False), (0, True)])

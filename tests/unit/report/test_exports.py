@@ -14,7 +14,7 @@ from lab.core.errors import Refused
 from lab.core.series import SERIES_HELP
 from lab.report.exports.chaostoolkit import export_chaostoolkit
 from lab.report.exports.columns import SERIES_COLUMNS, export_csv
-from lab.report.exports.junit import build_test_cases, export_junit
+from lab.report.exports.junit import JunitCase, build_test_cases, export_junit, render_junit_xml
 from lab.report.exports.metrics import metric_for_series
 from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import StoredRun
@@ -51,6 +51,21 @@ def test_links_and_requirements_are_test_cases(story, whole: str, cases: dict[st
     assert {**cases, "the run is as expected": whole}.items() <= outcomes.items()
     for name, path in (("errors", "*/error"), ("failures", "*/failure"), ("skipped", "*/skipped"), ("tests", "testcase")):
         assert int(suite.get(name)) == len(suite.findall(path))
+
+
+def rendered_cases(*cases: JunitCase) -> list[ET.Element]:
+    return list(ET.fromstring(render_junit_xml("x", cases, {}, "", {"time": "0"})).iter("testcase"))
+
+
+@pytest.mark.parametrize("outcome", ["failure", "error", "skipped"])
+def test_the_reason_of_a_case_is_both_its_message_and_its_text(outcome) -> None:
+    (case,) = rendered_cases(JunitCase("a", outcome, "3 lines were lost.\nRaise the limit."))
+    assert case.find(outcome).text == case.find(outcome).get("message") == "3 lines were lost.\nRaise the limit."
+
+
+def test_repeated_case_names_are_numbered() -> None:
+    cases = rendered_cases(*(JunitCase(name, "failure", "") for name in ("a", "b", "a", "a (2)", "a\x00")))
+    assert [case.get("name") for case in cases] == ["a", "b", "a (2)", "a (2) (2)", "a (3)"]
 
 
 def test_characters_invalid_in_xml_are_removed() -> None:
@@ -135,6 +150,12 @@ def test_journal_has_times_activities_and_verdict() -> None:
     assert journal["run"][0]["output"]["verdict"] == "deviated"
     assert "Kafka returned after 45 s" in journal["run"][0]["output"]["stdout"]
     assert json.loads(files["cascade.yaml"])["outage_s"] == 45
+
+
+def test_chaos_toolkit_sets_no_time_limit_on_the_labs_commands() -> None:
+    experiment = json.loads(export_chaostoolkit(stored("cascade"))["experiment.json"])
+    activities = [*experiment["steady-state-hypothesis"]["probes"], *experiment["method"], *experiment["rollbacks"]]
+    assert [activity["name"] for activity in activities if "timeout" in activity["provider"]] == []
 
 
 def test_run_that_is_not_as_expected_marks_the_journal_as_deviated() -> None:
