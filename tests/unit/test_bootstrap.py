@@ -3,6 +3,7 @@
 import re
 import subprocess
 import sys
+import threading
 
 import pytest
 
@@ -21,25 +22,57 @@ case "$1 $2" in
   "--version ") echo "uv {version}" ;;
   "python find") [ -n "{other}" ] && echo "{other}" ;;
   "python install") exit 1 ;;
-  *) echo "$@" ;;
+  *) read -r status; echo "$@"; exit "${{status:-0}}" ;;
 esac
 """
+"""`uv sync` lasts until its standard input has a line with its exit code, or closes."""
+SLEEP = "#!/bin/sh\nexec /bin/sleep 0.05\n"
 
 
-def bootstrap(folder, minor, other):
-    """Run the script without a network, with this python3, and with `other` as the supported Python that uv finds."""
+def start_bootstrap(folder, minor=11, other=""):
+    """Start the script without a network, with this python3, and with `other` as the supported Python that uv finds."""
     version = re.search(r"uv_version=(\S+)", BOOTSTRAP.read_text())[1]
     programs = folder / "tools" / "bin"
     programs.mkdir(parents=True)
-    for name, text in {"python3": PYTHON.format(real=sys.executable, minor=minor), "uv": UV.format(version=version, other=other)}.items():
+    mocks = {"python3": PYTHON.format(real=sys.executable, minor=minor), "uv": UV.format(version=version, other=other), "sleep": SLEEP}
+    for name, text in mocks.items():
         (programs / name).write_text(text)
         (programs / name).chmod(0o755)
-    return subprocess.run([BOOTSTRAP, folder], env={"PATH": f"{programs}:/usr/bin:/bin"}, capture_output=True, text=True, check=False)
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    return subprocess.Popen([BOOTSTRAP, folder], env={"PATH": f"{programs}:/usr/bin:/bin"}, text=True, **pipes)
+
+
+def bootstrap(folder, minor=11, other="", sync_status=0):
+    with start_bootstrap(folder, minor, other) as script:
+        stdout, stderr = script.communicate(f"{sync_status}\n", timeout=60)
+    return subprocess.CompletedProcess(script.args, script.returncode, stdout, stderr)
+
+
+def test_each_step_is_announced(tmp_path):
+    steps = re.findall(r"^bootstrap: (?!still)(\w+)", bootstrap(tmp_path).stdout, re.MULTILINE)
+    assert steps == ["installing", "compiling"]
+
+
+def test_a_long_step_reports_progress_without_a_terminal(tmp_path):
+    with start_bootstrap(tmp_path) as script:
+        deadline = threading.Timer(30, script.stdin.close)
+        deadline.start()
+        progress = (line for line in script.stdout if "still" in line)
+        lines = [next(progress, ""), next(progress, "")]
+        deadline.cancel()
+    assert all(re.fullmatch(r"bootstrap: still installing .* \(\d+ s\)\n", line) for line in lines)
+
+
+def test_a_failed_step_ends_the_script_with_its_exit_code(tmp_path):
+    ran = bootstrap(tmp_path, sync_status=7)
+    assert ran.returncode == 7
+    assert "compiling" not in ran.stdout
 
 
 @pytest.mark.parametrize(("minor", "used"), [(10, "python3.13"), (11, "python3"), (14, "python3"), (15, "python3.13")])
 def test_an_unsupported_python_is_replaced_by_a_supported_one(tmp_path, minor, used):
-    assert bootstrap(tmp_path, minor, "/opt/python3.13").stdout.endswith(f"/{used}\n")
+    pythons = re.findall(r"--python \S*/(\S+)$", bootstrap(tmp_path, minor, "/opt/python3.13").stdout, re.MULTILINE)
+    assert set(pythons) == {used}
 
 
 def test_without_a_supported_python_the_error_names_the_versions(tmp_path):
