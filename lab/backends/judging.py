@@ -17,8 +17,8 @@ from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole
 from lab.report.diff.page import format_diff_text, render_diff_page
-from lab.report.diff.page import screen_lines as diff_screen_lines
 from lab.report.diff.sides import AlignedRun, align_run
+from lab.report.diff.terminal import screen_lines as diff_screen_lines
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.fix_effect import FIX_FILE, FixEffect, conclusion_lines

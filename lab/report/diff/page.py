@@ -1,8 +1,7 @@
-"""Compares two runs, on one screen, as text tables, and as a page with both runs in each chart."""
+"""Compares two runs as text tables, and as a page with both runs in each chart."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any
 
 from lab.checkers.requests import PHASES
 from lab.checkers.result import LinkResult
@@ -10,11 +9,11 @@ from lab.core import screen
 from lab.core.formatting import NBSP, number
 from lab.history.event_fields import COUNT_FIELDS
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
+from lab.report.diff.rows import DiffRow, DiffTable
 from lab.report.diff.sides import AlignedRun, build_overviews, common_axis, common_incident_axis, overlay_charts
 from lab.report.key_figures import KeyFigures
 from lab.report.panels import SUBJECTS, split_off_zero_panels
 from lab.report.run import chain
-from lab.report.run.outcome import headline
 from lab.report.run.page import format_peak, settings_by_group
 from lab.report.run.sentence import summarize_run
 from lab.report.template import render_template
@@ -25,34 +24,14 @@ SINGLE_RUN_CAVEAT = (
 """This note is shown with every comparison."""
 
 _IGNORED_SETTINGS = ("started_utc", "command", "seed", "title", "hypothesis")
-"""These settings always differ and explain nothing."""
+"""These settings always differ and explain nothing. Nested ones with such a name, such as a shipper's command, are compared."""
 
 _DUPLICATE_SETTINGS_PREFIX = "settings.workload."
 """Settings with this prefix repeat the experiment's."""
 
 CELL_CHARACTERS_MAX = 44
 """A text cell is cut at this many characters, so that the table fits 140 columns. The page has the full text."""
-TABLES_SHOWN = ("Limits", "Links: when they fired", "Figures of the cascade")
-SETTINGS_SHOWN_MAX = 6
-CELL_COLUMNS_MAX = 22
-
-
-class DiffRow(NamedTuple):
-    """A row has a name, both values, and their difference if that is meaningful."""
-
-    what: str
-    first: str
-    second: str
-    change: str = ""
-
-
-@dataclass(frozen=True, slots=True)
-class DiffTable:
-    """A table has a title and rows. `change` is the heading of the last column."""
-
-    title: str
-    rows: Sequence[DiffRow]
-    change: str = ""
+SETTINGS_TITLE = "Settings that differ"
 
 
 def build_diff_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
@@ -63,7 +42,7 @@ def build_diff_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
         return [DiffRow(name, a.get(name, missing), b.get(name, missing)) for name in {**a, **b}]
 
     every = [
-        DiffTable("Settings that differ", [row for row in rows(_setting_cells) if row.first != row.second]),
+        DiffTable(SETTINGS_TITLE, [row for row in rows(_setting_cells) if row.first != row.second]),
         DiffTable("Verdict", rows(_verdict_cells)),
         DiffTable("Limits", rows(lambda run: {limit.name: limit.summary for limit in run.verdict.limits}, "not set")),
         *_link_tables(first, second),
@@ -82,9 +61,7 @@ def format_diff_text(first: AlignedRun, second: AlignedRun) -> list[str]:
     widths = [min(max(map(len, column)), CELL_CHARACTERS_MAX) for column in zip(*rows, strict=True)]
     widths[1], widths[2] = max(widths[1], len(first.label)), max(widths[2], len(second.label))
     for table in every:
-        cut = [
-            [text if len(text) <= CELL_CHARACTERS_MAX else text[: CELL_CHARACTERS_MAX - 4] + " ..." for text in row] for row in table.rows
-        ]
+        cut = [row._replace(what=screen.shorten(row.what, CELL_CHARACTERS_MAX)).shortened(CELL_CHARACTERS_MAX) for row in table.rows]
         output += ["", table.title, *(_format_text_row(row, widths) for row in [["", first.label, second.label, table.change], *cut])]
     return [*output, "", SINGLE_RUN_CAVEAT]
 
@@ -126,12 +103,9 @@ def _format_text_row(cells: Sequence[str], widths: Sequence[int]) -> str:
 
 
 def _setting_cells(run: AlignedRun) -> dict[str, str]:
-    every = {f"{group}.{name}": value for group, rows in settings_by_group(run.history) for name, value in rows}
-    return {
-        name: value
-        for name, value in every.items()
-        if not name.endswith(_IGNORED_SETTINGS) and not name.startswith(_DUPLICATE_SETTINGS_PREFIX)
-    }
+    groups = settings_by_group(run.history)
+    every = {f"{group}.{name}": value for group, rows in groups for name, value in rows if name not in _IGNORED_SETTINGS}
+    return {name: value for name, value in every.items() if not name.startswith(_DUPLICATE_SETTINGS_PREFIX)}
 
 
 def _verdict_cells(run: AlignedRun) -> dict[str, str]:
@@ -206,21 +180,3 @@ def _link_timeline_bars(sides: Sequence[AlignedRun], link: int, time: chain.Time
                 "text": text,
                 **time.period_geometry(at_s, until_s),
             }
-
-
-def screen_lines(first: AlignedRun, second: AlignedRun, room: int, columns: int = screen.COLUMNS) -> list[str]:
-    """Return at most `room` lines."""
-    sides = [f"{run.label}: {run.name}, aligned on {run.clock.event}\n  {headline(run.verdict)}" for run in (first, second)]
-    opening, caveat = screen.wrap("\n".join(sides), 2, columns), screen.wrap(SINGLE_RUN_CAVEAT, 0, columns)
-    rows: list[tuple[str, ...]] = []
-    settings: list[tuple[str, ...]] = []
-    for table in build_diff_tables(first, second):
-        cells = [(row.what, *(screen.shorten(cell, CELL_COLUMNS_MAX) for cell in row[1:])) for row in table.rows]
-        if table.title in TABLES_SHOWN:
-            rows += [(), (table.title, "A", "B", table.change), *cells]
-        elif changed := [(what.removeprefix("experiment."), *rest) for what, *rest in cells if what.startswith("experiment.")]:
-            changed.sort(key=lambda row: row[0].startswith("expected."))
-            more = [(f"and {len(changed) - SETTINGS_SHOWN_MAX} more",)] if len(changed) > SETTINGS_SHOWN_MAX else []
-            settings = [(), (table.title, "A", "B"), *changed[:SETTINGS_SHOWN_MAX], *more]
-    body = screen.table([*rows, *settings], "  ", columns)
-    return [*opening, *screen.first_lines(body, room - len(opening) - len(caveat) - 1), "", *caveat]

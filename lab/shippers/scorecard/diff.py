@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.core import screen
-from lab.report.diff.page import DiffRow, DiffTable
+from lab.report.diff.rows import DiffRow, DiffTable
 from lab.shippers.results import Plan
 from lab.shippers.scorecard.judge import Scorecard
 from lab.shippers.scorecard.wording import headline, short_result, summarize

@@ -12,6 +12,7 @@ from lab.core.errors import Refused
 from lab.history.history import Sample
 from lab.report.diff import page as diff
 from lab.report.diff.sides import AlignedRun, align_run, bucket_maxima, build_overviews, common_axis, overlay_charts
+from lab.report.diff.terminal import screen_lines
 from tests.support import histories
 from tests.support.histories import FLOOD, Story, cascade, with_link
 
@@ -120,3 +121,32 @@ def test_a_link_that_fired_by_another_sign_than_its_measure_has_no_peak_to_compa
     quiet, calm = {"peak": 0.0, "steady": SteadyRange(low=0, high=2, n=9)}, "up to 5 logins in a row failed"
     told = dataclasses.replace(one, verdict=with_link(one.verdict, 7, status="fired", reason=calm, **quiet))
     assert row("Links: peak", "7 Vault down", (told, pair()[1])).first == calm
+
+
+def with_settings(letter: str, **settings: object) -> AlignedRun:
+    return align_run(letter, letter, *cascade().asking(**settings).judged())
+
+
+def test_the_screen_shows_a_changed_bound_before_the_results() -> None:
+    limit = {"name": "latency", "series": "consul_read_ms_p99"}
+    lines = screen_lines(with_settings("A", limits=[limit | {"max": 500}]), with_settings("B", limits=[limit | {"max": 10}]), 20)
+    rows = [line.split() for line in lines]
+    assert rows.index(["limits.0.max", "500", "10"]) < rows.index(["Limits", "A", "B"])
+    assert len(lines) <= 20
+
+
+def test_a_short_screen_leaves_out_equal_rows_and_keeps_those_that_differ() -> None:
+    figures = next(table for table in diff.build_diff_tables(*pair()) if table.title == "Figures of the cascade")
+    whole = screen_lines(*pair(), 100)
+    short = screen_lines(*pair(), len(whole) - 1)
+    assert len(short) < len(whole)
+    assert [row.what for row in figures.rows if row.first != row.second and row.what not in "\n".join(short)] == []
+    assert "2 equal rows are not shown; --verbose prints them" in "\n".join(short)
+
+
+@pytest.mark.parametrize("field", ["shipper_config", "shipper_command"])
+def test_long_settings_are_shown_where_they_differ(field: str) -> None:
+    path = "configs/of/the/platform/team/for/production/in/europe/{}/fluent-bit/with/all/outputs/main.conf"
+    sides = with_settings("A", workload={field: path.format("before")}), with_settings("B", workload={field: path.format("after")})
+    for lines in (screen_lines(*sides, 40), diff.format_diff_text(*sides)):
+        assert re.search(f"{field} .*before.* .*after", "\n".join(lines))
