@@ -10,8 +10,9 @@ from lab.backends.judging import JudgedRun
 from lab.backends.sidecar_limit import find_kustomization, sidecar_limit_cores
 from lab.core.errors import Refused
 from lab.core.series import NOT_SIMULATED, split_statistic
+from lab.experiments.defaults import overrides_to_defaults
 from lab.experiments.experiment import Experiment
-from lab.experiments.traits import iter_settings
+from lab.experiments.traits import Setting, iter_settings
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE, choose_folder
 from lab.sim.chain.plan import Scenario
@@ -122,15 +123,38 @@ def _refuse_to_simulate(experiment: Experiment) -> None:
     if experiment.runbook:
         what = f"simulate the action {experiment.runbook[0].action}"
         raise Refused(what, "the simulator has no model of an operator's actions", "run the same command without --world sim")
-    unsupported = [setting.path for setting in iter_settings(experiment) if not (setting.traits.simulated or setting.is_default)]
-    if any(sidecar_limit_cores(component) is None for component in experiment.components):
-        unsupported.append("components")
-    if unsupported:
+    if unsupported := [setting for setting in iter_settings(experiment) if not _is_simulated(setting)]:
         why = "the simulator supports only the defaults of these fields, and no components but a CPU limit on the logging sidecars"
-        raise Refused(f"simulate {', '.join(unsupported)}", why, "run the same command without --world sim")
+        paths = ", ".join(setting.path for setting in unsupported)
+        raise Refused(f"simulate {paths}", why, _advice_on_unsimulated_settings(experiment, unsupported))
+    _refuse_unsimulated_limits_and_faults(experiment)
+
+
+def _refuse_unsimulated_limits_and_faults(experiment: Experiment) -> None:
     if limit := next((limit for limit in experiment.limits if split_statistic(limit.series)[0] in NOT_SIMULATED), None):
         raise Refused(f"simulate the limit {limit.name}", f"the simulator has no {limit.series}", "remove the limit, or --world sim")
     Scenario(experiment)  # This refuses faults that the simulator has no model of.
+
+
+def _is_simulated(setting: Setting) -> bool:
+    if setting.path == "components":
+        return all(sidecar_limit_cores(component) is not None for component in setting.value)
+    return setting.traits.simulated or setting.is_default
+
+
+def _advice_on_unsimulated_settings(experiment: Experiment, settings: Sequence[Setting]) -> str:
+    """Name the overrides with which the simulator accepts the experiment. They would not override an option such as `--fix`."""
+    on_containers = "run the same command without --world sim"
+    try:
+        _refuse_unsimulated_limits_and_faults(experiment)
+    except Refused:
+        return on_containers
+    if from_options := [setting.path for setting in settings if setting.path in experiment.user_set]:
+        return f"{on_containers}, or without the option that sets {' and '.join(from_options)}"
+    if overrides := overrides_to_defaults(experiment, settings):
+        options = " ".join(f"--set {shlex.quote(override)}" for override in overrides)
+        return f"to simulate the defaults, add {options}; otherwise {on_containers}"
+    return on_containers
 
 
 def _refuse_on_existing_cluster(experiment: Experiment) -> None:

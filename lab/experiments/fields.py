@@ -85,7 +85,7 @@ def is_text_field(location: Location) -> bool:
 def describe_allowed(schema: Schema, name: str = "") -> str:
     """Describe a schema in words: `a whole number, 1 to 110`. `name` is the field's, and gives its unit."""
     if "enum" in schema or "const" in schema:
-        return _join_with_or([_as_yaml(value) for value in schema.get("enum", [schema.get("const")])])
+        return _join_with_or([as_yaml(value) for value in schema.get("enum", [schema.get("const")])])
     if "anyOf" in schema:
         return ", or ".join(describe_allowed(resolve_ref(part), name) for part in schema["anyOf"])
     kind = plain_type(schema)
@@ -119,8 +119,8 @@ def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> It
 
 def _describe_field(path: str, name: str, owner: Schema) -> FieldDoc:
     part = resolve_ref(owner["properties"][name])
-    default = "" if name in owner.get("required", ()) else part.get("x-default-from") or _as_yaml(part.get("default", []))
-    choices = [_as_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
+    default = "" if name in owner.get("required", ()) else part.get("x-default-from") or as_yaml(part.get("default", []))
+    choices = [as_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
     return FieldDoc(path, describe_allowed(part, name), default, tuple(choices), part.get("description", ""))
 
 
@@ -204,6 +204,6 @@ def _join_with_or(words: Sequence[str]) -> str:
     return " or ".join([", ".join(words[:-1]), words[-1]]) if len(words) > 1 else "".join(words)
 
 
-def _as_yaml(value: object) -> str:
+def as_yaml(value: object) -> str:
     """Return the value as written after `--set field=`: JSON, but plain words without quotes."""
     return value if isinstance(value, str) and value else json.dumps(value)

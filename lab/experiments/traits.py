@@ -34,8 +34,13 @@ class Setting:
 
     path: str
     value: Any
-    is_default: bool
+    default: Any
     traits: Traits
+
+    @property
+    def is_default(self) -> bool:
+        """Return whether the field has its default value."""
+        return bool(self.value == self.default)
 
 
 def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
@@ -52,7 +57,7 @@ def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
             continue
         if traits is None:
             raise TypeError(f"the field {prefix}{name} has no Traits annotation")
-        yield Setting(prefix + name, value, value == _default_of(field), traits)
+        yield Setting(prefix + name, value, _default_of(field), traits)
 
 
 @functools.cache
