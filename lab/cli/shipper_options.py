@@ -11,6 +11,7 @@ import typer
 
 from lab.cli.help import with_parameters
 from lab.cli.output import path_option
+from lab.cli.time_option import time_option
 from lab.logs.deployment import ShipperInput
 from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
 from lab.shippers.planning.request import ShipperRequest
@@ -63,13 +64,11 @@ Quick = Annotated[bool, typer.Option("--quick", help="run only the control, the 
 Thorough = Annotated[bool, typer.Option("--thorough", help="run every scenario, also those with faults in combination")]
 AllNodes = Annotated[bool, typer.Option("--all-nodes", help="run each scenario on all nodes, for losses that depend on timing")]
 ExploreMinutes = Annotated[
-    float | None, typer.Option("--explore", metavar="MINUTES", help="run random sequences of steps, and shorten one that loses lines")
+    float | None, time_option("--explore", "run random sequences of steps, and shorten one that loses lines", "minutes")
 ]
 Seed = Annotated[int, typer.Option(metavar="NUMBER", help="decides the sequences of --explore")]
 Accept = Annotated[list[str] | None, _scenario_option("--accept", "report the losses in this scenario, but do not fail")]
-Wait = Annotated[
-    float | None, typer.Option("--wait", metavar="SECONDS", help="time to wait for missing lines; default: by the config's retries")
-]
+Wait = Annotated[float | None, time_option("--wait", "time to wait for missing lines; default: by the config's retries")]
 MaxDuplicates = Annotated[int | None, typer.Option(metavar="LINES", help="fail a scenario with more duplicates than this")]
 MaxMemory = Annotated[str | None, typer.Option(metavar="SIZE", help="fail if the shipper needs more memory, such as 200Mi")]
 MaxDisk = Annotated[str | None, typer.Option(metavar="SIZE", help="fail if the shipper stores more on a node, such as 1GB")]

@@ -9,6 +9,7 @@ import typer
 from lab.adapters.clock import SystemClock
 from lab.cli import completion
 from lab.cli.help import register_command
+from lab.cli.time_option import time_option
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.core.stored import find_stored, subfolders_with_file
@@ -40,9 +41,9 @@ def watch(
         ),
     ] = None,
     speed: Annotated[float | None, typer.Option(min=0.1, max=1000, help="replay a stored run, this many times as fast")] = None,
-    second: Annotated[float | None, typer.Option(min=0, help="print the state this long after the steady phase began, then exit")] = None,
+    second: Annotated[float | None, time_option("--second", "print the state this long after the steady phase began, then exit")] = None,
     at: Annotated[
-        float | None, typer.Option(min=0, help="like --second, but counted from the start of the preparation, as at_s in the files")
+        float | None, time_option("--at", "like --second, but counted from the start of the preparation, as at_s in the files")
     ] = None,
 ) -> None:
     """Show a run live, or replay a stored one.
