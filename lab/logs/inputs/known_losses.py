@@ -28,7 +28,7 @@ def known_losses(shipper: FoundShipper) -> Iterator[str]:
     if places["Suppress_Type_Name"]:
         yield (
             f"Suppress_Type_Name is off ({places['Suppress_Type_Name']}), so Elasticsearch 8 and OpenSearch 2 reject every line. "
-            "The lab's server ignores `_type`, so the test does not show this. Turn it on."
+            "The lab's server ignores `_type`, so the test does not show this. Turn it on; it needs Fluent Bit 1.7.2 or later."
         )
     if places["Replace_Dots"] and adds_labels and not _REMOVES_LABELS.search(text):
         yield f"Replace_Dots is off ({places['Replace_Dots']}). {_DOTTED_LABELS} No scenario shows this. Turn it on."

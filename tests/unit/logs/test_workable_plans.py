@@ -261,3 +261,8 @@ def test_damaged_config_of_another_program_never_crashes(tmp_path):
             assert load(tmp_path, files, destination=[PUSH] * int(chance.integers(2))).outputs
         except Refused as error:
             assert error.next_step  # noqa: PT017  # A plan and a refusal are both right.
+
+
+def test_the_advice_on_suppress_type_name_names_the_version_that_it_needs(tmp_path):
+    deployment = load(tmp_path, {"a.conf": BULK.replace("opensearch", "es")}, image="fluent/fluent-bit:1.5.7")
+    assert "needs Fluent Bit 1.7.2 or later" in " ".join(deployment.warnings)
