@@ -1,6 +1,6 @@
 """Declares options that take a time, as a plain number or with a unit."""
 
-import math
+from contextlib import suppress
 from typing import Any, Literal
 
 import typer
@@ -16,12 +16,10 @@ def time_option(name: str, meaning: str, unit: Literal["seconds", "minutes"] = "
 
 
 def _parse_time(text: str, unit: str) -> float:
+    """Refuse only text and negative numbers. The command checks its own range, and names it."""
     if (duration_s := parse_duration_s(text)) is not None:
         return duration_s / _SECONDS_PER_UNIT[unit]
-    try:
-        count = float(text)
-    except ValueError:
-        count = math.nan
-    if not 0 <= count < math.inf:
-        raise typer.BadParameter(f"{text!r} is not a time; allowed: a number of {unit}, at least 0, or a time such as 90s or 5m")
-    return count
+    with suppress(ValueError):
+        if not float(text) < 0:
+            return float(text)
+    raise typer.BadParameter(f"{text!r} is not a time; allowed: a number of {unit}, at least 0, or a time such as 90s or 5m")

@@ -28,6 +28,6 @@ def test_a_time_is_a_plain_number_in_the_unit_of_its_option_or_has_a_unit(words,
     assert invoke(*words).output.strip() == values
 
 
-@pytest.mark.parametrize("text", ["soon", "-1", "nan", "inf", "5 %"])
+@pytest.mark.parametrize("text", ["soon", "-1", "5 %"])
 def test_other_text_is_refused(text):
     assert invoke("--at", text).exit_code == 2
