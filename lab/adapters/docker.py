@@ -16,6 +16,7 @@ from docker.transport import UnixHTTPAdapter
 from docker.types import IPAMConfig, IPAMPool
 
 from lab.adapters.engine_address import address
+from lab.agent.priority import CGROUP_NAME
 from lab.core.errors import Refused, Unavailable
 from lab.core.nodes import CAP_PERIOD_S
 
@@ -46,6 +47,19 @@ DEFAULT_CPU_SHARES: Final = 1024
 """This is the engine's default CPU weight for a container."""
 AGENT_CPU_SHARES: Final = 64 * DEFAULT_CPU_SHARES
 """The agent outweighs seven nodes together."""
+
+
+_REMOVE_CGROUP_SCRIPT: Final = """
+name=${0#/}
+for group in /sys/fs/cgroup/$name /sys/fs/cgroup/*/$name; do
+  [ -d "$group" ] || continue
+  find "$group" -name cgroup.procs -exec cat {} + | grep -q . && exit
+  [ -e "$group/memory.force_empty" ] && echo 0 > "$group/memory.force_empty"
+  find "$group" -depth -type d -exec rmdir {} +
+done
+case $name in *.slice) nsenter --target=1 --mount systemctl stop "$name";; esac
+"""
+"""On cgroup v1 the file cache of an ended container would keep the group in the kernel, so it is emptied first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,8 +158,8 @@ class Docker:
     def ensure_agent(self) -> str:
         """Start the container of the node agent unless it is running, and return its name.
 
-        A container with an outdated image or without the volume is replaced, unless a process has a session with it: that may be a
-        run with an active fault. The container has a high CPU weight, so that it answers while the nodes use all cores.
+        A container of another version is replaced, unless a process has a session with it: that may be a run with an active
+        fault. The container has a high CPU weight, so that it answers while the nodes use all cores.
 
         Raises:
             Unavailable: its image is missing, or it does not start.
@@ -154,8 +168,10 @@ class Docker:
         with _translate_errors("start the node agent"):
             image = self._api.inspect_image(AGENT_IMAGE)["Id"]  # type: ignore[no-untyped-call]
             for there in self._agent_containers():
-                fits = there["ImageID"] == image and any(mount.get("Name") == AGENT_VOLUME for mount in there["Mounts"])
-                if there["State"] == "running" and (fits or self._api.inspect_container(there["Id"])["ExecIDs"]):
+                details = self._api.inspect_container(there["Id"])
+                has_volume = any(mount.get("Name") == AGENT_VOLUME for mount in there["Mounts"])
+                fits = there["ImageID"] == image and has_volume and CGROUP_NAME in details["HostConfig"]["CgroupParent"]
+                if there["State"] == "running" and (fits or details["ExecIDs"]):
                     return AGENT_CONTAINER
                 self._api.remove_container(there["Id"], force=True)
             labels = dict([_PART_OF_LABEL.split("=")])
@@ -167,6 +183,7 @@ class Docker:
                 network_mode="host",
                 userns_mode="host",  # An engine with userns-remap refuses privileged containers without this.
                 cpu_shares=AGENT_CPU_SHARES,
+                cgroup_parent=self.cgroup_parent(),
                 binds=[
                     f"{AGENT_VOLUME}:{UNDO_MOUNT_PATH}",
                     f"{self._api.info()['DockerRootDir']}/containers:{CONTAINERS_MOUNT_PATH}:ro",
@@ -181,21 +198,35 @@ class Docker:
             self._api.start(made["Id"])
         return AGENT_CONTAINER
 
+    def cgroup_parent(self) -> str:
+        """Return the cgroup for the lab's containers, in the form that the engine's cgroup driver needs."""
+        with _translate_errors("ask the engine about itself"):
+            return f"{CGROUP_NAME}.slice" if self._api.info().get("CgroupDriver") == "systemd" else f"/{CGROUP_NAME}"
+
+    def remove_cgroup_parent(self) -> None:
+        """Remove the cgroup of the lab's containers, which the engine leaves behind. One that still has a container stays."""
+        with _translate_errors("remove the lab's cgroup"):
+            self._run_privileged(["sh", "-c", _REMOVE_CGROUP_SCRIPT, self.cgroup_parent()], pid_mode="host", binds=[CGROUPS_MOUNT])
+
     def offers_device(self, path: str) -> bool | None:
         """Return whether a privileged container gets this device, or None if the node agent's image is not there to try it with."""
         with _translate_errors(f"look for {path} in a container"):
-            settings = self._api.create_host_config(privileged=True, network_mode="none", userns_mode="host")
-            try:
-                self._api.inspect_image(AGENT_IMAGE)  # type: ignore[no-untyped-call]
-            except ImageNotFound:
-                return None
-            labels = dict([_PART_OF_LABEL.split("=")])
-            made = self._api.create_container(AGENT_IMAGE, ["test", "-c", path], labels=labels, host_config=settings)["Id"]
-            try:
-                self._api.start(made)
-                return {0: True, 1: False}.get(self._api.wait(made, timeout=round(_REQUEST_TIMEOUT_S))["StatusCode"])
-            finally:
-                self._api.remove_container(made, force=True)
+            return {0: True, 1: False}.get(self._run_privileged(["test", "-c", path]))
+
+    def _run_privileged(self, argv: Sequence[str], **host_config: Any) -> int:
+        """Run a program in a container of the node agent's image, and return its exit code, or -1 if the image is missing."""
+        settings = self._api.create_host_config(privileged=True, network_mode="none", userns_mode="host", **host_config)
+        try:
+            self._api.inspect_image(AGENT_IMAGE)  # type: ignore[no-untyped-call]
+        except ImageNotFound:
+            return -1
+        labels = dict([_PART_OF_LABEL.split("=")])
+        made = self._api.create_container(AGENT_IMAGE, list(argv), labels=labels, host_config={**settings, "CgroupnsMode": "host"})["Id"]
+        try:
+            self._api.start(made)
+            return int(self._api.wait(made, timeout=round(_REQUEST_TIMEOUT_S))["StatusCode"])
+        finally:
+            self._api.remove_container(made, force=True)
 
     def has_agent(self) -> bool:
         """Return whether the node agent's container or volume exists."""

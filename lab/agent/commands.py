@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import asdict, is_dataclass
 from typing import Any
 
-from . import machine, nodes, processes, runtimes, service_logs, sockets
+from . import machine, nodes, priority, processes, runtimes, service_logs, sockets
 from .claim import ClientLock
 from .failure import CommandFailed
 from .logs import AgentLogs
@@ -136,8 +136,8 @@ class Handlers:
         return {name: found[uid] for name, uid in sorted(slices.items()) if uid in found}
 
     @command()
-    def pin(self, node: str, number: int | None) -> None:
-        self._node(node).pin(number)
+    def pin(self, node: str, number: int | None, count: int = 1) -> None:
+        self._node(node).pin(number, count)
 
     @command(on_existing=True, core_only=True)
     def machine_cpu(self) -> MachineCpu:
@@ -308,8 +308,22 @@ class Handlers:
         return nodes.thaw_frozen_cgroups(node)
 
     @command()
-    def set_niceness(self, pid: int, started_s: float, niceness: int) -> None:
-        machine.set_niceness(pid, started_s, niceness)
+    def raise_priority(self, weight: int, pid: int, started_s: float) -> bool:
+        """Put the lab before other work, and return whether that includes the client, which has this pid and start time."""
+        has_client = machine.is_process(pid, started_s)
+        priority.LabCgroup().raise_priority(weight, [*priority.docker_helper_pids(), *([pid] if has_client else [])])
+        return has_client
+
+    @command()
+    def restore_priority(self) -> None:
+        with contextlib.suppress(CommandFailed):  # Without a cgroup of its own, the lab never had a priority.
+            priority.LabCgroup().restore_priority()
+
+    @command()
+    def priority_weight(self) -> int:
+        with contextlib.suppress(CommandFailed):
+            return priority.LabCgroup().weight()
+        return priority.DEFAULT_WEIGHT
 
     @command()
     def raise_inotify(self, at_least: int) -> int:

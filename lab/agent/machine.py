@@ -12,11 +12,19 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from . import processes
+from .failure import CommandFailed
+from .priority import LabCgroup
 from .processes import PROC, TICKS_PER_S
 
 INOTIFY_LIMIT_FILE = PROC / "sys/fs/inotify/max_user_instances"
 START_TIME_TOLERANCE_S = 2.0
 """The kernel recomputes its boot time when the clock is corrected, so start times can shift a little."""
+LAB_SHARE_MAX = 0.85
+"""The lab can take this share of the CPU. The Docker daemon, the kernel and the other work keep the rest."""
+
+SPEED_TRIALS, SPEED_TRIAL_PAUSE_S = 10, 0.1
+"""A shared core can switch between full and half speed several times a second, so one trial does not show its capacity."""
+
 LAB_NETWORK = ipaddress.IPv4Network("198.18.0.0/15")
 """All addresses of the lab are in RFC 2544's benchmarking range."""
 ROUTE_METRIC = 4096
@@ -30,18 +38,34 @@ _RTA_DST, _RTA_PRIORITY = 1, 6
 
 @dataclass(frozen=True, slots=True)
 class MachineCpu:
-    """Holds the machine's CPU seconds since boot, summed over all cores. The hypervisor gave the stolen ones to other machines."""
+    """Holds the machine's CPU seconds since boot, summed over all cores. The hypervisor gave the stolen ones to other machines.
+
+    `lab_s` counts what the lab has used. It is None where the lab cannot come before other work, as on an existing cluster.
+    """
 
     idle_s: float
     stolen_s: float
     all_s: float
+    lab_s: float | None = None
+
+    def spare_share_since(self, before: "MachineCpu") -> float:
+        """Return the share of the CPU that the lab could have used in addition: idle time, or time that it can take from other work."""
+        all_s = max(self.all_s - before.all_s, 1e-9)
+        idle_share = (self.idle_s - before.idle_s) / all_s
+        if self.lab_s is None or before.lab_s is None:
+            return idle_share
+        taken_s = (self.lab_s - before.lab_s) + (self.stolen_s - before.stolen_s)
+        return max(idle_share, LAB_SHARE_MAX - taken_s / all_s)
 
 
 def cpu_seconds() -> MachineCpu:
-    """Read the machine's CPU counters from /proc/stat."""
+    """Read the machine's CPU counters from /proc/stat, and the lab's from its cgroup."""
     with (PROC / "stat").open(encoding="ascii") as opened:
         user, nice, system, idle, waiting, irq, soft, stolen = (int(ticks) / TICKS_PER_S for ticks in opened.readline().split()[1:9])
-    return MachineCpu(idle + waiting, stolen, user + nice + system + idle + waiting + irq + soft + stolen)
+    lab_s = None
+    with contextlib.suppress(CommandFailed, OSError):
+        lab_s = LabCgroup().used_s()
+    return MachineCpu(idle + waiting, stolen, user + nice + system + idle + waiting + irq + soft + stolen, lab_s)
 
 
 def idle_and_total_cpu_seconds() -> dict[str, tuple[float, float]]:
@@ -88,21 +112,20 @@ def has_blackhole(cidr: str) -> bool:
     return any(route[:2] == ["*", first] for route in routes)
 
 
-def fixed_work_cpu_s() -> float:
-    """Return the CPU time of a loop that takes a few milliseconds. The time that it waits for a core does not count."""
-    before_s = time.thread_time()
-    sum(number * number for number in range(20_000))
-    return time.thread_time() - before_s
+def fixed_work_cpu_s(pause_s: float = SPEED_TRIAL_PAUSE_S) -> float:
+    """Return the mean CPU time of a loop that takes a few milliseconds. The time that it waits for a core does not count."""
+    used_s = 0.0
+    for _ in range(SPEED_TRIALS):
+        time.sleep(pause_s)
+        before_s = time.thread_time()
+        sum(number * number for number in range(20_000))
+        used_s += time.thread_time() - before_s
+    return used_s / SPEED_TRIALS
 
 
-def set_niceness(pid: int, started_s: float, niceness: int) -> None:
-    """Set the priority of all threads of a process. Do nothing if the start time differs: the process has exited, or runs on another
-    machine.
-    """
-    if abs(started_s - processes.start_time_s(pid)) < START_TIME_TOLERANCE_S:
-        with contextlib.suppress(ProcessLookupError, FileNotFoundError):
-            for thread in (PROC / str(pid) / "task").iterdir():
-                os.setpriority(os.PRIO_PROCESS, int(thread.name), niceness)
+def is_process(pid: int, started_s: float) -> bool:
+    """Return whether this machine has a process with this pid and start time. The lab may run on another machine, or in a container."""
+    return abs(started_s - processes.start_time_s(pid)) < START_TIME_TOLERANCE_S
 
 
 def read_file_end(file: Path, size: int) -> bytes:

@@ -218,10 +218,11 @@ class Node:
         name, value = ("cpu.shares", weight * 1024 / 100) if self._v1 else ("cpu.weight", weight)
         (self._folder / group / name).write_text(str(round(value)), encoding="ascii")
 
-    def pin(self, number: int | None) -> None:
-        """Pin the node to one of the cores that containers may use, or unpin it for None. Numbers beyond the last core wrap around."""
-        cores = self._effective_cpus(self._cpuset.parent)
-        wanted = ",".join(map(str, cores)) if number is None else str(siblings_last(cores)[number % len(cores)])
+    def pin(self, number: int | None, count: int = 1) -> None:
+        """Pin the node to `count` of the containers' cores from this number on, or unpin it for None. The numbers wrap around."""
+        cores = siblings_last(self._effective_cpus(self._cpuset.parent))
+        chosen = cores if number is None else {cores[(number + offset) % len(cores)] for offset in range(count)}
+        wanted = ",".join(map(str, sorted(chosen)))
         # On cgroup v1, each cgroup has its own cpuset, which must stay within its parent's at all times.
         for folder, _, _ in os.walk(self._cpuset, topdown=number is None) if self._v1 else ():
             with contextlib.suppress(OSError):  # The container may have exited.

@@ -14,8 +14,11 @@ from lab.experiments.time_lapse import FLOOD_S
 from lab.history.history import History
 
 SERIES = "host_work_ms"
-REFERENCE_SETTING = "caps_host_work_ms"
-"""A run that takes its caps from another one stores that run's speed in this setting."""
+STEADY_SETTING, FLOOD_SETTING = "caps_host_work_ms", "caps_flood_host_work_ms"
+"""A run that takes its caps from another one stores that run's speed in its steady phase and in its flood in these settings."""
+
+COMPARED_SETTING = "is_compared"
+"""This setting is true if a run is compared with others, even if it sets its own caps."""
 SPEED_FACTOR_MAX = 1.3
 """Under a fixed cap, a faster machine is a larger node. Chosen: twice the 15 % by which a shared machine drifts between runs."""
 BEFORE_FAILURE_S = 30.0
@@ -23,26 +26,37 @@ BEFORE_FAILURE_S = 30.0
 SAMPLES_MIN = 5
 
 
-def reference_work_ms(history: History) -> float | None:
-    """Return the median of `host_work_ms` when the caps were set, in this run or in the one that they came from."""
-    if inherited := _inherited_work_ms(history):
-        return inherited
-    times = RunTimes.from_history(history)
-    return _median_work_ms(history, times.settled_s, times.steady_end_s) if times else None
+def reference_settings(history: History) -> dict[str, float]:
+    """Return the speed of this run, as the settings of a run that keeps its caps."""
+    if (times := RunTimes.from_history(history)) is None:
+        return {}
+    inherited = {name: work_ms for name in (STEADY_SETTING, FLOOD_SETTING) if (work_ms := _stored_work_ms(history, name))}
+    own = {STEADY_SETTING: _median_work_ms(history, times.settled_s, times.steady_end_s), FLOOD_SETTING: _fastest_work_ms(history, times)}
+    return inherited or {name: work_ms for name, work_ms in own.items() if work_ms}
+
+
+def describe_change(reference_ms: float, work_ms: float) -> str:
+    """Return words such as `1.5 times as fast`, or nothing if the speed is about the same."""
+    factor, word = max((reference_ms / work_ms, "fast"), (work_ms / reference_ms, "slow"))
+    return f"{factor:.1f} times as {word}" if factor > SPEED_FACTOR_MAX else ""
 
 
 def check_speed(history: History, times: RunTimes, links: Sequence[LinkResult], answer: Answer) -> tuple[list[Doubt], list[str]]:
     """Return the doubts and the warnings. A changed speed is a doubt if it could explain `answer`, the verdict without any doubts."""
-    if (reference_ms := reference_work_ms(history)) is None:
+    reference, keeps_caps = reference_settings(history), bool(_stored_work_ms(history, STEADY_SETTING))
+    if (reference_ms := reference.get(STEADY_SETTING)) is None:
         return [], []
-    experiment, is_compared = history.header["experiment"], _inherited_work_ms(history) is not None
-    origin = "in the run that set the caps" if is_compared else "when the caps were set"
+    experiment, origin = history.header["experiment"], "when the caps were set"
+    is_compared = keeps_caps or prepared_settings(history).get(COMPARED_SETTING)
+    if keeps_caps:
+        reference_ms, origin = reference.get(FLOOD_SETTING, reference_ms), "in the run that set the caps"
     doubts, warnings = list[Doubt](), list[str]()
     if answer == "held" and (gaps := describe_gaps(history, times, SERIES, (times.steady_end_s, times.end_s))):
         doubts += could_hide_failure([f"the machine's speed is unknown, because {gaps}"])
     if (speed_up := reference_ms / (_fastest_work_ms(history, times) or reference_ms)) > SPEED_FACTOR_MAX:
         change = f"the machine was {speed_up:.1f} times as fast as {origin}"
-        if answer == "held" or any(result.status == "quiet" and result.link in experiment["expected"]["links"] for result in links):
+        misses_link = any(result.status == "quiet" and result.link in experiment["expected"]["links"] for result in links)
+        if misses_link or (answer == "held" and is_compared):
             doubts += could_explain_any_result([f"{change}, so the quiet links prove nothing: run again"])
         else:
             warnings.append(f"{change}, so the nodes had more capacity than the experiment asks for")
@@ -57,8 +71,8 @@ def check_speed(history: History, times: RunTimes, links: Sequence[LinkResult], 
     return doubts, warnings
 
 
-def _inherited_work_ms(history: History) -> float | None:
-    stored = prepared_settings(history).get(REFERENCE_SETTING)
+def _stored_work_ms(history: History, setting: str) -> float | None:
+    stored = prepared_settings(history).get(setting)
     return stored if isinstance(stored, int | float) and stored > 0 else None
 
 

@@ -12,6 +12,7 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 from lab.agent.commands import Handlers
 from lab.agent.machine import MachineCpu
 from lab.agent.nodes import KUBELET, PODS, RUNTIME, CpuCounters, CpuSettings
+from lab.agent.priority import DEFAULT_WEIGHT
 from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S, Request, Transport, send
 from lab.core.errors import LabError, NotHealed, Refused, Unavailable
 
@@ -20,6 +21,9 @@ __all__ = ["KUBELET", "PODS", "RUNTIME", "CpuCounters", "CpuSettings", "MachineC
 
 P = ParamSpec("P")
 T = TypeVar("T")
+CPU_PRIORITY = "cpu-priority"
+"""The ledger and the node agent store the undo of the lab's priority under this name."""
+
 CAP_PERIOD_S = 0.1
 """This is the kernel's default period of a CPU cap, which `docker update --cpus` also uses."""
 
@@ -188,9 +192,9 @@ class Nodes:
         """
         self.send_to(node, Handlers.write_cap, cap_cores, period_s, group)
 
-    def pin_to_core(self, node: str, number: int | None) -> None:
-        """Pin a node to one core of its machine, or unpin it for None. Numbers beyond the last core wrap around."""
-        self.send_to(node, Handlers.pin, number)
+    def pin_to_core(self, node: str, number: int | None, count: int = 1) -> None:
+        """Pin a node to `count` cores of its machine from this number on, or unpin it for None. The numbers wrap around."""
+        self.send_to(node, Handlers.pin, number, count)
 
     def runtime_latency_s(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
         """Return how long a node's container runtime took to report its version, or the status of a container."""
@@ -221,8 +225,16 @@ class Nodes:
         return self.send(Handlers.idle_cpu_by_core)
 
     def fixed_work_cpu_s(self) -> float:
-        """Return the CPU time that the nodes' machine now needs for a fixed piece of work."""
+        """Return the CPU time that the nodes' machine now needs for a fixed piece of work. The measurement takes a second."""
         return self.send(Handlers.fixed_work_cpu_s)
+
+    def restore_priority(self) -> None:
+        """Give the lab the same CPU weight as other work on the nodes' machine."""
+        self.send(Handlers.restore_priority)
+
+    def has_priority(self) -> bool:
+        """Return whether the lab comes before other work on the nodes' machine."""
+        return self.send(Handlers.priority_weight) != DEFAULT_WEIGHT
 
     def consul_agents(self) -> set[str]:
         """Return the names of all Consul agents that have a running process."""

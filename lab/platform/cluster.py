@@ -36,6 +36,9 @@ SYSTEMD_TIMEOUT_S = 30.0
 """systemd replies within a second, but much later on a busy node."""
 PINNED_CORES, PODS_PER_CORE_MAX = 2, 13
 """The app nodes share two cores on any machine, as in all measurements. Only more pods than a built-in experiment has get more cores."""
+CORE_NODE_CORES = 2
+"""Each core that runs a Consul server draws 5 ms of its quota, which can be all of it. On many cores, it would be throttled at rest."""
+
 SET_KUBELET_FLAG_SCRIPT = """
 file=/etc/default/kubelet
 wanted=$(sed -E 's/ --housekeeping-interval=[^ ]*//; s/^KUBELET_EXTRA_ARGS=.*/&{flag}/' $file)
@@ -134,19 +137,21 @@ class PlatformCluster(Cluster):
         """Return the rolling redeployment of the cluster's Consul agents."""
         return RollingRedeployment(self, self.kube)
 
-    def pin_app_nodes(self, pods: int = 0) -> None:
+    def pin_nodes(self, pods: int = 0) -> None:
         """Run each app node on one of `PINNED_CORES`, or of as many as these pods need, until `remove_cpu_limits`.
 
         Weights only count between processes that wait for the same core. With an idle one next to the pods, the kubelet gets its CPU
-        whatever they weigh, which it would not on a host whose cores are all busy.
+        whatever they weigh, which it would not on a host whose cores are all busy. The core node gets the next cores, if there are any.
         """
         cores = max(PINNED_CORES, math.ceil(pods / PODS_PER_CORE_MAX))
         for number, node in enumerate(self.app_nodes):
             self.pin_node(node, number % cores)
+        if len(self.nodes.cpu_settings(self.core).machine_cpus) >= cores + CORE_NODE_CORES:
+            self.pin_node(self.core, cores, CORE_NODE_CORES)
 
-    def pin_node(self, node: str, number: int | None) -> None:
-        """Run a node on the core with this number, or on all cores for None."""
-        self.nodes.pin_to_core(node, number)
+    def pin_node(self, node: str, number: int | None, count: int = 1) -> None:
+        """Run a node on `count` cores from this number on, or on all cores for None."""
+        self.nodes.pin_to_core(node, number, count)
 
     def set_cpu_weights(self, pods_weight: float) -> None:
         """Set the CPU weights of a large host in the app nodes (`weights.cpu_weights`). They stay until `remove_cpu_limits`."""
@@ -163,12 +168,11 @@ class PlatformCluster(Cluster):
         per_node = [self.nodes.cpu_weights(name, CPU_WEIGHTS) for name in self.app_nodes]
         return min(per_node, key=lambda weights: weights[PODS] / weights[KUBELET])
 
-    def idle_share(self, window_s: float) -> float:
-        """Measure the idle share of the machine's CPU over `window_s`."""
+    def spare_cpu_share(self, window_s: float) -> float:
+        """Measure the share of the machine's CPU that the lab could use in addition, over `window_s`."""
         before = self.nodes.machine_cpu()
         self.clock.sleep(window_s)
-        after = self.nodes.machine_cpu()
-        return (after.idle_s - before.idle_s) / max(after.all_s - before.all_s, 1e-9)
+        return self.nodes.machine_cpu().spare_share_since(before)
 
     def unseal_vault(self, progress: Progress, storage: Storage) -> None:
         """Initialise Vault and unseal all instances of this storage. Idempotent."""
@@ -244,8 +248,8 @@ class ManagedCluster(PlatformCluster, ABC):
         for node in self._running_workers():
             with contextlib.suppress(Unavailable):  # A node that is still starting lacks some cgroups.
                 nodes.write_cap(node, 0.0, CAP_PERIOD_S)
+                nodes.pin_to_core(node, None)
                 if node in self.app_nodes:
-                    nodes.pin_to_core(node, None)
                     for group, weight in cpu_weights(1).items():
                         nodes.write_cpu_weight(node, group, weight)
         with contextlib.suppress(Unavailable):

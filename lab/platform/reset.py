@@ -36,9 +36,9 @@ AGENT_START_BATCH_SIZE = 25
 """Pods with several agents start in steps of this many agents. A joining agent needs a hundred times the CPU of an idle one, so larger
 steps get healthy agents marked as failed.
 """
-IDLE_SHARE, IDLE_WINDOW_S = 1 / 3, 2.0
-"""This share of the host's CPU must be idle before more agents start and before a run. A settled pool leaves half of 2 cores idle, and
-an overloaded one leaves nothing.
+SPARE_CPU_SHARE, SPARE_CPU_WINDOW_S = 1 / 3, 2.0
+"""The lab must have this share of the CPU to spare before more agents start. A settled pool leaves half of 2 cores, and an overloaded one
+leaves nothing.
 """
 IDLE_POOL_TIMEOUT_S = 75.0
 """A pod's ten agents start within 15 s and are idle members within 27 s. An overloaded pool does not recover."""
@@ -124,7 +124,7 @@ def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: 
 
 
 def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, agents: int) -> None:
-    """Wait until this many agents are members and the host has idle CPU: measurements of an overloaded pool would be worthless.
+    """Wait until this many agents are members and leave CPU to spare: measurements of an overloaded pool would be worthless.
 
     Raises:
         Aborted: the pool stays busy; its pods are deleted, to free the CPU.
@@ -133,8 +133,8 @@ def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, a
     def check() -> str | None:
         if missing := _describe_missing_agents(cluster, agents):
             return missing
-        idle = cluster.idle_share(IDLE_WINDOW_S)
-        return None if idle >= IDLE_SHARE else f"{idle:.0%} of the host's CPU is idle; {IDLE_SHARE:.0%} is needed"
+        spare = cluster.spare_cpu_share(SPARE_CPU_WINDOW_S)
+        return None if spare >= SPARE_CPU_SHARE else f"they leave {spare:.0%} of the host's CPU; {SPARE_CPU_SHARE:.0%} is needed"
 
     try:
         wait_until(progress, cluster.clock, f"{agents} agents to settle", check, IDLE_POOL_TIMEOUT_S)
@@ -144,7 +144,7 @@ def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, a
         raise Aborted(
             f"bring up {agents} agents on this machine",
             f"{IDLE_POOL_TIMEOUT_S:.0f} s after their pods were ready: {error.cause}",
-            "stop other work on this machine, or use fewer agents: --set workload.agents_per_pod=N, or slower gossip: "
+            "use fewer agents: --set workload.agents_per_pod=N, or slower gossip: "
             "--set workload.gossip_slowdown=N; if `top` shows much steal time (st), wait: the hypervisor is busy",
         ) from error
 

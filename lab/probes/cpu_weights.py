@@ -27,11 +27,13 @@ class CpuWeightWatch:
         nodes: reaches the node agent.
         app_nodes: names the nodes to watch.
         wanted: the weight of each cgroup, from `lab.platform.weights.cpu_weights`.
+        are_set: tells when the run has set them. The watch does nothing before.
     """
 
     name = "cpu_weights"
 
-    def __init__(self, nodes: Nodes, app_nodes: Sequence[str], wanted: Mapping[str, int]) -> None:
+    def __init__(self, nodes: Nodes, app_nodes: Sequence[str], wanted: Mapping[str, int], are_set: threading.Event) -> None:
+        self._are_set = are_set
         self._nodes = nodes
         self._app_nodes = app_nodes
         self._wanted = wanted
@@ -41,7 +43,8 @@ class CpuWeightWatch:
     def run(self, emit: Emit, stop: threading.Event) -> None:
         """Check until `stop` is set."""
         while not stop.wait(CHECK_INTERVAL_S):
-            self.check(emit)
+            if self._are_set.is_set():
+                self.check(emit)
 
     def check(self, emit: Emit) -> None:
         """Read all weights once, and restore those that differ."""

@@ -8,7 +8,6 @@ import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from statistics import fmean
 
 from lab.adapters.kube import KubeCollection, Object
 from lab.core.clock import Clock
@@ -19,8 +18,6 @@ from lab.probes.polling import FIRST_READING, SimpleProbe, measured, polling_pro
 from lab.probes.reflector import Reflector
 
 SERIES = "host_idle_ratio"
-SPEED_TRIALS, SPEED_TRIAL_PAUSE_S = 10, 0.1
-"""A shared core can switch between full and half speed several times a second, so one trial does not show its capacity."""
 INTERVAL_S = 2.0
 """CPU time has steps of 10 ms, so the error for one core is 0.5 %."""
 
@@ -201,19 +198,6 @@ def runtime_latency(nodes: Sequence[str], answer_s: Callable[[str, float], float
         return [measured("cri_latency_ms", node, lambda: answer_s(node, timeout_s) * 1000)]
 
     return polling_probe("cri", measure, interval_s=interval_s, timeout_s=timeout_s, max_in_flight=math.ceil(timeout_s / interval_s))
-
-
-def speed_probe(fixed_work_cpu_s: Callable[[], float], clock: Clock) -> Probe:
-    """Return a probe of the mean CPU time that the machine needs for a fixed piece of work."""
-
-    def trial_ms() -> float:
-        clock.sleep(SPEED_TRIAL_PAUSE_S)
-        return 1000 * fixed_work_cpu_s()
-
-    def sample() -> list[Reading]:
-        return [measured("host_work_ms", "host", lambda: fmean(trial_ms() for _ in range(SPEED_TRIALS)))]
-
-    return SimpleProbe("speed", interval_s=INTERVAL_S, timeout_s=INTERVAL_S, sample=sample)
 
 
 def idle_cpu_probe(read_counters: Callable[[], Mapping[str, Sequence[float]]], pinned_cores: Iterable[int]) -> Probe:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, cast
 from lab.core.cluster import Cluster
 from lab.core.errors import LabError, NotHealed
 from lab.core.ledger import Entry, Ledger
+from lab.core.nodes import CPU_PRIORITY
 from lab.core.polling import poll
 from lab.faults.operator_action import Targets
 from lab.faults.table import ACTIONS, OPERATOR_ACTIONS, SHIPPER_TEST_FAULTS
@@ -41,7 +42,7 @@ def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -
 
     Only the run's own process has `targets`, with the clients that an action may have shed.
     """
-    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, BROKER_QUOTA, CPU_LIMITS}:
+    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, BROKER_QUOTA, CPU_LIMITS, CPU_PRIORITY}:
         return f"unknown fault {entry.fault!r}"
     heal, is_active = _heal_and_check(entry, targets or Targets(cluster))
 
@@ -78,6 +79,8 @@ def _heal_and_check(entry: Entry, targets: Targets) -> tuple[Callable[[], None],
     if entry.fault == CPU_LIMITS:
         cluster = cast("ManagedCluster", targets.cluster)
         return cluster.remove_cpu_limits, cluster.has_cpu_limits
+    if entry.fault == CPU_PRIORITY:
+        return targets.cluster.nodes.restore_priority, targets.cluster.nodes.has_priority
     if entry.fault == BROKER_QUOTA:
         quota = targets.cluster.broker_quota()
         return quota.remove, lambda: quota.read() is not None

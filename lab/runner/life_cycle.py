@@ -1,7 +1,7 @@
 """Gives experiments and shipper tests one life cycle: lock the lab, heal leftovers, run under a watchdog, heal, and end the history."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, closing, contextmanager, nullcontext
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, TypeVar
@@ -58,21 +58,20 @@ class LifeCycle:
         self.ledger = Ledger(state / FAULT_LEDGER_FILE.name)
 
     @contextmanager
-    def claim_lab(self, noun: str, name: str, out: Path | None, around: AbstractContextManager[object] | None = None) -> Iterator[None]:
+    def claim_lab(self, noun: str, name: str, out: Path | None) -> Iterator[None]:
         """Hold the lock and handle signals inside this block. Before it, choose the run's folder and heal leftover faults.
 
         Args:
             noun: what messages call the run.
             name: ends the name of the default folder, `runs/UTC-name`.
             out: another folder.
-            around: is active while the run holds the lock.
 
         Raises:
             Refused: another run is active, the folder is not empty, or the disk is nearly full; nothing was changed.
             NotHealed: a fault left by an earlier run cannot be healed.
             Aborted: interrupted before `run_and_heal`.
         """
-        with run_lock(self._state / LOCK.name, self._clock) as self.lock, around or nullcontext(), self._interrupts.installed():
+        with run_lock(self._state / LOCK.name, self._clock) as self.lock, self._interrupts.installed():
             try:
                 self.folder = choose_folder(name, out, Path("runs"), self._clock)
                 require_free_space(self._state)

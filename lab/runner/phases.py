@@ -192,7 +192,7 @@ class Phases:
         self._logs_since_s = self.recorder.now_s()
         if self._sampling is not None:
             self._sampling.start()
-        run_s_max = 2 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment)
+        run_s_max = 3 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment)
         run_s_max += self.sidecar_limit.setup_s if self.sidecar_limit else 0
         self._start_load("steady", run_s_max + (self.quota.setup_s if self.quota else 0), phase)
         begun_s = self.recorder.now_s()

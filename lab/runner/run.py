@@ -2,8 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
@@ -63,7 +62,6 @@ class RunContext:
 
     Args:
         observers: get each event as it is written.
-        around: a context manager that is active while the run holds the lock. Nothing may call the node agent before it is entered.
         sidecar_limit: is given if the sidecars' CPU limit must follow their use.
     """
 
@@ -73,7 +71,6 @@ class RunContext:
     watchdog: Watchdog
     observers: Sequence[Observer] = ()
     view: RunView | None = None
-    around: AbstractContextManager[object] = field(default_factory=nullcontext)
     sidecar_limit: SidecarLimit | None = None
 
 
@@ -84,7 +81,7 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
         LabError: the run did not start; see `LifeCycle.claim_lab`.
     """
     life_cycle = LifeCycle(context.world.cluster, context.clock, context.progress, context.watchdog, request.state)
-    with life_cycle.claim_lab("run", request.experiment.name, request.out, context.around):
+    with life_cycle.claim_lab("run", request.experiment.name, request.out):
         folder = life_cycle.folder
         request = replace(request, experiment=context.world.prepare_machine() or request.experiment)
         facts = context.world.facts()

@@ -1,9 +1,10 @@
 """Describes how one run is adapted to the machine, by a calibration or by the run that it is compared with."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from lab.checkers.speed import reference_work_ms
+from lab.checkers.speed import reference_settings
 from lab.history.history import HISTORY_FILE, History
 from lab.sizing.calibration import Calibration
 from lab.sizing.caps import CpuCaps
@@ -19,14 +20,16 @@ class Adaptation:
         corrections: the values for this machine.
         caps: those of the run that this one is compared with, or None if the run sets its own.
         may_calibrate: the run measures the cost of a line in its warm-up, unless `calibration` still fits.
-        caps_host_work_ms: the machine's speed when `caps` were set, if that run measured it.
+        speed: the machine's speed in the run that set `caps`, as settings for the history.
+        is_compared: the run's result is compared with that of another run, as in a sweep.
     """
 
     corrections: Corrections = field(default_factory=Corrections)
     caps: CpuCaps | None = None
     calibration: Calibration | None = None
     may_calibrate: bool = False
-    caps_host_work_ms: float | None = None
+    speed: Mapping[str, float] = field(default_factory=dict)
+    is_compared: bool = False
 
     @classmethod
     def of_run(cls, folder: Path) -> "Adaptation | None":
@@ -35,5 +38,5 @@ class Adaptation:
         if "core_cap_cores" not in (caps := settings.get("caps", {})):
             return None
         fixed = CpuCaps(caps["app_cap_cores"], caps["core_cap_cores"], caps.get("consul_cap_cores", 0.0))
-        work_ms = reference_work_ms(History.read(folder / HISTORY_FILE))
-        return cls(Corrections(settings.get("calibrated_values") or settings.get("corrections", {})), fixed, caps_host_work_ms=work_ms)
+        corrections = Corrections(settings.get("calibrated_values") or settings.get("corrections", {}))
+        return cls(corrections, fixed, speed=reference_settings(History.read(folder / HISTORY_FILE)), is_compared=True)

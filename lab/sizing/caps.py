@@ -1,5 +1,6 @@
 """Computes the nodes' CPU caps from their use, within the cores of the machine."""
 
+import contextlib
 import math
 from dataclasses import dataclass
 
@@ -19,8 +20,14 @@ LEADER_MULTIPLE_MIN = 1.2
 """A Consul server's cap is at least this multiple of the idle leader's use, which scatters by a tenth."""
 CAP_CORES_MIN = 0.01
 """The kernel refuses a quota below 1 ms in a period of 100 ms."""
+CORE_FLOOD_MULTIPLE = 1.5
+"""In a flood, the core node uses up to this multiple of its steady use. Its cap is higher, for bursts."""
+
 EXCESS_SHARE_MAX = 0.2
-"""The caps may exceed the cores for them by this share, because the nodes are rarely all full at once."""
+"""As a last resort, the nodes may need this share more than the cores for them, because they are rarely all full at once."""
+
+CAP_MULTIPLE_LOWEST = 2.0
+"""The lab lowers an app node's multiple no further. Below it, the platform can fail on an ordinary day."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,7 +44,7 @@ class DoesNotFit(Refused):
 
 
 class SizingMissed(Aborted):
-    """The nodes' use did not stay steady enough for a calibration, or for the multiple that was asked for. No fault was injected."""
+    """The nodes' use did not stay steady enough for the multiple that was asked for. No fault was injected."""
 
 
 def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
@@ -53,34 +60,58 @@ def plan_consul_cap(use: CpuUse, multiple: float, core_cap_cores: float) -> floa
     return min(core_cap_cores, round(cap_cores, 4)) if multiple and use.consul_cores else 0.0
 
 
-def plan_caps(
-    use: CpuUse, multiple: float, app_nodes: int, room_cores: float, core_cores_min: float, core_multiple: float = CORE_MULTIPLE
-) -> CpuCaps:
-    """Return the caps for this use. They take up to `EXCESS_SHARE_MAX` more than `room_cores`, if the lowest caps need that.
+@dataclass(frozen=True, slots=True)
+class CpuBudget:
+    """Holds the cores that the app nodes and the core node may use together, from `cores_for_caps`, and the number of app nodes."""
+
+    cores: float
+    app_nodes: int
+
+    def needed_cores(self, use: CpuUse, multiple: float) -> float:
+        """Return the cores that the nodes use in a flood, in which each app node is at its cap."""
+        return round(self.app_nodes * multiple * use.app_cores + CORE_FLOOD_MULTIPLE * use.core_cores, 6)
+
+    def fits(self, use: CpuUse, multiple: float) -> bool:
+        """Return whether all nodes can get their CPU at once."""
+        return self.needed_cores(use, multiple) <= self.cores
+
+    def highest_multiple(self, use: CpuUse, asked: float, lowest: float) -> float:
+        """Return the highest multiple from `lowest` to `asked` that fits, in steps of 0.1. The lowest may exceed the budget a little.
+
+        Raises:
+            DoesNotFit: the lowest needs over `EXCESS_SHARE_MAX` more than the budget.
+        """
+        tenths = range(math.floor(round(10 * asked, 6)), math.ceil(round(10 * lowest, 6)) - 1, -1)
+        if multiple := next((multiple for multiple in (asked, *(tenth / 10 for tenth in tenths)) if self.fits(use, multiple)), None):
+            return multiple
+        if self.needed_cores(use, lowest) <= round((1 + EXCESS_SHARE_MAX) * self.cores, 6):
+            return lowest
+        raise self._refusal(use, lowest)
+
+    def _refusal(self, use: CpuUse, multiple: float) -> DoesNotFit:
+        advice = "use a machine with more or faster cores, or fewer pods: --set workload.pods=N"
+        if multiple > CAP_MULTIPLE_LOWEST:
+            with contextlib.suppress(DoesNotFit):
+                advice = f"--set shape.cap_multiple={self.highest_multiple(use, multiple, CAP_MULTIPLE_LOWEST):g}; or {advice}"
+        needed_cores = math.ceil(round(100 * self.needed_cores(use, multiple), 4)) / 100  # Rounding down could equal the budget.
+        return DoesNotFit(
+            f"give {self.app_nodes} app nodes {multiple:g} times their use of {use.app_cores:.3f} cores",
+            f"with the core node this needs {needed_cores:.2f} cores, but the control plane and the lab leave only {self.cores:.2f}",
+            advice,
+        )
+
+
+def plan_caps(use: CpuUse, multiple: float, budget: CpuBudget, core_cores_min: float, core_multiple: float = CORE_MULTIPLE) -> CpuCaps:
+    """Return the caps for this use.
 
     Args:
         use: the nodes' steady use.
         multiple: the cap of an app node, as a multiple of its use.
-        app_nodes: the number of app nodes.
-        room_cores: the result of `cores_for_caps`.
+        budget: the cores for the nodes.
         core_cores_min: the lowest cap of the core node.
-        core_multiple: its cap as a multiple of its use, as far as the room allows.
-
-    Raises:
-        DoesNotFit: the caps need more than that.
+        core_multiple: its cap as a multiple of its use, as far as the budget allows.
     """
     app_cap_cores = round(multiple * use.app_cores, 4)
-    left_cores = room_cores - app_nodes * app_cap_cores
-    needed_cores = max(core_cores_min, CORE_MULTIPLE_MIN * use.core_cores)
-    if round(left_cores - needed_cores, 6) >= 0:
-        return CpuCaps(app_cap_cores, round(min(left_cores, max(needed_cores, core_multiple * use.core_cores)), 3))
-    total_cores = app_nodes * app_cap_cores + needed_cores
-    if total_cores <= (1 + EXCESS_SHARE_MAX) * room_cores:
-        return CpuCaps(app_cap_cores, round(needed_cores, 3))
-    smaller = math.floor(round(10 * (room_cores - needed_cores) / (app_nodes * use.app_cores), 6)) / 10  # Rounding avoids 1.1999999.
-    shown_cores = math.ceil(round(100 * total_cores, 4)) / 100  # Rounding down could make it equal to the room.
-    raise DoesNotFit(
-        f"cap {app_nodes} app nodes at {app_cap_cores:.3f} cores and the core node at {needed_cores:.3f}",
-        f"this needs {shown_cores:.2f} cores, but the control plane and the lab leave only {room_cores:.2f}",
-        "use fewer pods, --set workload.pods=N" + (f", or a smaller multiple, --set shape.cap_multiple={smaller:g}" if smaller > 1 else ""),
-    )
+    left_cores = budget.cores - budget.app_nodes * app_cap_cores
+    core_cap_cores = max(core_cores_min, CORE_MULTIPLE_MIN * use.core_cores, min(left_cores, core_multiple * use.core_cores))
+    return CpuCaps(app_cap_cores, round(core_cap_cores, 3))

@@ -14,7 +14,7 @@ from lab.experiments.traits import calibration_key
 
 PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
 BACKLOG, OUTAGE = "workload.backlog_s", "outage_s"
-CONSUL_MULTIPLE = "shape.consul_cap_multiple"
+CAP_MULTIPLE, CONSUL_MULTIPLE = "shape.cap_multiple", "shape.consul_cap_multiple"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +49,9 @@ class Corrections:
         values, workload = self.allowed_in(experiment).values, experiment.workload
         if PODS in values:
             yield f"{values[PODS]:g} pods run instead of {workload.pods}, because more would need too many cores"
+        if CAP_MULTIPLE in values:
+            asked = experiment.shape.cap_multiple
+            yield f"{CAP_MULTIPLE} is {values[CAP_MULTIPLE]:g} instead of {asked:g}, because larger nodes would need too many cores"
         if CONSUL_MULTIPLE in values:
             yield f"{CONSUL_MULTIPLE} is {values[CONSUL_MULTIPLE]:g}, because this machine answers blocking queries faster than others"
         if BACKLOG in values:

@@ -14,8 +14,6 @@ LINES_PER_POD_MIN = 1000
 """A slow machine writes only a part of the burst in its time. Two batches are enough to tell their cost from the steady load."""
 WRITING_S, LOCUST_START_S = 8.0, 4.0
 """Locust gets the first time for the burst (loadtests/backlog.py), and needs up to the second before it begins."""
-IDLE_SHARE_MIN = 0.2
-"""On a busier machine, the nodes use less CPU than they need, and a line costs more."""
 SHIPPING_S_MAX = 60
 WAITING_BYTES_PER_POD_MAX = 25_000
 """The burst is shipped when only two seconds of a pod's steady lines are waiting."""
@@ -62,5 +60,5 @@ def measure_burst(cluster: PlatformCluster, load: LoadGenerator, wait: Wait, ste
     cpu_s = after.cpu_s - before.cpu_s - steady_share * (before.cpu_s - steady_from.cpu_s)
     if shipped < LINES_PER_POD_MIN * before.pods or cpu_s <= 0:
         cause = f"the sidecars shipped {max(0, shipped):,.0f} of {lines:,} lines, with {cpu_s:.1f} s of CPU"
-        raise Aborted("measure what a log line costs", cause, "stop other work on this machine, and run it again")
+        raise Aborted("measure what a log line costs", cause, "read locust.log in the run's folder, and run it again")
     return min(lines, round(shipped)), cpu_s / shipped

@@ -1,15 +1,26 @@
 """Adjusts the nodes' caps under the run's own load until they are the multiple of their use that the experiment asks for."""
 
 import math
-from collections.abc import Callable
-from dataclasses import asdict, dataclass, replace
+from collections.abc import Callable, Sequence
+from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
 from lab.core.progress import Progress, Step
 from lab.experiments.experiment import Experiment
 from lab.platform.cluster import ManagedCluster
 from lab.sizing import check
-from lab.sizing.caps import CORE_MULTIPLE, CORE_MULTIPLE_GENEROUS, CpuCaps, SizingMissed, cores_for_caps, plan_caps, plan_consul_cap
+from lab.sizing.caps import (
+    CAP_MULTIPLE_LOWEST,
+    CORE_MULTIPLE,
+    CORE_MULTIPLE_GENEROUS,
+    CpuBudget,
+    CpuCaps,
+    SizingMissed,
+    cores_for_caps,
+    plan_caps,
+    plan_consul_cap,
+)
+from lab.sizing.corrections import CAP_MULTIPLE, may_correct
 from lab.sizing.measure import WARM_UP_WINDOWS_MAX, WINDOW_S, CpuUse, Wait, is_level, mean_use, measure_window
 
 MULTIPLE_TOLERANCE = 0.05
@@ -23,7 +34,13 @@ Windows of a steady workload scatter by about 6 %. If each small adjustment disc
 """
 ADJUST_TIMEOUT_S = 180.0
 """After the warm-up, the caps are adjusted for at most this long."""
-SIZING_S_MAX = 600.0
+
+SWING_SHARE_MAX = 0.3
+"""If the use then still swings around its mean by at most this share, as on a shared host, the caps follow that mean."""
+FIT_WAIT_S = 90.0
+"""If the caps do not fit the machine, the lab waits this long for the use to fall. It can be a third too high for a minute or two."""
+
+SIZING_S_MAX = 700.0
 """The warm-up, a calibration and this loop lengthen the steady phase by at most this time."""
 
 
@@ -32,7 +49,7 @@ class SizingLoop:
     """Sizes the nodes of one run. The caller keeps the pods and the load running.
 
     Args:
-        cluster: the nodes, with their weights and pinning, and without caps.
+        cluster: the nodes, with their pinning, and without caps.
         experiment: with its corrections.
         host_cores: the cores of the machine.
         wait: waits, and raises if the run must stop.
@@ -44,6 +61,15 @@ class SizingLoop:
     host_cores: int
     wait: Wait
     record: Callable[..., object]
+    multiple: float = field(init=False)
+    """The app nodes get this multiple of their use. It is lower than the experiment's if that does not fit the machine."""
+
+    def __post_init__(self) -> None:
+        self.multiple = self.experiment.shape.cap_multiple
+
+    @property
+    def _budget(self) -> CpuBudget:
+        return CpuBudget(cores_for_caps(self.experiment, self.host_cores), len(self.cluster.app_nodes))
 
     def warm_up(self, progress: Progress) -> CpuUse:
         """Return the use without caps once it is level. For a minute after the start, it can be half too high."""
@@ -51,8 +77,27 @@ class SizingLoop:
             windows = [self._measure(), self._measure()]
             while not is_level(*windows[-2:]) and len(windows) < WARM_UP_WINDOWS_MAX:
                 windows.append(self._measure())
-            step.set_detail(f"{windows[-1].app_cores:.3f} cores on an app node, {windows[-1].core_cores:.3f} on the core node")
+            step.set_detail(_describe_use(windows[-1]))
         return windows[-1]
+
+    def await_fit(self, progress: Progress, use: CpuUse) -> CpuUse:
+        """Return the use once the experiment's caps fit the machine, or after `FIT_WAIT_S`.
+
+        Raises:
+            DoesNotFit: the machine has too few cores, even for the lowest multiple.
+        """
+        asked = self.experiment.shape.cap_multiple
+        if not self._budget.fits(use, asked):
+            with progress.step(
+                f"Waiting up to {FIT_WAIT_S:g} s for the nodes' CPU use to fall, so that their caps fit", FIT_WAIT_S
+            ) as step:
+                windows = [use]
+                while not self._budget.fits(use, asked) and len(windows) <= FIT_WAIT_S / WINDOW_S:
+                    windows.append(self._measure())
+                    use = mean_use(windows[-2:])
+                    step.set_detail(_describe_use(use))
+        self._choose_multiple(use)
+        return use
 
     def run(self, progress: Progress, use: CpuUse, fixed: CpuCaps | None = None) -> dict[str, Any]:
         """Return the settings for the history, once the nodes have been steady for `steady_s` under their caps.
@@ -80,13 +125,13 @@ class SizingLoop:
         """Return the final caps, and the use during the last `steady_s`. At least the last window was measured under these caps."""
         steady_windows = math.ceil(self.experiment.steady_s / WINDOW_S)
         kept_windows = max(2, steady_windows)
-        deadline_s, seen = self.cluster.clock.now_s() + ADJUST_TIMEOUT_S, list[float]()
+        deadline_s, seen = self.cluster.clock.now_s() + ADJUST_TIMEOUT_S, list[CpuUse]()
         measured = list[tuple[CpuCaps, CpuUse]]()
         self._set_caps(caps, use)
         while True:
             measured = [*measured, (caps, self._measure())][-kept_windows:]
             windows = [window for _, window in measured]
-            seen.append(windows[-1].app_cores)
+            seen.append(windows[-1])
             use = mean_use(windows)
             step.set_detail(f"the cap of {caps.app_cap_cores:.3f} cores is {caps.app_cap_cores / use.app_cores:.2f} times the use")
             problem = self._describe_miss(caps, use) if adjust else None
@@ -94,12 +139,8 @@ class SizingLoop:
             if not problem and is_steady and len(windows) >= steady_windows:
                 return caps, use
             if (problem or not is_steady) and self.cluster.clock.now_s() > deadline_s + (0 if problem else self.experiment.steady_s):
-                raise SizingMissed(
-                    f"size the nodes within {ADJUST_TIMEOUT_S:g} s",
-                    f"{problem or 'the use keeps changing'}; in windows of {WINDOW_S:g} s, an app node used "
-                    f"{', '.join(f'{cores:.3f}' for cores in seen)} cores",
-                    "stop other work on this machine, and run it again",
-                )
+                mean = _mean_of_swinging_use(seen, problem or "the use keeps changing")
+                return self._converge(step, self._plan(mean), mean, adjust=False)
             if problem and len(windows) >= 2:
                 latest = mean_use(windows[1 - kept_windows :])
                 caps = self._plan(latest)
@@ -108,7 +149,7 @@ class SizingLoop:
                     del measured[0]
 
     def _describe_miss(self, caps: CpuCaps, use: CpuUse) -> str | None:
-        multiple, asked = caps.app_cap_cores / use.app_cores, self.experiment.shape.cap_multiple
+        multiple, asked = caps.app_cap_cores / use.app_cores, self.multiple
         if abs(multiple / asked - 1) > MULTIPLE_TOLERANCE:
             return f"the app nodes' cap is {multiple:.2f} times their use instead of {asked:g} times"
         wanted_cores = plan_consul_cap(use, self.experiment.shape.consul_cap_multiple, caps.core_cap_cores)
@@ -116,11 +157,16 @@ class SizingLoop:
             return f"the Consul servers' cap is {caps.consul_cap_cores:.3f} cores instead of {wanted_cores:.3f}"
         return None
 
+    def _choose_multiple(self, use: CpuUse) -> None:
+        asked = self.experiment.shape.cap_multiple
+        lowest = min(asked, CAP_MULTIPLE_LOWEST) if may_correct(self.experiment, CAP_MULTIPLE) else asked
+        self.multiple = self._budget.highest_multiple(use, asked, lowest)
+
     def _plan(self, use: CpuUse) -> CpuCaps:
-        room_cores, app_nodes = cores_for_caps(self.experiment, self.host_cores), len(self.cluster.app_nodes)
+        self._choose_multiple(use)
         shape = self.experiment.shape
         core_multiple = CORE_MULTIPLE_GENEROUS if shape.consul_cap_multiple else CORE_MULTIPLE
-        caps = plan_caps(use, shape.cap_multiple, app_nodes, room_cores, shape.core_cap_cores, core_multiple)
+        caps = plan_caps(use, self.multiple, self._budget, shape.core_cap_cores, core_multiple)
         return replace(caps, consul_cap_cores=plan_consul_cap(use, shape.consul_cap_multiple, caps.core_cap_cores))
 
     def _set_caps(self, caps: CpuCaps, use: CpuUse) -> None:
@@ -135,7 +181,28 @@ class SizingLoop:
             "core_use_cores": round(use.core_cores, 4),
             "consul_use_cores": round(use.consul_cores, 4),
             "consul_leader_use_cores": round(use.consul_leader_cores, 4),
-            "asked_multiple": self.experiment.shape.cap_multiple,
+            "asked_multiple": self.multiple,
             "achieved_multiple": round(caps.app_cap_cores / use.app_cores, 3),
             "core_throttled_share": round(use.core_throttled_share, 3),
         }
+
+
+def _describe_use(use: CpuUse) -> str:
+    return f"{use.app_cores:.3f} cores on an app node, {use.core_cores:.3f} on the core node"
+
+
+def _mean_of_swinging_use(windows: Sequence[CpuUse], problem: str) -> CpuUse:
+    """Return the mean of windows that have not settled.
+
+    Raises:
+        SizingMissed: they swing by more than `SWING_SHARE_MAX`.
+    """
+    mean = mean_use(windows)
+    if all(abs(window.app_cores / mean.app_cores - 1) <= SWING_SHARE_MAX for window in windows):
+        return mean
+    uses = ", ".join(f"{window.app_cores:.3f}" for window in windows)
+    raise SizingMissed(
+        f"size the nodes within {ADJUST_TIMEOUT_S:g} s",
+        f"{problem}; in windows of {WINDOW_S:g} s, an app node used {uses} cores",
+        "run it again; if `top` shows much steal time (st), wait until the hypervisor is less busy",
+    )

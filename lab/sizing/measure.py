@@ -32,7 +32,6 @@ class CpuUse:
         core_cores: the use of the core node.
         core_throttled_share: the share of its periods in which the core node was throttled.
         consul_cores: the mean use of a Consul server, if the servers were measured.
-        idle_share: the idle share of the whole machine.
         consul_leader_cores: the use of the busiest server.
     """
 
@@ -41,7 +40,6 @@ class CpuUse:
     core_cores: float = 0.0
     core_throttled_share: float = 0.0
     consul_cores: float = 0.0
-    idle_share: float = 1.0
     consul_leader_cores: float = 0.0
 
 
@@ -68,14 +66,13 @@ def measure_window(cluster: PlatformCluster, wait: Wait, consul_cgroups: Collect
     def read_consul() -> tuple[list[float], float]:
         return [cluster.nodes.cgroup_cpu(cluster.core, group).used_s for group in consul_cgroups], cluster.clock.now_s()
 
-    (first, first_s), before = read_consul(), cluster.nodes.machine_cpu()
+    first, first_s = read_consul()
     rates = measure_nodes(cluster, wait, WINDOW_S)
-    (last, last_s), after = read_consul(), cluster.nodes.machine_cpu()
+    last, last_s = read_consul()
     core_cores, _, core_throttled_share = rates.pop(cluster.core)
     app_cores, system_cores, _ = map(fmean, zip(*rates.values(), strict=True))
     servers = [(end - begin) / (last_s - first_s) for begin, end in zip(first, last, strict=True)] or [0.0]
-    idle_share = (after.idle_s - before.idle_s) / (after.all_s - before.all_s)
-    return CpuUse(app_cores, system_cores, core_cores, core_throttled_share, fmean(servers), idle_share, max(servers))
+    return CpuUse(app_cores, system_cores, core_cores, core_throttled_share, fmean(servers), max(servers))
 
 
 def mean_use(windows: Sequence[CpuUse]) -> CpuUse:

@@ -1,6 +1,8 @@
 """Reads the state of this machine that the lab might change."""
 
+import contextlib
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -9,9 +11,11 @@ import psutil
 
 from lab.core import paths
 
+CGROUPS = Path("/sys/fs/cgroup")
+
 
 def machine() -> dict[str, object]:
-    """Return the routes, links, packet filter, mounts, processes, limits, and the state folder."""
+    """Return the routes, links, packet filter, mounts, processes, limits, CPU weights, and the state folder."""
 
     def lines(*argv: str) -> list[str]:
         return sorted(subprocess.run(argv, capture_output=True, text=True, check=False).stdout.splitlines())
@@ -39,7 +43,35 @@ def machine() -> dict[str, object]:
         "inotify": Path("/proc/sys/fs/inotify/max_user_instances").read_text(encoding="ascii"),
         "forwarding": Path("/proc/sys/net/ipv4/ip_forward").read_text(encoding="ascii"),
         "state": paths.STATE.exists(),
+        "cpu weights": cpu_weights(),
+        "cgroups of the lab": sorted(str(path) for pattern in ("cascadelab*", "*/cascadelab*") for path in CGROUPS.glob(pattern)),
     }
+
+
+def cpu_weights() -> dict[str, int]:
+    """Return each weight that is not the default, of all autogroups and of all cgroups that are no container or a part of one."""
+    root, name, default = (CGROUPS / "cpu", "cpu.shares", 1024) if (CGROUPS / "cpu/cpu.shares").exists() else (CGROUPS, "cpu.weight", 100)
+    weights = {}
+    for folder, children, files in os.walk(root):
+        children[:] = [child for child in children if not re.search("[0-9a-f]{64}", child)]
+        with contextlib.suppress(OSError):  # The cgroup was removed meanwhile.
+            if name in files and (weight := int(Path(folder, name).read_text())) != default:
+                weights[str(Path(folder).relative_to(root))] = round(100 * weight / default)
+    for file in Path("/proc").glob("[0-9]*/autogroup"):
+        with contextlib.suppress(OSError, ValueError):
+            group, _, niceness = file.read_text().split()
+            weights |= {group: int(niceness)} if int(niceness) else {}
+    return weights
+
+
+def prioritized_programs() -> set[str]:
+    """Return the programs that have joined the lab's cgroup from outside its containers."""
+    names = set()
+    for process in psutil.process_iter():
+        with contextlib.suppress(OSError, psutil.Error):
+            if re.search(r"/cascadelab[^/]*/from-", Path(f"/proc/{process.pid}/cgroup").read_text()):
+                names.add(" ".join(process.cmdline()))
+    return names
 
 
 def dying_cgroups() -> int:

@@ -81,7 +81,7 @@ def test_a_cap_is_written_exactly_and_read_back(cluster: KindCluster) -> None:
 
 def test_app_nodes_get_one_core_and_all_of_them_back(cluster: KindCluster) -> None:
     inits = [psutil.Process(cluster.docker.inspect(node)["State"]["Pid"]) for node in cluster.app_nodes]
-    cluster.pin_app_nodes()
+    cluster.pin_nodes()
     assert {len(init.cpu_affinity()) for init in inits} == {1}
     cluster.remove_cpu_limits()
     assert {len(init.cpu_affinity()) for init in inits} == {cluster.cores}

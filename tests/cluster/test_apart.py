@@ -48,7 +48,7 @@ def test_a_runner_that_is_killed_in_the_outage_is_healed(caller, tmp_path):
     long_outage = ["--set", "outage_s=120", "--set", "faults.0.heal_at_s=120"]
     with subprocess.Popen([*caller, *LAB, "run", "cascade", "--out", tmp_path, *SMALL, *long_outage]) as run:
         wait_for(lambda: run.poll() is not None or '"witnessed"' in read(caller, tmp_path / "history.jsonl"), 400)
-        assert status(caller)["open_faults"] == ["pause-broker"]
+        assert status(caller)["open_faults"] == ["cpu-priority", "pause-broker"]
         subprocess.run([*caller, "sh", "-c", f"kill -KILL {json.loads(read(caller, paths.LOCK))['pid']}"], check=True)
     wait_for(lambda: status(caller) == CLEAN, 15)
     subprocess.run([*caller, LAB[0], "-c", KAFKA_ANSWERS], check=True)

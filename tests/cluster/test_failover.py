@@ -26,7 +26,7 @@ def test_a_run_that_is_killed_during_stop_node_is_healed_and_the_next_run_kills_
         run.await_event("node", node=node, ready="Unknown")
         wait_for(lambda: run.events("pod", change="running", reason=""))
         assert not cluster.nodes.running_pod_uids([node])
-        assert status()["open_faults"] == ["stop-node"]
+        assert status()["open_faults"] == ["cpu-priority", "stop-node"]
     assert "ran elsewhere after" in _failover(run).sentences
     wait_for(lambda: status() == CLEAN)
 

@@ -15,6 +15,7 @@ from lab.adapters.docker import Docker
 from lab.clusters.kind.cluster import open_clusters, open_main
 from lab.core.errors import Aborted
 from lab.experiments.neighbour import is_neighbour
+from lab.platform import priority
 from lab.runner.heal import HEAL_TIMEOUT_S
 from tests.cluster.background import running, running_small
 from tests.cluster.command import (
@@ -28,6 +29,7 @@ from tests.cluster.command import (
     wait_for,
 )
 from tests.cluster.cpu_limits import NO_LIMITS, cpu_limits
+from tests.cluster.machine import cpu_weights, prioritized_programs
 
 pytestmark = pytest.mark.cluster
 
@@ -37,15 +39,19 @@ HEALED_WITHIN_S = 10.0
 
 def test_a_run_that_is_killed_in_the_outage_is_healed_without_a_command(tmp_path, up):
     up()
+    weights_before = cpu_weights()
     with running([sys.executable, "-m", "tests.cluster.capped_run"], tmp_path) as run:
         run.await_event("fault", change="witnessed")
-        assert sorted(status()["open_faults"]) == ["cpu-limits", "pause-broker"]
+        assert sorted(status()["open_faults"]) == ["cpu-limits", "cpu-priority", "pause-broker"]
+        _assert_only_the_lab_has_priority(weights_before)
         caps = {"app_caps": {1.0}, "core_cap": 2.0, "consul_caps": [1.5] * 3}
         assert cpu_limits(open_main()) == {**NO_LIMITS, **caps, "weights": {50, 10_000}, "pinned": {True}}
         assert not kafka_answers()
         _assert_second_run_is_refused(run, tmp_path)
     wait_for(lambda: status() == CLEAN)
     assert cpu_limits(open_main()) == NO_LIMITS
+    assert cpu_weights() == weights_before
+    assert prioritized_programs() == set()
     wait_for(kafka_answers)
 
 
@@ -69,7 +75,7 @@ def test_a_stopped_broker_is_started_again_when_its_runner_is_killed(tmp_path, u
     up()
     with running_small(tmp_path, "outage_s=120", "faults=[{fault: stop-broker}]") as run:
         run.await_event("fault", change="witnessed")
-        assert status()["open_faults"] == ["stop-broker"]
+        assert status()["open_faults"] == ["cpu-priority", "stop-broker"]
         assert not kafka_answers()
     wait_for(lambda: not status()["open_faults"], HEALED_WITHIN_S)
     wait_for(kafka_answers, 120)
@@ -93,7 +99,7 @@ def test_a_neighbour_is_in_the_pool_and_what_a_killed_run_leaves_of_it_is_healed
     up()
     with running_small(tmp_path, "neighbour.pods=2", "steady_s=120") as run:
         run.await_event("phase", phase="steady")
-        assert status() == {"clusters": ["cascade-lab", "cascade-lab-neighbour"], "open_faults": [], "leftovers": []}
+        assert status() == {"clusters": ["cascade-lab", "cascade-lab-neighbour"], "open_faults": ["cpu-priority"], "leftovers": []}
         alive = {name for name, state in Consul(open_clusters()[1].agents_port, keep=False).members().items() if state == "alive"}
         assert sum(is_neighbour(name) for name in alive) == 2
         assert len(alive) == 2 + 2 + 3  # the pods of the first cluster, and the servers
@@ -127,6 +133,16 @@ def test_small_clusters_share_the_load_and_what_a_killed_run_leaves_of_them_is_r
     assert run.wait() == -signal.SIGKILL
     assert lab("heal").code == 0
     assert not Docker().nodes() + Docker().nodes("cascade-lab-neighbour")
+
+
+def _assert_only_the_lab_has_priority(weights_before):
+    raised = {path: weight for path, weight in cpu_weights().items() if weights_before.get(path) != weight}
+    assert all(path.startswith("cascadelab") for path in raised), raised
+    assert raised[min(raised)] == priority.WEIGHT
+    programs = "\n".join(prioritized_programs())
+    for part in ("capped_run", "loadtests/steady.py", "docker-proxy", "containerd-shim"):
+        assert part in programs
+    assert "pytest" not in programs
 
 
 def _assert_second_run_is_refused(run, folder):

@@ -15,11 +15,12 @@ from lab.adapters import packages
 from lab.adapters.clock import SystemClock
 from lab.core import paths
 from lab.live.console import terminal
+from lab.platform import priority
 from lab.report.folder import read_header
 from lab.shippers.scorecard.history import read_shipper_test
 from lab.sizing.record import stored_settings
 from tests.cluster import cgroup2
-from tests.cluster.command import lab, verdict
+from tests.cluster.command import lab
 from tests.cluster.cpu_limits import CASCADE_WEIGHTS
 from tests.cluster.machine import machine
 from tests.cluster.systemd import registry, root_folder
@@ -94,14 +95,14 @@ class TestReadme:
         output = succeeds(box, f"{CACHE}/bin/kubectl --kubeconfig {paths.KUBECONFIG} --namespace lab exec kafka-0 -- sh -c 'ulimit -n'")
         assert int(output.split()[-1]) > 1024
 
-    def test_the_cascade_ends_as_expected(self, box):
-        for _ in range(2):  # Only a run with the verdict unknown is repeated.
-            answer = box.as_user("make cascade", 1800)
-            run = max(box.host_path(CHECKOUT).glob("runs/*/verdict.json"), key=os.path.getmtime).parent
-            if verdict(run)["verdict"] != "unknown":
-                break
+    def test_the_cascade_ends_as_expected_beside_a_busy_loop_of_its_user(self, box):
+        answer = box.as_user("python3 -c 'while True: pass' & trap \"kill $!\" EXIT; make cascade", 1800)
+        run = max(box.host_path(CHECKOUT).glob("runs/*/verdict.json"), key=os.path.getmtime).parent
         assert answer.code == 0, answer.text
         assert (read_header(run)["host"]["cgroup"], stored_settings(run)["cpu_weights"]) == ("v2", CASCADE_WEIGHTS)
+        assert stored_settings(run)["priority"] == {"weight": priority.WEIGHT, "includes_runner": True, "refusal": ""}
+        assert succeeds(box, "cat /sys/fs/cgroup/cascadelab.slice/cpu.weight").split() == ["100"]
+        assert "from-" not in succeeds(box, "ls /sys/fs/cgroup/cascadelab.slice")
 
     def test_a_quick_shipper_test_proves_its_faults_and_counts_all_lines(self, box):
         answer = box.as_user(".venv/bin/lab shipper test syslog-ng --quick --out runs/shipper", 1500)
@@ -116,6 +117,7 @@ class TestReadme:
         assert "198.19." not in box.as_root("sh", "-c", "ip route show table all && iptables-save")
         assert USER not in box.as_root("ps", "-eo", "user").split(), box.as_root("ps", "-eo", "user,args")
         assert not box.host_path(str(paths.STATE)).exists()
+        assert "cascadelab" not in succeeds(box, "ls /sys/fs/cgroup && systemctl list-units --type=slice --state=active")
 
     def test_a_kubelet_that_keeps_exiting_ends_lab_up_with_its_error(self, box):
         """The device exists, so `lab doctor` is content, but no driver has its number."""

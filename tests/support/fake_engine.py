@@ -68,6 +68,12 @@ class FakeDocker:
     def remove_agent(self):
         self.agent = False
 
+    def cgroup_parent(self):
+        return "/cascadelab"
+
+    def remove_cgroup_parent(self):
+        assert not self.agent, "a cgroup with a container cannot be removed"
+
     def cap(self, name, cores, period_s=0.1):
         self.caps[name] = cores
 
@@ -88,6 +94,7 @@ class FakeAgent:
             "load_text": lambda name: self.texts.get(name, ""),
             "counters": {},
             "consul_cgroups": {},
+            "priority_weight": 100,
             **answers,
         }
         self.texts = {}

@@ -141,7 +141,7 @@ class FakeAgent:
     def write_cpu_weight(self, **_: object) -> None:
         pass
 
-    def pin(self, node, number):
+    def pin(self, node, number, count):
         """Fake nodes have no cores."""
 
     def consul_cgroups(self, node):

@@ -44,7 +44,7 @@ def adapt(console: LabConsole, experiment: Experiment, arms: Sequence[Experiment
 
 def calibrate(console: LabConsole) -> Calibration:
     """Replace the calibration of this machine. After a `LabError` in the measurement, the last one stays."""
-    console.text("The lab measures what a log line costs on this machine, which takes about 3 minutes. Stop other work meanwhile.")
+    console.text("The lab measures what a log line costs on this machine, which takes about 3 minutes.")
     _run_steady_phase(console, (), Adaptation(may_calibrate=True))
     calibration = load_calibration(machine_key(open_clusters()[0]))
     assert calibration is not None

@@ -3,7 +3,6 @@
 import contextlib
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.niceness import NICENESS, at_niceness
 from lab.backends.kind import deployments, prepare
 from lab.backends.kind.release import Release
 from lab.backends.kind.world import KindWorld
@@ -30,13 +29,12 @@ def execute(request: Request, world: KindWorld, console: LabConsole, release: Re
     """
     experiment, clock = request.experiment, SystemClock()
     guard = Watchdog(KIND_WATCHDOG, clock)
-    priority = at_niceness(NICENESS, world.cluster.nodes.transport)
     clusters = world.cluster.members_with_pods if isinstance(world.cluster, ClusterGroup) else [world.cluster]
     limit = SidecarLimit(clusters) if has_measured_limit(experiment) else None
     try:
         with live_view(console.rich) if is_watched else contextlib.nullcontext() as view:
             observers = (*(view.observers if view else ()), release.observe)
-            return run_experiment(request, RunContext(world, clock, console, guard, observers, view, priority, limit))
+            return run_experiment(request, RunContext(world, clock, console, guard, observers, view, limit))
     finally:
         release.end_run(world.cluster)
         if experiment.components or experiment.workload.shippers[0].name == OWN_SHIPPER:

@@ -22,6 +22,7 @@ from lab.images.auto import REGISTRY_VARIABLE
 from lab.images.needs import BUILD_REQUIREMENTS, needed_disk_bytes
 from lab.live.console import LabConsole
 from lab.platform.overlays import Overlay
+from lab.platform.priority import prioritized
 from lab.runner.lock import run_lock
 
 
@@ -83,7 +84,8 @@ def _start_cluster(console: LabConsole, runtime: NodeRuntime | None, first: Over
         clusters = open_clusters()
         clusters[0].nodes.acquire_client_lock()
         prepare.remove_temporary_clusters(console, clusters)  # A killed run may have left them.
-        return bring_up.up(console, clusters[0], runtime, first, light=light)
+        with prioritized(clusters[0].nodes):
+            return bring_up.up(console, clusters[0], runtime, first, light=light)
 
 
 def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registry: str, *, light: bool = False) -> None:

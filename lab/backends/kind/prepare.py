@@ -218,18 +218,12 @@ STEPS = (
     ),
     PreparationStep("start the neighbours' pods", _start_neighbours, lambda experiment: experiment.neighbour.pods),
     PreparationStep("open the blocking queries", _open_queries, lambda experiment: experiment.shape.capped and experiment.workload.watches),
-    PreparationStep("wait until the machine has spare CPU", lambda run: load_start.await_spare_cpu(run.progress, run.cluster), _is_pinned),
     PreparationStep(
         "store the undo of the caps, the CPU weights and the pinning",
         lambda run: cpu_limits.store_undo(run.cluster, run.experiment),
         lambda experiment: experiment.shape.capped,
     ),
-    PreparationStep(
-        "set the CPU weights of the app nodes",
-        lambda run: run.cluster.set_cpu_weights(run.experiment.shape.pods_weight),
-        lambda experiment: experiment.shape.capped,
-    ),
-    PreparationStep("run each app node on one core", lambda run: run.cluster.pin_app_nodes(run.experiment.workload.pods), _is_pinned),
+    PreparationStep("run each app node on one core", lambda run: run.cluster.pin_nodes(run.experiment.workload.pods), _is_pinned),
 )
 """A run takes these steps in this order, and `--dry-run` prints their titles."""
 

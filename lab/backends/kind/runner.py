@@ -1,6 +1,7 @@
 """Runs an experiment on the lab's kind cluster."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
@@ -47,7 +48,7 @@ def run(
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A folder that is taken is refused now, not after minutes.
     deployment = _check_shipper(experiment, console)
     local_lab.ensure_engine_for(console, experiment)
-    adaptation = adaptation or calibration.adapt(console, experiment, arms)
+    adaptation = adaptation or replace(calibration.adapt(console, experiment, arms), is_compared=bool(arms))
     adapted = adaptation.corrections.apply(experiment)
     for sentence in with_real_time_command(time_lapse.real_time_differences(adapted, deployment), command, adapted.workload.backlog_s):
         console.text(f"warning: {sentence}")

@@ -1,22 +1,23 @@
 """Sets up the system under test of a run on kind: its clusters, CPU limits, probes and load."""
 
 import platform
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import asdict, replace
 from functools import cached_property
 from importlib.metadata import version
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.niceness import at_niceness
 from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
 from lab.backends.kind.machine import host_facts, machine_key
 from lab.backends.service_logs import save_service_logs
 from lab.backends.shipper_input import deployment_facts
-from lab.checkers.speed import REFERENCE_SETTING
+from lab.checkers import speed
 from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup
@@ -30,22 +31,24 @@ from lab.images.table import image_of_part
 from lab.live.console import LabConsole
 from lab.logs.deployment import Deployment
 from lab.logs.table import OWN_SHIPPER
-from lab.platform import evictions, fidelity
+from lab.platform import evictions, fidelity, priority
 from lab.platform.overlays import Overlay
 from lab.platform.weights import cpu_weights
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.consul import applied_index, consul_cpu_probe
 from lab.probes.cpu_weights import CpuWeightWatch
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
-from lab.probes.nodes import idle_cpu_probe, speed_probe
+from lab.probes.nodes import idle_cpu_probe
+from lab.probes.speed import SpeedProbe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
+from lab.runner import cpu_limits
 from lab.sizing import check
 from lab.sizing.adaptation import Adaptation
 from lab.sizing.calibration import Calibration, save_calibration
-from lab.sizing.caps import CpuCaps, SizingMissed
-from lab.sizing.corrections import Corrections
+from lab.sizing.caps import CpuCaps
+from lab.sizing.corrections import CAP_MULTIPLE, Corrections
 from lab.sizing.fit import values_for_line_cost
-from lab.sizing.line_cost import IDLE_SHARE_MIN, SidecarTotals, measure_burst
+from lab.sizing.line_cost import SidecarTotals, measure_burst
 from lab.sizing.loop import SizingLoop
 from lab.sizing.measure import CpuUse, Wait
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
@@ -86,6 +89,9 @@ class KindWorld:
         self._checked: dict[str, Any] = {}
         self._load: LocalLoadGenerator | None = None
         self._burst_lines = 0
+        self._speed_probe = SpeedProbe(self.cluster.nodes.fixed_work_cpu_s)
+        self._announced: set[str] = set()
+        self._weights_are_set = threading.Event()
 
     def prepare_machine(self) -> Experiment:
         """Build missing images, and return the experiment with its corrections and without unavailable shippers."""
@@ -96,10 +102,9 @@ class KindWorld:
         self._experiment, left_out = shippers.without_unavailable_shippers(self._console, self._experiment)
         for line in left_out:
             self._console.text(line)
-        with at_niceness(0, self.cluster.nodes.transport):  # A run has a high priority, but compilers must not starve the cluster.
-            prepare.build_images(self._console, self.cluster, self._experiment)
-            if not self._group:  # A group removes all other clusters when it starts.
-                prepare.remove_temporary_clusters(self._console, self._clusters)
+        prepare.build_images(self._console, self.cluster, self._experiment)
+        if not self._group:  # A group removes all other clusters when it starts.
+            prepare.remove_temporary_clusters(self._console, self._clusters)
         if not self._adaptation.may_calibrate:
             self._announce_corrections()
         return self._experiment
@@ -110,57 +115,89 @@ class KindWorld:
             time_lapse.require_disk(self._experiment, 1024 * int(free_kib))
 
     def _announce_corrections(self) -> None:
+        """Print the corrections that have not been printed yet."""
         corrections = self._adaptation.corrections
-        self._console.text(*(f"Adapted to this machine: {reason}." for reason in corrections.describe(self._requested)))
-        for path in corrections.kept_by_user(self._requested):
-            self._console.text(f"warning: {path} stays as you set it; the lab would change it to {corrections.values[path]:g} here")
+        lines = [f"Adapted to this machine: {reason}." for reason in corrections.describe(self._requested)]
+        kept = corrections.kept_by_user(self._requested)
+        lines += (f"warning: {path} stays as you set it; the lab would change it to {corrections.values[path]:g} here" for path in kept)
+        self._console.text(*(line for line in lines if line not in self._announced))
+        self._announced.update(lines)
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
-        """Take the steps of the preparation."""
+        """Put the lab before other work, and take the steps of the preparation."""
         experiment, overlay = self._experiment, Overlay.from_experiment(self._experiment)
+        cpu_limits.raise_priority(self.cluster)
         prepare.reset_cluster(
             prepare.Preparation(self._console, self.cluster, experiment, overlay, self._neighbours, self._deployment, self._load)
         )
-        self._checked = evictions.read_kubernetes_settings(self.cluster, experiment)
+        raised = priority.raise_priority(self.cluster.nodes)  # A new cluster has new proxies for its ports.
+        if raised.refusal:
+            self._console.text(f"warning: the lab cannot come before other work here, so that work may spoil the run: {raised.refusal}")
+        self._checked = {**evictions.read_kubernetes_settings(self.cluster, experiment), "priority": asdict(raised)}
 
     def size_nodes(self, wait: Wait, record: Callable[..., object]) -> Experiment | None:
-        """Cap the nodes under the running load, and return the experiment, which a new calibration may have corrected."""
+        """Cap the nodes under the running load, and return the experiment with its corrections for this machine.
+
+        The pods get their CPU weight only after the warm-up and the calibration, because with it a full core takes its nodes down.
+        """
         if not self._experiment.shape.capped:
             return None
-        steady_from = SidecarTotals.read(self.cluster)
+        steady_from, kept_caps = SidecarTotals.read(self.cluster), self._adaptation.caps
         loop = SizingLoop(self.cluster, self._experiment, self.cluster.cores, wait, record)
         use = loop.warm_up(self._console)
+        if kept_caps is None:
+            use = loop.await_fit(self._console, use)
         if self._adaptation.may_calibrate:
             if not ((stored := self._adaptation.calibration) and stored.fits(use)):
                 self._calibrate(use, wait, steady_from)
             self._announce_corrections()
+        self.cluster.set_cpu_weights(self._experiment.shape.pods_weight)
+        self._weights_are_set.set()
+        loop.experiment = self._experiment
+        found = loop.run(self._console, use, kept_caps)
+        if loop.multiple != self._experiment.shape.cap_multiple:
+            self._correct({**self._adaptation.corrections.values, CAP_MULTIPLE: loop.multiple})
+            self._announce_corrections()
+        self._store_sizing(found)
+        self._warn_of_other_speed()
+        return self._experiment
+
+    def _store_sizing(self, found: dict[str, Any]) -> None:
         adaptation = self._adaptation
-        found = replace(loop, experiment=self._experiment).run(self._console, use, adaptation.caps)
         if adaptation.calibration:
             found["sizing"]["line_cpu_s"] = adaptation.calibration.line_cpu_s
-        if adaptation.caps_host_work_ms:
-            found[REFERENCE_SETTING] = adaptation.caps_host_work_ms
         self._checked |= {
             **found,
+            **adaptation.speed,
+            speed.COMPARED_SETTING: adaptation.is_compared,
             "calibrated_values": dict(adaptation.corrections.values),
             "corrections": dict(adaptation.corrections.allowed_in(self._requested).values),
             "correction_reasons": list(adaptation.corrections.describe(self._requested)),
             "cpu_weights": self.cluster.cpu_weights(),
         }
-        return self._experiment
+
+    def _warn_of_other_speed(self) -> None:
+        """Say before the fault that the machine no longer has the speed of the run whose caps this one keeps."""
+        reference_ms, recent_ms = self._adaptation.speed.get(speed.STEADY_SETTING), list(self._speed_probe.recent_ms)
+        if reference_ms and recent_ms and (change := speed.describe_change(reference_ms, median(recent_ms))):
+            self._console.text(
+                f"warning: the machine is {change} as in the run that set the caps. If that lasts, this run may end without a verdict; "
+                "to compare two runs at the present speed, stop it with Ctrl-C, and repeat both"
+            )
+
+    def _correct(self, values: Mapping[str, float]) -> None:
+        self._adaptation = replace(self._adaptation, corrections=Corrections(values))
+        self._experiment = self._adaptation.corrections.apply(self._requested)
 
     def _calibrate(self, use: CpuUse, wait: Wait, steady_from: SidecarTotals) -> None:
         """Measure and store the cost of a line, and correct the experiment for it."""
         assert self._load is not None
-        if use.idle_share < IDLE_SHARE_MIN:
-            cause = f"only {use.idle_share:.0%} of this machine's CPU is idle"
-            raise SizingMissed("measure what a log line costs", cause, "stop other work on this machine, and run it again")
         with self._console.step("Measuring what a log line costs the sidecar") as step:
             self._burst_lines, line_cpu_s = measure_burst(self.cluster, self._load, wait, steady_from)
             step.set_detail(f"{1e6 * line_cpu_s:.0f} microseconds of CPU")
         save_calibration(calibration := Calibration(machine=machine_key(self.cluster), use=use, line_cpu_s=line_cpu_s))
-        self._adaptation = replace(self._adaptation, corrections=Corrections(values_for_line_cost(calibration)), calibration=calibration)
-        self._experiment = self._adaptation.corrections.apply(self._requested)
+        self._adaptation = replace(self._adaptation, calibration=calibration)
+        self._correct(values_for_line_cost(calibration))
         self._require_disk()
 
     def verify_setup(self) -> None:
@@ -183,7 +220,7 @@ class KindWorld:
         cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
         machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})]
         if self._experiment.shape.capped:
-            machine.append(speed_probe(self.cluster.nodes.fixed_work_cpu_s, self.cluster.clock))
+            machine.append(self._speed_probe)
         if self._group:
             return [*group_probes([self._context, *self._further_contexts]), *machine]
         has_consul = self._experiment.workload.consul_and_vault
@@ -200,7 +237,8 @@ class KindWorld:
     def watches(self) -> Sequence[Watch]:
         """Return the standard watches, that of the CPU weights, and those of the neighbours."""
         shape = self._experiment.shape
-        weights = [CpuWeightWatch(self.cluster.nodes, self.cluster.app_nodes, cpu_weights(shape.pods_weight))] if shape.capped else []
+        wanted = cpu_weights(shape.pods_weight)
+        weights = [CpuWeightWatch(self.cluster.nodes, self.cluster.app_nodes, wanted, self._weights_are_set)] if shape.capped else []
         if self._group:
             return [*group_watches([self._context, *self._further_contexts]), *weights]
         neighbours = (watch for other in self._neighbour_contexts for watch in neighbour_watches(other))

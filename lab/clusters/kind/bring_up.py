@@ -15,6 +15,7 @@ from lab.adapters import kube as api
 from lab.adapters import shell
 from lab.adapters.docker import DEFAULT_CPU_SHARES, Docker
 from lab.adapters.kubectl import apply_kustomization, run_kubectl
+from lab.agent.priority import CGROUP_NAME
 from lab.clusters.kind import engine, host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
@@ -172,8 +173,8 @@ def recreate(
 
 
 def _cluster_stamp(cluster: KindCluster) -> str:
-    """Return the configuration's hash and the nodes' ids and start times, which identify a completely created cluster."""
-    config = hashlib.sha256(json.dumps(cluster.config.document).encode()).hexdigest()
+    """Return a hash of configuration and cgroup, and the nodes' ids and start times. They identify a completely created cluster."""
+    config = hashlib.sha256(json.dumps([cluster.config.document, CGROUP_NAME]).encode()).hexdigest()
     started = (f"{node.id} {cluster.docker.inspect(node.name)['State']['StartedAt']}" for node in cluster.docker.nodes())
     return "\n".join([config, *started])
 
@@ -190,6 +191,7 @@ def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
         if main.docker.has_agent():
             host.restore_host_settings(main.nodes.transport)
         main.docker.remove_agent()
+        main.docker.remove_cgroup_parent()
 
 
 def create_with_manifests(

@@ -16,7 +16,7 @@ from lab.adapters.clock import NodesClock
 from lab.adapters.docker import CLUSTER, Docker
 from lab.adapters.node_agent import NodeAgent
 from lab.agent.commands import Handlers
-from lab.clusters.kind import engine, failed_start, host, network, node_images
+from lab.clusters.kind import cgroup_parent, engine, failed_start, host, network, node_images
 from lab.clusters.kind.config import NEIGHBOURS_MAX, KindConfig, main_config, neighbour_config
 from lab.core import paths
 from lab.core.clock import Clock
@@ -105,9 +105,11 @@ class KindCluster(ManagedCluster):
         argv = [require_kind_binary(), "create", "cluster", "--retain", "--config", str(config), "--kubeconfig", str(self.kubeconfig)]
         # With any such variable kind adds its own exceptions to the proxies that the docker command gives to every container.
         direct = ",".join(filter(None, [os.environ.get("NO_PROXY") or os.environ.get("no_proxy"), host.LAB_ADDRESS_RANGE]))
+        path = cgroup_parent.path_for_kind(self.docker.cgroup_parent())
+        variables = {"KIND_EXPERIMENTAL_DOCKER_NETWORK": bridge, "NO_PROXY": direct, "PATH": path}
         try:
             with failed_start.watch_kubelets(self.nodes, list(self.roles), self._kill_kind_create) as kubelet_error:
-                shell.run(argv, timeout_s=CREATE_TIMEOUT_S, log=log, env={"KIND_EXPERIMENTAL_DOCKER_NETWORK": bridge, "NO_PROXY": direct})
+                shell.run(argv, timeout_s=CREATE_TIMEOUT_S, log=log, env=variables)
         except LabError as failed:
             output = log.read_text(errors="replace") if log.exists() else ""
             cause = kubelet_error.result() if kubelet_error.done() else failed_start.kind_error(output)
@@ -209,9 +211,9 @@ class KindCluster(ManagedCluster):
 
         in_parallel(cores, set_cap)
 
-    def pin_node(self, node: str, number: int | None) -> None:
+    def pin_node(self, node: str, number: int | None, count: int = 1) -> None:
         """Pin the node in its cgroup and through the engine. Otherwise systemd undoes the pinning with the next `docker update`."""
-        super().pin_node(node, number)
+        super().pin_node(node, number, count)
         if number is not None or self.docker.inspect(node)["HostConfig"]["CpusetCpus"]:
             self.docker.set_cpus(node, self.nodes.cpu_settings(node).cpus)
 

@@ -10,8 +10,8 @@ from lab.shippers.testbed import ContainerUsage
 BURST_WINDOW_S = 3.0
 """A burst is the highest average over this time. A shorter one would depend on the moments of the readings."""
 WINDOW_S = 5.0
-IDLE_SHARE_MIN = 0.05
-"""With less idle time, processes wait for a core most of the time."""
+SPARE_SHARE_MIN = 0.05
+"""With less CPU to spare, the lab's processes wait for a core most of the time."""
 SATURATED_S_MIN = 30.0
 """Starting pods and sending a backlog use all the CPU for a moment on any machine."""
 SATURATED_SHARE_MAX = 0.1
@@ -91,5 +91,5 @@ class IdleCpu:
         return sum(
             until_s - from_s
             for (from_s, before), (until_s, after) in pairwise(readings)
-            if after.idle_s - before.idle_s < IDLE_SHARE_MIN * (after.all_s - before.all_s)
+            if after.spare_share_since(before) < SPARE_SHARE_MIN
         )

@@ -7,10 +7,11 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, label_selector
-from lab.adapters.niceness import NICENESS, at_niceness
 from lab.backends.kind import deployments, local_lab, prepare
 from lab.clusters.kind.cluster import open_clusters
+from lab.core import paths
 from lab.core.errors import LabError
+from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.live.console import LabConsole
@@ -19,7 +20,8 @@ from lab.logs.destinations.destination import Destination
 from lab.logs.destinations.http_servers.destination import HttpDestination
 from lab.logs.destinations.kafka.destination import KafkaDestination
 from lab.logs.destinations.kafka.installer import uses_kafka
-from lab.platform import overlays, reset
+from lab.platform import overlays, priority, reset
+from lab.runner import cpu_limits
 from lab.runner.folder import choose_folder
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.watchdog_client import KIND_WATCHDOG, Watchdog
@@ -48,7 +50,8 @@ class _KindLab:
             is_prepared = _is_prepared(kube, overlay)
         if not is_prepared:
             prepare.remove_temporary_clusters(self._console)
-            prepare.reset_cluster(prepare.Preparation(self._console, cluster, experiment, overlay))
+            with priority.prioritized(cluster.nodes):
+                prepare.reset_cluster(prepare.Preparation(self._console, cluster, experiment, overlay))
         cluster.mark_dirty()
         kube = self._resources.enter_context(contextlib.closing(cluster.kube()))
         destinations: list[Destination] = []
@@ -65,12 +68,17 @@ class _KindLab:
                 self._resources.enter_context(monitor_run(folder, lambda _: None, render_live_scorecard))
 
     def install(self, meanwhile: Callable[[], None]) -> None:
-        deployments.install(self._console, self.cluster, self._shippers, meanwhile)
-        # The scenarios' steps must be on time on a busy machine. The installation may compile an image, so it has the normal priority.
-        self._resources.enter_context(at_niceness(NICENESS, self.cluster.nodes.transport))
+        def with_priority() -> None:  # This runs once the images are there, so no compiler gets the priority.
+            cpu_limits.raise_priority(self.cluster)
+            meanwhile()
+
+        deployments.install(self._console, self.cluster, self._shippers, with_priority)
 
     def uninstall(self) -> None:
-        deployments.uninstall(self._console, self.cluster)
+        try:
+            deployments.uninstall(self._console, self.cluster)
+        finally:
+            cpu_limits.remove(self.cluster, Ledger(paths.FAULT_LEDGER_FILE))
 
 
 def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False) -> tuple[Path, int]:

@@ -244,7 +244,7 @@ def _doubt(scenario: PlannedScenario, result: ScenarioResult, measured: ShipperO
     if count.still_arriving and not count.stuck:
         return f"Lines were still arriving after a wait of {result.waited_s:.0f} s, so the missing ones may only be late."
     if result.saturation and (not count.lost or (scenario.needs_speed and not result.steps_had_spare_cpu)):
-        return "The shipper may only have lacked CPU: stop other work, or test fewer shippers at once."
+        return "The shipper may only have lacked CPU: test fewer shippers at once."
     return ""
 
 

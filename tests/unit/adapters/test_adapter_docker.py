@@ -115,14 +115,14 @@ def agent_of(engine):
     """Set up an engine with these node agent containers and the newest agent image."""
     labels = {"app.kubernetes.io/part-of": "cascade-lab"}
 
-    def made(*there, sessions=None, volume_labels=labels):
+    def made(*there, sessions=None, volume_labels=labels, parent="/cascadelab", driver="cgroupfs"):
         found = [{"Id": "old", "State": state, "ImageID": image, "Mounts": [{"Name": volume}]} for state, image, volume in there]
         engine.routes |= {
             f"GET {API}/images/{AGENT_IMAGE}/json": (200, {"Id": "new"}),
             f"GET {API}/containers/json": (200, found),
-            f"GET {API}/containers/old/json": (200, {"ExecIDs": sessions}),
+            f"GET {API}/containers/old/json": (200, {"ExecIDs": sessions, "HostConfig": {"CgroupParent": parent}}),
             f"DELETE {API}/containers/old": (204, b""),
-            f"GET {API}/info": (200, {"DockerRootDir": "/data"}),
+            f"GET {API}/info": (200, {"DockerRootDir": "/data", "CgroupDriver": driver}),
             f"POST {API}/volumes/create": (201, {"Name": AGENT_VOLUME, "Labels": volume_labels}),
             f"POST {API}/containers/create": (201, {"Id": "made"}),
             f"POST {API}/containers/made/start": (204, b""),
@@ -153,6 +153,13 @@ def test_an_outdated_node_agent_is_replaced_unless_it_is_in_use(engine, docker, 
     agent_of(*there, sessions=sessions)
     assert docker.ensure_agent() == AGENT_CONTAINER
     assert changes(engine) == changed
+
+
+@pytest.mark.parametrize(("driver", "parent"), [("cgroupfs", "/cascadelab"), ("systemd", "cascadelab.slice")])
+def test_a_node_agent_outside_the_labs_cgroup_is_replaced_by_one_inside(engine, docker, agent_of, driver, parent):
+    agent_of(("running", "new", AGENT_VOLUME), parent="", driver=driver)
+    docker.ensure_agent()
+    assert json.loads(engine.bodies[-2])["HostConfig"]["CgroupParent"] == parent
 
 
 def test_the_node_agent_mounts_no_folder_of_the_caller(engine, docker, agent_of):

@@ -42,7 +42,7 @@ def test_a_command_for_several_nodes_cannot_be_declared_without_a_merge(declare)
 
 
 @pytest.mark.parametrize(
-    "name", ["pin", "write_cap", "cpu_settings", "thaw", "raise_inotify", "restore_inotify", "blackhole", "set_niceness"]
+    "name", ["pin", "write_cap", "cpu_settings", "thaw", "raise_inotify", "restore_inotify", "blackhole", "raise_priority"]
 )
 def test_commands_for_host_settings_are_denied_on_an_existing_cluster(name):
     with pytest.raises(CommandFailed, match="not allowed"):

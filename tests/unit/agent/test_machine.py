@@ -7,7 +7,7 @@ import sys
 import psutil
 import pytest
 
-from lab.agent.machine import cpu_seconds, raise_inotify_limit, set_blackhole_route, set_niceness
+from lab.agent.machine import MachineCpu, cpu_seconds, is_process, raise_inotify_limit, set_blackhole_route
 from lab.core.paths import project
 
 ALONE = ["unshare", "--user", "--map-root-user", "--net"]
@@ -31,15 +31,18 @@ def test_cpu_time_is_idle_stolen_or_used():
     assert raise_inotify_limit() > 0
 
 
-def test_the_priority_of_another_process_is_set_until_it_has_ended():
-    with subprocess.Popen([sys.executable, "-c", "input()"], stdin=subprocess.PIPE) as child:
-        started_s = psutil.Process(child.pid).create_time()
-        set_niceness(child.pid, started_s - 60, 18)  # A process on another machine may have the same pid.
-        assert os.getpriority(os.PRIO_PROCESS, child.pid) == os.getpriority(os.PRIO_PROCESS, 0)
-        set_niceness(child.pid, started_s, 19)
-        assert os.getpriority(os.PRIO_PROCESS, child.pid) == 19
-        child.communicate(b"\n")
-    set_niceness(child.pid, started_s, 19)
+def test_a_process_is_recognized_by_its_pid_and_its_start_time():
+    started_s = psutil.Process().create_time()
+    assert is_process(os.getpid(), started_s)
+    assert not is_process(os.getpid(), started_s - 60), "a process on another machine may have the same pid"
+
+
+@pytest.mark.parametrize(
+    ("idle_s", "lab_s", "stolen_s", "spare"),
+    [(5, None, 0, 0.5), (0, None, 0, 0), (0, 3, 0, 0.55), (0, 3, 2, 0.35), (0, 9.5, 0, 0), (6.5, 3, 0, 0.65)],
+)
+def test_the_cpu_of_other_work_is_spare_if_the_lab_can_take_it(idle_s, lab_s, stolen_s, spare):
+    assert MachineCpu(idle_s, stolen_s, 10, lab_s).spare_share_since(MachineCpu(0, 0, 0, 0)) == pytest.approx(spare)
 
 
 def test_no_route_outside_of_the_lab_s_range_is_touched():

@@ -19,7 +19,7 @@ class Machine:
 
     start_watchers = limit_queries
 
-    def idle_share(self, window_s):
+    def spare_cpu_share(self, window_s):
         spare_s = 2 * window_s * self.spare_share(self.elapsed_s)
         idle_s, self.work_s = max(0, spare_s - self.work_s), max(0, self.work_s - spare_s)
         self.busy_s = 0 if idle_s else self.busy_s + window_s
@@ -37,13 +37,6 @@ def test_opening_the_queries_never_saturates_the_machine_for_a_lease_interval(sp
     assert machine.elapsed_s <= allowed_s
 
 
-@pytest.mark.parametrize(("busy_s", "waited_s"), [(0, 5), (50, 55), (1000, 120)])
-def test_a_run_waits_for_a_busy_machine_but_not_for_ever(busy_s, waited_s):
-    machine = Machine(lambda at_s: 0.2 if at_s < busy_s else 0.6)
-    load_start.await_spare_cpu(FakeProgress(), machine)
-    assert machine.elapsed_s == waited_s
-
-
 def test_the_queries_are_open_before_the_kubelets_can_starve():
     titles = "\n".join(step.title for step in prepare.steps_for(load_experiment("cascade")))
-    assert titles.index("blocking queries") < titles.index("spare CPU") < min(titles.index("CPU weights"), titles.index("one core"))
+    assert titles.index("blocking queries") < titles.index("one core")

@@ -15,7 +15,7 @@ from lab.checkers.judge import check_all_links, judge
 from lab.checkers.links.log_flood import flood_period_s
 from lab.checkers.links.table import LINKS
 from lab.checkers.run_times import RunTimes
-from lab.checkers.speed import REFERENCE_SETTING, reference_work_ms
+from lab.checkers.speed import COMPARED_SETTING, FLOOD_SETTING, STEADY_SETTING, reference_settings
 from lab.core.reasons import reason_fields
 from lab.history.history import HISTORY_FILE, History
 from lab.report.run.machine import describe_machine
@@ -108,19 +108,32 @@ def test_link_6_is_unknown_if_no_read_finds_an_agent():
     assert judge(history, None).link(6).status == "unknown"
 
 
+def with_settings(history, settings):
+    return History(
+        [replace(e, fields={**e.fields, "settings": e["settings"] | settings}) if e.get("settings") else e for e in history.events]
+    )
+
+
+def test_a_faster_machine_is_only_a_warning_in_a_run_that_sets_its_own_caps_and_holds():
+    verdict = judge(at_speed(recorded("ordinary-day"), 3, (0, 999)), None)
+    assert verdict.as_expected
+    assert any("times as fast" in warning for warning in verdict.warnings)
+
+
 @pytest.mark.parametrize("period_s", [(0, 999), (60, 130)], ids=["always", "in the flood"])
-def test_a_fix_is_unknown_on_a_faster_machine_but_passes_on_a_slower_one(period_s):
-    verdict = judge(at_speed(recorded("quota-fix"), 3, period_s), None)
+def test_a_compared_run_is_unknown_on_a_faster_machine_but_passes_on_a_slower_one(period_s):
+    compared = with_settings(recorded("quota-fix"), {COMPARED_SETTING: True})
+    verdict = judge(at_speed(compared, 3, period_s), None)
     assert (verdict.verdict, "times as fast" in verdict.reasons[0]) == ("unknown", True)
-    assert judge(at_speed(recorded("quota-fix"), 1 / 3, period_s), None).as_expected
+    assert judge(at_speed(compared, 1 / 3, period_s), None).as_expected
 
 
-@pytest.mark.parametrize(("factor", "answer"), [(2, "unknown"), (1.15, "held"), (0.85, "held")])
-def test_the_speed_is_compared_with_the_run_that_set_the_caps(factor, answer):
+@pytest.mark.parametrize(("steady", "flood", "answer"), [(1, 2, "unknown"), (2, 1, "held"), (1, 1.15, "held"), (1, 0.85, "held")])
+def test_the_flood_of_a_fix_is_compared_with_the_flood_of_the_run_that_set_the_caps(steady, flood, answer):
     history = recorded("quota-fix")
-    inherited = {REFERENCE_SETTING: factor * reference_work_ms(history)}
-    events = [replace(e, fields={**e.fields, "settings": e["settings"] | inherited}) if e.get("settings") else e for e in history.events]
-    assert judge(History(events), None).verdict == answer
+    own = reference_settings(history)
+    inherited = {STEADY_SETTING: steady * own[STEADY_SETTING], FLOOD_SETTING: flood * own[FLOOD_SETTING]}
+    assert judge(with_settings(history, inherited), None).verdict == answer
 
 
 @pytest.mark.parametrize(("slow_s", "answer"), [((0, 999), "unknown"), ((60, 105), "unknown"), ((150, 999), "deviated")])

@@ -39,8 +39,8 @@ def docker(monkeypatch):
     monkeypatch.setattr(ClusterGroup, "_create_in_parallel", create)
     monkeypatch.setattr(ClusterGroup, "_apply_further_manifests", lambda *_: None)
     monkeypatch.setattr(ClusterGroup, "start_pods", lambda *_: None)
-    monkeypatch.setattr(ClusterGroup, "pin_app_nodes", lambda *_: None)
-    monkeypatch.setattr(ClusterGroup, "idle_share", lambda *_: 1.0)
+    monkeypatch.setattr(ClusterGroup, "pin_nodes", lambda *_: None)
+    monkeypatch.setattr(ClusterGroup, "spare_cpu_share", lambda *_: 1.0)
     monkeypatch.setattr(prepare.evictions, "set_eviction_flags", lambda _, cluster, __: docker.with_flags.append(cluster.name))
     return docker
 

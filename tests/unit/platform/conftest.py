@@ -127,7 +127,7 @@ class FakePlatform(ManagedCluster):
     def backends(self):
         return {pod["name"]: self.healthy for pod in self.api.sets["app"]}
 
-    def idle_share(self, window_s):
+    def spare_cpu_share(self, window_s):
         return self.idle
 
     def cap(self, cores, period_s=0.1):

@@ -83,7 +83,7 @@ def test_many_agents_come_up_in_steps(cluster, kube, agents, at_once):
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "cause"), [("idle", 0.28, "28% of the host's CPU is idle"), ("members", dict, "of 20 are members")]
+    ("name", "value", "cause"), [("idle", 0.28, "they leave 28% of the host's CPU"), ("members", dict, "of 20 are members")]
 )
 def test_a_pool_that_overloads_the_machine_is_removed(cluster, kube, name, value, cause):
     setattr(cluster, name, value)

@@ -1,5 +1,8 @@
 """Tests the watch of the CPU weights through the real commands of the node agent, on made-up cgroups."""
 
+import threading
+from types import SimpleNamespace
+
 import pytest
 
 from lab.agent import nodes as agent_nodes
@@ -10,6 +13,7 @@ from lab.core.errors import Unavailable
 from lab.core.nodes import KUBELET, PODS, Nodes
 from lab.platform.weights import cpu_weights
 from lab.probes.cpu_weights import CpuWeightWatch
+from tests.support.fake_engine import FakeAgent
 
 ID, WANTED = "4f" * 32, cpu_weights(37.55)
 
@@ -33,7 +37,7 @@ def node(request, tmp_path, monkeypatch):
         except CommandFailed as error:
             raise Unavailable(error.tried, error.cause) from error
 
-    watch = CpuWeightWatch(Nodes(transport, lambda: {"gone": "00" * 32, "app": ID}), ["gone", "app"], WANTED)
+    watch = CpuWeightWatch(Nodes(transport, lambda: {"gone": "00" * 32, "app": ID}), ["gone", "app"], WANTED, threading.Event())
 
     def check():
         events = []
@@ -58,3 +62,13 @@ def test_a_weight_that_cannot_be_restored_is_recorded_once(node, monkeypatch):
     files[KUBELET].write_text("5000")
     monkeypatch.setattr(agent_nodes.Node, "write_cpu_weight", lambda *_: (files[KUBELET] / "below").touch())
     assert [check().count("not restored") for _ in range(2)] == [1, 0]
+
+
+@pytest.mark.parametrize("are_set", [False, True])
+def test_the_watch_reads_no_weight_before_the_run_has_set_them(are_set):
+    agent, event = FakeAgent(cpu_weights_by_node=[{}]), SimpleNamespace(is_set=lambda: are_set)
+    stops = iter([False, True])
+    CpuWeightWatch(Nodes(agent, lambda: {"app": ID}), ["app"], WANTED, event).run(
+        lambda *_: None, SimpleNamespace(wait=lambda _: next(stops))
+    )
+    assert bool(agent.asked) == are_set

@@ -6,9 +6,10 @@ import pytest
 from probe_fakes import answers, sampled
 
 from lab.agent import machine
-from lab.probes.nodes import idle_cpu_probe, speed_probe
+from lab.probes.nodes import idle_cpu_probe
 from lab.probes.polling import FIRST_READING
-from tests.support.fakes import FakeClock, silent
+from lab.probes.speed import SpeedProbe
+from tests.support.fakes import silent
 
 
 def test_the_idle_share_is_measured_for_the_machine_and_the_pinned_cores_only():
@@ -18,14 +19,12 @@ def test_the_idle_share_is_measured_for_the_machine_and_the_pinned_cores_only():
     assert sampled(probe) == {"host_idle_ratio host": 0.25, "host_idle_ratio cpu1": 0}
 
 
-def test_the_speed_is_the_mean_cpu_time_of_fixed_work_over_a_second():
-    clock = FakeClock()
-    started_s = clock.now_s()
-    probe = speed_probe(answers(*[0.0015] * 6, *[0.004] * 4, 0.0015, silent), clock)
+def test_the_speed_is_the_cpu_time_of_fixed_work_and_recent_values_are_kept():
+    probe = SpeedProbe(answers(0.0025, silent))
     assert sampled(probe) == {"host_work_ms host": 2.5}
-    assert clock.now_s() - started_s == pytest.approx(1)
     assert sampled(probe) == {"host_work_ms host": "timed out"}
-    assert 0 < machine.fixed_work_cpu_s() < 0.5
+    assert list(probe.recent_ms) == [2.5]
+    assert 0 < machine.fixed_work_cpu_s(pause_s=0) < 0.5
 
 
 def test_the_cores_of_this_machine_add_up_to_its_counters():

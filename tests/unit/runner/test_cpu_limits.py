@@ -1,12 +1,13 @@
 """Tests that caps, weights and pinning are undone like faults."""
 
+import contextlib
 import errno
 from types import SimpleNamespace
 
 import pytest
 
 from lab.backends.kind import prepare
-from lab.core.errors import Aborted, NotHealed
+from lab.core.errors import Aborted, NotHealed, Unavailable
 from lab.core.ledger import Entry, Ledger
 from lab.core.paths import FAULT_LEDGER_FILE
 from lab.experiments.load import load_experiment
@@ -22,11 +23,12 @@ CASCADE = load_experiment("cascade")
 class Limited:
     """Fakes a cluster with eight cores whose cgroups have all limits of a run."""
 
-    def __init__(self, state):
+    def __init__(self, state, cores=8):
+        self.cores = cores
         self.caps, self.pins, self.docker = {}, {}, FakeDocker("cascade-lab")
         self.agent = FakeAgent(
             write_cap=lambda node, cap_cores, period_s, group: self.caps.update({group or node: cap_cores}),
-            pin=lambda node, number: self.pins.update({node: number}),
+            pin=lambda node, number, count: self.pins.update({node: None if number is None else tuple(range(number, number + count))}),
             write_cpu_weight=lambda node, group, weight: self.weights[node[3:]].update({group: weight}),
             consul_cgroups={"consul-0": "pod0"},
             cpu_settings=self._settings,
@@ -38,11 +40,11 @@ class Limited:
         self.weights = {node: cpu_weights(275) for node in cluster.app_nodes}
         cluster.cap(dict.fromkeys([cluster.core, *cluster.app_nodes], 0.2))
         cluster.cap_consul_servers(0.1)
-        cluster.pin_app_nodes()
+        cluster.pin_nodes()
 
     def _settings(self, node, group):
-        cpus = list(range(8)) if self.pins.get(node) is None else [self.pins[node]]
-        return {"cap_cores": self.caps.get(group or node, 0), "period_s": 0.1, "cpus": cpus, "machine_cpus": list(range(8))}
+        cpus = list(range(self.cores)) if self.pins.get(node) is None else list(self.pins[node])
+        return {"cap_cores": self.caps.get(group or node, 0), "period_s": 0.1, "cpus": cpus, "machine_cpus": list(range(self.cores))}
 
     def is_free(self):
         weights = {weight for of_node in self.weights.values() for weight in of_node.values()}
@@ -65,7 +67,7 @@ def test_the_undo_is_stored_before_the_first_limit():
 
 def test_no_limit_is_set_if_its_undo_cannot_be_stored(tmp_path, monkeypatch):
     monkeypatch.setattr(Ledger, "open", full_disk)
-    with pytest.raises(Aborted, match="no cap was set"):
+    with pytest.raises(Aborted, match="nothing was set"):
         Limited(tmp_path)
 
 
@@ -112,8 +114,40 @@ def test_limits_and_quota_end_with_a_reboot(lab):
 
 @pytest.mark.parametrize(("pods", "cores"), [(10, 2), (25, 2), (50, 4)])
 def test_the_app_nodes_share_two_cores_of_a_large_machine(lab, pods, cores):
-    lab.cluster.pin_app_nodes(pods)
-    assert len(set(lab.pins.values())) == cores
+    lab.cluster.pin_nodes(pods)
+    assert {lab.pins[f"id-{node}"] for node in lab.cluster.app_nodes} == {(core,) for core in range(cores)}
+    assert lab.pins[f"id-{lab.cluster.core}"] == (cores, cores + 1), "Consul's servers draw their quota on two further cores only"
+
+
+@pytest.mark.parametrize("cores", [2, 3])
+def test_the_core_node_is_not_pinned_to_the_cores_of_the_app_nodes(tmp_path, cores):
+    lab = Limited(tmp_path, cores)
+    assert f"id-{lab.cluster.core}" not in lab.pins
+
+
+def test_the_undo_of_the_priority_is_in_the_ledger_and_at_the_agent_before_it_is_raised(lab):
+    seen = []
+    lab.agent.asked.clear()
+    lab.agent.answers["raise_priority"] = lambda **_: seen.append([entry.fault for entry in lab.ledger.open_entries()])
+    cpu_limits.raise_priority(lab.cluster)
+    (first, undo), (second, _), *_ = lab.agent.asked
+    assert (first, undo["commands"], second) == ("register_undo", [{"order": "restore_priority"}], "raise_priority")
+    assert "cpu-priority" in seen[0]
+
+
+@pytest.mark.parametrize(("weight_afterwards", "is_healed"), [(100, True), (3200, False)])
+def test_the_priority_counts_as_removed_only_if_the_kernel_has_the_usual_weight(lab, monkeypatch, weight_afterwards, is_healed):
+    monkeypatch.setattr("lab.runner.heal.HEAL_TIMEOUT_S", 0.1)
+    cpu_limits.raise_priority(lab.cluster)
+    lab.agent.answers["priority_weight"] = weight_afterwards
+    with contextlib.nullcontext() if is_healed else pytest.raises(NotHealed, match="cpu-priority"):
+        cpu_limits.remove(lab.cluster, lab.ledger)
+    assert lab.is_free()
+
+
+def test_a_machine_that_refuses_the_priority_gives_its_reason_instead_of_an_error(lab):
+    lab.agent.answers["raise_priority"] = Unavailable
+    assert cpu_limits.raise_priority(lab.cluster).refusal == "timed out"
 
 
 @pytest.mark.parametrize("ratio", [1, 37.5, 100, 101, 275, 1000])

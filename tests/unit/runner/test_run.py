@@ -395,8 +395,6 @@ def test_a_run_of_another_machine_on_the_same_engine_is_left_alone(harness: Harn
 
 
 def test_a_concurrent_run_is_refused_without_side_effects(harness: Harness) -> None:
-    around = harness.parts["around"] = contextlib.ExitStack()
-    around.callback(harness.world.cluster.nodes.acquire_client_lock)
     with run_lock(harness.state / "run.lock", SystemClock()), pytest.raises(Refused, match="use the lab"):
         harness.run()
     assert (harness.out.exists(), harness.world.provided, harness.world.agent.asked) == (False, 0, [])

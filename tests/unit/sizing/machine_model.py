@@ -24,7 +24,7 @@ class Machine(FakeDocker):
     use. A line costs the sidecar `line_cpu_s`, and the model is also the load generator that writes a burst of them.
     """
 
-    leader_multiple = 1.5
+    leader_multiple, core_cores = 1.5, 0.2
 
     def __init__(self, speed=1, load=lambda _: 1.0, core_bursts=2, cores=2, work_speed=None):
         super().__init__("cascade-lab")
@@ -34,18 +34,17 @@ class Machine(FakeDocker):
         self.limits, self.pinned, self.lines = {}, {}, []
         self.clock = FakeClock()
         self.started_s = self.clock.now_s()
-        self.idle_share, self.idle_s = lambda _: 0.5, 0
+        self.has_pods_weight, self.had_weight_in_burst = False, None
         self.grace_s, self.free_kib = 20, 90_000_000
         self.counters = defaultdict(lambda: np.zeros(4))
         self.node_agent = FakeAgent(
             cpu=self._cpu,
-            machine_cpu=lambda: {"idle_s": self.idle_s, "all_s": self.clock.now_s(), "stolen_s": 0},
             cpu_settings=self._settings,
             cpu_weights=dict.fromkeys(CPU_WEIGHTS, 100),
             write_cap=lambda node, cap_cores, period_s, group: self.limits.update({group or node[3:]: (cap_cores, period_s)}),
             consul_cgroups={f"consul-{number}": f"pod{number}" for number in range(3)},
             cgroup_cpu=self._consul_cpu,
-            pin=lambda node, number: self.pinned.update({node[3:]: number is not None}),
+            pin=lambda node, number, count: self.pinned.update({node[3:]: number is not None}),
             run=self._run,
             counters=self._tallies,
         )
@@ -70,16 +69,15 @@ class Machine(FakeDocker):
             system, pods = self.demand()
             cap_cores, _ = self.limits.get(APP, (0, 0.1))
             self.counters["app"] += [min(system + pods, cap_cores or 2), min(pods, (cap_cores or 2) - system), 2, 0]
-            core = 0.2 / self.speed * self.pods / 10
+            core = self.core_cores / self.speed * self.pods / 10
             self.counters["core"] += [core, core, 10, 5 * (0 < self.limits.get(CORE, (0,))[0] < self.core_bursts * core)]
             self.written += LINES_PER_POD_S * self.pods
             lines = min(self.written - self.shipped, round(1 / self.line_cpu_s))
             self.shipped, self.sidecar_cpu_s = self.shipped + lines, self.sidecar_cpu_s + 0.002 * self.pods + lines * self.line_cpu_s
-            self.idle_s += self.idle_share(self.elapsed_s)
             self.clock.sleep(1)
 
     def start_backlog(self, lines, _duration_s):
-        self.calibrations += 1
+        self.calibrations, self.had_weight_in_burst = self.calibrations + 1, self.has_pods_weight
         self.written += lines
 
     def stop_backlog(self):
@@ -91,6 +89,7 @@ class Machine(FakeDocker):
         return {f"app-{number}": tally for number in range(self.pods)}
 
     def _run(self, argv, **_):
+        self.has_pods_weight |= "CPUWeight=" in argv[-1]
         if argv[-1].startswith("df "):
             return [0, f"Filesystem 1024-blocks Used Available Capacity Mounted on\n/dev/vda 99000000 9000000 {self.free_kib} 9% /var"]
         flags = ["--node-eviction-rate=5", "--unhealthy-zone-threshold=1", "--large-cluster-size-threshold=0"]

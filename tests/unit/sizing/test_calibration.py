@@ -12,8 +12,9 @@ from lab.experiments.time_lapse import FLOOD_S
 from lab.sizing import corrections
 from lab.sizing.adaptation import Adaptation
 from lab.sizing.calibration import CACHE_FILE
-from lab.sizing.caps import DoesNotFit, SizingMissed
+from lab.sizing.caps import DoesNotFit
 from lab.sizing.corrections import Corrections
+from lab.sizing.loop import FIT_WAIT_S
 from tests.support import histories
 
 CONTROLS = ("cascade", "ordinary-day", "baseline", "rehearsal")
@@ -29,7 +30,7 @@ def test_the_experiments_on_cascades_platform_have_it_in_their_files():
     assert found == [found[0]] * len(names)
 
 
-@pytest.mark.parametrize(("speed", "cores"), [(1, 2), (2.5, 2), (1.5, ROOMY), (6, 32)])
+@pytest.mark.parametrize(("speed", "cores"), [(1.1, 2), (2.5, 2), (1.5, ROOMY), (6, 32)])
 def test_each_machine_runs_the_platform_of_the_file_and_calibrates_in_its_first_run(start, speed, cores):
     machine = Machine(speed=speed, cores=cores)
     assert [platform(start(machine, name=name).experiment) for name in CONTROLS] == [platform(load_experiment("cascade"))] * len(CONTROLS)
@@ -51,12 +52,18 @@ def test_the_calibration_of_another_machine_is_not_used(start):
     assert other.calibrations == 1
 
 
-def test_a_busy_machine_is_not_calibrated_and_keeps_its_last_calibration(start, use_machine, tmp_path):
+def test_a_failed_calibration_keeps_the_last_one(start, use_machine, tmp_path):
     start(machine := Machine())
-    stored, machine.idle_share = (tmp_path / CACHE_FILE).read_bytes(), lambda _: 0.05
-    with pytest.raises(SizingMissed, match="only 5% of this machine's CPU is idle"):
+    stored, machine.start_backlog = (tmp_path / CACHE_FILE).read_bytes(), lambda *_: None
+    with pytest.raises(Aborted, match="what a log line costs"):
         calibration.calibrate(use_machine(machine))
     assert (tmp_path / CACHE_FILE).read_bytes() == stored
+
+
+def test_the_pods_get_their_weight_only_after_the_burst_of_the_calibration(start):
+    start(machine := Machine())
+    assert machine.had_weight_in_burst is False
+    assert machine.has_pods_weight
 
 
 def test_the_lines_of_the_calibration_are_not_counted(start, monkeypatch):
@@ -66,9 +73,42 @@ def test_the_lines_of_the_calibration_are_not_counted(start, monkeypatch):
     assert world.count_log_lines() == dict.fromkeys(("written", "delivered"), LINES_PER_POD_S * machine.pods * machine.elapsed_s)
 
 
-def test_a_machine_that_is_too_slow_for_the_platform_is_refused(start):
-    with pytest.raises(DoesNotFit, match=r"leave only 1\.60"):
-        start(Machine(speed=0.7))
+def test_a_machine_that_is_too_slow_for_the_platform_is_refused_after_a_wait_and_before_any_burst(start):
+    machine = Machine(speed=0.7)
+    with pytest.raises(DoesNotFit, match=r"2 times their use.*\n.*leave only 1\.60") as refused:
+        start(machine)
+    assert "cap_multiple" not in refused.value.next_step
+    assert machine.elapsed_s >= FIT_WAIT_S
+    assert machine.calibrations == 0
+
+
+def test_a_use_that_falls_in_time_keeps_the_multiple(start):
+    world = start(Machine(speed=1.2, load=lambda at_s: 1.6 if at_s < 70 else 1))
+    assert world.experiment.shape.cap_multiple == 2.4
+
+
+@pytest.mark.parametrize(("speed", "multiple"), [(1.1, 2.4), (1.03, 2.2), (0.85, 2)])
+def test_a_slow_machine_runs_with_the_highest_multiple_that_fits_and_says_so(start, speed, multiple):
+    world = start(machine := Machine(speed=speed))
+    assert world.experiment.shape.cap_multiple == world.settings["sizing"]["achieved_multiple"] == multiple
+    assert any(f"shape.cap_multiple is {multiple} instead of 2.4" in line for line in machine.lines) == (multiple != 2.4)
+
+
+def test_the_use_of_the_control_that_was_refused_three_times_fits_now(start):
+    (machine := Machine(speed=0.12 / 0.115)).core_cores = 0.46
+    assert start(machine, name="ordinary-day").experiment.shape.cap_multiple == 2
+
+
+def test_the_users_own_multiple_is_never_lowered(start):
+    with pytest.raises(DoesNotFit, match=r"--set shape.cap_multiple=2.1;"):
+        start(Machine(), "shape.cap_multiple=3")
+
+
+def test_a_run_that_keeps_the_caps_of_a_lowered_multiple_has_that_multiple(start, tmp_path):
+    first = start(machine := Machine(speed=0.85))
+    story = histories.baseline().drop_kind("phase", phase="steady", state="end")
+    story.add(50, "phase", phase="steady", state="end", settings=first.settings)
+    assert start(machine, given=Adaptation.of_run(histories.store(story.history(), tmp_path / "first"))).experiment == first.experiment
 
 
 def test_the_use_under_a_load_that_does_not_fit_can_be_measured(use_machine):
@@ -93,7 +133,7 @@ def test_a_file_with_more_pods_than_fit_runs_with_fewer_and_the_same_load_on_eac
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("speed", "work_speed", "cores"), [(0.7, 0.5, ROOMY), (1, 1, 2), (1, 3, 2), (1.5, 6, ROOMY), (5, 5, ROOMY)])
+@pytest.mark.parametrize(("speed", "work_speed", "cores"), [(0.7, 0.5, ROOMY), (1.1, 1, 2), (1.1, 3, 2), (1.5, 6, ROOMY), (5, 5, ROOMY)])
 def test_the_flood_lasts_equally_long_on_any_machine(start, speed, work_speed, cores):
     experiment = start(machine := Machine(speed=speed, work_speed=work_speed, cores=cores)).experiment
     gained_cores = machine.limits[APP][0] - machine.demand()[1]

@@ -1,6 +1,7 @@
 """Tests how a run on kind sizes, limits and checks its nodes, against a model of their cgroups."""
 
 import math
+from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -12,7 +13,7 @@ from lab.experiments.load import load_experiment
 from lab.sizing import measure
 from lab.sizing.adaptation import Adaptation
 from lab.sizing.caps import SizingMissed
-from lab.sizing.loop import SIZING_S_MAX
+from lab.sizing.loop import ADJUST_TIMEOUT_S, SIZING_S_MAX
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress
 
@@ -70,10 +71,25 @@ def test_a_large_adjustment_starts_the_steady_seconds_again(start):
 
 
 def test_a_use_that_never_settles_stops_the_run_and_shows_the_windows(start):
-    machine = Machine(load=lambda at_s: 0.6 if at_s // 30 % 2 else 1.3)
+    machine = Machine(load=lambda at_s: 0.3 if at_s // 30 % 2 else 1.3)
     with pytest.raises(SizingMissed, match=r"an app node used 0\.\d+, 0\.\d+"):
         start(machine, name=TIGHT)
     assert machine.elapsed_s < SIZING_S_MAX
+
+
+def test_a_use_that_keeps_swinging_a_little_gets_the_caps_of_its_mean(start):
+    machine = Machine(load=lambda at_s: 0.75 if at_s // 20 % 3 == 1 else 1 + 0.25 * (at_s // 20 % 3 == 2), cores=ROOMY)
+    start(machine)
+    assert ADJUST_TIMEOUT_S < machine.elapsed_s < SIZING_S_MAX
+    assert machine.limits[APP][0] == pytest.approx(2.4 * 0.12, rel=0.03)
+
+
+@pytest.mark.parametrize(("work_ms", "said"), [(3.2, ""), (2, "1.5 times as fast"), (4.5, "1.5 times as slow")])
+def test_a_run_with_the_caps_of_another_says_before_its_fault_that_the_speed_differs(start, monkeypatch, work_ms, said):
+    monkeypatch.setattr("lab.probes.speed.deque", lambda maxlen: [work_ms] * maxlen)
+    start(machine := Machine(), given=replace(Adaptation.of_run(RELEASED_RUN), speed={"caps_host_work_ms": 3.0}))
+    warnings = [line for line in machine.lines if "in the run that set the caps" in line]
+    assert [said in line for line in warnings] == ([True] if said else [])
 
 
 def test_a_backlog_that_does_not_fit_the_nodes_disk_is_refused_before_the_pods_start(start):

@@ -1,10 +1,9 @@
 """Runs whole shipper tests on a fake cluster."""
 
-from types import SimpleNamespace
-
 from fake_testbed import FakeTestbed
 
 from lab.core.ledger import Ledger
+from lab.core.nodes import MachineCpu
 from lab.core.paths import FAULT_LEDGER_FILE
 from lab.faults.cut_off_node import CHAIN
 from lab.faults.line_writers import ORDERS_FOLDER
@@ -39,7 +38,7 @@ class Agent(FakeAgent):
         return [0, ""]
 
     def machine_cpu(self):
-        return SimpleNamespace(idle_s=self.idle_share * self.clock.now_s(), all_s=self.clock.now_s())
+        return MachineCpu(idle_s=self.idle_share * self.clock.now_s(), stolen_s=0, all_s=self.clock.now_s())
 
 
 class Lab:

@@ -2,12 +2,12 @@
 
 import os
 import signal
-from types import SimpleNamespace
 
 import pytest
 from fake_shipper_lab import Lab, cells, counts, losing
 from fake_testbed import Habits
 
+from lab.core.nodes import MachineCpu
 from lab.logs.deployment import Output, RateLimit
 from lab.shippers.scenarios import table
 
@@ -162,7 +162,7 @@ def test_saturation_after_the_outage_does_not_excuse_skipped_lines(tmp_path, idl
     lab = Lab({"it": Habits(timeout_s=20)})
     clock = lab.cluster.clock
     idle_until_s = clock.now_s() + idle_for_s
-    lab.cluster.nodes.machine_cpu = lambda: SimpleNamespace(idle_s=min(clock.now_s(), idle_until_s) / 2, all_s=clock.now_s())
+    lab.cluster.nodes.machine_cpu = lambda: MachineCpu(stolen_s=0, idle_s=min(clock.now_s(), idle_until_s) / 2, all_s=clock.now_s())
     judged = lab.run(tmp_path, "backlog")
     assert "no CPU to spare" in judged.test.results["backlog"].saturation
     assert judged.scorecard.outcome == outcome
