@@ -8,7 +8,6 @@ import asyncio
 import contextlib
 import json
 import os
-import resource
 import socket
 import sys
 import threading
@@ -28,8 +27,6 @@ EXIT_WITH_STDIN_OPTION = "--exit-with-stdin"
 """With this first argument, the forwarder exits when its standard input closes. The remote end's command follows as JSON."""
 LISTEN_TIMEOUT_S = 30.0
 """The forwarder starts in under a second, or in several while nodes boot."""
-CONNECTIONS_MAX = 8192
-"""`cascade` opens 750 connections, and macOS allows a process only 256 unless it asks for more."""
 
 
 def is_port_free(port: int, host: str = tunnel.LOOPBACK) -> bool:
@@ -41,17 +38,22 @@ def is_port_free(port: int, host: str = tunnel.LOOPBACK) -> bool:
     return True
 
 
-def start(cluster: str, ports: Sequence[int], clock: Clock) -> None:
-    """Forward each of these ports unless something already listens on it. Docker Desktop, for example, forwards them itself.
+def _local_port(route: str) -> int:
+    return tunnel.parse_route(route)[0]
+
+
+def start(cluster: str, routes: Sequence[str], clock: Clock) -> None:
+    """Forward each route (see `tunnel.parse_route`) unless something already listens on its port, as Docker Desktop does.
 
     Raises:
         Unavailable: the ports were not ready in time.
     """
-    if not (missing := list(filter(is_port_free, ports))):
+    missing = [route for route in routes if is_port_free(_local_port(route))]
+    if not missing:
         return
     log = paths.cache() / "logs" / "forwarder.log"
-    shell.spawn([sys.executable, "-m", MODULE_NAME, cluster, *map(str, missing)], log=log)
-    await_port(cluster, missing[-1], clock, log)
+    shell.spawn([sys.executable, "-m", MODULE_NAME, cluster, *missing], log=log)
+    await_port(cluster, _local_port(missing[-1]), clock, log)
 
 
 def await_port(cluster: str, port: int, clock: Clock, log: Path) -> None:
@@ -82,17 +84,16 @@ async def forward_ports(remote_command: Sequence[str], ports: dict[int, int]) ->
     local_end = tunnel.Tunnel(program.stdin.write)
     for local_port, remote_port in ports.items():
         with contextlib.suppress(OSError):  # Docker's own forwarding may have taken the port by now.
-            await asyncio.start_server(partial(local_end.accept, remote_port), tunnel.LOOPBACK, local_port, backlog=CONNECTIONS_MAX)
+            await asyncio.start_server(partial(local_end.accept, remote_port), tunnel.LOOPBACK, local_port, backlog=tunnel.CONNECTIONS_MAX)
     await local_end.receive(program.stdout)
 
 
 if __name__ == "__main__":
-    with contextlib.suppress(ValueError):  # `lab doctor` reports a hard limit that is too low.
-        resource.setrlimit(resource.RLIMIT_NOFILE, (CONNECTIONS_MAX, CONNECTIONS_MAX))
+    tunnel.raise_open_files_limit()
     if sys.argv[1] == EXIT_WITH_STDIN_OPTION:
         command, wanted = json.loads(sys.argv[2]), sys.argv[3:]
         threading.Thread(target=lambda: (os.read(0, 1), os._exit(0)), daemon=True).start()
     else:
         source, wanted = Path(tunnel.__file__).read_text(encoding="utf-8"), sys.argv[2:]
         command = ["docker", "exec", "--interactive", Docker().ensure_agent(), "python3", "-S", "-c", source, *wanted]
-    asyncio.run(forward_ports(command, {int(port): int(port) for port in wanted}))
+    asyncio.run(forward_ports(command, {port: port for port in map(_local_port, wanted)}))

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import itertools
+import resource
 import socket
 import struct
 import sys
@@ -13,6 +14,8 @@ FRAME_HEADER = struct.Struct("!IHI")
 """A header holds the connection's number, a port and the payload length. A port opens the connection; an empty header closes it."""
 CHUNK_BYTES = 65_536
 LOOPBACK = "127.0.0.1"
+CONNECTIONS_MAX = 10_240
+"""`cascade` opens 2,000 connections, and `workload.watches` allows 10,000. This is also the highest limit that every macOS accepts."""
 
 
 class Tunnel:
@@ -54,8 +57,12 @@ class Tunnel:
     async def _connect_to_target(self, number: int, port: int) -> None:
         if port in self._ports:
             host, target_port = self._ports[port]
-            with contextlib.suppress(OSError):
-                await self._copy_both_ways(number, *await asyncio.open_connection(_resolve_host(host), target_port))
+            try:
+                reader, writer = await asyncio.open_connection(_resolve_host(host), target_port)
+            except OSError as error:
+                _log_once(f"the tunnel's remote end could not connect to {host}:{target_port}: {error}")
+            else:
+                await self._copy_both_ways(number, reader, writer)
         self._close_connection(number)
 
     async def _copy_both_ways(self, number: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -81,10 +88,30 @@ def _resolve_host(host: str) -> str:
     return socket.gethostbyname(host)
 
 
-async def _serve_remote_end(args: Sequence[str]) -> None:
-    """Serve the tunnel. Each argument is a port on 127.0.0.1, or PORT:HOST:PORT for one that leads elsewhere."""
-    routes = (word.split(":") if ":" in word else (word, LOOPBACK, word) for word in args)
-    ports = {int(port): (host, int(target_port)) for port, host, target_port in routes}
+@cache
+def _log_once(problem: str) -> None:
+    """Write a problem to standard error, which the local end stores. Clients retry, so repetitions are left out."""
+    sys.stderr.write(f"{problem}\n")
+
+
+def raise_open_files_limit() -> None:
+    """Allow `CONNECTIONS_MAX` open files, or as many as the hard limit permits. The default is 1,024 with Docker 29, and 256 on macOS."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = CONNECTIONS_MAX if hard == resource.RLIM_INFINITY else min(CONNECTIONS_MAX, hard)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def parse_route(route: str) -> tuple[int, tuple[str, int]]:
+    """Return the port of a route, and the host and port that it leads to. A route is PORT:HOST:PORT, or one port on 127.0.0.1."""
+    port, host, target_port = route.split(":") if ":" in route else (route, LOOPBACK, route)
+    return int(port), (host, int(target_port))
+
+
+async def _serve_remote_end(routes: Sequence[str]) -> None:
+    """Serve these routes on standard input and output."""
+    raise_open_files_limit()
+    ports = dict(map(parse_route, routes))
     loop, stream = asyncio.get_running_loop(), asyncio.StreamReader()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(stream), sys.stdin)
     output, _ = await loop.connect_write_pipe(asyncio.Protocol, sys.stdout)

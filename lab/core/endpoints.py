@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 
 HOST = "127.0.0.1"
+TUNNELED_CONSUL_PORT = 18510
+"""If the engine is on another machine or in a virtual machine, this port leads to Consul's servers through the lab's own tunnel."""
 
 
 @dataclass(frozen=True, slots=True)

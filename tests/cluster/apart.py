@@ -45,9 +45,12 @@ def engine_apart():
 
 @contextmanager
 def forwarded_ports(engine_pid):
-    """Forward ports like Docker Desktop: they are free while the lab checks them, and lead to the engine once it has nodes."""
+    """Forward ports like Colima: they are free while the lab checks them, and lead to the engine once it has nodes.
+
+    All ports together carry about 1,000 connections at most.
+    """
     ports = config.main_config().host_ports
-    far_end = ["nsenter", f"--target={engine_pid}", "--net", sys.executable, tunnel.__file__, *map(str, ports)]
+    far_end = ["prlimit", "--nofile=1024", "nsenter", f"--target={engine_pid}", "--net", sys.executable, tunnel.__file__, *map(str, ports)]
     forward = f"import asyncio, lab.adapters.forwarder as f; asyncio.run(f.forward_ports({far_end}, dict(zip({ports}, {ports}))))"
     later = 'until docker ps --quiet | grep -q .; do sleep 0.2; done; exec "$@"'
     with subprocess.Popen(["sh", "-c", later, "sh", sys.executable, "-c", forward]) as forwarder:

@@ -16,6 +16,18 @@ from tests.cluster.machine import machine
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 KAFKA_ANSWERS = "from lab.clusters.kind.cluster import open_main; assert open_main().broker_answers(5)"
+HOLD_CONNECTIONS = """
+from http.client import HTTPConnection
+from lab.agent.tunnel import raise_open_files_limit
+from lab.clusters.kind.cluster import open_main
+raise_open_files_limit()
+cluster = open_main()
+connections = [HTTPConnection("127.0.0.1", cluster.load_endpoints().consul_servers, timeout=30) for _ in range(2000)]
+for connection in connections:
+    connection.request("GET", "/v1/status/leader")
+    assert connection.getresponse().read()
+assert cluster.consul().leader()
+"""
 
 
 @pytest.fixture(scope="module")
@@ -42,6 +54,10 @@ def caller(request, engine_pid):
 
 def read(caller, file):
     return subprocess.run([*caller, "cat", file], capture_output=True, text=True, check=False).stdout
+
+
+def test_2000_connections_to_consul_are_open_at_once_and_the_published_port_still_answers(caller):
+    subprocess.run([*caller, LAB[0], "-c", HOLD_CONNECTIONS], check=True, timeout=300)
 
 
 def test_a_runner_that_is_killed_in_the_outage_is_healed(caller, tmp_path):

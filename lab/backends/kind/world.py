@@ -247,7 +247,7 @@ class KindWorld:
     def load_generator(self, folder: Path) -> LoadGenerator:
         """Return Locust, with its log in `folder`."""
         self._load = LocalLoadGenerator(
-            LoadSettings.for_workload(self._experiment.workload, folder, self.cluster.clock.now_s(), self.cluster.endpoints)
+            LoadSettings.for_workload(self._experiment.workload, folder, self.cluster.clock.now_s(), self.cluster.load_endpoints())
         )
         return self._load
 

@@ -7,6 +7,7 @@ import contextlib
 import os
 import shutil
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
@@ -20,6 +21,7 @@ from lab.clusters.kind import cgroup_parent, engine, failed_start, host, network
 from lab.clusters.kind.config import NEIGHBOURS_MAX, KindConfig, main_config, neighbour_config
 from lab.core import paths
 from lab.core.clock import Clock
+from lab.core.endpoints import TUNNELED_CONSUL_PORT, Endpoints
 from lab.core.errors import LabError, Refused, Unavailable
 from lab.core.nodes import CAP_PERIOD_S, Nodes, Transport, in_parallel
 from lab.core.progress import Progress
@@ -32,6 +34,8 @@ EXPORT_LOGS_TIMEOUT_S = 30.0
 """Chosen: the error waits for the logs, and kind writes each file as soon as it has it."""
 AGENTS_NODE_PORT = 30501
 """This is the NodePort of the service for the pods' Consul agents (manifests/workload)."""
+CONSUL_NODE_PORT = 30500
+"""This is the NodePort of the service for Consul's servers (manifests/core)."""
 DELETE_TRIES = 5
 """The engine waits 10 s for a killed container, and a starved node can take longer."""
 
@@ -178,8 +182,23 @@ class KindCluster(ManagedCluster):
 
     def forward_ports(self) -> None:
         """Forward the cluster's ports to the local 127.0.0.1, unless the engine shares this network. Idempotent."""
-        if not forwarder.is_port_free(0, network.GATEWAY):
-            forwarder.start(self.name, self.docker.published_ports(self.name), self.clock)
+        if _engine_shares_network():
+            return
+        published = self.docker.published_ports(self.name)
+        routes = [str(port) for port in published]
+        if self.endpoints.consul_servers in published:
+            core_address = self.docker.node_addresses(self.name)[self.core]
+            routes.append(f"{TUNNELED_CONSUL_PORT}:{core_address}:{CONSUL_NODE_PORT}")
+        forwarder.start(self.name, routes, self.clock)
+
+    def load_endpoints(self) -> Endpoints:
+        """Return the ports for the load generator.
+
+        Its blocking queries avoid the port forwarding of an engine that is elsewhere, because Colima's fails at about 1,000 connections.
+        """
+        if _engine_shares_network():
+            return self.endpoints
+        return replace(self.endpoints, consul_servers=TUNNELED_CONSUL_PORT)
 
     def disconnect(self, others: Sequence["KindCluster"]) -> None:
         """Remove the routes to this cluster, which may be gone already, from the nodes of other clusters."""
@@ -237,6 +256,11 @@ class KindCluster(ManagedCluster):
 
     def _node_ids(self) -> dict[str, str]:
         return {node.name: node.id for node in self.docker.nodes(self.name)}
+
+
+def _engine_shares_network() -> bool:
+    """Return whether the lab's bridge is in this process's network namespace. The answer is only valid while the bridge exists."""
+    return forwarder.is_port_free(0, network.GATEWAY)
 
 
 def open_clusters() -> list[KindCluster]:

@@ -23,7 +23,7 @@ from lab.clusters.kind import memory
 from lab.clusters.kind.engine import KERNEL_LOG, has_kernel_log
 from lab.clusters.kind.obstacles import Obstacle, is_remote
 from lab.core import paths
-from lab.core.endpoints import DEFAULT_ENDPOINTS
+from lab.core.endpoints import DEFAULT_ENDPOINTS, TUNNELED_CONSUL_PORT
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 
@@ -110,6 +110,7 @@ def read_host(
         images_made: does the cache have all images?
         disk: bytes needed to pull the images, and to build them.
     """
+    ports = (*REQUIRED_PORTS, TUNNELED_CONSUL_PORT) if is_remote(engine_info) else REQUIRED_PORTS
     return Host(
         root=os.geteuid() == 0,
         distribution=packages.host_distribution(),
@@ -127,7 +128,7 @@ def read_host(
         obstacle=obstacle,
         conflicts=tuple(conflicts),
         lab_is_up=lab_is_up,
-        ports_taken=() if lab_is_up else tuple(port for port in REQUIRED_PORTS if not is_port_free(port)),
+        ports_taken=() if lab_is_up else tuple(port for port in ports if not is_port_free(port)),
         tools_missing=tuple(tools_missing),
         kubectl_missing=_kubectl_missing(engine_info),
         images_made=images_made,

@@ -185,6 +185,13 @@ def test_kubectl_is_required_only_where_that_of_the_nodes_cannot_run(monkeypatch
     assert doctor._kubectl_missing({"Architecture": engine}) == missing
 
 
+def test_the_port_of_the_tunnel_must_be_free_only_if_the_engine_is_elsewhere(monkeypatch):
+    monkeypatch.setattr(doctor, "is_port_free", lambda port: port != 18510)
+    monkeypatch.setattr(doctor, "has_kernel_log", lambda _: True)
+    assert read_host({"Name": "colima"}).ports_taken == (18510,)
+    assert read_host({}).ports_taken == ()
+
+
 def read_host(info):
     return doctor.read_host(info, None, conflicts=[], lab_is_up=False, tools_missing=[], images_made=True, disk=(0, 0))
 
