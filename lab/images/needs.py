@@ -1,7 +1,6 @@
-"""Estimates the disk space and time needed to pull or build the images."""
+"""Estimates the disk space needed to pull or build the images."""
 
 import shutil
-from dataclasses import dataclass
 from typing import Literal
 
 from lab.core.errors import Refused
@@ -11,27 +10,9 @@ GIB = 2**30
 ImageSource = Literal["pull", "build", "compile"]
 """"pull" pulls the official images, "build" builds all from package registries, and "compile" also compiles Kubernetes."""
 
-
-@dataclass(frozen=True, slots=True)
-class BuildRequirements:
-    """Holds the disk space and time that getting the images and running the cluster take.
-
-    Args:
-        disk_bytes: on the file system of the cache, which also has the images if the lab starts the engine.
-        minutes: with 2 cores and a fast network.
-    """
-
-    disk_bytes: int
-    minutes: int
-
-
-BUILD_REQUIREMENTS: dict[ImageSource, BuildRequirements] = {
-    "pull": BuildRequirements(10 * GIB, 8),
-    "build": BuildRequirements(12 * GIB, 8),
-    "compile": BuildRequirements(15 * GIB, 15),
-}
+DISK_BYTES: dict[ImageSource, int] = {"pull": 10 * GIB, "build": 12 * GIB, "compile": 15 * GIB}
 """A running cluster was measured at 8 GB with pulled images, 10 GiB with built ones, and 12 GiB with a compiled Kubernetes. The rest is
-room for runs."""
+room for runs. The space is needed on the file system of the cache, which also has the images if the lab starts the engine."""
 
 RUN_DISK_BYTES = 5 * GIB
 """The nodes' file systems and logs need this much, in addition to the images."""
@@ -39,7 +20,7 @@ RUN_DISK_BYTES = 5 * GIB
 
 def needed_disk_bytes(way: ImageSource, missing: float) -> int:
     """Return the disk space needed if this share (0 to 1) of the images is missing."""
-    return round(RUN_DISK_BYTES + missing * (BUILD_REQUIREMENTS[way].disk_bytes - RUN_DISK_BYTES))
+    return round(RUN_DISK_BYTES + missing * (DISK_BYTES[way] - RUN_DISK_BYTES))
 
 
 def require_disk_space(way: ImageSource, missing: float) -> None:

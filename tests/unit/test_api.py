@@ -136,7 +136,7 @@ def test_the_first_test_on_containers_says_how_long_it_takes(
     monkeypatch.setattr("lab.images.state.missing_image_share", lambda **_: 1.0)
     pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3])')
     shown = pytester.runpytest_inprocess("-p", "no:cacheprovider").stdout.str()
-    assert "minutes to pull them" in shown
+    assert "up to about 10 minutes on 2 cores, because images must be pulled or built first" in shown
     assert started == ["reaper", "cluster"]
 
 

@@ -19,7 +19,7 @@ from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.images import auto, build
 from lab.images import state as images
 from lab.images.auto import REGISTRY_VARIABLE
-from lab.images.needs import BUILD_REQUIREMENTS, needed_disk_bytes
+from lab.images.needs import needed_disk_bytes
 from lab.live.console import LabConsole
 from lab.platform.overlays import Overlay
 from lab.platform.priority import prioritized
@@ -167,13 +167,12 @@ def startup_notice(*, light: bool = False) -> str:
 
 
 def startup_time(*, light: bool = False) -> str:
-    """Return how long it takes to start the lab, with the images that are missing."""
+    """Return how long it takes to start the lab, including missing images. The source is docs/cascade/measurements.md."""
     if not images.missing_image_share(light=light):
         return "about a minute"
     if light and not images.missing_image_share():
         return "about two minutes, because two node images are built once"
-    pulled, built = (BUILD_REQUIREMENTS[way].minutes for way in ("pull", "build"))
-    return f"images are missing: {pulled} minutes to pull them, {built} to build them"
+    return "up to about 10 minutes on 2 cores, because images must be pulled or built first"
 
 
 def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
