@@ -16,13 +16,15 @@ from typing import Any
 
 import typer
 
+from lab.checkers.doubts.table import DOUBTS
 from lab.cli.example_command import RECORDED_FIX_FOLDER, RECORDED_RUN_FOLDER
 from lab.cli.main import app
 from lab.cli.on_demand import OLDER_NAMES
 from lab.core import screen
 from lab.core.formatting import NBSP
 from lab.core.paths import project
-from lab.core.series import COMPUTED_SERIES_HELP, REQUEST_SERIES_HELP, SERIES_HELP
+from lab.core.series import SERIES
+from lab.core.series_types import Need, Series
 from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
 from lab.faults.operator_action import TIMING_FIELDS
@@ -98,10 +100,27 @@ def field_tables() -> str:
 
 def series_table() -> str:
     """Return all series that limits can use."""
-    return _markdown_table(
-        ("series", "description"),
-        [(f"`{name}`", description) for name, description in {**REQUEST_SERIES_HELP, **COMPUTED_SERIES_HELP, **SERIES_HELP}.items()],
-    )
+    rows = [(f"`{name}`", series.unit, series.help, _what_a_limit_judges(series), _needs(series)) for name, series in SERIES.items()]
+    return _markdown_table(("series", "unit", "description", "a limit judges", "needs"), rows)
+
+
+def _what_a_limit_judges(series: Series) -> str:
+    if series.origin == "total":
+        return "the worst shipper"
+    if series.is_counter:
+        return "the increase of all together" if series.targets == "sum" else "the increase"
+    return {"each": "each value", "sum": "the sum of all", "max": "the largest of all"}[series.targets]
+
+
+def _needs(series: Series) -> str:
+    implied = Need.CONTAINERS if Need.OWN_CLUSTER in series.needs else None
+    return "; ".join(Need.LOGGING if need == Need.SHIPPERS else need for need in series.needs if need != implied)
+
+
+def doubts_table() -> str:
+    """Return the doubts that can make a verdict unknown."""
+    rows = [(f"`{check.name}`", check.description, " and ".join(check.explains)) for check in DOUBTS]
+    return _markdown_table(("doubt", "it is raised if", "it rules out"), rows)
 
 
 def tried_pairs_table() -> str:
@@ -247,6 +266,7 @@ GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
 }
 GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
     "patch": patch_block,
+    "doubts": doubts_table,
     "pairs": tried_pairs_table,
     "commands": command_pages,
     "fields": field_tables,

@@ -9,7 +9,7 @@ from lab.adapters.clock import SystemClock
 from lab.backends.judging import JudgedRun
 from lab.backends.sidecar_limit import find_kustomization, sidecar_limit_cores
 from lab.core.errors import Refused
-from lab.core.series import NOT_SIMULATED, split_statistic
+from lab.core.series_types import Need
 from lab.experiments.defaults import overrides_to_defaults
 from lab.experiments.experiment import Experiment
 from lab.experiments.traits import Setting, iter_settings
@@ -131,7 +131,7 @@ def _refuse_to_simulate(experiment: Experiment) -> None:
 
 
 def _refuse_unsimulated_limits_and_faults(experiment: Experiment) -> None:
-    if limit := next((limit for limit in experiment.limits if split_statistic(limit.series)[0] in NOT_SIMULATED), None):
+    for limit in experiment.limits_that_need(Need.CONTAINERS):
         raise Refused(f"simulate the limit {limit.name}", f"the simulator has no {limit.series}", "remove the limit, or --world sim")
     Scenario(experiment)  # This refuses faults that the simulator has no model of.
 
@@ -165,6 +165,9 @@ def _refuse_on_existing_cluster(experiment: Experiment) -> None:
     """
     needs: dict[str, str | None] = {action.name: action.only_on_kind for action in experiment.actions}
     needs |= {setting.path: setting.traits.needs_kind for setting in iter_settings(experiment) if not setting.is_default}
+    needs |= {
+        f"the limit {limit.name}": f"{limit.series} needs {Need.OWN_CLUSTER}" for limit in experiment.limits_that_need(Need.OWN_CLUSTER)
+    }
     if reasons := [f"{name}: {why}" for name, why in needs.items() if why]:
         raise Refused(f"run {experiment.name} on an existing cluster", "; ".join(reasons), "run it without --context")
 

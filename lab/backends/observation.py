@@ -8,7 +8,7 @@ from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, label_selector
 from lab.adapters.secrets import AppRoleCredentials, VaultKeys
 from lab.core import paths
-from lab.core.series import SHIPPER_SERIES, SHIPPER_TOTALS_HELP, split_statistic
+from lab.core.series_types import Need
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
 from lab.logs.accounting import account_for_lines
@@ -54,8 +54,7 @@ def topics_to_follow(experiment: Experiment, cluster: PlatformCluster, deploymen
     workload = experiment.workload
     if not workload.logging:
         return None
-    has_limit = any(split_statistic(limit.series)[0] in {*SHIPPER_SERIES, *SHIPPER_TOTALS_HELP} for limit in experiment.limits)
-    if [shipper.name for shipper in workload.shippers] == [DEFAULT_SHIPPER] and not has_limit:
+    if [shipper.name for shipper in workload.shippers] == [DEFAULT_SHIPPER] and not experiment.limits_that_need(Need.SHIPPERS):
         counted = parse_tallies(cluster.nodes.read_counter_files()).values() if experiment.components else None
         if counted is None or any(tally.logger_cpu_us or tally.shipped_lines for tally in counted):
             return None

@@ -6,6 +6,7 @@ from typing import Any, Literal
 from pydantic import Field
 
 from lab.checkers.result import VerdictPart
+from lab.history.experiment import StoredStep
 from lab.history.history import Event, History
 
 
@@ -30,17 +31,17 @@ def action_results(history: History, fired_at_s: Mapping[int, float]) -> list[Ac
         if heal is None or event.seq < heal.seq or event["change"] == "witnessed":
             changes.setdefault(event.get("number"), {}).setdefault(event["change"], event)
     results = [_result(events) for events in changes.values() if events.keys() & {"started", "failed"}]
-    attempted, steps = {result.step for result in results}, history.header["experiment"].get("runbook", [])
+    attempted, steps = {result.step for result in results}, history.experiment.runbook
     return results + [
         ActionResult(
-            action=step["action"], step=number, status="not started", reason=_why_not_started(steps[: number + 1], attempted, fired_at_s)
+            action=step.action, step=number, status="not started", reason=_why_not_started(steps[: number + 1], attempted, fired_at_s)
         )
         for number, step in enumerate(steps)
         if number not in attempted
     ]
 
 
-def inconclusive_reasons(actions: list[ActionResult]) -> list[str]:
+def inconclusive_reasons(actions: Sequence[ActionResult]) -> list[str]:
     """Return a sentence for each reason why the run says nothing about its runbook. What was done by hand is not an experiment."""
     steps = [result for result in actions if result.step is not None]
     if steps and all(result.status == "not started" for result in steps):
@@ -49,7 +50,7 @@ def inconclusive_reasons(actions: list[ActionResult]) -> list[str]:
     return [f"action {result.action} had no visible effect, so this run proves nothing: {result.reason}" for result in broken]
 
 
-def other_reasons(actions: list[ActionResult]) -> list[str]:
+def other_reasons(actions: Sequence[ActionResult]) -> list[str]:
     """Return a sentence for each other action that did not happen. An earlier step may have prevented its trigger."""
     if inconclusive_reasons(actions):
         return []
@@ -67,13 +68,13 @@ def _result(events: Mapping[str, Event]) -> ActionResult:
     return ActionResult(status="no effect" if "started" in events else "failed", reason=problem, **fields)
 
 
-def _why_not_started(steps: Sequence[Mapping[str, Any]], attempted: Collection[int | None], fired_at_s: Mapping[int, float]) -> str:
+def _why_not_started(steps: Sequence[StoredStep], attempted: Collection[int | None], fired_at_s: Mapping[int, float]) -> str:
     """Explain why the last of these steps did not start."""
     *earlier, step = steps
-    link, name = step.get("after_link"), step.get("after_action") or step.get("after_end_of")
+    link, name = step.after_link, step.after_action or step.after_end_of
     if link is not None and link not in fired_at_s:
         return f"its trigger, link {link}, never fired"
-    awaited = [number for number, other in enumerate(earlier) if link is None and (not name or other["action"] == name)]
+    awaited = [number for number, other in enumerate(earlier) if link is None and (not name or other.action == name)]
     if awaited and awaited[-1] not in attempted:
-        return f"it follows {earlier[awaited[-1]]['action']}, which never started"
+        return f"it follows {earlier[awaited[-1]].action}, which never started"
     return "the run ended before it was due"

@@ -11,7 +11,6 @@ from typing import Literal
 from pydantic import Field
 
 from lab.checkers.links.nodes_not_ready import ready_intervals
-from lab.checkers.recovery import stable_time_s
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.history.history import Event, History
@@ -67,13 +66,13 @@ def unknown_reasons(history: History, times: RunTimes) -> list[str]:
     """Return the reasons why the blast radius of a run with several clusters cannot be measured."""
     if not _app_nodes_by_cluster(history):
         return []
-    workload = history.header["experiment"]["workload"]
+    workload = history.experiment.workload
     observed_s = [times.steady_end_s, *(event.at_s for event in history.events_of("answers") if times.is_judged(event.at_s)), times.end_s]
     if (unobserved_s := max(end_s - begin_s for begin_s, end_s in pairwise(observed_s))) > UNOBSERVED_S_MAX:
         return [f"the pods' answers were not observed for {unobserved_s:.0f} s"]
     if not any(event.at_s < times.steady_end_s for event in history.events_of("pod")):
         return ["the pods of the steady phase were not recorded"]
-    if workload.get("requests_per_s", 0) < (needed := REQUESTS_PER_GAP_MIN * workload["pods"] / POD_DOWN_AFTER_S):
+    if workload.requests_per_s < (needed := REQUESTS_PER_GAP_MIN * workload.pods / POD_DOWN_AFTER_S):
         return [f"a healthy pod may get no request for {POD_DOWN_AFTER_S:.0f} s: raise workload.requests_per_s to {needed:g}"]
     return []
 
@@ -84,8 +83,7 @@ def measure_blast_radius(history: History, times: RunTimes) -> BlastRadius | Non
     if not layout or unknown_reasons(history, times):
         return None
     app_nodes = [node for nodes in layout for node in nodes]
-    faults = history.header["experiment"]["faults"]
-    hit_nodes = {node for fault in faults for node in app_nodes[: fault.get("nodes", 1) if fault["fault"] == "stress-node" else None]}
+    hit_nodes = {node for fault in history.faults for node in fault.nodes or app_nodes}
     answers_s = defaultdict(list)
     for event in history.events_of("answers"):
         for pod in event["pods"] if times.is_judged(event.at_s) else ():
@@ -116,7 +114,7 @@ def _judge_cluster(
     steady = {event["pod"]: event for event in events if event.at_s < times.steady_end_s}
     replacements = _pair_replacements([event for event in events if times.is_judged(event.at_s)])
     results, trouble_ends_s = [], []
-    for pod, node in sorted(((pod, str(last.get("node"))) for pod, last in steady.items() if last["change"] == "running"), key=_by_node):
+    for node, pod in sorted((str(last.get("node")), pod) for pod, last in steady.items() if last["change"] == "running"):
         successors: list[str | None] = [pod]
         while (latest := successors[-1]) in replacements:
             successors.append(replacements.pop(latest or ""))
@@ -135,7 +133,7 @@ def _judge_cluster(
         (node, part.end_s) for node in nodes for part in intervals.get(node, ()) if part.ready != "True" and times.is_judged(part.end_s)
     ]
     last_s = max([*trouble_ends_s, *(end_s for _, end_s in lost)], default=None)
-    outcome: _Outcome = "unaffected" if last_s is None else _recovery_outcome(times.end_s - last_s, stable_time_s(history))
+    outcome: _Outcome = "unaffected" if last_s is None else _recovery_outcome(times.end_s - last_s, history.experiment.recovery_stable_s)
     return ClusterResult(
         cluster=number,
         app_nodes=len(nodes),
@@ -152,10 +150,6 @@ def _recovery_outcome(steady_s: float, needed_s: float) -> _Outcome:
     if steady_s <= 0:
         return "not recovered"
     return "recovered" if steady_s >= needed_s else "may have recovered"
-
-
-def _by_node(pod_and_node: tuple[str, str]) -> tuple[str, str]:
-    return pod_and_node[1], pod_and_node[0]
 
 
 def _pair_replacements(events: Sequence[Event]) -> dict[str, str | None]:

@@ -4,7 +4,6 @@ from collections import Counter
 from dataclasses import replace
 from itertools import pairwise
 
-from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.series import by_target, timed_values
 from lab.history.history import History, Sample
 
@@ -39,11 +38,3 @@ def lease_gaps(history: History) -> list[Sample]:
                 renewed_s = renewed_s if has_jumped else point.at_s - point.value
             corrected.append(replace(point, value=round(point.at_s - renewed_s, 3)) if has_jumped and point.value else point)
     return sorted(corrected, key=lambda point: point.at_s)
-
-
-def jump_warnings(history: History) -> list[str]:
-    """Return a warning for each jump, because the chart of the leases still shows it."""
-    return [
-        f"the machine's clock jumped by {jump_s} s at {IncidentClock.from_history(history).describe(at_s)}, which link 2 leaves out"
-        for at_s, jump_s in sorted(find_jumps_s(history).items())
-    ]

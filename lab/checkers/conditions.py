@@ -20,6 +20,7 @@ class Condition:
         bound: the condition is met at or above this threshold.
         calm: the condition is over at or below this value.
         description: description, with `{peak}` for the largest value.
+        summary: the same for the summary of the run, where it must name its subject.
         sustained_s: minimum duration in seconds.
         began_at_s: returns when the problem began, given the sample that met the condition. By default it began at that sample.
     """
@@ -28,6 +29,7 @@ class Condition:
     bound: float
     calm: float
     description: str
+    summary: str
     sustained_s: float = 0.0
     began_at_s: Callable[[Sample], float] = lambda sample: sample.at_s
 
@@ -36,9 +38,9 @@ class Condition:
         reached = first_target_to_reach(self.series, self.bound, self.sustained_s)
         return next((point for point in self.series if (point.at_s, point.target) == reached and (point.value or 0) >= self.bound), None)
 
-    def describe(self) -> str:
-        """Describe what happened."""
-        return self.description.format(peak=f"{peak_value(self.series) or 0:,.0f}")
+    def fill_in(self, text: str) -> str:
+        """Return the description or the summary with its figure."""
+        return text.format(peak=f"{peak_value(self.series) or 0:,.0f}")
 
 
 def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTimes, calm: str, **fields: Any) -> LinkResult:
@@ -50,7 +52,8 @@ def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTime
         return link.result("quiet", calm, **fields)
     fired_at_s = round(max(min(condition.began_at_s(sample) for sample, condition in met), times.steady_end_s), 4)
     back_s = latest_time_s([recovery_time_s(condition.series, condition.calm, sample.at_s) for sample, condition in met])
-    reason = "; ".join(condition.describe() for _, condition in met)
+    reason = "; ".join(condition.fill_in(condition.description) for _, condition in met)
+    fields["evidence"]["first_condition"] = met[0][1].fill_in(met[0][1].summary)
     return link.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **fields)
 
 

@@ -1,17 +1,31 @@
-"""Selects the reads through the pods' agents that say something about Consul, and not only about the pod that they were sent to."""
+"""Selects the reads that say something about Consul, and not only about the pod or the port that they were sent to."""
 
 import math
 from bisect import bisect_left, bisect_right
+from itertools import takewhile
 from operator import attrgetter
 
-from lab.checkers.lost_port import reads_at_servers
-from lab.checkers.node_stops import find_node_stops
-from lab.checkers.series import Series, attempted_samples, present_values, sliding_windows
+from lab.checkers.series import Series, attempted_samples, present_values, samples_between, sliding_windows
 from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, History, Sample
+from lab.history.planned_losses import find_node_stops
 
 READ_TIMEOUT_S = TIMED_OUT_MS["agent_read_ms"] / 1000
+REFUSED_READS_MIN = 3
+"""The port of the servers on this machine was closed if the run ends with this many refused reads."""
+
+
+def reads_at_servers(history: History) -> list[Sample]:
+    """Return the reads at Consul's servers, without those after the port on this machine was closed."""
+    return samples_between(attempted_samples(history, "consul_read_ms"), 0, port_closed_at_s(history) or math.inf)
+
+
+def port_closed_at_s(history: History) -> float | None:
+    """Return since when the port has refused all reads. While Docker's proxy runs, it accepts a connection even without a server."""
+    latest_first = reversed(attempted_samples(history, "consul_read_ms"))
+    refused = list(takewhile(lambda read: read.reason_code == ReasonCode.REFUSED, latest_first))
+    return refused[-1].at_s if len(refused) >= REFUSED_READS_MIN else None
 
 
 def found_no_agent(read: Sample | Event) -> bool:
@@ -44,7 +58,7 @@ def reads_that_reached_consul(history: History, slow_ms: float, window_s: float)
         if not is_bad(window[-1]) or _within(bad_at_servers, at_s - READ_TIMEOUT_S, at_s + READ_TIMEOUT_S):
             return False
         sent_s = window[-1].started_s or at_s
-        if window[-1].value is None and any(stop.at_s <= at_s and sent_s <= stop.healed_s for stop in stops):
+        if window[-1].value is None and any(stop.fault.injected_s <= at_s and sent_s <= stop.fault.healed_s for stop in stops):
             return True
         share = max(present_values(_within(changing, at_s - window_s, at_s)), default=0.0)
         return sum(map(is_bad, window)) <= math.ceil(share * len(window))

@@ -1,21 +1,23 @@
 """Defines the clock on which people read the times of a run. Its zero is Kafka's return. Files keep the run clock."""
 
+from collections.abc import Collection
 from dataclasses import dataclass
 
 from lab.checkers.links.log_flood import broker_heal_events, broker_release_s
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import offset
+from lab.faults.effects import Effect
 from lab.history.history import History
 
 KAFKA_RETURN, LAST_KAFKA_RETURN = "Kafka's return", "Kafka's last return"
 FIRST_FAULT, FLOOD_START = "the first fault", "the start of the flood phase"
 STEADY_START, STEADY_END = "the start of the steady phase", "the end of the steady phase"
-_FAULT_EVENTS = {"stop-node": "the node failure", "kill-consul-leader": "the loss of Consul's leader"}
+_FAULT_EVENTS = {Effect.NODES_STOPPED: "the node failure", Effect.LEADER_KILLED: "the loss of Consul's leader"}
 
 
-def name_first_fault(fault: object) -> str:
-    """Return what the clock calls its zero if this fault is injected first."""
-    return _FAULT_EVENTS.get(str(fault), FIRST_FAULT)
+def name_first_fault(effects: Collection[str]) -> str:
+    """Return what the clock calls its zero if a fault with these effects is injected first."""
+    return next((name for effect, name in _FAULT_EVENTS.items() if effect in effects), FIRST_FAULT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +42,8 @@ class IncidentClock:
             return cls(history.origin_s, STEADY_START)
         if (returned_s := broker_release_s(history, times)) is not None and returned_s <= times.end_s:
             return cls(returned_s, KAFKA_RETURN if len(broker_heal_events(history)) == 1 else LAST_KAFKA_RETURN)
-        if fault := history.first_event("fault", change="injected"):
-            return cls(fault.at_s, name_first_fault(fault["fault"]))
+        if fault := next((fault for fault in history.faults if "injected" in fault.changes), None):
+            return cls(fault.injected_s, name_first_fault(fault.effects))
         flood = history.phase_span_s("flood")
         return cls(flood[0], FLOOD_START) if flood and flood[1] - flood[0] >= 1 else cls(times.steady_end_s, STEADY_END)
 

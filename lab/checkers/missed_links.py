@@ -1,20 +1,21 @@
 """Explains why an expected link stayed quiet, and names the setting to change."""
 
 import math
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from typing import Any
+from collections.abc import Callable
+from statistics import fmean, median
 
-from lab.checkers import cpu_weights, trust
+from lab.checkers.doubts.run import Run
 from lab.checkers.links import log_flood
-from lab.checkers.links.nodes_not_ready import first_loss_times_s, injected_nodes, join_names, ready_intervals
-from lab.checkers.result import LinkResult
+from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost
 from lab.checkers.run_times import RunTimes
+from lab.checkers.series import present_values, samples_between, steady_values
 from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
 from lab.history.history import History
 
 SHORT_FLOOD_SHARE = 0.7
 """A flood is too short below this share of `FLOOD_S`. The time counts until the last sidecar has caught up."""
+SAFE_SYSTEM_CPU_SHARE = 1 / 3
+"""A node is rarely lost if its kubelet and runtime keep more than this share of their normal CPU."""
 LINKS_OF_LOST_NODES = range(2, 11)
 LINKS_OF_RETURNING_NODES = range(5, 11)
 """These links fire when the lost nodes return and end their pods."""
@@ -32,22 +33,11 @@ ADVICE = {
 """This is what to try for each link, if the run shows no more specific reason."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Run:
-    history: History
-    times: RunTimes
-    links: Sequence[LinkResult]
-
-    @property
-    def experiment(self) -> Any:
-        return self.history.header["experiment"]
-
-
-def explain_missed_links(history: History, times: RunTimes, links: Sequence[LinkResult]) -> list[str]:
+def explain_missed_links(run: Run) -> list[str]:
     """Return a sentence for each expected link that did not fire. A reason that several links share is given once."""
-    run, sentences = _Run(history, times, links), list[str]()
+    sentences = []
     first_with_reason: dict[str, int] = {}
-    for result in (result for result in links if result.link in run.experiment["expected"]["links"]):
+    for result in (result for result in run.links if result.link in run.history.experiment.expected.links):
         if result.status == "unmeasured":
             sentences.append(f"link {result.link} was expected to fire and was not measured")
         elif result.status == "quiet":
@@ -59,49 +49,53 @@ def explain_missed_links(history: History, times: RunTimes, links: Sequence[Link
     return sentences
 
 
-def _kubelets_kept_their_cpu(run: _Run, link: int) -> str | None:
-    share = trust.prepared_settings(run.history).get("machine_check", {}).get("system_cpu_share", 0.0)
-    is_relevant = link in LINKS_OF_LOST_NODES and share > trust.SYSTEM_CPU_SHARE_MAX and not first_loss_times_s(run.history, run.times)
-    return trust.explain_surviving_nodes(share) if is_relevant else None
+def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None:
+    """Return the median CPU use of the app nodes' kubelet and runtime in the flood, as a share of their steady use, if it was measured."""
+    if (flood := log_flood.flood_period_s(history, times)) is None:
+        return None
+    shares = []
+    for node in history.targets("sidecar_cpu_cores"):
+        samples = history.samples("system_services_cpu_cores", node)
+        if (normal_cores := fmean(steady_values(samples, times) or [0.0])) > 0:
+            shares += [cores / normal_cores for cores in present_values(samples_between(samples, *flood))]
+    return median(shares) if shares else None
 
 
-def _flood_left_kubelets_their_cpu(run: _Run, link: int) -> str | None:
+def _flood_left_kubelets_their_cpu(run: Run, link: int) -> str | None:
     if link not in LINKS_OF_LOST_NODES or first_loss_times_s(run.history, run.times):
         return None
-    if (share := cpu_weights.system_cpu_share_in_flood(run.history, run.times) or 0.0) <= trust.SAFE_SYSTEM_CPU_SHARE:
+    if (share := system_cpu_share_in_flood(run.history, run.times) or 0.0) <= SAFE_SYSTEM_CPU_SHARE:
         return None
     return f"kubelet and runtime kept {share:.0%} of their normal CPU in the flood; lower shape.cap_multiple, or raise shape.pods_weight"
 
 
-def _flood_was_short(run: _Run, link: int) -> str | None:
+def _flood_was_short(run: Run, link: int) -> str | None:
     flood = next(result for result in run.links if result.link == log_flood.LINK.number)
     return_s = log_flood.broker_release_s(run.history, run.times)
     if link not in LINKS_OF_LOST_NODES or flood.recovered_at_s is None or return_s is None:
         return None
     if (flood_s := max(1.0, flood.recovered_at_s - return_s)) >= SHORT_FLOOD_SHARE * FLOOD_S:
         return None
-    finding, workload = f"the flood lasted only {flood_s:.0f} s, and the cascade needs about {FLOOD_S:g} s", run.experiment["workload"]
-    if workload.get("flood_lines_per_s"):
+    finding, workload = f"the flood lasted only {flood_s:.0f} s, and the cascade needs about {FLOOD_S:g} s", run.history.experiment.workload
+    if workload.flood_lines_per_s:
         return f"{finding}; raise workload.flood_lines_per_s"
-    backlog_s = 10 * math.ceil((workload.get("backlog_s") or run.experiment["outage_s"]) * FLOOD_S / flood_s / 10)
-    pause = f" --set outage_s={needed_s}" if (needed_s := shortest_pause_s(backlog_s)) > run.experiment["outage_s"] else ""
+    backlog_s = 10 * math.ceil((workload.backlog_s or run.history.experiment.outage_s) * FLOOD_S / flood_s / 10)
+    pause = f" --set outage_s={needed_s}" if (needed_s := shortest_pause_s(backlog_s)) > run.history.experiment.outage_s else ""
     return f"{finding}; try --set workload.backlog_s={backlog_s}{pause}, or lab calibrate if the lab chose the backlog"
 
 
-def _nodes_never_returned(run: _Run, link: int) -> str | None:
-    states, injected = ready_intervals(run.history, run.times.end_s), injected_nodes(run.history)
-    away = [node for node in first_loss_times_s(run.history, run.times) if node not in injected and states[node][-1].ready != "True"]
+def _nodes_never_returned(run: Run, link: int) -> str | None:
+    away = nodes_still_lost(run.history, run.times)
     return f"the run ended before {join_names(away)} returned; raise recovery_s" if away and link in LINKS_OF_RETURNING_NODES else None
 
 
-def _earlier_link_was_quiet(run: _Run, link: int) -> str | None:
+def _earlier_link_was_quiet(run: Run, link: int) -> str | None:
     """Refer to a quiet link up to the eviction of pods, because all later links need those."""
-    quiet = [result.link for result in run.links if result.status == "quiet" and result.link in run.experiment["expected"]["links"]]
+    quiet = [result.link for result in run.links if result.status == "quiet" and result.link in run.history.experiment.expected.links]
     return f"link {quiet[0]} before it stayed quiet too" if quiet[0] < min(link, LINKS_OF_RETURNING_NODES.start) else None
 
 
-_EXPLANATIONS: tuple[Callable[[_Run, int], str | None], ...] = (
-    _kubelets_kept_their_cpu,
+_EXPLANATIONS: tuple[Callable[[Run, int], str | None], ...] = (
     _flood_was_short,
     _flood_left_kubelets_their_cpu,
     _nodes_never_returned,

@@ -5,9 +5,9 @@ It counts as poisoned if its nodes stay healthy, but its agents see the pool chu
 nodes fails, the trouble of its agents proves nothing about the pool.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any, Literal
+from typing import Literal
 
 from pydantic import Field
 
@@ -37,10 +37,10 @@ class NeighbourVerdict(VerdictPart):
 
 def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | None:
     """Judge the neighbour, or return None if the run had none. Of several neighbours, the one in the worst state counts."""
-    config: Mapping[str, Any] = history.header["experiment"].get("neighbour") or {}
-    if not config.get("pods"):
+    config = history.experiment.neighbour
+    if config is None or not config.pods:
         return None
-    verdicts = [_judge_one_neighbour(history, times, config["pool"], number + 1) for number in range(config.get("clusters", 1))]
+    verdicts = [_judge_one_neighbour(history, times, config.pool, number + 1) for number in range(config.clusters)]
     return min(verdicts, key=lambda verdict: _CONDITIONS_WORST_FIRST.index(verdict.condition))
 
 
@@ -61,7 +61,9 @@ def _judge_one_neighbour(history: History, times: RunTimes, pool: Literal["share
 
 def neighbour_history(history: History, number: int = 1) -> History:
     """Return a neighbour's part of the history, with the prefix removed from the names of its samples and events."""
-    return History([own for event in history.events if (own := _neighbour_event(event, series_prefix(number))) is not None])
+    prefix = series_prefix(number)
+    probes = Event(-1, 0.0, "probes", None, {"names": [name.removeprefix(prefix) for name in history.probes if name.startswith(prefix)]})
+    return History([probes, *(own for event in history.events if (own := _neighbour_event(event, prefix)) is not None)])
 
 
 def _neighbour_event(event: Event, prefix: str) -> Event | None:

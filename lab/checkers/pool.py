@@ -8,7 +8,7 @@ from statistics import fmean
 
 from pydantic import Field
 
-from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS, FALSE_POSITIVES_ALLOWED, count_changed_members, steady_pool_size
+from lab.checkers.links.gossip_churn import FALSE_POSITIVES_ALLOWED, count_changed_members, steady_pool_size
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -22,6 +22,7 @@ from lab.checkers.series import (
     timed_values,
 )
 from lab.core.agents import parse_member_name
+from lab.faults.effects import Effect
 from lab.history.history import Event, History
 
 EXTRA_MEMBER_CHANGES_MAX = 1
@@ -100,7 +101,7 @@ class Pool(VerdictPart):
 
 def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     """Compute the figures, or return None if no agents were killed or the fault was never healed."""
-    ends = [event.at_s for event in history.events_of("fault") if event["fault"] in AGENT_LOSS_FAULTS and event["change"] == "healed"]
+    ends = [fault.healed_s for fault in history.faults_with(Effect.AGENTS_LOST) if "healed" in fault.changes]
     if not ends or max(ends) >= times.end_s:
         return None
     killed_s = max(ends)

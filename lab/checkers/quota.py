@@ -9,7 +9,6 @@ from lab.checkers.links import log_flood
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import samples_between, timed_values
-from lab.core.series import THROTTLE_SERIES
 from lab.history.history import History
 
 THROTTLE_GAP_S_MAX = 15.0
@@ -38,7 +37,7 @@ def measure_quota(history: History, times: RunTimes, links: Sequence[LinkResult]
     event = history.first_event("quota", change="set")
     if event is None or not (event.get("bytes_per_s") and event.get("normal_bytes_per_s")):
         return None
-    delays = timed_values(samples_between(history.samples(THROTTLE_SERIES), times.steady_end_s, times.end_s))
+    delays = timed_values(samples_between(history.samples("kafka_throttle_s"), times.steady_end_s, times.end_s))
     periods = _throttled_periods(delays, times.end_s)
     logs = next(result for result in links if result.link == log_flood.LINK.number)
     returned_s = log_flood.flood_at_s(history, times) or times.from_release_s
@@ -53,14 +52,6 @@ def measure_quota(history: History, times: RunTimes, links: Sequence[LinkResult]
         catch_up_estimate_s=_estimate_catch_up_s(history, times, returned_s) if is_behind else None,
         behind_at_end=is_behind,
     )
-
-
-def unknown_reasons(history: History) -> list[str]:
-    """Return a sentence if the broker no longer had the quota when the run ended."""
-    wanted, found = (history.first_event("quota", change=change) for change in ("set", "checked"))
-    if wanted is None or found is None or found.get("bytes_per_s") == wanted.get("bytes_per_s"):
-        return []
-    return ["Kafka's quota was changed or removed during the run, so this run proves nothing about it"]
 
 
 def _throttled_periods(delays: Sequence[tuple[float, float]], end_s: float) -> list[tuple[float, float]]:

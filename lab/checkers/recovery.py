@@ -6,7 +6,7 @@ from 3 on is in its steady range, all nodes are Ready, all pods run, none is ter
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from pydantic import Field
 
@@ -19,15 +19,20 @@ from lab.checkers.sight import UNSEEN_AT_END, describe_gaps_at_end
 from lab.core.formatting import join_with_and
 from lab.core.reasons import ReasonCode
 from lab.core.requests import LoadRequest
-from lab.experiments.experiment import Experiment
 from lab.faults.operator_action import LoadShedding
 from lab.faults.table import OPERATOR_ACTIONS
 from lab.history.history import History
 
-Conditions = Mapping[str, float | None]
-"""This maps each possible problem, as a clause, to the time since which it has been absent, or to None if it is present at the end."""
-NOT_MEASURED = "was not measured"
-"""A problem that ends with these words neither confirms a recovery nor rules it out."""
+
+class Problem(NamedTuple):
+    """Describes what can stand in the way of a recovery. A problem that is a gap in the measurements does not rule one out."""
+
+    clause: str
+    is_gap: bool = False
+
+
+Conditions = Mapping[Problem, float | None]
+"""This maps each possible problem to the time since which it has been absent, or to None if it is present at the end."""
 
 
 class LinkRecovery(VerdictPart):
@@ -71,42 +76,38 @@ def events_until_early_end(history: History) -> History:
     return History([event for event in history.events if event.seq <= last_seq])
 
 
-def stable_time_s(history: History) -> float:
-    """Return the time for which the platform must stay steady."""
-    return float(history.header["experiment"].get("recovery_stable_s", Experiment.model_fields["recovery_stable_s"].default))
-
-
 def platform_conditions(history: History, times: RunTimes) -> Conditions:
     """Return the conditions that need no judgement of the links, which takes much longer."""
-    pods = history.header["experiment"]["workload"]["pods"]
+    pods = history.experiment.workload.pods
     checks: tuple[tuple[str, str, str, Callable[[float], bool]], ...] = (
         ("nodes were NotReady", "nodes_not_ready", "cluster", lambda nodes: nodes == 0),
         ("pods were missing", "pods_running", "lab", lambda running: running >= pods),
         ("pods were terminating", "pods_terminating", "lab", lambda terminating: terminating == 0),
         ("Consul's servers did not answer", "consul_read_ms", "servers", lambda _: True),
     )
-    conditions = {"the faults were not over": times.from_release_s if history.phase_span_s("recovery") else None}
+    conditions = {Problem("the faults were not over"): times.from_release_s if history.phase_span_s("recovery") else None}
     for problem, series, target, is_steady in checks:
-        if (samples := history.samples(series, target)) and describe_gaps_at_end(history, times, series):
-            conditions[f"{series} {NOT_MEASURED}"] = None
+        samples = history.samples(series, target)
+        if history.should_have(series) and describe_gaps_at_end(history, times, series):
+            conditions[Problem(f"{series} was not measured", is_gap=True)] = None
         elif samples:
             later = samples_after_steady(samples, times)
             good = trailing_samples(later, times.steady_end_s, is_steady)
-            conditions[problem] = good[0].at_s if good else None
+            conditions[Problem(problem)] = good[0].at_s if good else None
     for action in action_results(history, {}):
         if action.started_at_s is not None and issubclass(OPERATOR_ACTIONS.get(action.action, object), LoadShedding):
-            conditions[f"{action.action} was still in place"] = action.ended_at_s
+            conditions[Problem(f"{action.action} was still in place")] = action.ended_at_s
     return conditions
 
 
 def link_conditions(links: Sequence[LinkResult]) -> Conditions:
     """Return a condition for each link that must recover, if it has fired or was not measured at the end."""
-    conditions: dict[str, float | None] = {}
+    conditions: dict[Problem, float | None] = {}
     for link in (link for link in links if link.link in LINKS_THAT_MUST_RECOVER):
         if UNSEEN_AT_END in link.evidence:
-            conditions[f"link {link.link} ({link.title}) {NOT_MEASURED}"] = None
+            conditions[Problem(f"link {link.link} ({link.title}) was not measured", is_gap=True)] = None
         elif link.status == "fired":
-            conditions[f"link {link.link} ({link.title}) was out of its steady range"] = link.recovered_at_s
+            conditions[Problem(f"link {link.link} ({link.title}) was out of its steady range")] = link.recovered_at_s
     return conditions
 
 
@@ -120,8 +121,7 @@ def judge_recovery(
     history: History, links: Sequence[LinkResult], requests: Sequence[LoadRequest] | None, lost_lines: int | None
 ) -> Recovery | None:
     """Return the recovery of a run that has a runbook, was held, or ended early. Return None for any other run."""
-    experiment = history.header["experiment"]
-    is_reported = experiment.get("runbook") or experiment.get("hold") or _ended_early(history)
+    is_reported = history.experiment.runbook or history.experiment.hold or _ended_early(history)
     return measure_recovery(history, links, requests, lost_lines) if is_reported else None
 
 
@@ -135,7 +135,7 @@ def measure_recovery(
     fired = [link for link in links if link.status == "fired"]
     actions = action_results(history, {link.link: link.fired_at_s or 0.0 for link in fired})
     from_s = min((action.started_at_s for action in actions if action.started_at_s is not None), default=times.from_release_s)
-    conditions, stable_s = {**platform_conditions(judged, times), **link_conditions(links)}, stable_time_s(history)
+    conditions, stable_s = {**platform_conditions(judged, times), **link_conditions(links)}, history.experiment.recovery_stable_s
     back_s = recovered_at_s(conditions, times.end_s, stable_s)
     status, reason = _status_and_reason(conditions, links, times.end_s, stable_s)
     until_s = times.end_s if back_s is None else back_s
@@ -177,8 +177,8 @@ def _status_and_reason(
     conditions: Conditions, links: Sequence[LinkResult], end_s: float, stable_s: float
 ) -> tuple[Literal["recovered", "not recovered", "unknown"], str]:
     if problems := [problem for problem, since_s in conditions.items() if since_s is None]:
-        is_unseen = all(problem.endswith(NOT_MEASURED) for problem in problems)
-        return "unknown" if is_unseen else "not recovered", f"at the end, {join_with_and(problems)}"
+        is_unseen = all(problem.is_gap for problem in problems)
+        return "unknown" if is_unseen else "not recovered", f"at the end, {join_with_and([problem.clause for problem in problems])}"
     steady_s = end_s - max(since_s or 0.0 for since_s in conditions.values())
     if steady_s < stable_s:
         return "unknown", f"it was steady at full load only for the last {steady_s:.0f} s, and {stable_s:g} s are needed"

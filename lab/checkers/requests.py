@@ -63,7 +63,7 @@ def summarize_requests(requests: Sequence[LoadRequest], history: History, times:
 
 
 def requests_as_samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
-    """Yield the users' requests as samples of the two series in `lab.core.series.REQUEST_SERIES_HELP`."""
+    """Yield the users' requests as samples of the series `request_latency_ms` and `requests_failed_ratio`."""
     for request in requests:
         if request.by_user:
             common = {"target": "users", "reason": "no answer" if request.failed else None}

@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 
-from lab.faults.table import REMEDIES
 from lab.history.history import Event, History
 
 WARM_UP_S_MAX = 15.0
@@ -40,6 +39,11 @@ class RunTimes:
         settled_s = max(settled_at_s(*steady), history.sized_at_s(steady[1]))
         return cls(steady[0], settled_s, steady[1], _last_heal_s(history), _flood_end_s(history), max(_judged_until_s(history), steady[1]))
 
+    @classmethod
+    def without_steady_phase(cls, history: History) -> "RunTimes":
+        """Return times by which nothing is judged, for a run whose steady phase never ended."""
+        return cls(history.end_s, history.end_s, history.end_s, None, None, history.end_s)
+
     def is_judged(self, at_s: float) -> bool:
         """Return whether this moment is judged, which means that it lies between the end of the steady phase and the end of the run."""
         return self.steady_end_s <= at_s <= self.end_s
@@ -59,19 +63,9 @@ def settled_at_s(begin_s: float, end_s: float) -> float:
     return begin_s + min(WARM_UP_S_MAX, WARM_UP_SHARE * (end_s - begin_s))
 
 
-def has_kafka(history: History) -> bool:
-    """Return whether the experiment has Kafka and logs. Without them links 0 and 1 cannot fire."""
-    return bool(history.header["experiment"].get("workload", {}).get("logging", True))
-
-
-def has_consul(history: History) -> bool:
-    """Return whether the experiment has Consul, Vault and the load balancer."""
-    return bool(history.header["experiment"].get("workload", {}).get("consul_and_vault", True))
-
-
 def _last_heal_s(history: History) -> float | None:
     steps = [e.at_s for e in history.events_of("step") if e.get("step") == "release" and e.get("state") != "end"]
-    healed = [e.at_s for e in history.events_of("fault") if e.get("change") == "healed" and e.get("fault") not in REMEDIES]
+    healed = [fault.healed_s for fault in history.faults if "healed" in fault.changes and not fault.is_remedy]
     return max(steps) if steps else max(healed, default=None)
 
 

@@ -10,7 +10,7 @@ from operator import attrgetter
 
 from lab.checkers.result import SteadyRange
 from lab.checkers.run_times import RunTimes
-from lab.core.series import TIMED_OUT_MS
+from lab.core.series import TIMED_OUT_MS, find_series
 from lab.history.history import History, Sample
 
 STEADY_SAMPLES_MIN = 5
@@ -30,11 +30,6 @@ Series = Sequence[Sample]
 """A series holds the samples of one or more targets, in order of time."""
 
 
-def read_series(history: History, name: str) -> list[Sample]:
-    """Return all samples of the series `name`."""
-    return history.samples(name)
-
-
 def attempted_samples(history: History, name: str) -> list[Sample]:
     """Return the samples of a series without the requests that its probe skipped."""
     return [point for point in history.samples(name) if point.asked]
@@ -43,6 +38,19 @@ def attempted_samples(history: History, name: str) -> list[Sample]:
 def by_target(series: Series) -> defaultdict[str, list[Sample]]:
     """Group the samples by target, sorted by name. An unknown target has an empty list."""
     return defaultdict(list, {name: list(points) for name, points in groupby(sorted(series, key=_TARGET_OF_SAMPLE), key=_TARGET_OF_SAMPLE)})
+
+
+def combined_samples(history: History, name: str) -> list[Sample]:
+    """Return the sum or the largest of the targets' latest values, as the table of series says. A sum is missing while any value is."""
+    is_sum, targets = find_series(name).targets == "sum", history.targets(name)
+    newest: dict[str, Sample] = {}
+    combined = []
+    for at_s, points in groupby(history.samples(name), key=attrgetter("at_s")):
+        newest |= {point.target: point for point in points}
+        present = present_values(newest.values())
+        is_known = len(present) == len(targets) if is_sum else bool(present) and len(newest) == len(targets)
+        combined.append(Sample(at_s, (sum if is_sum else max)(present) if is_known else None, "a target is missing"))
+    return combined
 
 
 def with_timeouts_as_values(points: Iterable[Sample], timeout_ms: float, *, refused: bool = False) -> list[Sample]:

@@ -5,29 +5,30 @@ from collections import defaultdict
 from collections.abc import Iterator
 from itertools import groupby, pairwise
 
+from lab.checkers.doubts.run import Run
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.node_stops import fault_times_s, find_node_stops
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import by_target, periods_above, samples_after_steady, timed_values
 from lab.core.formatting import short_node
-from lab.faults.kill_consul_leader import KILL_CONSUL_LEADER
+from lab.faults.effects import Effect
 from lab.history.history import Event, History
+from lab.history.planned_losses import find_node_stops
 
 STUCK_S_MIN = 60
 """Chosen: consul-template renews its blocking queries after this time, and an election takes seconds."""
 
 
-def service_warnings(history: History, times: RunTimes | None) -> list[str]:
+def service_warnings(run: Run) -> list[str]:
     """Return a sentence for each such failure."""
-    clock = IncidentClock.from_history(history)
-    stuck = [*_lagging_servers(history, times, clock), *_stale_balancer(history, times, clock)] if times else []
+    history, clock = run.history, IncidentClock.from_history(run.history)
+    stuck = [*_lagging_servers(history, run.times, clock), *_stale_balancer(history, run.times, clock)]
     return [*_container_exits(history, clock), *_kubelet_exits(history), *stuck]
 
 
 def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
     verbs = {"OOMKilled": "was OOM-killed", "Deleted": "was deleted"}
     exits: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
-    kills_s = fault_times_s(history, KILL_CONSUL_LEADER, "open")
+    kills_s = [fault.opened_s for fault in history.faults_with(Effect.LEADER_KILLED)]
     for event in history.events_of("service_exit"):
         if kills_s and kills_s[0] <= event.at_s and event["service"].startswith("consul-") and event["reason"] == "Error":
             kills_s.pop(0)  # This exit is the fault itself.

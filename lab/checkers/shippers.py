@@ -7,12 +7,12 @@ from typing import Any
 from pydantic import Field
 
 from lab.checkers.links.broker_away import answered_at_s
-from lab.checkers.pod_changes import is_eviction
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, present_values, samples_between, steady_samples
 from lab.history.event_fields import COUNT_FIELDS
 from lab.history.history import History
+from lab.history.pod_changes import is_eviction
 
 NORMAL_LAG_S = 2.0
 """A shipper has caught up when it lags by no more than its steady maximum plus the lines of this many seconds."""
@@ -87,32 +87,14 @@ def read_log_accounting(history: History) -> Logs | None:
     return Logs(lost=count_lost(lines), filtered=_count_filtered(event.fields), **lines)
 
 
-def accounting_problems(lines: Logs | None) -> list[str]:
-    """Return a sentence for each reason why the count cannot be trusted."""
-    if lines is None:
-        return ["the log lines were not accounted for"]
-    reasons = []
-    if lines.unaccounted:
-        reasons.append(f"{lines.unaccounted:,} log lines are unaccounted for")
-    balance = lines.written - lines.delivered - lines.backlog - lines.lost - lines.filtered
-    if balance:
-        reasons.append(f"the log accounting does not add up by {balance:,} lines")
-    return reasons
-
-
 def shipper_results(history: History, times: RunTimes | None) -> list[ShipperResult]:
     """Return the results of all shippers that were measured from outside, in the order of the experiment."""
     event = history.last_event("accounting")
     return [_shipper_result(row, event.at_s, history, times) for row in event.get("shippers") or ()] if event and times else []
 
 
-def kafka_returned_at_s(history: History, times: RunTimes) -> float | None:
-    """Return when Kafka first answered after the last fault was healed, or None without a fault or an answer."""
-    return None if times.release_s is None else answered_at_s(history, times.release_s)
-
-
 def worst_shipper_total(series: str, history: History, times: RunTimes) -> tuple[float, bool] | None:
-    """Return the worst shipper's value of one of `lab.core.series.SHIPPER_TOTALS_HELP`, and whether it is final or only a lower bound."""
+    """Return the worst shipper's value of a series that is a total, and whether it is final or only a lower bound."""
     if not (results := shipper_results(history, times)):
         return None
     if series == "shipper_catch_up_s":
@@ -128,7 +110,7 @@ def worst_shipper_total(series: str, history: History, times: RunTimes) -> tuple
 
 
 def _shipper_result(row: Mapping[str, Any], counted_s: float, history: History, times: RunTimes) -> ShipperResult:
-    name, returned_s = row["shipper"], kafka_returned_at_s(history, times)
+    name, returned_s = row["shipper"], None if times.release_s is None else answered_at_s(history, times.release_s)
     cores = history.samples("shipper_cpu_cores", name)
     used_s = sum((point.at_s - before.at_s) * point.value for before, point in pairwise(cores) if point.value is not None)
     periods = [(round(counted_s - begin, 1), round(counted_s - end, 1), share) for begin, end, share in row["missing_periods"]]

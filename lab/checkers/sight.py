@@ -7,10 +7,11 @@ from statistics import median
 
 from lab.checkers.clock_jumps import lease_gaps
 from lab.checkers.result import Link, LinkResult
-from lab.checkers.run_times import RunTimes, has_kafka
+from lab.checkers.run_times import RunTimes
 from lab.checkers.series import MISSING_SHARE_MAX, by_target, peak_value, present_values, samples_between, steady_samples
 from lab.core.reasons import ReasonCode
-from lab.core.series import KAFKA_SERIES, TIMED_OUT_MS
+from lab.core.series import TIMED_OUT_MS, find_series
+from lab.core.series_types import Need
 from lab.history.history import History, Sample
 
 UNSEEN_S_MAX = 30.0
@@ -19,18 +20,16 @@ GAP_INTERVALS_MIN = 3
 """A pause counts as a gap once it exceeds this many of the series' usual intervals, in addition to the time-out of its probe."""
 INTERVAL_S_MIN = 2.0
 """No series counts as more frequent than this, so that a short stall of a busy machine is no gap."""
-REQUEST_SERIES = frozenset({*TIMED_OUT_MS, "vault_health_code", "kafka_end_offset", "shipped_lines_per_s"})
-"""In these series, a sample without a value shows that a service did not answer. In all others it shows nothing."""
-KUBERNETES_SERIES = frozenset({"lease_gap_s", "nodes_not_ready", "pods_running", "pods_pending", "pods_terminating", "evictions_total"})
-"""These series come from watches, which keep their last state if the API server hangs."""
+WATCHING_PROBES = frozenset({"nodes", "pods"})
+"""These probes read watches, which keep their last state if the API server hangs."""
 UNSEEN_AT_END = "unseen_at_end"
 """The evidence of a link has this key if the link was not measured at the end of the run."""
 
 
 def require_sight(link: Link, result: LinkResult, history: History, times: RunTimes) -> LinkResult:
     """Make a quiet link unknown if one of its sources has gaps, and deny the recovery of a link that was not measured at the end."""
-    sources = [name for name in link.sources if has_kafka(history) or name not in KAFKA_SERIES]
-    sources = [name for name in sources if name == link.sources[0] or any(point.asked for point in history.samples(name))]
+    sources = [name for name in link.sources if history.experiment.workload.logging or Need.LOGGING not in find_series(name).needs]
+    sources = [name for name in sources if name == link.sources[0] or is_required(history, name)]
     changes: dict[str, object] = {}
     used = {link.sources[0]: link.used_samples(history)} if link.used_samples and result.status == "quiet" else {}
     if result.status == "quiet":
@@ -40,6 +39,12 @@ def require_sight(link: Link, result: LinkResult, history: History, times: RunTi
     if sources and (why := describe_gaps_at_end(history, times, sources[0], used.get(sources[0]))):
         changes |= {"recovered_at_s": None, "evidence": {**result.evidence, UNSEEN_AT_END: why}}
     return result.model_copy(update=changes) if changes else result
+
+
+def is_required(history: History, series: str) -> bool:
+    """Return whether the run should have this series. A probe that skipped all its requests, for lack of a permission, does not count."""
+    samples = history.samples(series)
+    return any(point.asked for point in samples) if samples else history.should_have(series)
 
 
 def describe_gaps_at_end(history: History, times: RunTimes, series: str, samples: Sequence[Sample] | None = None) -> str | None:
@@ -67,25 +72,18 @@ def describe_gaps(
     return f"{series} was not measured for {sum(lengths_s):.0f} of {end_s - begin_s:.0f} s, first at {gaps[0][0] - history.origin_s:.0f} s"
 
 
-def unknown_reasons(history: History, times: RunTimes) -> list[str]:
-    """Return a sentence if the API server hung. The old leases then fire link 2, although they say nothing about the nodes."""
-    if not (periods := [period for period in _stale_periods(history) if times.is_judged(period[1])]):
-        return []
-    since_s = periods[0][0] - history.origin_s
-    return [f"the lab lost sight of Kubernetes: from {since_s:.0f} s on it saw no node renew its lease, not even one without workload"]
-
-
 def _seen_samples(history: History, series: str, samples: Sequence[Sample]) -> list[Sample]:
-    if series in REQUEST_SERIES:
+    definition = find_series(series)
+    if definition.is_request or definition.timeout_ms:
         return [point for point in samples if point.asked and point.reason_code != ReasonCode.PROBE_FAILED]
-    stale = _stale_periods(history) if series in KUBERNETES_SERIES else []
+    stale = stale_periods(history) if WATCHING_PROBES.intersection(definition.probes) else []
     return [point for point in samples if point.value is not None and not any(first < point.at_s <= last for first, last in stale)]
 
 
-def _stale_periods(history: History) -> list[tuple[float, float]]:
+def stale_periods(history: History) -> list[tuple[float, float]]:
     """Return the periods in which no lease at all was renewed for over `UNSEEN_S_MAX`. The simulator has only app nodes, and no watch."""
     peaks_s = [peak_value(history.samples("lease_gap_s", node)) or 0 for node in history.targets("lease_gap_s")]
-    if history.header.get("world") == "simulated" or min(peaks_s, default=0) <= UNSEEN_S_MAX:
+    if history.is_simulated or min(peaks_s, default=0) <= UNSEEN_S_MAX:
         return []
     ticks = groupby(lease_gaps(history), key=attrgetter("at_s"))
     newest = [(at_s, min(present_values(points), default=0)) for at_s, points in ticks]

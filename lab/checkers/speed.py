@@ -1,15 +1,13 @@
-"""Checks whether the machine kept the speed for which the nodes' caps were set. A shared machine can double it within a minute."""
+"""Measures whether the machine kept the speed for which the nodes' caps were set. A shared machine can double it within a minute."""
 
 from collections.abc import Sequence
 from statistics import median
+from typing import Literal, NamedTuple
 
-from lab.checkers.doubts import Answer, Doubt, could_explain_any_result, could_hide_failure
 from lab.checkers.links.metastable import first_failure_s
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between
-from lab.checkers.sight import describe_gaps
-from lab.checkers.trust import prepared_settings
 from lab.experiments.time_lapse import FLOOD_S
 from lab.history.history import History
 
@@ -24,6 +22,13 @@ SPEED_FACTOR_MAX = 1.3
 BEFORE_FAILURE_S = 30.0
 """The speed in this time before the first failure counts. It covers a node's grace period, and the links' sliding windows."""
 SAMPLES_MIN = 5
+
+
+class SpeedChange(NamedTuple):
+    """Holds the factor by which the speed differed, and a clause that says so."""
+
+    factor: float
+    description: str
 
 
 def reference_settings(history: History) -> dict[str, float]:
@@ -41,38 +46,35 @@ def describe_change(reference_ms: float, work_ms: float) -> str:
     return f"{factor:.1f} times as {word}" if factor > SPEED_FACTOR_MAX else ""
 
 
-def check_speed(history: History, times: RunTimes, links: Sequence[LinkResult], answer: Answer) -> tuple[list[Doubt], list[str]]:
-    """Return the doubts and the warnings. A changed speed is a doubt if it could explain `answer`, the verdict without any doubts."""
-    reference, keeps_caps = reference_settings(history), bool(_stored_work_ms(history, STEADY_SETTING))
-    if (reference_ms := reference.get(STEADY_SETTING)) is None:
-        return [], []
-    experiment, origin = history.header["experiment"], "when the caps were set"
-    is_compared = keeps_caps or prepared_settings(history).get(COMPARED_SETTING)
-    if keeps_caps:
+def is_compared(history: History) -> bool:
+    """Return whether the run is compared with another one, whose caps it may keep."""
+    return bool(_stored_work_ms(history, STEADY_SETTING) or history.prepared_settings.get(COMPARED_SETTING))
+
+
+def measure_speed_up(history: History, times: RunTimes) -> SpeedChange | None:
+    """Return how much faster the machine was in its fastest period, if that matters."""
+    return _compare(history, _fastest_work_ms(history, times), "fast")
+
+
+def measure_slowdown(history: History, times: RunTimes, links: Sequence[LinkResult]) -> SpeedChange | None:
+    """Return how much slower the machine was before the first failure, if that matters."""
+    return _compare(history, _work_ms_before_failure(history, times, links), "slow")
+
+
+def _compare(history: History, work_ms: float | None, word: Literal["fast", "slow"]) -> SpeedChange | None:
+    """Compare with the run's own steady phase, or with the flood of the run whose caps it keeps."""
+    reference = reference_settings(history)
+    if not work_ms or (reference_ms := reference.get(STEADY_SETTING)) is None:
+        return None
+    origin = "when the caps were set"
+    if _stored_work_ms(history, STEADY_SETTING):
         reference_ms, origin = reference.get(FLOOD_SETTING, reference_ms), "in the run that set the caps"
-    doubts, warnings = list[Doubt](), list[str]()
-    if answer == "held" and (gaps := describe_gaps(history, times, SERIES, (times.steady_end_s, times.end_s))):
-        doubts += could_hide_failure([f"the machine's speed is unknown, because {gaps}"])
-    if (speed_up := reference_ms / (_fastest_work_ms(history, times) or reference_ms)) > SPEED_FACTOR_MAX:
-        change = f"the machine was {speed_up:.1f} times as fast as {origin}"
-        misses_link = any(result.status == "quiet" and result.link in experiment["expected"]["links"] for result in links)
-        if misses_link or (answer == "held" and is_compared):
-            doubts += could_explain_any_result([f"{change}, so the quiet links prove nothing: run again"])
-        else:
-            warnings.append(f"{change}, so the nodes had more capacity than the experiment asks for")
-    if (slowdown := (_work_ms_before_failure(history, times, links) or reference_ms) / reference_ms) > SPEED_FACTOR_MAX:
-        change = f"the machine was {slowdown:.1f} times as slow as {origin}"
-        # A flood can itself slow down cores that share a cache. So an expected collapse counts unless the normal load filled the nodes.
-        is_decisive = is_compared or experiment["expected"]["verdict"] == "held" or slowdown >= experiment["shape"]["cap_multiple"]
-        if answer == "deviated" and is_decisive:
-            doubts += could_explain_any_result([f"{change}, which could explain the failure: run again"])
-        else:
-            warnings.append(f"{change}, so the nodes had less capacity than the experiment asks for")
-    return doubts, warnings
+    factor = reference_ms / work_ms if word == "fast" else work_ms / reference_ms
+    return SpeedChange(factor, f"the machine was {factor:.1f} times as {word} as {origin}") if factor > SPEED_FACTOR_MAX else None
 
 
 def _stored_work_ms(history: History, setting: str) -> float | None:
-    stored = prepared_settings(history).get(setting)
+    stored = history.prepared_settings.get(setting)
     return stored if isinstance(stored, int | float) and stored > 0 else None
 
 

@@ -7,9 +7,10 @@ from pydantic import Field
 
 from lab.checkers.blast_radius import BlastRadius
 from lab.checkers.claims import Claims
-from lab.checkers.doubts import Answer
+from lab.checkers.doubts.run import Answer
 from lab.checkers.limits import LimitResult
 from lab.checkers.links.table import LINKS
+from lab.checkers.machine import LabCost
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.quota import QuotaResult
@@ -18,7 +19,6 @@ from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.shippers import Logs, ShipperResult
 from lab.checkers.time_lapse import Backlog
-from lab.checkers.trust import LabCost
 from lab.experiments.neighbour import ExpectedState
 
 RunStatus = Literal["completed", "aborted", "interrupted"]
@@ -32,6 +32,13 @@ class ExpectedVerdict(VerdictPart):
     neighbour: ExpectedState = "unasked"
     backlog_may_grow: bool = Field(True, exclude_if=bool, description="missing unless a growing backlog of logs fails the run")
     limits_only: bool = Field(False, exclude_if=lambda is_set: not is_set, description="missing unless the limits alone decide the verdict")
+
+
+class DoubtResult(VerdictPart):
+    """Holds something other than the experiment that could explain the result. docs/reference/verdict.md lists the names."""
+
+    name: str
+    reason: str
 
 
 class Metastable(VerdictPart):
@@ -71,6 +78,9 @@ class Verdict(VerdictPart):
         "no limit was broken, and the backlog did not keep growing if that is forbidden"
     )
     reasons: list[str]
+    doubts: list[DoubtResult] = Field(
+        default_factory=list, exclude_if=lambda found: not found, description="the reasons that are doubts; missing if there are none"
+    )
     warnings: list[str]
     links: list[LinkResult]
     limits: list[LimitResult] = Field(

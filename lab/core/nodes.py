@@ -24,6 +24,8 @@ T = TypeVar("T")
 CPU_PRIORITY = "cpu-priority"
 """The ledger and the node agent store the undo of the lab's priority under this name."""
 
+CAP_MULTIPLE_LOWEST = 2.0
+"""The lab lowers an app node's multiple no further. Below it, the platform can fail on an ordinary day."""
 CAP_PERIOD_S = 0.1
 """This is the kernel's default period of a CPU cap, which `docker update --cpus` also uses."""
 

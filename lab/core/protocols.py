@@ -13,7 +13,8 @@ class Reading:
     """Holds one value of a series, or None and the reason why the value is missing.
 
     `span_s` has the start and the end of a measurement that ran in the background, on the system's monotonic clock. `code`
-    is what verdicts read instead of the reason; without it, the lab chooses one by the text.
+    is what verdicts read instead of the reason; without it, the lab chooses one by the text. `step` names the part that failed, if the
+    measurement has several.
     """
 
     series: str
@@ -22,6 +23,7 @@ class Reading:
     reason: str | None = None
     span_s: tuple[float, float] | None = field(default=None, compare=False)
     code: ReasonCode | None = field(default=None, compare=False)
+    step: str | None = field(default=None, compare=False)
 
 
 class Probe(Protocol):

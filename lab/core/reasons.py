@@ -41,6 +41,11 @@ def named_timeout_s(reason: str) -> float | None:
     return float(named[1]) if named else None
 
 
+def named_step(reason: str) -> str:
+    """Return the step in a text such as "failed at token: no answer"."""
+    return reason.removeprefix("failed at ").partition(":")[0]
+
+
 def reason_fields(reason: str, code: ReasonCode | None = None) -> dict[str, Any]:
     """Return the fields with which a sample stores its reason."""
     code = code or code_of(reason)

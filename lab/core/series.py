@@ -1,157 +1,347 @@
-"""Describes what the lab measures, by series name. An experiment can set a limit on any series."""
+"""Lists every series that the lab measures or computes. Limits, checks, reports, exports and the reference read this table."""
 
-from collections.abc import Mapping
+from collections.abc import Sequence
+from dataclasses import replace
+
+from lab.core.series_types import Need, Series, Unit
 
 STATISTICS = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99.9": 0.999, "max": 1.0, "mean": None}
 """A limit can append one of these statistics to a series name. Each maps to its quantile, or to None for the mean."""
 
-SERIES_HELP = {
-    "kafka_answer_ms": "Duration of a metadata request to the Kafka broker.",
-    "kafka_end_offset": "End offset of the log topic.",
-    "kafka_throttle_s": "Delay that Kafka's quota imposes on a producer; the samples take the client ids in turn. Only with kafka.quota.",
-    "shipped_lines_per_s": "Log lines per second that reached the broker.",
-    "log_backlog_bytes": "Log bytes on a node that have not reached the broker yet.",
-    "log_backlog_bytes_max": "The largest log backlog of a single pod.",
-    "sidecar_cpu_cores": "CPU cores used by the logging sidecars of a node.",
-    "log_written_lines": "Log lines that the pods have written since the start of the run.",
-    "shipper_undelivered_lines": "Lines of running pods that are not in a shipper's topic, whether they are waiting or lost.",
-    "shipper_cpu_cores": "CPU cores used by all containers of a shipper.",
-    "shipper_memory_bytes": "Anonymous memory of a shipper's largest container.",
-    "shipper_disk_bytes": "Size of the largest state folder of a shipper's containers.",
-    "shipper_restarts_total": "Restarts of a shipper's containers.",
-    "shipper_oom_kills_total": "Containers of a shipper that were killed for exceeding their memory limit.",
-    "nodes_memory_pressure": "Nodes with the condition MemoryPressure.",
-    "nodes_disk_pressure": "Nodes with the condition DiskPressure.",
-    "node_cpu_cores": "CPU cores used by a node.",
-    "system_services_cpu_cores": "CPU cores used by a node's kubelet and container runtime; on kind, by all but its pods.",
-    "node_throttled_ratio": "Share of scheduler periods in which a node was CPU-throttled.",
-    "pods_cpu_weight": "CPU weight of all pods of an app node, where the kubelet has 100; only on capped kind nodes.",
-    "lease_gap_s": "Time since the kubelet last renewed its node's lease.",
-    "cri_latency_ms": "Duration of a call to a node's container runtime.",
-    "container_status_ms": "Time that the runtime of a node took to tell the state of a container that is being stopped.",
-    "kubelet_list_age_s": "Time since the kubelet of a node last began to list its containers.",
-    "runtime_cpu_cores": "Cores used by the container runtime of a node.",
-    "kubelet_cpu_cores": "Cores used by the kubelet of a node.",
-    "pods_not_stopped": "Workload pods of a node that are half a minute late to stop.",
-    "pods_not_started": "Workload pods of a node that are half a minute late to start.",
-    "nodes_not_ready": "Nodes that are not Ready.",
-    "pods_running": "Running workload pods.",
-    "pods_pending": "Workload pods that are pending.",
-    "pods_terminating": "Workload pods that are terminating.",
-    "evictions_total": "Workload pods evicted since the start of the run.",
-    "members_alive": "Members of the gossip pool that are alive.",
-    "members_failed": "Members of the gossip pool marked as failed.",
-    "members_left": "Members that left the gossip pool.",
-    "joins_per_s": "Members that joined the gossip pool per second.",
-    "gossip_false_positives": "Members marked as failed although their process is running.",
-    "gossip_missing": "Running agents that a Consul server does not see as alive.",
-    "serf_queue_intent": "Length of Serf's intent queue.",
-    "memberlist_health_score": "Health score of memberlist: 0 is healthy, 7 is worst.",
-    "consul_read_ms": "Duration of a consistent read from the Consul servers.",
-    "consul_write_ms": "Duration of a write to the Consul servers.",
-    "agent_read_ms": "Duration of a read through a pod's own Consul agent.",
-    "consul_open_queries": "Open HTTP connections at the Consul servers: one per blocking query, and a few of other clients.",
-    "consul_cpu_cores": "CPU cores used by a Consul server; only on kind.",
-    "consul_throttled_ratio": "Share of scheduler periods in which a Consul server's own cap throttled it; only on kind.",
-    "consul_applied_index": "Raft index of the latest probe write that a Consul server has applied; only on kind.",
-    "leader_changes": "Changes of the Consul leader since the start of the run.",
-    "members_returned": "Members that returned after they were marked as failed, since the start of the run.",
-    "gossip_phantoms": "Members marked as alive although their process has ended.",
-    "gossip_fp": "Running members that a random agent sees as failed.",
-    "gossip_fp_minus": "Running members that a healthy agent sees as failed.",
-    "gossip_handoff_dropped": "Messages that the agents of a node dropped because their hand-off queue was full, since their pods started.",
-    "vault_health_code": "HTTP status of a Vault instance's health check: 200 is active, 429 standby, 503 sealed.",
-    "vault_sealed": "1 if a Vault instance is sealed.",
-    "vault_leader": "1 if a Vault instance is active.",
-    "vault_login_ms": "Duration of a login to Vault.",
-    "lb_config_age_s": "Time since the load balancer last had the same backends as Consul's catalog.",
-    "lb_config_differs": "Backends that differ between the load balancer and Consul's catalog.",
-    "lb_backends_live": "Healthy backends of the load balancer.",
-    "lb_rerenders": "How often the load balancer's configuration was rendered.",
-    "lb_answer_ms": "Duration of a page request through the load balancer.",
-    "deploy_ms": "Duration of a canary deploy until its first answer.",
-    "deploys_failed": "Failed canary deploys since the start of the run.",
-    "host_idle_ratio": "Idle share of this machine's CPU time, in all and on each core that a node is pinned to; only on kind.",
-    "host_stolen_ratio": "Share of this machine's CPU time that the hypervisor gave to other machines (steal time).",
-    "host_work_ms": "CPU time that this machine needs for a fixed piece of work; only on kind with caps.",
-}
-"""This describes each series in the history. A name ends with its unit."""
 
-REQUEST_SERIES_HELP = {
-    "request_latency_ms": "Duration of the users' requests; one that failed or got no answer counts with the time-out, 10 s.",
-    "requests_failed_ratio": "Share of the users' requests that failed.",
-}
-"""This describes the series that are computed from the users' requests, which are stored in their own file."""
+def _group(probes: Sequence[str], needs: Sequence[Need], *series: Series) -> list[Series]:
+    """Return these series with the probes and the needs that they share."""
+    return [replace(one, probes=tuple(probes), needs=tuple(needs)) for one in series]
 
-CONSUL_P99_SERIES = "consul_p99_ms"
-COMPUTED_SERIES_HELP = {
-    CONSUL_P99_SERIES: "Consul's p99 as in the summary: of the last 20 s, through the agents or at the servers, whichever is higher.",
-}
-"""These series are computed from others, for limits."""
 
-SHIPPER_TOTALS_HELP = {
-    "shipper_lost_lines": "Lines that a shipper dropped, or that were deleted with their pod.",
-    "shipper_duplicate_lines": "Lines that a shipper delivered again.",
-    "shipper_catch_up_s": "Time from Kafka's return until a shipper's backlog had arrived.",
-}
-"""These have one value per shipper and run instead of samples. A limit applies to the worst shipper."""
-
-SHIPPER_SERIES = frozenset(name for name in SERIES_HELP if name.startswith(("shipper_", "log_written")) or name.endswith("_pressure"))
-"""These series exist if shippers are measured from outside, which the lab's own logger only is when a limit asks for it."""
-
-KAFKA_SERIES = frozenset(
-    {"kafka_answer_ms", "kafka_end_offset", "shipped_lines_per_s", "log_backlog_bytes", "log_backlog_bytes_max", "sidecar_cpu_cores"}
+_TABLE = (
+    *_group(
+        [],
+        [],
+        Series(
+            "request_latency_ms",
+            Unit.MS,
+            "Duration of the users' requests; one that failed or got no answer counts with the time-out, 10 s.",
+            timeout_ms=10_000,
+            origin="requests",
+        ),
+        Series("requests_failed_ratio", Unit.SHARE, "Share of the users' requests that failed.", origin="requests"),
+        Series(
+            "requests_failed",
+            Unit.COUNT,
+            "Users' requests that failed or got no answer.",
+            origin="requests",
+            is_counter=True,
+            sources=("requests_failed_ratio",),
+        ),
+        Series(
+            "nodes_lost",
+            Unit.COUNT,
+            "Nodes that became NotReady, other than through a fault that takes them away.",
+            origin="computed",
+            is_counter=True,
+            sources=("nodes_not_ready",),
+        ),
+    ),
+    *_group(
+        [],
+        [Need.CONSUL],
+        Series(
+            "consul_p99_ms",
+            Unit.MS,
+            "Consul's p99 as in the summary: of the last 20 s, through the agents or at the servers, whichever is higher.",
+            origin="computed",
+            timeout_ms=10_000,
+            sources=("agent_read_ms", "consul_read_ms"),
+        ),
+    ),
+    *_group(
+        [],
+        [Need.CONSUL, Need.ONE_CLUSTER],
+        Series(
+            "vault_outage_s",
+            Unit.S,
+            "Time in which Vault had no active instance or its logins failed, in periods that are long enough to fire link 7.",
+            origin="computed",
+            is_counter=True,
+            sources=("vault_health_code", "vault_login_ms"),
+        ),
+    ),
+    *_group(
+        [],
+        [Need.SHIPPERS, Need.CONTAINERS],
+        Series("shipper_lost_lines", Unit.LINES, "Lines that a shipper dropped, or that were deleted with their pod.", origin="total"),
+        Series("shipper_duplicate_lines", Unit.LINES, "Lines that a shipper delivered again.", origin="total"),
+        Series("shipper_catch_up_s", Unit.S, "Time from Kafka's return until a shipper's backlog had arrived.", origin="total"),
+    ),
+    *_group(
+        ["kafka"],
+        [Need.LOGGING],
+        Series("kafka_answer_ms", Unit.MS, "Duration of a metadata request to the Kafka broker.", timeout_ms=1_800),
+        Series("kafka_end_offset", Unit.COUNT, "End offset of the log topic.", is_counter=True, is_request=True),
+        Series("shipped_lines_per_s", Unit.PER_S, "Log lines per second that reached the broker.", is_request=True),
+    ),
+    *_group(
+        ["quota"],
+        [Need.QUOTA, Need.CONTAINERS],
+        Series("kafka_throttle_s", Unit.S, "Delay that Kafka's quota imposes on a producer; the samples take the client ids in turn."),
+    ),
+    *_group(
+        ["tallies", "backlog"],
+        [Need.LOGGING],
+        Series("log_backlog_bytes", Unit.BYTES, "Log bytes on a node that have not reached the broker yet.", targets="sum"),
+        Series("log_backlog_bytes_max", Unit.BYTES, "The largest log backlog of a single pod."),
+        Series("sidecar_cpu_cores", Unit.CORES, "CPU cores used by the logging sidecars of a node."),
+    ),
+    *_group(
+        ["backlog"],
+        [Need.SHIPPERS, Need.CONTAINERS],
+        Series("log_written_lines", Unit.LINES, "Log lines that the pods have written since the start of the run.", is_counter=True),
+        Series(
+            "shipper_undelivered_lines",
+            Unit.LINES,
+            "Lines of running pods that are not in a shipper's topic, whether they are waiting or lost.",
+        ),
+    ),
+    *_group(
+        ["shippers"],
+        [Need.SHIPPERS, Need.CONTAINERS],
+        Series("shipper_cpu_cores", Unit.CORES, "CPU cores used by all containers of a shipper."),
+        Series("shipper_memory_bytes", Unit.BYTES, "Anonymous memory of a shipper's largest container."),
+        Series("shipper_disk_bytes", Unit.BYTES, "Size of the largest state folder of a shipper's containers."),
+        Series("shipper_restarts_total", Unit.COUNT, "Restarts of a shipper's containers.", is_counter=True),
+        Series(
+            "shipper_oom_kills_total",
+            Unit.COUNT,
+            "Containers of a shipper that were killed for exceeding their memory limit.",
+            is_counter=True,
+        ),
+    ),
+    *_group(
+        ["pressure"],
+        [Need.SHIPPERS, Need.CONTAINERS],
+        Series("nodes_memory_pressure", Unit.COUNT, "Nodes with the condition MemoryPressure."),
+        Series("nodes_disk_pressure", Unit.COUNT, "Nodes with the condition DiskPressure."),
+    ),
+    *_group(
+        ["node_cpu"],
+        [],
+        Series("node_cpu_cores", Unit.CORES, "CPU cores used by a node."),
+        Series("node_throttled_ratio", Unit.SHARE, "Share of scheduler periods in which a node was CPU-throttled."),
+    ),
+    *_group(
+        ["node_cpu"],
+        [Need.CONTAINERS],
+        Series(
+            "system_services_cpu_cores",
+            Unit.CORES,
+            "CPU cores used by a node's kubelet and container runtime; on kind, by all but its pods.",
+        ),
+    ),
+    *_group(
+        ["cpu_weights"],
+        [Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS],
+        Series("pods_cpu_weight", Unit.COUNT, "CPU weight of all pods of an app node, where the kubelet has 100."),
+    ),
+    *_group(
+        ["nodes"],
+        [],
+        Series("lease_gap_s", Unit.S, "Time since the kubelet last renewed its node's lease."),
+        Series("nodes_not_ready", Unit.COUNT, "Nodes that are not Ready."),
+    ),
+    *_group(["cri"], [], Series("cri_latency_ms", Unit.MS, "Duration of a call to a node's container runtime.", timeout_ms=10_000)),
+    *_group(
+        ["container_status"],
+        [Need.RUNTIME_PROBES, Need.CONTAINERS],
+        Series(
+            "container_status_ms",
+            Unit.MS,
+            "Time that the runtime of a node took to tell the state of a container that is being stopped.",
+            timeout_ms=10_000,
+            is_sparse=True,
+        ),
+    ),
+    *_group(
+        ["container_list"],
+        [Need.RUNTIME_PROBES, Need.OWN_CLUSTER, Need.CONTAINERS],
+        Series("kubelet_list_age_s", Unit.S, "Time since the kubelet of a node last began to list its containers."),
+    ),
+    *_group(
+        ["runtime_cpu"],
+        [Need.RUNTIME_PROBES, Need.CONTAINERS],
+        Series("runtime_cpu_cores", Unit.CORES, "Cores used by the container runtime of a node."),
+        Series("kubelet_cpu_cores", Unit.CORES, "Cores used by the kubelet of a node."),
+    ),
+    *_group(
+        ["stuck_pods"],
+        [Need.RUNTIME_PROBES, Need.CONTAINERS],
+        Series("pods_not_stopped", Unit.COUNT, "Workload pods of a node that are half a minute late to stop."),
+        Series("pods_not_started", Unit.COUNT, "Workload pods of a node that are half a minute late to start."),
+    ),
+    *_group(
+        ["pods"],
+        [],
+        Series("pods_running", Unit.COUNT, "Running workload pods."),
+        Series("pods_pending", Unit.COUNT, "Workload pods that are pending."),
+        Series("pods_terminating", Unit.COUNT, "Workload pods that are terminating."),
+        Series("evictions_total", Unit.COUNT, "Workload pods evicted since the start of the run.", is_counter=True),
+    ),
+    *_group(
+        ["gossip"],
+        [Need.CONSUL],
+        Series("members_alive", Unit.COUNT, "Members of the gossip pool that are alive."),
+        Series("members_failed", Unit.COUNT, "Members of the gossip pool marked as failed."),
+        Series("members_left", Unit.COUNT, "Members that left the gossip pool."),
+        Series("joins_per_s", Unit.PER_S, "Members that joined the gossip pool per second."),
+        Series("gossip_false_positives", Unit.COUNT, "Members marked as failed although their process is running."),
+        Series("gossip_missing", Unit.COUNT, "Running agents that a Consul server does not see as alive."),
+        Series(
+            "members_returned",
+            Unit.COUNT,
+            "Members that returned after they were marked as failed, since the start of the run.",
+            is_counter=True,
+        ),
+        Series("gossip_phantoms", Unit.COUNT, "Members marked as alive although their process has ended."),
+    ),
+    *_group(
+        ["gossip_stats"],
+        [Need.CONSUL],
+        Series("memberlist_health_score", Unit.COUNT, "Health score of memberlist: 0 is healthy, 7 is worst."),
+    ),
+    *_group(["gossip_stats"], [Need.CONSUL, Need.CONTAINERS], Series("serf_queue_intent", Unit.COUNT, "Length of Serf's intent queue.")),
+    *_group(
+        ["gossip_views"],
+        [Need.CONSUL, Need.CONTAINERS],
+        Series("gossip_fp", Unit.COUNT, "Running members that a random agent sees as failed."),
+        Series("gossip_fp_minus", Unit.COUNT, "Running members that a healthy agent sees as failed."),
+    ),
+    *_group(
+        ["handoff"],
+        [Need.CONSUL, Need.LOG_FILES, Need.CONTAINERS],
+        Series(
+            "gossip_handoff_dropped",
+            Unit.COUNT,
+            "Messages that the agents of a node dropped because their hand-off queue was full, since their pods started.",
+            is_counter=True,
+            targets="sum",
+        ),
+    ),
+    *_group(
+        ["consul_read_ms"],
+        [Need.CONSUL],
+        Series("consul_read_ms", Unit.MS, "Duration of a consistent read from the Consul servers.", timeout_ms=10_000),
+    ),
+    *_group(
+        ["consul_write_ms"],
+        [Need.CONSUL],
+        Series("consul_write_ms", Unit.MS, "Duration of a write to the Consul servers.", timeout_ms=10_000),
+    ),
+    *_group(
+        ["agent_read_ms"],
+        [Need.CONSUL],
+        Series("agent_read_ms", Unit.MS, "Duration of a read through a pod's own Consul agent.", timeout_ms=10_000),
+    ),
+    *_group(
+        ["consul_leader"],
+        [Need.CONSUL],
+        Series(
+            "leader_changes",
+            Unit.COUNT,
+            "Elections of a Consul leader since the start of the run, also if the same server won again.",
+            is_counter=True,
+        ),
+    ),
+    *_group(
+        ["consul_queries"],
+        [Need.CONSUL, Need.CONTAINERS],
+        Series(
+            "consul_open_queries",
+            Unit.COUNT,
+            "Open HTTP connections at the Consul servers: one per blocking query, and a few of other clients.",
+        ),
+    ),
+    *_group(
+        ["consul_cpu"],
+        [Need.CONSUL, Need.ONE_CLUSTER, Need.OWN_CLUSTER, Need.CONTAINERS],
+        Series("consul_cpu_cores", Unit.CORES, "CPU cores used by a Consul server."),
+        Series("consul_throttled_ratio", Unit.SHARE, "Share of scheduler periods in which a Consul server's own cap throttled it."),
+    ),
+    *_group(
+        [],
+        [Need.CONSUL, Need.ONE_CLUSTER, Need.OWN_CLUSTER, Need.CONTAINERS],
+        Series("consul_applied_index", Unit.COUNT, "Raft index of the latest probe write that a Consul server has applied."),
+    ),
+    *_group(
+        ["vault"],
+        [Need.CONSUL, Need.ONE_CLUSTER],
+        Series(
+            "vault_health_code",
+            Unit.COUNT,
+            "HTTP status of a Vault instance's health check: 200 is active, 429 standby, 503 sealed.",
+            is_request=True,
+        ),
+        Series("vault_sealed", Unit.COUNT, "1 if a Vault instance is sealed.", targets="max"),
+        Series("vault_leader", Unit.COUNT, "1 if a Vault instance is active.", targets="max"),
+    ),
+    *_group(
+        ["vault_login"],
+        [Need.CONSUL, Need.ONE_CLUSTER],
+        Series("vault_login_ms", Unit.MS, "Duration of a login to Vault.", timeout_ms=10_000),
+    ),
+    *_group(
+        ["lb"],
+        [Need.CONSUL, Need.ONE_CLUSTER],
+        Series("lb_config_age_s", Unit.S, "Time since the load balancer last had the same backends as Consul's catalog."),
+        Series("lb_config_differs", Unit.COUNT, "Backends that differ between the load balancer and Consul's catalog."),
+        Series("lb_backends_live", Unit.COUNT, "Healthy backends of the load balancer."),
+        Series("lb_rerenders", Unit.COUNT, "How often the load balancer's configuration was rendered.", is_counter=True),
+    ),
+    *_group(
+        ["lb_answer_ms"],
+        [Need.CONSUL, Need.ONE_CLUSTER],
+        Series("lb_answer_ms", Unit.MS, "Duration of a page request through the load balancer.", timeout_ms=10_000),
+    ),
+    *_group(
+        ["deploys"],
+        [Need.CONSUL, Need.ONE_CLUSTER],
+        Series("deploy_ms", Unit.MS, "Duration of a canary deploy until its first answer.", timeout_ms=15_000),
+        Series(
+            "deploys_failed",
+            Unit.COUNT,
+            "Failed canary deploys since the start of the run, by the step at which they failed.",
+            is_counter=True,
+            targets="sum",
+            sources=("deploy_ms",),
+        ),
+    ),
+    *_group(
+        ["idle_cpu"],
+        [Need.OWN_CLUSTER, Need.CONTAINERS],
+        Series("host_idle_ratio", Unit.SHARE, "Idle share of this machine's CPU time, in all and on each core that a node is pinned to."),
+    ),
+    *_group(
+        ["stolen"],
+        [Need.CONTAINERS],
+        Series(
+            "host_stolen_ratio", Unit.SHARE, "Share of this machine's CPU time that the hypervisor gave to other machines (steal time)."
+        ),
+    ),
+    *_group(
+        ["speed"],
+        [Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS],
+        Series("host_work_ms", Unit.MS, "CPU time that this machine needs for a fixed piece of work."),
+    ),
 )
-"""An experiment without Kafka lacks these series."""
+SERIES = {series.name: series for series in _TABLE}
+TIMED_OUT_MS = {series.name: series.timeout_ms for series in _TABLE if series.timeout_ms}
 
-THROTTLE_SERIES = "kafka_throttle_s"
-"""Only an experiment with a quota has this series."""
 
-RUNTIME_SERIES = frozenset(
-    {"container_status_ms", "kubelet_list_age_s", "runtime_cpu_cores", "kubelet_cpu_cores", "pods_not_stopped", "pods_not_started"}
-)
-"""These series are only measured with another container runtime or with log collectors, to keep the load on the nodes low."""
-
-LOG_FILE_SERIES = frozenset({"gossip_handoff_dropped"})
-"""These series are read from the containers' log files on the nodes."""
-
-NOT_SIMULATED = frozenset(
-    {"system_services_cpu_cores", "host_idle_ratio", "host_stolen_ratio", "gossip_fp", "gossip_fp_minus", "serf_queue_intent"}
-    | {"consul_cpu_cores", "consul_throttled_ratio", "consul_applied_index", THROTTLE_SERIES}
-    | {"consul_open_queries", "pods_cpu_weight", "host_work_ms"}
-    | RUNTIME_SERIES
-    | LOG_FILE_SERIES
-    | SHIPPER_SERIES
-    | set(SHIPPER_TOTALS_HELP)
-)
-"""A simulated run lacks these series."""
-
-TIMED_OUT_MS = {
-    "kafka_answer_ms": 1_800,
-    "deploy_ms": 15_000,
-    **dict.fromkeys(("consul_read_ms", "consul_write_ms", "agent_read_ms", "cri_latency_ms", "container_status_ms"), 10_000),
-    **dict.fromkeys(("vault_login_ms", "lb_answer_ms", "request_latency_ms"), 10_000),
-}
-"""A sample without a response counts as its probe's time-out, because it took at least that long."""
-
-UNITS_BY_SUFFIX: Mapping[str, tuple[str, Mapping[str, float]]] = {
-    "_ratio": ("share", {"%": 0.01}),
-    "_per_s": ("", {}),
-    "_ms": ("answer ms", {"ms": 1, "s": 1_000, "min": 60_000}),
-    "_s": ("s", {"ms": 0.001, "s": 1, "min": 60}),
-    "_bytes": ("B", {"kB": 1e3, "MB": 1e6, "GB": 1e9}),
-}
-"""This maps the suffix of a series name to its display unit, and to the units that a limit may use with their factors. The first match
-wins.
-"""
+def find_series(name: str) -> Series:
+    """Return the entry of a series. A history may have others, such as those of a neighbour or of another version of the lab."""
+    return SERIES.get(name) or Series(name, Unit.COUNT, f"The series {name} of the lab.")
 
 
 def split_statistic(name: str) -> tuple[str, str | None]:
     """Split a name such as `agent_read_ms_p99` into its series and one of `STATISTICS`. Without one, a limit applies to every sample."""
     series, _, statistic = name.rpartition("_")
-    return (series, statistic) if name not in SERIES_HELP and statistic in STATISTICS else (name, None)
-
-
-def unit_of(series: str) -> tuple[str, Mapping[str, float]]:
-    """Return the entry of `UNITS_BY_SUFFIX` for this series."""
-    return next((unit for ending, unit in UNITS_BY_SUFFIX.items() if series.removesuffix("_max").endswith(ending)), ("", {}))
+    return (series, statistic) if name not in SERIES and statistic in STATISTICS else (name, None)

@@ -9,16 +9,7 @@ from pydantic_core import PydanticCustomError
 
 from lab.core.durations import Seconds
 from lab.core.nodes import CAP_PERIOD_S
-from lab.core.series import (
-    COMPUTED_SERIES_HELP,
-    KAFKA_SERIES,
-    LOG_FILE_SERIES,
-    RUNTIME_SERIES,
-    SHIPPER_SERIES,
-    SHIPPER_TOTALS_HELP,
-    THROTTLE_SERIES,
-    split_statistic,
-)
+from lab.core.series_types import Need
 from lab.core.strict import Strict
 from lab.experiments.clusters import STRESSED_NODES_MAX, SUPPORTED_FAULTS, UNSUPPORTED_FIELDS, Clusters
 from lab.experiments.consul import Consul
@@ -26,6 +17,7 @@ from lab.experiments.fault_times import check_same_kind, check_stopped_programs,
 from lab.experiments.kafka import Kafka
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
+from lab.experiments.links import LINKS_THAT_NEED_CONSUL, unmeasured_links
 from lab.experiments.neighbour import ExpectedState, Neighbour
 from lab.experiments.runbook import RunbookStep, check_steps, is_possible
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
@@ -45,7 +37,6 @@ WATCHES_MAX = 10_000
 BACKLOG_S_MAX = 6 * 3600
 """The load of `cascade` writes 4 GB in these six hours."""
 NAME_PATTERN = r"^[a-z][a-z0-9-]{0,40}$"
-LINKS_THAT_NEED_CONSUL = frozenset(range(5, 10))
 _ACTS_ON_KIND = Traits(simulated=False, needs_kind="actions change the nodes and the control plane")
 
 
@@ -167,8 +158,9 @@ class Shape(Strict):
     )
     adapt: Annotated[bool, SIMULATED] = Field(
         default=True,
-        description="with pinned nodes, let the lab run fewer pods if more than 10 do not fit, and adapt the time-lapse and Consul's "
-        "cap to the cost of a line if they equal cascade's; values from --set always stay",
+        description="with pinned nodes, let the lab use fewer pods (at least 10) and a lower cap_multiple (at least 2) if they do not "
+        "fit, and adapt the time-lapse and Consul's cap "
+        "to the cost of a line if they equal cascade's; values from --set always stay",
     )
     cap_multiple: Annotated[float, SIMULATED] = Field(
         2.5,
@@ -539,26 +531,41 @@ class Experiment(Strict):
                 raise ValueError(f"limits.{number}.name ({limit.name}) is used twice")
 
     @model_validator(mode="after")
-    def _check_limit_series(self, info: ValidationInfo) -> "Experiment":
-        """Refuse a limit that this experiment could not judge. Stored runs are read without a context, and keep theirs."""
-        runtime, shipper = self.shape.runtime, self.workload.shipper
-        reads_stdout = any(one.per_node for one in self.workload.shippers)
-        needs = (
-            ({*KAFKA_SERIES, *SHIPPER_SERIES, *SHIPPER_TOTALS_HELP}, self.workload.logging, "workload.logging"),
-            ({THROTTLE_SERIES}, self.kafka.quota, "kafka.quota"),
-            (set(COMPUTED_SERIES_HELP), self.workload.consul_and_vault, "workload.consul_and_vault"),
-            (RUNTIME_SERIES, runtime != DEFAULT_RUNTIME or reads_stdout, "shape.runtime dockerd, or a shipper that reads stdout"),
-            (
-                LOG_FILE_SERIES,
-                runtime_for(runtime, shipper).logs_to_files,
-                "log files, which workload.shipper docker-fluentd does not write",
-            ),
-        )
-        for number, limit in enumerate(self.limits if info.context else ()):
-            for series, measured, needed in needs:
-                if split_statistic(limit.series)[0] in series and not measured:
-                    raise ValueError(f"limits.{number}.series ({limit.series}) is not measured in this experiment: it needs {needed}")
+    def _check_measurements(self, info: ValidationInfo) -> "Experiment":
+        """Refuse a limit or a link that this experiment could not judge. Stored runs are read without a context, and keep theirs."""
+        if not info.context:
+            return self
+        for number, limit in enumerate(self.limits):
+            for need in (need for need in limit.definition.needs if need in self.unmet_needs):
+                raise ValueError(f"limits.{number}.series ({limit.series}) is not measured in this experiment: it needs {need}")
+        for link in sorted(self.unmeasured_links.intersection(self.hypothesis_links)):
+            raise ValueError(f"hypothesis_links has link {link}, which is not measured in this experiment: it needs {Need.ONE_CLUSTER}")
         return self
+
+    @property
+    def unmet_needs(self) -> frozenset[Need]:
+        """Return the needs of series that these settings do not meet."""
+        workload, runtime = self.workload, self.shape.runtime
+        is_met = {
+            Need.LOGGING: workload.logging,
+            Need.SHIPPERS: workload.logging,
+            Need.QUOTA: self.kafka.quota,
+            Need.CONSUL: workload.consul_and_vault,
+            Need.RUNTIME_PROBES: runtime != DEFAULT_RUNTIME or any(shipper.per_node for shipper in workload.shippers),
+            Need.LOG_FILES: runtime_for(runtime, workload.shipper).logs_to_files,
+            Need.CAPS: self.shape.capped,
+            Need.ONE_CLUSTER: self.clusters.count == 1,
+        }
+        return frozenset(need for need, met in is_met.items() if not met)
+
+    @property
+    def unmeasured_links(self) -> frozenset[int]:
+        """Return the links that a run of this experiment has no probes for."""
+        return unmeasured_links(has_consul=self.workload.consul_and_vault, clusters=self.clusters.count)
+
+    def limits_that_need(self, need: Need) -> list[Limit]:
+        """Return the limits whose series have this need."""
+        return [limit for limit in self.limits if need in limit.definition.needs]
 
     @property
     def user_set(self) -> frozenset[str]:

@@ -8,10 +8,8 @@ from dataclasses import dataclass
 
 from lab.core.errors import Refused
 from lab.core.paths import resolve_in_project
-from lab.experiments.experiment import LINKS_THAT_NEED_CONSUL, Experiment
-from lab.experiments.links import FIRST_PLATFORM_LINK, LINK_MODULES, METASTABLE_LINK
-from lab.faults.stop_node import StopNode
-from lab.faults.stress_node import StressNode
+from lab.experiments.experiment import Experiment
+from lab.experiments.links import FIRST_PLATFORM_LINK, LINK_MODULES, LINKS_OF_A_LOST_NODE, METASTABLE_LINK
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,12 +90,11 @@ def whole_platform_links(experiment: Experiment) -> list[int]:
     if not experiment.hypothesis_links:
         return []
     left_out = {link for fault in experiment.faults for link in fault.own_links if link >= FIRST_PLATFORM_LINK}
-    if any(isinstance(fault, StressNode) and fault.freeze_kubelet for fault in experiment.faults):
-        left_out.update(StopNode.own_links)  # That node is lost on purpose too.
+    if any(fault.needs_node_not_ready for fault in experiment.faults):
+        left_out.update(LINKS_OF_A_LOST_NODE)
     if left_out or not experiment.recovery_s:  # Link 10 would follow from the fault, or could not be judged.
         left_out.add(METASTABLE_LINK)
-    if not experiment.workload.consul_and_vault:
-        left_out |= LINKS_THAT_NEED_CONSUL
+    left_out |= experiment.unmeasured_links
     return sorted({*experiment.hypothesis_links, *(link for link in LINK_MODULES if link >= FIRST_PLATFORM_LINK and link not in left_out)})
 
 

@@ -1,6 +1,6 @@
 """Says which links and limits decide a run."""
 
-from lab.experiments.experiment import LINKS_THAT_NEED_CONSUL, Experiment
+from lab.experiments.experiment import Experiment
 from lab.experiments.links import LINK_MODULES
 
 
@@ -12,7 +12,7 @@ def with_default_hypothesis(experiment: Experiment) -> Experiment:
     injected = {link for fault in experiment.faults for link in fault.own_links}
     if experiment.hypothesis_links or experiment.expected.verdict != "held" or experiment.expected.limits_only or not injected:
         return experiment
-    left_out = injected if experiment.workload.consul_and_vault else injected | LINKS_THAT_NEED_CONSUL
+    left_out = injected | experiment.unmeasured_links
     return experiment.model_copy(update={"hypothesis_links": [link for link in LINK_MODULES if link not in left_out]})
 
 

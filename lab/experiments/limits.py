@@ -7,21 +7,18 @@ from typing import Annotated, Any, Literal
 from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema, field_validator, model_validator
 
 from lab.core.formatting import NBSP
-from lab.core.series import (
-    COMPUTED_SERIES_HELP,
-    CONSUL_P99_SERIES,
-    REQUEST_SERIES_HELP,
-    SERIES_HELP,
-    SHIPPER_TOTALS_HELP,
-    STATISTICS,
-    TIMED_OUT_MS,
-    split_statistic,
-    unit_of,
-)
+from lab.core.series import SERIES, STATISTICS, find_series, split_statistic
+from lab.core.series_types import Series, Unit
 from lab.core.strict import Strict
 from lab.core.units import unit_of_name
 
 Phase = Literal["steady", "outage", "flood", "recovery"]
+_DISPLAY_UNITS = {
+    Unit.SHARE: {"%": 0.01},
+    Unit.MS: {"s": 1e3, "ms": 1},
+    Unit.BYTES: {"GB": 1e9, "MB": 1e6, "kB": 1e3, "B": 1},
+}
+"""A value is shown in the first of these units that it reaches, or else in the last."""
 SecondsAfterSteady = Annotated[float, Field(ge=0, le=14_400)]
 
 
@@ -47,22 +44,23 @@ Bound = Annotated[
 ]
 
 
+def _definition(name: str) -> Series:
+    return find_series(split_statistic(name)[0])
+
+
 def unanswered_ms(series: str) -> float:
     """Return the value of a sample without an answer, which is infinite if the series has no time-out."""
-    series, _ = split_statistic(series)
-    return TIMED_OUT_MS.get("agent_read_ms" if series == CONSUL_P99_SERIES else series, math.inf)
+    return _definition(series).timeout_ms or math.inf
 
 
 def format_value(value: float, series: str, digits: int = 12) -> str:
     """Format a value of a series with its unit, and with at most this many significant digits."""
-    series, _ = split_statistic(series)
-    kind, factors = unit_of(series)
-    unit = {"share": "%", "answer ms": "ms"}.get(kind, kind) or ("per s" if series.endswith("_per_s") else "")
-    unit = unit or next((noun for noun in ("cores", "lines") if series.endswith(f"_{noun}")), "")
-    unit = next((larger for larger in ("GB", "MB", "kB", "s") if value >= factors.get(larger, math.inf)), unit)
-    scaled = value / factors.get(unit, 1)
+    base_unit = _definition(series).unit
+    factors = _DISPLAY_UNITS.get(base_unit, {base_unit: 1})
+    unit = next((unit for unit, factor in factors.items() if value >= factor), list(factors)[-1])
+    scaled = value / factors[unit]
     digits = max(digits, len(f"{scaled:.0f}"))
-    return f"{scaled:,.{digits}g}{NBSP}{'line' if (unit, value) == ('lines', 1) else unit}".rstrip(NBSP)
+    return f"{scaled:,.{digits}g}{NBSP}{'line' if (unit, value) == (Unit.LINES, 1) else unit}".rstrip(NBSP)
 
 
 class Limit(Strict):
@@ -71,7 +69,8 @@ class Limit(Strict):
     name: str = Field(min_length=1, description="name in the verdict, the report and JUnit, such as users' p99")
     series: str = Field(
         description=f"what is measured, such as consul_p99_ms or request_latency_ms; "
-        f"add _{', _'.join(STATISTICS)} to limit that statistic; without it every sample must be within the limit"
+        f"add _{', _'.join(STATISTICS)} to limit that statistic; without it every sample must be within the limit, "
+        "and a counter is judged by its increase"
     )
     max: Bound = Field(
         None,
@@ -86,13 +85,18 @@ class Limit(Strict):
         None, description="end of the time to check, in seconds after the steady phase; instead of during"
     )
 
+    @property
+    def definition(self) -> Series:
+        """Return the entry of the series, without the statistic that the name may end with."""
+        return _definition(self.series)
+
     def is_broken_by(self, value: float) -> bool:
         """Return whether the value is outside the bounds."""
         return (self.max is not None and value > self.max) or (self.min is not None and value < self.min)
 
     def describe(self) -> str:
         """Return what the limit requires, such as `consul_p99_ms must be at most 100 ms after the steady phase`."""
-        period = "" if self.series in SHIPPER_TOTALS_HELP else f" {self.describe_period()}"
+        period = "" if self.definition.origin == "total" else f" {self.describe_period()}"
         return f"{self.series} must be {self.describe_bounds()}{period}"
 
     def describe_bounds(self) -> str:
@@ -113,17 +117,16 @@ class Limit(Strict):
     @classmethod
     def _check_series(cls, name: str) -> str:
         series, _ = split_statistic(name)
-        measured = {**REQUEST_SERIES_HELP, **SERIES_HELP, **COMPUTED_SERIES_HELP, **SHIPPER_TOTALS_HELP}
-        if series in SHIPPER_TOTALS_HELP and name != series:
+        if find_series(series).origin == "total" and name != series:
             raise ValueError(f"there is no {name}: {series} has one value per run")
-        if series in measured:
+        if series in SERIES:
             return name
         endings = f"_{', _'.join(STATISTICS)}"
-        if of := next((other for other in measured if name.startswith(f"{other}_")), None):
+        if of := next((other for other in SERIES if name.startswith(f"{other}_")), None):
             raise ValueError(f"there is no {name}; {of} can end with {endings}")
-        near = difflib.get_close_matches(series, measured, 3, 0.5) or sorted(other for other in measured if series.split("_")[0] in other)
+        near = difflib.get_close_matches(series, SERIES, 3, 0.5) or sorted(other for other in SERIES if series.split("_")[0] in other)
         meant = f", did you mean {' or '.join(near)}?" if near else ""
-        raise ValueError(f"there is no series {name}{meant}; known, also with {endings}: {', '.join(measured)}")
+        raise ValueError(f"there is no series {name}{meant}; known, also with {endings}: {', '.join(SERIES)}")
 
     @model_validator(mode="after")
     def _check_bounds(self, info: ValidationInfo) -> "Limit":
@@ -131,7 +134,7 @@ class Limit(Strict):
             raise ValueError(f"{self.name} needs max or min")
         if self.max is not None and self.min is not None and self.min > self.max:
             raise ValueError(f"{self.name} has a min ({self.min:g}) above its max ({self.max:g})")
-        if self.series in SHIPPER_TOTALS_HELP and (self.during, self.from_s, self.to_s, self.min) != (None, None, None, None):
+        if self.definition.origin == "total" and (self.during, self.from_s, self.to_s, self.min) != (None, None, None, None):
             raise ValueError(f"{self.name} can only have a max: {self.series} has one value per run")
         if self.during is not None and (self.from_s is not None or self.to_s is not None):
             raise ValueError(f"{self.name} has both during and from_s or to_s; use one of them")
@@ -140,7 +143,7 @@ class Limit(Strict):
         if info.context:  # Stored runs are read without a context.
             for bound in (self.max, self.min):
                 self._check_reachable(bound)
-            is_ratio = "%" in unit_of(split_statistic(self.series)[0])[1]
+            is_ratio = self.definition.unit == Unit.SHARE
             if not self.min and (self.max is None or (is_ratio and self.max == 1)):
                 possible = "never below 0; did you mean max?" if self.max is None else "from 0 to 1, so 1 % is 0.01"
                 raise ValueError(f"{self.name} can never be broken: {self.series} is {possible}")
@@ -153,7 +156,7 @@ class Limit(Strict):
             return
         if bound < 0:
             raise ValueError(f"{self.name} cannot be {bound:g}: {series} is never below 0")
-        if bound > 1 and "%" in unit_of(series)[1]:
+        if bound > 1 and self.definition.unit == Unit.SHARE:
             raise ValueError(f"{self.name} cannot be {bound:g}: {series} is from 0 to 1, so {bound:g} % is {bound / 100:g}")
         if bound >= (most_ms := unanswered_ms(series)):
             raise ValueError(f"{self.name} cannot be {bound:g}: {series} without an answer counts as {most_ms:g}, so use less than that")

@@ -6,6 +6,7 @@ from pydantic import Field, model_validator
 
 from lab.core.cluster import Cluster
 from lab.core.nodes import BackgroundScript
+from lab.faults.effects import Effect
 from lab.faults.fault import Fault, Period
 
 CHURN_LOOP = "lab-churn-pods"
@@ -19,6 +20,7 @@ class ChurnPods(Fault):
     fault: Literal["churn-pods"]
     target = "workload"
     title = "Pods scaled up and down"
+    effects = (Effect.PODS_SCALED,)
     agents_lost = "Pods were scaled up and down"
     only_on_kind = "it acts as the cluster's administrator"
     pods_low: int = Field(ge=0, le=110, description="number of pods after scaling down")

@@ -1,6 +1,7 @@
 """Defines the base classes of faults and remedies: their settings in an experiment, and how they are injected, checked and healed."""
 
 from abc import ABC, abstractmethod
+from collections.abc import Collection, Sequence
 from typing import Annotated, Any, ClassVar
 
 from pydantic import Field, model_validator
@@ -8,6 +9,7 @@ from pydantic import Field, model_validator
 from lab.core.cluster import Cluster
 from lab.core.durations import Seconds
 from lab.core.strict import Strict
+from lab.faults.effects import NODE_LOSSES, Effect
 from lab.faults.reach import ClusterSize
 
 Period = Annotated[float, Field(ge=1, le=600)]
@@ -31,6 +33,9 @@ class Action(Strict, ABC):
 
     acts_once: ClassVar[bool] = False
     """If this is true, `inject` does all the damage, as a kill does. `heal` then only allows the next injection of this kind."""
+
+    effects: ClassVar[Collection[Effect]] = ()
+    """The action does this on purpose. The checks excuse it on the nodes of `hit_nodes`, and only for the time of the action."""
 
     inject_at_s: Seconds = 0
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s")
@@ -59,6 +64,16 @@ class Action(Strict, ABC):
     def blast_radius_on(self, size: ClusterSize) -> str:
         """Describe the most that the action can affect on a cluster of this size, for the plan."""
         return self.blast_radius
+
+    def hit_nodes(self, app_nodes: Sequence[str]) -> Sequence[str]:
+        """Return those of the app nodes that the action is aimed at, or none if it is not aimed at nodes."""
+        return ()
+
+    def history_fields(self, app_nodes: Sequence[str]) -> dict[str, Any]:
+        """Return what the history records about the action before it is injected."""
+        implied = {Effect.KAFKA_AWAY: self.target == "broker", Effect.AGENTS_LOST: bool(self.agents_lost)}
+        effects = {*self.effects, *(effect for effect, applies in implied.items() if applies)}
+        return {"effects": sorted(map(str, effects)), "nodes": list(self.hit_nodes(app_nodes)), "is_remedy": isinstance(self, Remedy)}
 
     @abstractmethod
     def inject(self, cluster: Cluster) -> None:
@@ -117,7 +132,7 @@ class Fault(Action):
     @property
     def needs_node_not_ready(self) -> bool:
         """Return whether the verdict is unknown unless Kubernetes marks a node NotReady, so the fault must outlast the grace period."""
-        return False
+        return not NODE_LOSSES.isdisjoint(self.effects)
 
 
 class Remedy(Action):

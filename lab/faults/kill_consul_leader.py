@@ -6,9 +6,9 @@ from typing import Literal
 from lab.core.cluster import Cluster
 from lab.core.errors import Unavailable
 from lab.core.polling import poll
+from lab.faults.effects import Effect
 from lab.faults.fault import Fault
 
-KILL_CONSUL_LEADER = "kill-consul-leader"
 KILLED_FILE = "/run/lab-kill-consul-leader.address"
 """While the fault is active, this file on the core node has the killed server's address, or `NOBODY`. Otherwise it is empty or missing."""
 NOBODY = "nobody"
@@ -24,6 +24,7 @@ class KillConsulLeader(Fault):
     own_links = (6,)
     title = "Consul's leader killed"
     acts_once = True
+    effects = (Effect.LEADER_KILLED,)
     only_on_kind = "it signals a process of the core node"
 
     @property

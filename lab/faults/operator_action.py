@@ -58,6 +58,9 @@ class OperatorAction(Strict, ABC):
     is_reapplied: ClassVar[bool] = False
     """If this is true, `apply` is repeated until the release, so that it also reaches new pods."""
 
+    scales_app: ClassVar[bool] = False
+    """If this is true, the action creates and deletes the app's pods."""
+
     action: str
     after_link: int | None = Field(None, ge=0, description="count wait_s from the time at which this link fired")
     after_action: str = Field("", description="count wait_s from the start of this earlier action")

@@ -5,6 +5,7 @@ from typing import Literal
 from pydantic import Field
 
 from lab.core.cluster import Cluster
+from lab.faults.effects import Effect
 from lab.faults.fault import Remedy
 
 
@@ -14,6 +15,7 @@ class RedeployAgents(Remedy):
     remedy: Literal["redeploy-agents"]
     target = "agents"
     title = "Agents redeployed"
+    effects = (Effect.PODS_SCALED,)
     only_on_kind = "it reads the kubelet's files"
     key: Literal["new", "unchanged"] = Field(
         "new",

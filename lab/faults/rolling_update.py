@@ -8,6 +8,7 @@ from lab.core.cluster import Cluster
 from lab.core.durations import Seconds
 from lab.core.nodes import BackgroundScript
 from lab.faults.churn_pods import KUBECTL
+from lab.faults.effects import Effect
 from lab.faults.fault import Fault
 
 UPDATE_LOOP = "lab-rolling-update"
@@ -33,6 +34,7 @@ class RollingUpdate(Fault):
     fault: Literal["rolling-update"]
     target = "pods"
     title = "Rolling update"
+    effects = (Effect.PODS_UPDATED,)
     only_on_kind = "it acts as the cluster's administrator"
     pause_s: Seconds = Field(10, description="seconds between the end of an old pod and the start of the next new one")
 

@@ -18,6 +18,7 @@ class ScaleApp(LoadShedding):
 
     action: Literal["scale-app"]
     title = "Scale the app down"
+    scales_app = True
     keep_share: float = Field(0, ge=0, lt=1, description="share of the pods that remain, rounded down")
 
     def read_baseline(self, targets: Targets) -> Baseline:

@@ -3,6 +3,7 @@
 The node's container keeps running, because Docker would restart it without its routes, and perhaps with another address.
 """
 
+from collections.abc import Sequence
 from signal import SIGSTOP
 from typing import Literal
 
@@ -10,11 +11,11 @@ from pydantic import Field
 
 from lab.core.cluster import Cluster
 from lab.core.nodes import in_parallel
+from lab.faults.effects import Effect
 from lab.faults.fault import Fault
 from lab.faults.reach import describe_first_nodes
 from lab.faults.stress_node import KUBELET_PROGRAM
 
-STOP_NODE = "stop-node"
 APP_NODES = 5
 """The lab's cluster has this many app nodes (kind-config.yaml)."""
 _CHAIN = "LAB-STOP"
@@ -45,6 +46,7 @@ class StopNode(Fault):
     target = "nodes"
     own_links = (4, 5)  # Links 2 and 3 judge only the other nodes.
     title = "Node stopped"
+    effects = (Effect.NODES_STOPPED,)
     only_on_kind = "it kills every pod of a node"
     nodes: int = Field(1, ge=1, le=APP_NODES, description="number of app nodes, the first ones by name")
 
@@ -56,9 +58,8 @@ class StopNode(Fault):
     def stopped_program(self) -> str:
         return "the kubelet"
 
-    @property
-    def needs_node_not_ready(self) -> bool:
-        return True
+    def hit_nodes(self, app_nodes: Sequence[str]) -> Sequence[str]:
+        return app_nodes[: self.nodes]
 
     def inject(self, cluster: Cluster) -> None:
         """Disconnect the nodes first, so that no peer sees the pods' connections close."""

@@ -1,5 +1,6 @@
 """Starve nodes with CPU load alone: the control that separates the flood's CPU cost from its volume."""
 
+from collections.abc import Collection, Sequence
 from signal import SIGCONT, SIGSTOP
 from typing import Literal
 
@@ -8,6 +9,7 @@ from pydantic import Field
 from lab.core.cluster import Cluster
 from lab.core.formatting import pluralize
 from lab.core.nodes import PODS, BackgroundScript
+from lab.faults.effects import Effect
 from lab.faults.fault import Fault
 from lab.faults.reach import ClusterSize, describe_first_nodes
 
@@ -47,8 +49,11 @@ class StressNode(Fault):
         return "the kubelet" if self.freeze_kubelet else ""
 
     @property
-    def needs_node_not_ready(self) -> bool:
-        return self.freeze_kubelet
+    def effects(self) -> Collection[Effect]:  # type: ignore[override]  # Other faults have the same effects whatever their settings.
+        return (Effect.KUBELETS_FROZEN,) if self.freeze_kubelet else ()
+
+    def hit_nodes(self, app_nodes: Sequence[str]) -> Sequence[str]:
+        return app_nodes[: self.nodes]
 
     def inject(self, cluster: Cluster) -> None:
         if self.freeze_kubelet:  # This comes first, because a process needs CPU to stop.

@@ -39,6 +39,8 @@ COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
 }
 """These optional fields must be numbers of at least 0."""
+NAME_LIST_FIELDS: Mapping[str, tuple[str, ...]] = {"quota": ("client_ids",), "probes": ("names",), "fault": ("effects", "nodes", "pods")}
+"""These optional fields must be lists of names."""
 
 
 def validation_error(kind: object, at_s: object, fields: dict[str, Any]) -> str | None:
@@ -53,7 +55,14 @@ def validation_error(kind: object, at_s: object, fields: dict[str, Any]) -> str 
     for name in COUNT_FIELDS.get(kind, ()):
         if (value := fields.get(name)) is not None and not (_is_number(value) and value >= 0):
             return f"{name} must be a number of at least 0"
-    return _sample_error(fields) if kind == "sample" else _nested_fields_error(kind, fields)
+    return _sample_error(fields) if kind == "sample" else _lists_and_numbers_error(kind, fields) or _nested_fields_error(kind, fields)
+
+
+def _lists_and_numbers_error(kind: str, fields: Mapping[str, Any]) -> str | None:
+    for name in NAME_LIST_FIELDS.get(kind, ()):
+        if not _is_list_of_names(fields.get(name, [])):
+            return f"the {name} of a {kind} must be a list of names"
+    return "the number of a fault must be a whole number" if kind == "fault" and type(fields.get("number", 0)) is not int else None
 
 
 def _sample_error(fields: dict[str, Any]) -> str | None:
@@ -101,8 +110,6 @@ def _nested_fields_error(kind: str, fields: Mapping[str, Any]) -> str | None:
         return "the experiment of a run must be an object whose times are numbers"
     if kind == "accounting" and not (isinstance(rows := fields.get("shippers", []), list) and all(map(_is_shipper_row, rows))):
         return "each of the shippers of an accounting must have a name, whole counts, and missing_periods of three numbers"
-    if kind == "quota" and not _is_list_of_names(fields.get("client_ids", [])):
-        return "the client_ids of a quota must be a list of names"
     if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request_row, rows))):
         return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
     return _action_error(fields) if kind == "action" else _cluster_group_error(kind, fields)

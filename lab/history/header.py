@@ -5,64 +5,15 @@ from contextlib import suppress
 from datetime import datetime
 from typing import Annotated, Any
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError
+from pydantic import AfterValidator, ValidationError
 
 from lab.core.errors import Refused
-from lab.experiments.experiment import NAME_PATTERN, Expected, Experiment, Shape, Workload
+from lab.experiments.experiment import Experiment
 from lab.experiments.fixes import is_command_of_fix, whole_platform_links
-from lab.experiments.limits import Limit
+from lab.history.experiment import LenientModel, StoredExperiment
 
 FORMAT = 1
 """The lab writes and reads this format. A history whose first event names no format has format 1."""
-
-
-class _LenientModel(BaseModel):
-    """Fills in defaults for missing settings, and keeps unknown ones."""
-
-    model_config = ConfigDict(extra="allow", frozen=True, allow_inf_nan=False)
-
-
-class _StoredWorkload(_LenientModel):
-    pods: int = Workload().pods
-    logging: bool = True
-
-
-class _StoredShape(_LenientModel):
-    cap_multiple: int | float = Field(Shape().cap_multiple, gt=0)
-
-
-class _StoredNeighbour(_LenientModel):
-    pods: int = 0
-    pool: str = "shared"
-
-
-class _StoredFault(_LenientModel):
-    fault: str
-
-
-class _StoredRemedy(_LenientModel):
-    remedy: str
-
-
-class _StoredStep(_LenientModel):
-    action: str
-    after_link: int | None = None
-
-
-class _StoredExperiment(_LenientModel):
-    name: str = Field(pattern=NAME_PATTERN)
-    title: str = ""
-    hypothesis: str = ""
-    hypothesis_links: list[int] = Field(default_factory=list)
-    metastable_after_s: int | float = Experiment.model_fields["metastable_after_s"].default
-    workload: _StoredWorkload = _StoredWorkload()
-    shape: _StoredShape = _StoredShape()
-    neighbour: _StoredNeighbour | None = None
-    faults: list[_StoredFault] = Field(default_factory=list)
-    remedies: list[_StoredRemedy] = Field(default_factory=list)
-    runbook: list[_StoredStep] = Field(default_factory=list)
-    limits: list[Limit] = Field(default_factory=list)
-    expected: Expected
 
 
 def _require_iso_date(text: str) -> str:
@@ -70,8 +21,8 @@ def _require_iso_date(text: str) -> str:
     return text
 
 
-class _Header(_LenientModel):
-    experiment: _StoredExperiment
+class _Header(LenientModel):
+    experiment: StoredExperiment
     settings: dict[str, Any] | None = None
     versions: dict[str, Any] | None = None
     host: dict[str, Any] | None = None

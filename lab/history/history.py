@@ -19,9 +19,13 @@ from pydantic_core import from_json
 
 from lab.core.clock import Clock
 from lab.core.errors import Refused
-from lab.core.reasons import ReasonCode, code_of, named_timeout_s
+from lab.core.reasons import ReasonCode, code_of, named_step, named_timeout_s
+from lab.core.series import find_series
 from lab.core.stored import find_stored, open_stored, uncompressed_bytes
+from lab.history import older
 from lab.history.event_fields import validation_error
+from lab.history.experiment import StoredExperiment
+from lab.history.faults import InjectedFault, join_fault_events
 from lab.history.header import FORMAT, complete_header
 
 LOGS_FOLDER = "logs"
@@ -41,7 +45,7 @@ class Event:
         seq: 0, 1, 2 ... in the order of writing.
         at_s: run clock in seconds; 0 is the opening of the history.
         kind: `run`, `phase`, `step`, `fault`, `action`, `recovery`, `sample`, `node`, `pod`, `kube_event`, `member_change`,
-            `cpu_weight`, `locust`, `accounting`, `lab`, `requests`, `end`.
+            `probes`, `cpu_weight`, `locust`, `accounting`, `lab`, `requests`, `end`.
         cause: `seq` of the event that caused this one, if known.
         fields: depend on the kind.
     """
@@ -70,8 +74,8 @@ class Sample:
     """A sample has a probe's value, or None and the reason. Samples that are computed from others have no target.
 
     A missing value is neither zero nor healthy. `at_s` is the start of the probe's tick. A measurement that an earlier tick began has
-    `started_s` and `ended_s`; for any other, `ended_s` is the end of the tick, if the history has it. `stored_code` and
-    `stored_timeout_s` are None in older and simulated histories, whose reasons have only the text.
+    `started_s` and `ended_s`; for any other, `ended_s` is the end of the tick, if the history has it. The stored code,
+    time-out and step are None in older and simulated histories, whose reasons have only the text.
     """
 
     at_s: float
@@ -82,6 +86,7 @@ class Sample:
     ended_s: float | None = field(default=None, compare=False)
     stored_code: str | None = field(default=None, compare=False)
     stored_timeout_s: float | None = field(default=None, compare=False)
+    stored_step: str | None = field(default=None, compare=False)
 
     @property
     def reason_code(self) -> str:
@@ -92,6 +97,11 @@ class Sample:
     def timeout_s(self) -> float | None:
         """Return the time-out of a request that timed out, if the history has it."""
         return self.stored_timeout_s if self.stored_code else named_timeout_s(self.reason or "")
+
+    @property
+    def failed_step(self) -> str:
+        """Return the step at which a measurement of several steps has failed, such as a deploy."""
+        return self.stored_step or named_step(self.reason or "")
 
     @property
     def timed_out(self) -> bool:
@@ -295,10 +305,12 @@ class History:
     def extend(self, events: Sequence[Event]) -> None:
         """Append the new events of a run in progress."""
         self.events += events
+        vars(self).pop("faults", None)
         for event in events:
             self._kinds.setdefault(event.kind, []).append(event)
             if event.kind == "correction":
                 vars(self).pop("header", None)
+                vars(self).pop("experiment", None)
         self._index_samples(event for event in events if event.kind == "sample")
 
     def _index_samples(self, samples: Iterable[Event]) -> None:
@@ -307,6 +319,7 @@ class History:
             sample = Sample(event.at_s, fields["value"], fields.get("reason"), fields["target"], *_measurement_span_s(event))
             if "reason_code" in fields:
                 sample.stored_code, sample.stored_timeout_s = fields["reason_code"], fields.get("timeout_s")
+                sample.stored_step = fields.get("step")
             self._series.setdefault(fields["series"], {}).setdefault(sample.target, []).append(sample)
 
     @classmethod
@@ -364,7 +377,7 @@ class History:
         """Return the start of the seconds that the sizing accepted as steady, or 0 without one. The caps follow the use during them."""
         if (last := self.last_event("sizing")) is None:
             return 0.0
-        return min(last.at_s, steady_end_s - float(self.header["experiment"]["steady_s"]))
+        return min(last.at_s, steady_end_s - self.experiment.steady_s)
 
     def phase_span_s(self, name: str) -> tuple[float, float] | None:
         """Return the start and the end of a phase on the run clock. An unfinished phase ends with the history."""
@@ -397,6 +410,42 @@ class History:
             raise Refused(f"read {self._name}", "it has no opening event", "restore the file, or run the experiment again")
         corrected = self.last_event("correction") or event
         return replace(event, fields=complete_header({**event.fields, **corrected.fields}, self._name))
+
+    @cached_property
+    def experiment(self) -> StoredExperiment:
+        """Return the experiment of the `header`."""
+        return StoredExperiment.model_validate(self.header["experiment"])
+
+    @property
+    def is_simulated(self) -> bool:
+        """Return whether the simulator wrote this history."""
+        return bool(self.header.get("world") == "simulated")
+
+    @property
+    def prepared_settings(self) -> dict[str, Any]:
+        """Return the settings of the prepared system, which are empty if it was never prepared."""
+        return next((dict(event["settings"]) for event in reversed(self._kinds.get("phase", ())) if event.get("settings")), {})
+
+    @cached_property
+    def faults(self) -> list[InjectedFault]:
+        """Return the faults and remedies in the order of their injection."""
+        app_nodes = self.targets("log_backlog_bytes")
+        events = ((event.seq, event.at_s, event.fields) for event in self.events_of("fault"))
+        return join_fault_events(events, lambda *fault: older.fault_fields(self.experiment, app_nodes, *fault))
+
+    def faults_with(self, *effects: str) -> list[InjectedFault]:
+        """Return the faults that have one of these effects."""
+        return [fault for fault in self.faults if not fault.effects.isdisjoint(effects)]
+
+    @property
+    def probes(self) -> frozenset[str]:
+        """Return the names of the probes that ran."""
+        recorded = self.first_event("probes")
+        return frozenset(recorded.get("names", ())) if recorded else older.probes(self.header.fields, self.experiment)
+
+    def should_have(self, series: str) -> bool:
+        """Return whether the series has samples, or a probe ran that should have written it."""
+        return series in self._series or not self.probes.isdisjoint(find_series(series).probes)
 
     @cached_property
     def events_missing(self) -> int:

@@ -7,6 +7,7 @@ from lab.experiments.experiment import Experiment, Shape
 from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.runtime import CONTAINERD, runtime_for
 from lab.experiments.vault import Storage
+from lab.faults.effects import Effect
 
 WEIGHT_PER_CORE_V2 = 0.39
 """With cgroup v2, the pods' slice has this weight per core relative to the system slice. Source: kubernetes/kubernetes#139807."""
@@ -136,7 +137,7 @@ def _eviction_notes(experiment: Experiment) -> list[str]:
     wanted = experiment.kubernetes
     flags = " ".join(f"--{name}={value:g}" for name, value in wanted.eviction_flags.items())
     applies = {
-        _FROZEN_KUBELET_NOTE: any(fault.fault == "stress-node" and fault.freeze_kubelet for fault in experiment.faults),
+        _FROZEN_KUBELET_NOTE: any(Effect.KUBELETS_FROZEN in fault.effects for fault in experiment.faults),
         _STOPPED_NODE_NOTE: any(fault.fault == "stop-node" for fault in experiment.faults),
         _NO_EVICTION_NOTE: not wanted.evict_pods,
         _HONEST_REQUESTS_NOTE.format(share=1 / experiment.shape.cap_multiple): wanted.cpu_requests == "honest",

@@ -16,7 +16,6 @@ from lab.platform.reset import is_ready, pod_ready
 
 QUICK_TIMEOUT_S = 3.0
 """An idle API server answers within 0.1 s, and a user who asks for the status should not wait for a dead one."""
-STALE_BALANCER = "none of them is a healthy backend of the balancer"
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,12 +78,22 @@ def why_app_is_down(cluster: PlatformCluster, kube: Kube) -> str | None:
     return problem and f"{counts}, but {problem}"
 
 
+def is_only_balancer_stale(cluster: PlatformCluster, kube: Kube) -> bool:
+    """Return whether all nodes are Ready and pods run, but the balancer has none of them as a healthy backend."""
+    health = read_health(kube)
+    is_up = health.nodes_ready == health.nodes and bool(health.pods_running) and bool(kube.pods(label_selector("balancer")))
+    return is_up and not _has_live_backend(cluster, kube)
+
+
+def _has_live_backend(cluster: PlatformCluster, kube: Kube) -> bool:
+    live = {pod_of_member(backend.partition(":")[0]) for backend, is_up in cluster.balancer().backends().items() if is_up}
+    return bool(live & _running_pods(kube))
+
+
 def _ask_balancer(cluster: PlatformCluster, kube: Kube) -> str | None:
-    balancer = cluster.balancer()
-    live = {pod_of_member(backend.partition(":")[0]) for backend, is_up in balancer.backends().items() if is_up}
-    if not live & _running_pods(kube):
-        return STALE_BALANCER
-    balancer.request_page()
+    if not _has_live_backend(cluster, kube):
+        return "none of them is a healthy backend of the balancer"
+    cluster.balancer().request_page()
     return None
 
 

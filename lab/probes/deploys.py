@@ -27,8 +27,6 @@ CANARY = "canary"
 CANARY_SERVICE = "workload-0-canary"
 """A deploy changes a workload, so its service is on the workloads' branch of Consul's index (docs/cascade/chain.md). The balancer's
 template has the same name."""
-FAILURE_PREFIX = "failed at"
-"""The reason of a failed deploy begins with this text, followed by the step."""
 POLL_S = 0.25
 """The balancer's template waits for at least 1 s of quiet, and each check costs the balancer 0.1 ms."""
 
@@ -99,7 +97,7 @@ class DeployProbe:
         except LabError as error:
             failed = self._count_failures(step)
             self._clean_up(step, instance, issued)
-            return [Reading("deploy_ms", CANARY, None, f"{FAILURE_PREFIX} {step}: {reason(error)}"), *failed]
+            return [Reading("deploy_ms", CANARY, None, f"failed at {step}: {reason(error)}", step=step), *failed]
         return [Reading("deploy_ms", CANARY, took_ms), *self._count_failures(None)]
 
     def _count_failures(self, failed_step: str | None) -> list[Reading]:

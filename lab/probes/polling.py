@@ -43,13 +43,20 @@ class Poller:
         self._slots = threading.BoundedSemaphore(max_in_flight)
         self._wait_s = wait_s
         self._results: queue.SimpleQueue[Sequence[Reading]] = queue.SimpleQueue()
+        self._crashes: queue.SimpleQueue[Exception] = queue.SimpleQueue()
 
     def poll(self, measure: Measure, name: str) -> list[Reading]:
-        """Start a measurement, and return all readings that have arrived from it or from earlier ones."""
+        """Start a measurement, and return all readings that have arrived from it or from earlier ones.
+
+        Raises:
+            Exception: whatever a measurement has raised, so that the history records it. The readings wait for the next call.
+        """
         if self._slots.acquire(blocking=False):
             done = threading.Event()
             threading.Thread(target=self._run_measurement, args=(measure, done), name=f"poll-{name}", daemon=True).start()
             done.wait(self._wait_s)
+        if not self._crashes.empty():
+            raise self._crashes.get()
         return [reading for _ in range(self._results.qsize()) for reading in self._results.get()]
 
     ask = poll  # Users' own probes may call the method by this name.
@@ -60,6 +67,8 @@ class Poller:
             readings = measure()
             span_s = (started_s, self._clock.now_s())
             self._results.put([replace(reading, span_s=span_s) for reading in readings])
+        except Exception as error:  # noqa: BLE001  # `poll` raises it in the probe's thread.
+            self._crashes.put(error)
         finally:
             self._slots.release()
             done.set()

@@ -3,18 +3,8 @@
 from collections.abc import Callable
 
 from lab.core.formatting import number, short_node
+from lab.core.series import find_series
 from lab.history.history import Event
-
-_UNITS_BY_SUFFIX = (
-    ("_ms", "ms"),
-    ("_bytes", "B"),
-    ("_bytes_max", "B"),
-    ("_per_s", "per s"),
-    ("_s", "s"),
-    ("_cores", "cores"),
-    ("_ratio", "share"),
-)
-"""The suffix of a series' name gives its unit. The longest match counts."""
 
 _SUBJECTS_BY_SERIES = {
     "kafka_answer_ms": "Kafka's response time",
@@ -40,12 +30,6 @@ _SUBJECTS_BY_SERIES = {
 _READY_CHANGE_TEXTS = {"True": "became Ready", "False": "became NotReady", "Unknown": "was lost: Ready became Unknown"}
 
 
-def series_unit(series: str) -> str:
-    """Return the unit at the end of a series' name, or "" for a count."""
-    fitting = [(len(ending), unit) for ending, unit in _UNITS_BY_SUFFIX if series.endswith(ending)]
-    return max(fitting, default=(0, ""))[1]
-
-
 def describe_event(event: Event) -> str:
     """Describe the event without its time."""
     return _DESCRIBERS_BY_KIND[event.kind](event) if event.kind in _DESCRIBERS_BY_KIND else event.kind
@@ -68,7 +52,7 @@ def _describe_sample(event: Event) -> str:
     subject = _SUBJECTS_BY_SERIES[series].format(target) if series in _SUBJECTS_BY_SERIES else f"{series} of {target}"
     if event["value"] is None:
         return f"{subject}: no value ({event.get('reason') or 'no reason given'})"
-    return f"{subject}: {number(event['value'], series_unit(series))}"
+    return f"{subject}: {number(event['value'], find_series(series).unit)}"
 
 
 _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
@@ -89,6 +73,7 @@ _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
     "locust": lambda event: f"load generator: {event.get('profile', 'load')} {'starts' if event['change'] == 'start' else 'stops'}",
     "answers": lambda event: f"pods that answered users: {len(event['pods'])}",
     "accounting": lambda event: f"log lines counted: {event.get('delivered') or 0:,} of {event.get('written') or 0:,} delivered",
+    "probes": lambda event: f"{len(event.get('names', ()))} probes start",
     "lab": lambda event: f"the lab's own cost: {event.get('samples') or 0:,} samples",
     "end": lambda event: f"the run {event['status']}{': ' if event.get('reason') else ''}{event.get('reason') or ''}",
 }

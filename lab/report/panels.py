@@ -9,14 +9,13 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Literal
 
-from lab.checkers.consul_reads import found_no_agent
+from lab.checkers.consul_reads import found_no_agent, reads_at_servers
 from lab.checkers.links.consul_slow import agent_reads, judged_p99
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import system_cpu_shares
-from lab.checkers.lost_port import reads_at_servers
+from lab.checkers.machine import IDLE_SHARE_MIN
 from lab.checkers.run_times import RunTimes
-from lab.checkers.saturation import IDLE_SHARE_MIN
 from lab.checkers.series import (
     Series,
     attempted_samples,
@@ -24,7 +23,6 @@ from lab.checkers.series import (
     latencies_ms,
     peak_value,
     present_values,
-    read_series,
     steady_range,
     with_timeouts_as_values,
 )
@@ -174,11 +172,11 @@ def points_to_append(batch: History, origin_s: float) -> dict[str, dict[str, Cha
 
 def series_line(history: History, name: str, label: str, tone: str, style: LineStyle = "line") -> ChartLine:
     """Return one line with the samples of all targets of a series, in order of time."""
-    return ChartLine(label, tone, read_series(history, name), style)
+    return ChartLine(label, tone, history.samples(name), style)
 
 
 def _lines_per_target(history: History, name: str, prefix: str = "") -> list[ChartLine]:
-    targets = by_target(read_series(history, name))
+    targets = by_target(history.samples(name))
     return [ChartLine(prefix + target, tone, targets[target]) for target, tone in zip(targets, NODE_COLOURS, strict=False)]
 
 
@@ -186,7 +184,7 @@ def _per_node_panel(history: History, panel_id: str, title: str, unit: str, seri
     """Return a chart with a line for each node. Latencies are drawn as dots on a logarithmic scale."""
     is_latency = series in TIMED_OUT_MS
     sampled: dict[str, list[Sample]] = by_target(
-        with_timeouts_as_values(read_series(history, series), TIMED_OUT_MS[series]) if is_latency else read_series(history, series)
+        with_timeouts_as_values(history.samples(series), TIMED_OUT_MS[series]) if is_latency else history.samples(series)
     )
     if series == "sidecar_cpu_cores" and (cut := _clip_to_node_peak(history, sampled)) != sampled:
         sampled, note = cut, f"{note} Counted in bursts in this run, so peaks are cut at that of the node."
@@ -256,7 +254,7 @@ def _shipper_panels(history: History) -> Iterator[Panel]:
     ):
         lines = [
             ChartLine(name, tones.get(name.removesuffix("-daemonset"), "ink"), points, "dash" if name.endswith("-daemonset") else "line")
-            for name, points in by_target(read_series(history, series)).items()
+            for name, points in by_target(history.samples(series)).items()
         ]
         yield Panel(series.replace("_", "-"), title, unit, lines, note, tall=True)
 
@@ -283,7 +281,7 @@ def _node_panels(history: History) -> list[Panel]:
 
 
 def _machine_idle_panel(history: History) -> Panel:
-    cores = by_target(read_series(history, "host_idle_ratio"))
+    cores = by_target(history.samples("host_idle_ratio"))
     whole = ChartLine("all cores", "ink", cores.pop("host", []))
     lines = [ChartLine(core, tone, cores[core], "dash") for core, tone in zip(cores, itertools.cycle(NODE_COLOURS))]
     note = "Dashed: the cores that nodes are pinned to."
@@ -319,7 +317,7 @@ def _pod_state_panel(history: History) -> Panel:
     below: list[Sample] = []
     lines = []
     for name, label, tone in names:
-        own = read_series(history, name)
+        own = history.samples(name)
         below = _stack_samples(own, below)
         lines.append(ChartLine(label, tone, below, "area", own))
     evictions = series_line(history, "evictions_total", "evicted so far", "ink")

@@ -64,7 +64,7 @@ def judge_so_far(history: History, awaited: Collection[int], *, judge_recovery: 
 
 
 def _recovered_at_s(history: History, times: RunTimes) -> float | None:
-    conditions, stable_s = recovery.platform_conditions(history, times), recovery.stable_time_s(history)
+    conditions, stable_s = recovery.platform_conditions(history, times), history.experiment.recovery_stable_s
     if recovery.recovered_at_s(conditions, times.end_s, stable_s) is None:
         return None
     conditions = {**conditions, **recovery.link_conditions(check_all_links(history, times))}

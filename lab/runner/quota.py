@@ -10,7 +10,6 @@ from lab.core.errors import Aborted, LabError
 from lab.core.ledger import Entry
 from lab.core.polling import poll
 from lab.core.protocols import Reading
-from lab.core.series import THROTTLE_SERIES
 from lab.experiments.experiment import Experiment
 from lab.probes.polling import measured, polling_probe
 from lab.runner.backlog_writer import CappedNodes
@@ -119,4 +118,4 @@ class QuotaRunner:
     def _sample(self) -> list[Reading]:
         if (client_ids := self._client_ids) is None:
             return []
-        return [measured(THROTTLE_SERIES, "producers", lambda: self._quota.throttle_s(next(client_ids)))]
+        return [measured("kafka_throttle_s", "producers", lambda: self._quota.throttle_s(next(client_ids)))]

@@ -48,6 +48,8 @@ class ProbeSampler:
             value, reason = _value_and_reason(reading)
             missing: dict[str, Any] = {} if reason is None else reason_fields(reason, reading.code)
             fields: dict[str, Any] = {"series": reading.series, "target": reading.target, "value": value}
+            if reading.step:
+                fields["step"] = reading.step
             if reading.span_s is not None and reading.span_s[0] < clock_s:
                 fields["started_s"], fields["ended_s"] = (round(at_s + moment_s - clock_s, 4) for moment_s in reading.span_s)
             self._recorder.record("sample", at_s=at_s, **fields, probe=self.probe.name, took_ms=took_ms, **missing, **marks)
@@ -80,6 +82,7 @@ class Sampling:
         self._clock = clock
         self._recorder = recorder
         self._stop = threading.Event()
+        self._probe_names = [probe.name for probe in probes]
         self._threads = [(_daemon_thread(f"watch-{watch.name}", partial(self._run_watch, watch)), JOIN_TIMEOUT_S) for watch in watches]
         for number, probe in enumerate(probes):
             offset = probe.interval_s * number / len(probes)
@@ -88,6 +91,7 @@ class Sampling:
 
     def start(self) -> None:
         """Start all threads. Probes with the same interval are staggered, so that they do not all run at once."""
+        self._recorder.record("probes", names=self._probe_names)
         for thread, _ in self._threads:
             thread.start()
 

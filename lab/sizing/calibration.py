@@ -4,11 +4,12 @@ import contextlib
 
 from pydantic import BaseModel, PositiveFloat, ValidationError
 
-from lab.checkers.headroom import CALIBRATED_USE_FACTOR_MAX
 from lab.core import paths
 from lab.core.files import write_atomically
 from lab.sizing.measure import CpuUse
 
+CALIBRATED_USE_FACTOR_MAX = 1.3
+"""An app node may use this much more or less than in the calibration. On a shared machine, runs differ by about 15 %."""
 CACHE_FILE = "sizing.json"
 
 

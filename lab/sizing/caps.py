@@ -5,6 +5,7 @@ import math
 from dataclasses import dataclass
 
 from lab.core.errors import Aborted, Refused
+from lab.core.nodes import CAP_MULTIPLE_LOWEST
 from lab.experiments.experiment import Experiment
 from lab.sizing.measure import CpuUse
 
@@ -25,9 +26,6 @@ CORE_FLOOD_MULTIPLE = 1.5
 
 EXCESS_SHARE_MAX = 0.2
 """As a last resort, the nodes may need this share more than the cores for them, because they are rarely all full at once."""
-
-CAP_MULTIPLE_LOWEST = 2.0
-"""The lab lowers an app node's multiple no further. Below it, the platform can fail on an ordinary day."""
 
 
 @dataclass(frozen=True, slots=True)

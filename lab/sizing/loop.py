@@ -5,12 +5,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import Any
 
+from lab.core.nodes import CAP_MULTIPLE_LOWEST
 from lab.core.progress import Progress, Step
 from lab.experiments.experiment import Experiment
 from lab.platform.cluster import ManagedCluster
 from lab.sizing import check
 from lab.sizing.caps import (
-    CAP_MULTIPLE_LOWEST,
     CORE_MULTIPLE,
     CORE_MULTIPLE_GENEROUS,
     CpuBudget,

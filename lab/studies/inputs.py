@@ -14,7 +14,6 @@ from ruamel.yaml.error import YAMLError
 
 from lab.core import paths
 from lab.core.progress import Progress
-from lab.core.series import REQUEST_SERIES_HELP, split_statistic
 from lab.experiments.experiment import Experiment
 from lab.experiments.inputs import digest, user_file_digests
 
@@ -39,8 +38,8 @@ def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> di
 def changed_inputs(stored: Mapping[str, str], current: Mapping[str, str], experiments: Collection[Experiment]) -> list[str]:
     """Return the names of the stored inputs that have another content today."""
     converted = json.loads(BYTE_DIGESTS_FILE.read_bytes())
-    limited = {split_statistic(limit.series)[0] for one in experiments if one.workload.through == "balancer" for limit in one.limits}
-    former = EQUIVALENT_INPUTS if limited.isdisjoint(REQUEST_SERIES_HELP) else set()
+    limited = {limit.definition.origin for one in experiments if one.workload.through == "balancer" for limit in one.limits}
+    former = set() if "requests" in limited else EQUIVALENT_INPUTS
     equivalent = former | user_file_digests(experiments).items()  # The second set has the digests of whole files.
     known = {name: converted.get(old, old) for name, old in stored.items() if name in current and (name, old) not in equivalent}
     return [name for name, old in known.items() if current[name] != old]

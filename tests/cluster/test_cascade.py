@@ -96,7 +96,7 @@ def test_the_cascade_measures_what_its_verdict_rests_on(cascade):
     assert times is not None
     assert steady_values(history.samples("consul_open_queries"), times)[-1] == pytest.approx(experiment["workload"]["watches"], rel=0.1)
     assert history.targets("pods_cpu_weight") == sorted(cluster.app_nodes)
-    assert speed.reference_work_ms(history)
+    assert speed.reference_settings(history)
     assert has_enough_samples(samples_after_steady(history.samples(speed.SERIES), times))
     weights = samples_after_steady(history.samples("pods_cpu_weight"), times)
     assert has_enough_samples(weights)

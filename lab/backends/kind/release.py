@@ -13,10 +13,10 @@ from lab.clusters.kind.group import ClusterGroup
 from lab.core import paths
 from lab.core.errors import LabError, Refused, TimedOut
 from lab.core.ledger import Ledger
-from lab.faults.stop_node import STOP_NODE
+from lab.faults.effects import Effect
 from lab.history.history import Event
 from lab.live.console import LabConsole
-from lab.platform.health import STALE_BALANCER, why_app_is_down
+from lab.platform.health import is_only_balancer_stale, why_app_is_down
 from lab.platform.wait import wait_until
 from lab.runner.lock import run_lock
 
@@ -37,7 +37,7 @@ class Release:
         self._console, self._has_next_run = console, has_next_run
         self._has_started = self._is_past_steady = False
         self._lost_nodes: set[str] = set()
-        self._stopped_count = 0
+        self._stopped_nodes: set[str] = set()
         self._released: KindCluster | None = None
 
     def __enter__(self) -> Self:
@@ -49,21 +49,21 @@ class Release:
                 await_app(self._console, self._released)
 
     def observe(self, event: Event) -> None:
-        """Note that the run has started, how many nodes it stops, and which it lost after its steady phase."""
+        """Note that the run has started, which nodes it stops, and which it lost after its steady phase."""
         self._has_started = True
         if event.kind == "phase":
             self._is_past_steady |= (event["phase"], event["state"]) == ("steady", "end")
         elif event.kind == "node" and self._is_past_steady and event["ready"] != "True":
             self._lost_nodes.add(event["node"])
-        elif event.kind == "run":
-            self._stopped_count = max((fault["nodes"] for fault in event["experiment"]["faults"] if fault["fault"] == STOP_NODE), default=0)
+        elif event.kind == "fault" and Effect.NODES_STOPPED in event.get("effects", ()):
+            self._stopped_nodes.update(event["nodes"])
 
     def end_run(self, cluster: KindCluster) -> None:
         """Make the next run recreate a cluster that lost nodes. A stopped node does not count, because it keeps no evicted pods."""
         if not self._has_started or isinstance(cluster, ClusterGroup):  # The clusters of a group are removed after the run.
             return
         with contextlib.suppress(Refused, OSError), run_lock(paths.LOCK, SystemClock()):  # The next run also checks the cluster itself.
-            if lost := self._lost_nodes.difference(cluster.app_nodes[: self._stopped_count]):
+            if lost := self._lost_nodes - self._stopped_nodes:
                 bring_up.mark_collapsed()
             self._released = None if lost and self._has_next_run else cluster
 
@@ -92,8 +92,8 @@ def _await_answer(console: LabConsole, cluster: KindCluster, kube: Kube) -> None
     check = partial(why_app_is_down, cluster, kube)
     try:
         wait_until(console, cluster.clock, "the app to answer", check, APP_TIMEOUT_S)
-    except TimedOut as error:
-        if not error.cause.endswith(STALE_BALANCER):
+    except TimedOut:
+        if not is_only_balancer_stale(cluster, kube):
             raise
         cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-x", "consul"])
         wait_until(console, cluster.clock, "the app to answer after a restart of Consul's servers", check, CONSUL_RESTART_TIMEOUT_S)

@@ -9,8 +9,9 @@ from lab.backends import judging, provenance, shipper_input, time_lapse
 from lab.backends.kind import calibration, execution, local_lab
 from lab.backends.kind.release import Release
 from lab.backends.kind.world import KindWorld
-from lab.checkers.time_lapse import with_real_time_command
+from lab.checkers.doubts.table import DOUBTS
 from lab.experiments.experiment import Experiment
+from lab.experiments.real_time import with_real_time_command
 from lab.live.console import LabConsole
 from lab.logs.deployment import Deployment
 from lab.logs.plan import plan_lines
@@ -57,8 +58,11 @@ def run(
     request = Request(adapted, command=command, git=provenance.git_state(), out=out)
     with Release(console, has_next_run=has_next_run or bool(arms)) as release:
         judged = judge_outcome(execution.execute(request, world, console, release, is_watched=True), console)
-    if adaptation.may_calibrate and not arms and not judged.verdict.as_expected:
-        discard_calibration()  # A wrong cost of a line may be the cause. The runs of a study keep it, so that they stay comparable.
+    found = {doubt.name for doubt in judged.verdict.doubts}
+    doubts_machine = any(doubt.is_about_machine and doubt.name in found for doubt in DOUBTS)
+    if adaptation.may_calibrate and doubts_machine and not arms:  # The runs of a study keep it, so that they stay comparable.
+        discard_calibration()
+        console.text("The machine may also have spoiled the calibration, so the next run measures the cost of a log line again.")
     return judged
 
 

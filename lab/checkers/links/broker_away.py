@@ -3,7 +3,7 @@
 from itertools import groupby
 
 from lab.checkers.result import Link, LinkResult
-from lab.checkers.run_times import RunTimes, has_kafka
+from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
     peak_value,
@@ -24,7 +24,7 @@ SILENCE_S_MIN = 5
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire at the first of `CONSECUTIVE_FAILURES` unanswered or missing metadata requests that span `SILENCE_S_MIN`."""
-    if not has_kafka(history):
+    if not history.experiment.workload.logging:
         return LINK.result("quiet", "this experiment runs without Kafka")
     probes = history.samples("kafka_answer_ms")
     silence = seconds_since_good_value(probes, lambda answer_ms: answer_ms is not None)

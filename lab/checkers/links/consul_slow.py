@@ -6,8 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.conditions import is_unanswered
-from lab.checkers.consul_reads import found_no_agent, reads_that_reached_consul
-from lab.checkers.lost_port import reads_at_servers
+from lab.checkers.consul_reads import found_no_agent, reads_at_servers, reads_that_reached_consul
 from lab.checkers.onset import failures_onset_s
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
@@ -158,7 +157,7 @@ def _throttling_allowance_ms(history: History) -> tuple[float, float]:
     """Return the lowest threshold, and the extra time for which the CPU cap can stall a healthy node, both in ms. Such a stall is not
     Consul's fault.
     """
-    period_s = history.header["experiment"].get("shape", {}).get("cap_period_s", CAP_PERIOD_S)
+    period_s = history.experiment.shape.cap_period_s
     return THRESHOLD_MS_MIN * period_s / CAP_PERIOD_S, 1000 * (period_s - CAP_PERIOD_S)
 
 

@@ -25,8 +25,6 @@ CONSECUTIVE_FAILURES = 2
 """This many consecutive failures fire the link, because users retry once and two failures in a row are not chance."""
 STEADY_DEPLOYS_MIN = 3
 """The steady phase must have this many deploys; the shortest one has six."""
-FAILURE_PREFIX = "failed at "
-"""The reason of a failed deploy starts with this text, followed by the step and a colon (lab/probes/deploys.py)."""
 NOT_STARTED = (ReasonCode.NOT_ASKED, ReasonCode.PROBE_FAILED)
 STEPS_BY_CAUSE = {7: ("token", "revoke"), 8: ("serve",)}
 """Vault and the load balancer can only make these steps fail."""
@@ -57,7 +55,7 @@ def started_deploys(history: History) -> list[Sample]:
 
 
 def _failures_by_step(deploys: Series) -> Counter[str]:
-    return Counter((point.reason or "").removeprefix(FAILURE_PREFIX).partition(":")[0] for point in deploys if point.value is None)
+    return Counter(point.failed_step for point in deploys if point.value is None)
 
 
 def _collect_evidence(before: Series, later: Series) -> dict[str, object]:

@@ -4,7 +4,6 @@ The pool's errors are counted as one server sees them: running members declared 
 a healthy member, so its false positives are the FP- of the literature; FP at any member is sampled (`gossip_fp`).
 """
 
-import bisect
 import math
 from bisect import bisect_right
 from collections import Counter
@@ -13,7 +12,6 @@ from operator import itemgetter
 from statistics import median_low
 from typing import Any
 
-from lab.checkers.pod_changes import PodChange, find_pod_changes
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -30,11 +28,9 @@ from lab.checkers.series import (
 )
 from lab.core.agents import pod_of_member
 from lab.core.formatting import pluralize
-from lab.faults.table import ACTIONS
+from lab.faults.effects import Effect
 from lab.history.history import Event, History, Sample
-
-AGENT_LOSS_FAULTS = {name for name, act in ACTIONS.items() if act.agents_lost}
-"""These faults remove agents from the pool until they are healed."""
+from lab.history.pod_changes import PodChange, find_pod_changes
 
 CHURN_WINDOW_S = 20
 """The sliding window is this many seconds long, about as long as a false suspicion lasts and much shorter than the flood."""
@@ -142,7 +138,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if onsets:
         back_s = _recovered_at_s(history, times, later, usual.high + least / 2, min(onsets))
         distinct = len(gone_members(history, times))
-        if faults := _agent_loss_faults_before(history, min(onsets)):
+        if faults := sorted({fault.name for fault in history.faults_with(Effect.AGENTS_LOST) if fault.injected_s <= min(onsets)}):
             evidence["faults"] = faults
         replacements = " and replacements" if distinct > pool else ""
         reason = f"{pluralize(distinct, 'member')}{replacements} {_departure_verb(evidence)}, in a pool of {pool:,}; "
@@ -164,7 +160,7 @@ def churn_share(history: History, times: RunTimes) -> list[Sample]:
 
 def count_changed_members(changes: Sequence[tuple[float, str]], at_s: float) -> int:
     """Count the distinct members that changed in the window before `at_s`. `changes` must be in order of time."""
-    first, last = (bisect.bisect_right(changes, moment_s, key=itemgetter(0)) for moment_s in (at_s - CHURN_WINDOW_S, at_s))
+    first, last = (bisect_right(changes, moment_s, key=itemgetter(0)) for moment_s in (at_s - CHURN_WINDOW_S, at_s))
     return len({name for _, name in changes[first:last]})
 
 
@@ -186,7 +182,7 @@ def gone_share(history: History, times: RunTimes) -> list[Sample]:
     leavers = history.samples("members_left") or [Sample(0.0, 0.0)]
     shares = []
     for failed in history.samples("members_failed"):
-        place = bisect.bisect_right(leavers, failed.at_s + SAMPLE_TIME_TOLERANCE_S, key=lambda point: point.at_s)
+        place = bisect_right(leavers, failed.at_s + SAMPLE_TIME_TOLERANCE_S, key=lambda point: point.at_s)
         left = leavers[place - 1].value if place else None
         shares.append(Sample(failed.at_s, None if failed.value is None or left is None else (failed.value + left) / pool))
     return shares
@@ -204,11 +200,6 @@ def _lost_share(history: History, times: RunTimes) -> list[Sample]:
 
 SAMPLE_TIME_TOLERANCE_S = 0.5
 """Readings within this time belong to one sample; it is half of the shortest interval."""
-
-
-def _agent_loss_faults_before(history: History, at_s: float) -> list[str]:
-    injected = (event for event in history.events_of("fault") if event["change"] == "injected" and event.at_s <= at_s)
-    return sorted({str(event["fault"]) for event in injected} & AGENT_LOSS_FAULTS)
 
 
 def _recovered_at_s(history: History, times: RunTimes, churn: Series, bound: float, fired_at_s: float) -> float | None:

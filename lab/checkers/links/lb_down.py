@@ -46,14 +46,27 @@ def check(history: History, times: RunTimes) -> LinkResult:
     stale_s, fresh_s = max(STALE_CONFIG_AGE_S, 3 * usual.high), max(STALE_CONFIG_AGE_S / 2, usual.high)
     conditions = [
         Condition(
-            later, stale_s, fresh_s, "its configuration was up to {peak} s old", began_at_s=lambda age: passed_age_at_s(age, stale_s)
+            later,
+            stale_s,
+            fresh_s,
+            "its configuration was up to {peak} s old",
+            "the load balancer's configuration was up to {peak} s old",
+            began_at_s=lambda age: passed_age_at_s(age, stale_s),
         ),
-        Condition(lost, 100 * LOST_SHARE_MIN, 50 * LOST_SHARE_MIN, "up to {peak} % of its backends did not answer", BACKENDS_DOWN_S),
+        Condition(
+            lost,
+            100 * LOST_SHARE_MIN,
+            50 * LOST_SHARE_MIN,
+            "up to {peak} % of its backends did not answer",
+            "up to {peak} % of the load balancer's backends did not answer",
+            BACKENDS_DOWN_S,
+        ),
         Condition(
             failing,
             100 * FAILED_SHARE_MIN,
             0,
             "up to {peak} % of the requests through it failed",
+            "up to {peak} % of the requests through the load balancer failed",
             began_at_s=lambda share: failures_onset_s(answers, WINDOW_S, share.at_s),
         ),
     ]
@@ -96,12 +109,6 @@ def _renders_per_min(counted: Series) -> float | None:
     return round(60 * grown / (counts[-1][0] - counts[0][0]), 2)
 
 
-def _describe_first_condition(result: LinkResult, _: RunTimes) -> str:
-    """Describe the first condition that was met, which users may not have noticed."""
-    first = result.reason.partition(";")[0]
-    return first.replace("its ", "the load balancer's ").replace("through it", "through the load balancer")
-
-
 LINK = Link(
     number=8,
     title="Load balancer stale",
@@ -119,5 +126,5 @@ LINK = Link(
         "lb_answer_ms": is_unanswered,
     },
     check=check,
-    describe=_describe_first_condition,
+    describe=lambda result, _: result.evidence.get("first_condition", result.reason),
 )

@@ -2,6 +2,7 @@
 
 import itertools
 import math
+from collections.abc import Sequence
 from statistics import fmean, linear_regression
 
 from lab.checkers.links.broker_away import answered_at_s
@@ -9,6 +10,7 @@ from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
+    combined_samples,
     first_target_to_reach,
     has_enough_samples,
     peak_value,
@@ -22,7 +24,7 @@ from lab.checkers.series import (
     steady_values,
     timed_values,
 )
-from lab.faults.table import FAULTS
+from lab.faults.effects import Effect
 from lab.history.history import Event, History, Sample
 
 LINE_BYTES = 200
@@ -163,13 +165,8 @@ def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
 
 def broker_heal_events(history: History) -> list[Event]:
     """Return the events that heal a fault of the broker."""
-    healed = (event for event in history.events_of("fault") if event["change"] == "healed")
-    return [event for event in healed if is_broker_fault(event["fault"])]
-
-
-def is_broker_fault(name: str) -> bool:
-    """Return whether this fault takes Kafka away. A history of another version may name faults that do not exist."""
-    return name in FAULTS and FAULTS[name].target == "broker"
+    heals = {fault.heal_seq for fault in history.faults_with(Effect.KAFKA_AWAY)}
+    return [event for event in history.events_of("fault") if event.seq in heals]
 
 
 def broker_release_s(history: History, times: RunTimes) -> float | None:
@@ -198,13 +195,12 @@ def backlog_threshold(steady_bytes: float, shipped_lines_per_s: float) -> float:
 
 def total_backlog(history: History) -> list[Sample]:
     """Return the backlog of all nodes in bytes. A sample has no value while any node is missing."""
-    newest = {node: Sample(0.0, None) for node in history.targets("log_backlog_bytes")}
-    total = []
-    for at_s, points in itertools.groupby(history.samples("log_backlog_bytes"), key=lambda point: point.at_s):
-        newest |= {point.target: point for point in points}
-        present = present_values(newest.values())
-        total.append(Sample(at_s, sum(present) if len(present) == len(newest) else None, "a node is missing"))
-    return total
+    return combined_samples(history, "log_backlog_bytes")
+
+
+def growth_bytes_per_s(links: Sequence[LinkResult]) -> float | None:
+    """Return `backlog_growth_bytes_per_s` from the results of all links."""
+    return next(result.evidence.get("backlog_growth_bytes_per_s") for result in links if result.link == LINK.number)
 
 
 LINK = Link(

@@ -6,14 +6,14 @@ from typing import Any
 
 from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.links.log_flood import burst_end_s, drained_at_s, total_backlog
-from lab.checkers.links.nodes_not_ready import injected_nodes
 from lab.checkers.result import Link, LinkResult
-from lab.checkers.run_times import RunTimes, has_kafka
+from lab.checkers.run_times import RunTimes
 from lab.checkers.series import latest_time_s, samples_between, timed_values
 from lab.checkers.sight import UNSEEN_AT_END, describe_gaps_at_end
 from lab.core.formatting import join_with_and
 from lab.experiments.links import FIRST_PLATFORM_LINK, METASTABLE_LINK
 from lab.history.history import History
+from lab.history.planned_losses import find_planned_losses
 
 LINK_NUMBER = METASTABLE_LINK
 LINKS_THAT_MUST_RECOVER = tuple(link for link in range(FIRST_PLATFORM_LINK, 100) if link != LINK_NUMBER)
@@ -25,7 +25,7 @@ STALLED_S = 60.0
 def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> LinkResult:
     """The link fires when a link from 3 on has fired and not recovered `metastable_after_s` after the measured end of the flood."""
     effects = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
-    lost_until_the_end = injected_nodes(history) and not history.header["experiment"].get("recovery_s")
+    lost_until_the_end = find_planned_losses(history) and not history.experiment.recovery_s
     if lost_until_the_end or (times.release_s is None and had_fault(history)):
         return LINK.result("unknown", "no fault was healed before the run ended")
     if not _had_trigger(history, times):
@@ -45,11 +45,11 @@ def _judge_after_trigger(history: History, times: RunTimes, effects: Sequence[Li
             return LINK.result("unknown", "the run ended before the backlog of logs had drained")
         return _judge_calm(effects, {"still_out": []})
     gone_s, event = gone
-    judged_s, when = gone_s + _allowed_s(history), f"{_allowed_s(history):.0f} s after {event}"
+    judged_s, when = gone_s + history.experiment.metastable_after_s, f"{history.experiment.metastable_after_s:.0f} s after {event}"
     evidence: dict[str, Any] = {"cause_gone_at_s": gone_s, "judged_at_s": judged_s}
     if judged_s > times.end_s and is_failing:
-        advice = "; to watch for a recovery, run it without --stop-early" if history.header["experiment"].get("stop_early") else ""
-        return LINK.result("unknown", f"the run ended {judged_s - times.end_s:.0f} s too early to tell{advice}", evidence=evidence)
+        advice = "; to watch for a recovery, run it without --stop-early" if history.experiment.stop_early else ""
+        return LINK.result("unknown", f"the run ended {math.ceil(judged_s - times.end_s)} s too early to tell{advice}", evidence=evidence)
     later = [result for result in fired if (result.fired_at_s or 0.0) > judged_s]
     out = [r for r in fired if r not in later and UNSEEN_AT_END not in r.evidence and (r.recovered_at_s or math.inf) > judged_s]
     evidence["still_out"] = [result.link for result in out]
@@ -72,7 +72,7 @@ def _judge_calm(effects: Sequence[LinkResult], evidence: dict[str, Any], reason:
 
 def _cause_gone(history: History, times: RunTimes, ended_s: float) -> tuple[float, str] | None:
     """Return the time from which the platform must recover and what happened then, or None while the backlog is draining."""
-    if (drained_s := drained_at_s(history, times, ended_s) if has_kafka(history) else ended_s) is not None:
+    if (drained_s := drained_at_s(history, times, ended_s) if history.experiment.workload.logging else ended_s) is not None:
         return drained_s, "the flood had ended" if drained_s > ended_s else "the cause was gone"
     points = timed_values(samples_between(total_backlog(history), ended_s, times.end_s))
     earlier = [size for at_s, size in points if at_s <= points[-1][0] - STALLED_S]
@@ -86,19 +86,15 @@ def decided_at_s(history: History, times: RunTimes) -> float | None:
 
     If the run has nothing to recover from, or no probe for Kafka's return, waiting decides nothing, so this is the end of the steady phase.
     """
-    if not _had_trigger(history, times) or (has_kafka(history) and not history.targets("kafka_answer_ms")):
+    if not _had_trigger(history, times) or (history.experiment.workload.logging and not history.targets("kafka_answer_ms")):
         return times.steady_end_s
     ended_at_s = trigger_ended_at_s(history, times)
     gone = None if ended_at_s is None else _cause_gone(history, times, ended_at_s)
-    return None if gone is None else gone[0] + _allowed_s(history)
+    return None if gone is None else gone[0] + history.experiment.metastable_after_s
 
 
 def _had_trigger(history: History, times: RunTimes) -> bool:
     return times.release_s is not None or history.first_event("locust", profile="flood") is not None
-
-
-def _allowed_s(history: History) -> float:
-    return float(history.header["experiment"]["metastable_after_s"])
 
 
 def _judge_without_trigger(effects: Sequence[LinkResult]) -> LinkResult:
@@ -117,7 +113,7 @@ def trigger_ended_at_s(history: History, times: RunTimes) -> float | None:
     Kafka, return the time of the last heal.
     """
     released_s = times.from_release_s
-    if not has_kafka(history):
+    if not history.experiment.workload.logging:
         return released_s
     answered_s = answered_at_s(history, released_s)
     return None if answered_s is None else max(answered_s, burst_end_s(history, times))
@@ -125,8 +121,7 @@ def trigger_ended_at_s(history: History, times: RunTimes) -> float | None:
 
 def had_fault(history: History) -> bool:
     """Return whether any fault was injected. Remedies have the same kind of events, but do not count."""
-    faults = {fault["fault"] for fault in history.header["experiment"].get("faults", [])}
-    return any(event["fault"] in faults for event in history.events_of("fault"))
+    return any(not fault.is_remedy for fault in history.faults)
 
 
 LINK = Link(

@@ -8,7 +8,6 @@ from typing import Any
 from lab.checkers.clock_jumps import lease_gaps
 from lab.checkers.conditions import is_unanswered
 from lab.checkers.links.nodes_not_ready import describe_node_count
-from lab.checkers.node_stops import stopped_nodes
 from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
@@ -27,7 +26,9 @@ from lab.checkers.series import (
     with_timeouts_as_values,
 )
 from lab.core.formatting import NBSP, number, pluralize
+from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
+from lab.history.planned_losses import find_node_stops
 
 LEASE_S = 8.0
 """The lab's kubelets have this lease duration (kind-config.yaml). They renew after a quarter of it, so the gap is usually 2 s."""
@@ -51,15 +52,11 @@ SLOW_CRI_MS_MIN = 1000
 sampled only every 4 s."""
 CRI_SUSTAINED_S = 2
 """Two calls in a row must be slow, because a single one may take a second while pods start under a cap."""
-CRI_TIMEOUT_MS = 10_000
-"""This is the time-out of the CRI probe."""
+CRI_TIMEOUT_MS = TIMED_OUT_MS["cri_latency_ms"]
 RUNTIME_BLOCKED_S = 10
 """A runtime is blocked when two consecutive requests for the status of a stopping container time out."""
 STALE_LIST_AGE_S = 60
 """The kubelet lists its containers every second, and reports NotReady after 180 s without. The threshold is a third of that."""
-
-CPU_SHARE_WINDOW_S = 12.0
-"""This is the node grace period (kind-config.yaml). The CPU that a kubelet gets in this time decides whether its node is lost."""
 
 
 Periods = list[tuple[float, float]]
@@ -70,7 +67,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     Also fire if a node is blocked: it has CPU, but its runtime does not report a container's status, or its kubelet lists no containers.
     """
-    gaps, throttled, cri = (_without_stopped_nodes(history, name) for name in ("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"))
+    gaps, throttled, cri = (of_running_nodes(history, name) for name in ("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"))
     baseline = steady_range(gaps, times)
     later = samples_after_steady(gaps, times)
     if baseline is None or not present_values(later):
@@ -100,18 +97,21 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **common)
     if not has_enough_samples(later):
         return LINK.result("unknown", "more than half of the lease samples are missing", **common)
-    return LINK.result("quiet", f"every lease{' of the other nodes' if stopped_nodes(history) else ''} was renewed in time", **common)
+    return LINK.result("quiet", f"every lease{' of the other nodes' if find_node_stops(history) else ''} was renewed in time", **common)
 
 
-def _without_stopped_nodes(history: History, series: str) -> Series:
-    """Leave out the nodes of the fault stop-node, whose silence is no lack of CPU."""
-    stopped, samples = stopped_nodes(history), lease_gaps(history) if series == "lease_gap_s" else history.samples(series)
-    return [sample for sample in samples if sample.target not in stopped] if stopped else samples
+def of_running_nodes(history: History, series: str) -> Series:
+    """Return the samples without those of a stopped node until it is back, because its silence is no lack of CPU."""
+    samples = lease_gaps(history) if series == "lease_gap_s" else history.samples(series)
+    for stop in find_node_stops(history):
+        begin_s, end_s = stop.fault.opened_s, max(stop.excused_until_s, 0 if stop.survivors else stop.ready_s + LEASE_S)
+        samples = [sample for sample in samples if sample.target not in stop.nodes or not begin_s <= sample.at_s < end_s]
+    return samples
 
 
 def _describe_node_count(history: History, starved: Collection[str], sampled: int) -> str:
     """Return "3 of 5 app nodes", or "3 of 5 sampled nodes (of 8,200)" for a large simulated run, which samples only a few."""
-    total = len({event["node"] for event in history.events_of("node")}) if history.header.get("world") == "simulated" else sampled
+    total = len({event["node"] for event in history.events_of("node")}) if history.is_simulated else sampled
     return (
         f"{len(starved)} of {sampled} sampled nodes (of {total:,})" if total > sampled else describe_node_count(history, starved, sampled)
     )
@@ -120,20 +120,20 @@ def _describe_node_count(history: History, starved: Collection[str], sampled: in
 def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
     """Return the CPU that each app node's kubelet, runtime and system services got, as a share of their steady-state use.
 
-    For a lost node, the window is the `CPU_SHARE_WINDOW_S` before its loss. For other nodes, it is the worst such window between the heal
+    For a lost node, the window is the grace period before its loss. For other nodes, it is the worst such window between the heal
     and the end of the flood.
     """
     lost_s: dict[str, float] = {}
     for event in history.events_of("node"):
         if event["ready"] != "True" and event.at_s >= times.from_release_s:
             lost_s.setdefault(event["node"], event.at_s)
-    apps = history.targets("sidecar_cpu_cores")
-    first_end_s, last_end_s = times.from_release_s + CPU_SHARE_WINDOW_S, times.flood_end_s or times.end_s
+    apps, window_s = history.targets("sidecar_cpu_cores"), history.experiment.shape.node_grace_period_s
+    first_end_s, last_end_s = times.from_release_s + window_s, times.flood_end_s or times.end_s
     shares = {}
-    for node, points in by_target(_without_stopped_nodes(history, "system_services_cpu_cores")).items():
+    for node, points in by_target(of_running_nodes(history, "system_services_cpu_cores")).items():
         baseline = steady_values(points, times)
         ends_s = [lost_s[node]] if node in lost_s else [point.at_s for point in points if first_end_s <= point.at_s <= last_end_s]
-        used = [present_values(samples_between(points, end_s - CPU_SHARE_WINDOW_S, end_s)) for end_s in ends_s]
+        used = [present_values(samples_between(points, end_s - window_s, end_s)) for end_s in ends_s]
         if node in apps and any(baseline) and any(used):
             shares[node] = round(min(fmean(window) for window in used if window) / fmean(baseline), 3)
     return shares
@@ -167,9 +167,11 @@ def _blocked_runtime_result(history: History, blocked: dict[str, float], times: 
 
 def _blocked_since(history: History, shortages: dict[str, Periods], times: RunTimes) -> dict[str, float]:
     """Return when each node's runtime became blocked although the node had CPU. Only some runs have these series."""
-    status, ages = (by_target(samples_after_steady(history.samples(name), times)) for name in ("container_status_ms", "kubelet_list_age_s"))
+    status, ages = (
+        by_target(samples_after_steady(of_running_nodes(history, name), times)) for name in ("container_status_ms", "kubelet_list_age_s")
+    )
     blocked_s = {}
-    for node in {*status, *ages} - stopped_nodes(history):
+    for node in {*status, *ages}:
         status_ms = _samples_outside_cpu_shortage(shortages.get(node, []), with_timeouts_as_values(status[node], CRI_TIMEOUT_MS))
         silent = periods_above(status_ms, CRI_TIMEOUT_MS, RUNTIME_BLOCKED_S)
         old = periods_above(_samples_outside_cpu_shortage(shortages.get(node, []), ages[node]), STALE_LIST_AGE_S, 0)

@@ -2,13 +2,13 @@
 
 import bisect
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from lab.checkers.node_stops import first_app_nodes, stopped_nodes
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import pluralize
 from lab.history.history import History
+from lab.history.planned_losses import RETURN_S_MAX, find_planned_losses
 
 NAMED_NODES_MAX = 10
 """A sentence names at most this many nodes. That covers all nodes of the lab; a simulated cluster has thousands."""
@@ -26,42 +26,53 @@ class ReadyInterval:
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires when a node that was Ready stops being so.
 
-    A single node fires the link at once, because Kubernetes already waits for a grace period (12 s here). The loss of `injected_nodes` is
-    the fault itself, so only the other nodes count.
+    A single node fires the link at once, because Kubernetes already waits for a grace period. A node that a fault takes
+    away counts only outside the time of that fault.
     """
     by_node = ready_intervals(history, times.end_s)
     if not by_node:
         return LINK.result("unknown", "no node events were recorded")
-    never_ready = sorted(node for node, states in by_node.items() if not _ready_in_steady(states, times))
-    if never_ready:
+    was_ready = {node for node, states in by_node.items() for one in states if one.ready == "True" and one.begin_s < times.steady_end_s}
+    if never_ready := sorted(by_node.keys() - was_ready):
         return LINK.result("unknown", f"not Ready in the steady phase: {join_names(never_ready)}")
-    injected = injected_nodes(history)
-    lost = {
-        node: bad for node, states in by_node.items() if node not in injected and (bad := _not_ready_intervals(states, times.steady_end_s))
-    }
+    lost = _unplanned_losses(history, by_node, times.steady_end_s)
+    injected = list(dict.fromkeys(node for loss in find_planned_losses(history) for node in loss.nodes))
     evidence = _collect_evidence(lost, times) | ({"injected_nodes": injected} if injected else {})
     common = {"steady": SteadyRange(low=0, high=0, n=len(by_node)), "peak": _most_nodes_lost_at_once(lost), "evidence": evidence}
-    besides = f" besides {join_names(injected)}, whose loss was injected" if injected else ""
+    excused = [node for node in injected if node not in lost]
+    besides = f" besides {join_names(excused)}, whose loss was injected" if excused else ""
     if not lost:
         return LINK.result("quiet", f"no node was lost{besides}" if injected else f"all {len(by_node)} nodes stayed Ready", **common)
     fired_at_s = min(bad[0].begin_s for bad in lost.values())
     reason = f"{describe_node_count(history, lost, len(by_node))} became not Ready{besides}: {join_names(list(lost))}"
+    if overdue := [node for node in injected if node in lost]:
+        reason += f"; the fault excuses {join_names(overdue)} only from its start until {RETURN_S_MAX:g} s after its heal"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(lost, times), **common)
 
 
-def injected_nodes(history: History) -> list[str]:
-    """Return the nodes that the experiment takes down on purpose, by stopping them or freezing their kubelets, by number."""
-    counts = [fault.get("nodes") for fault in history.header["experiment"]["faults"] if fault.get("freeze_kubelet")]
-    return max((first_app_nodes(history, count) for count in (*counts, len(stopped_nodes(history)))), key=len)
+def _unplanned_losses(history: History, by_node: dict[str, list[ReadyInterval]], since_s: float) -> dict[str, list[ReadyInterval]]:
+    """Return the periods in which nodes were not Ready, without the parts that a fault excuses."""
+    planned, lost = find_planned_losses(history), dict[str, list[ReadyInterval]]()
+    for node, states in by_node.items():
+        for interval in (interval for interval in states if interval.ready != "True" and interval.begin_s >= since_s):
+            begin_s = interval.begin_s
+            for loss in planned:
+                begin_s = loss.excused_until_s if loss.excuses(node, begin_s) else begin_s
+            if begin_s <= interval.end_s:
+                lost.setdefault(node, []).append(replace(interval, begin_s=begin_s))
+    return lost
 
 
-def first_loss_times_s(history: History, times: RunTimes) -> dict[str, float]:
-    """Return when each node was first lost after the steady phase, in order of time. Injected nodes are included."""
-    first: dict[str, float] = {}
-    for event in history.events_of("node"):
-        if event["ready"] != "True" and times.is_judged(event.at_s):
-            first.setdefault(event["node"], event.at_s)
-    return first
+def first_loss_times_s(history: History, times: RunTimes, since_s: float | None = None) -> dict[str, float]:
+    """Return when each node was first lost after the steady phase or `since_s`, in order of time. What a fault excuses is left out."""
+    lost = _unplanned_losses(history, ready_intervals(history, times.end_s), times.steady_end_s if since_s is None else since_s)
+    return dict(sorted(((node, bad[0].begin_s) for node, bad in lost.items()), key=lambda loss: loss[1]))
+
+
+def nodes_still_lost(history: History, times: RunTimes) -> list[str]:
+    """Return those of the lost nodes that were not Ready at the end."""
+    states = ready_intervals(history, times.end_s)
+    return [node for node in first_loss_times_s(history, times) if states[node][-1].ready != "True"]
 
 
 def describe_node_count(history: History, affected: Collection[str], total: int) -> str:
@@ -70,7 +81,7 @@ def describe_node_count(history: History, affected: Collection[str], total: int)
     The app nodes are those with a log backlog. The simulator has no other nodes, so both worlds give the same count.
     """
     app_nodes = set(history.targets("log_backlog_bytes"))
-    if history.header.get("world") != "simulated" and app_nodes.issuperset(affected):
+    if not history.is_simulated and app_nodes.issuperset(affected):
         return f"{len(affected):,} of {len(app_nodes):,} app nodes"
     return f"{len(affected):,} of {total:,} nodes"
 
@@ -82,14 +93,6 @@ def nodes_not_ready_since(history: History, times: RunTimes, since_s: float) -> 
         for node, states in ready_intervals(history, times.end_s).items()
         if any(s.ready != "True" and s.end_s > since_s for s in states)
     ]
-
-
-def _ready_in_steady(states: list[ReadyInterval], times: RunTimes) -> bool:
-    return any(interval.ready == "True" and interval.begin_s < times.steady_end_s for interval in states)
-
-
-def _not_ready_intervals(states: list[ReadyInterval], since_s: float) -> list[ReadyInterval]:
-    return [interval for interval in states if interval.ready != "True" and interval.begin_s >= since_s]
 
 
 def _most_nodes_lost_at_once(lost: dict[str, list[ReadyInterval]]) -> float:
@@ -132,7 +135,10 @@ def _changes_to_intervals(changes: list[tuple[float, str]], end_s: float) -> lis
 
 
 def _describe_losses(result: LinkResult, _: RunTimes) -> str:
-    return f"{pluralize(len(result.evidence['nodes']), 'more node' if 'injected_nodes' in result.evidence else 'node')} became NotReady"
+    nodes, injected = result.evidence["nodes"], result.evidence.get("injected_nodes", ())
+    if set(nodes) <= set(injected):
+        return f"{pluralize(len(nodes), 'node')} {'was' if len(nodes) == 1 else 'were'} NotReady outside the time of the fault"
+    return f"{pluralize(len(nodes), 'more node' if injected else 'node')} became NotReady"
 
 
 LINK = Link(

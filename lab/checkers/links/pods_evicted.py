@@ -1,14 +1,10 @@
 """Link 4: Kubernetes evicts pods from lost nodes and starts new ones elsewhere."""
 
-from lab.checkers.links.nodes_not_ready import injected_nodes
-from lab.checkers.node_stops import stopped_nodes
-from lab.checkers.pod_changes import is_eviction
 from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     peak_value,
     present_values,
-    read_series,
     samples_after_steady,
     series_percentile,
     steady_range,
@@ -17,6 +13,8 @@ from lab.checkers.series import (
 )
 from lab.core.formatting import pluralize
 from lab.history.history import History
+from lab.history.planned_losses import find_planned_losses
+from lab.history.pod_changes import is_eviction
 
 RECOVERED_PODS_SHARE = 0.95
 """The link has recovered when this share of the steady pods runs, because two of 50 pods may just be restarting."""
@@ -24,15 +22,15 @@ RECOVERED_PODS_SHARE = 0.95
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """The link fires at the first evicted pod, because in the lab only a lost node causes evictions."""
-    counted = read_series(history, "evictions_total")
+    counted = history.samples("evictions_total")
     if not present_values(samples_after_steady(counted, times)) and history.first_event("pod") is None:
         return LINK.result("unknown", "no pod events were recorded")
     names = eviction_times_s(history, times)
     total = max(len(names), _count_evictions_from_metric(history, times))
     pods = steady_pod_count(history, times)
     evicted, existing = _count_first_evictions(history, times)
-    fault = "stop-node" if stopped_nodes(history) else "stress-node"
-    by_fault = {"faults": [fault]} if injected_nodes(history) else {}  # These evictions need no link 3 before them.
+    faults = {loss.fault.name for loss in find_planned_losses(history) if loss.fault.opened_s <= min(names.values(), default=times.end_s)}
+    by_fault = {"faults": sorted(faults)} if faults else {}  # These evictions need no link 3 before them.
     common = {
         "steady": SteadyRange(low=0, high=0, n=max(1, len(present_values(steady_samples(counted, times))))),
         "peak": float(total),
@@ -76,19 +74,19 @@ def _count_first_evictions(history: History, times: RunTimes) -> tuple[int, int]
 
 def steady_pod_count(history: History, times: RunTimes) -> int:
     """Return the number of pods in the steady phase: the median sample, or without samples the number in the experiment."""
-    running = series_percentile(steady_samples(read_series(history, "pods_running"), times), 0.5)
-    return int(history.header["experiment"]["workload"]["pods"] if running is None else running)
+    running = series_percentile(steady_samples(history.samples("pods_running"), times), 0.5)
+    return int(history.experiment.workload.pods if running is None else running)
 
 
 def _count_evictions_from_metric(history: History, times: RunTimes) -> int:
-    series = read_series(history, "evictions_total")
+    series = history.samples("evictions_total")
     before, later = present_values(steady_samples(series, times)), present_values(samples_after_steady(series, times))
     return int(max(later) - max(before, default=0)) if later else 0
 
 
 def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> float | None:
     """Return the time from which as many pods run as in the steady phase and none is evicted, or None if that never happens."""
-    running = read_series(history, "pods_running")
+    running = history.samples("pods_running")
     usual = steady_range(running, times)
     if usual is None:
         return None

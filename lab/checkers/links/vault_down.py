@@ -76,11 +76,23 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
     first_failure = partial(_first_failed_login_at_s, attempted_samples(history, "vault_login_ms"))
     return [
         Condition(
-            silence, NO_ACTIVE_INSTANCE_S, NO_ACTIVE_INSTANCE_S * 2 / 3, "no instance was active for up to {peak} s", began_at_s=leader_lost
+            silence,
+            NO_ACTIVE_INSTANCE_S,
+            NO_ACTIVE_INSTANCE_S * 2 / 3,
+            "no instance was active for up to {peak} s",
+            "no Vault instance was active for up to {peak} s",
+            began_at_s=leader_lost,
         ),
-        Condition(samples_after_steady(unsealed_before, times), 1, 0, "an instance was sealed", SEALED_S_MIN),
         Condition(
-            samples_after_steady(failed, times), FAILED_LOGINS_MIN, 0, "up to {peak} logins in a row failed", began_at_s=first_failure
+            samples_after_steady(unsealed_before, times), 1, 0, "an instance was sealed", "a Vault instance was sealed", SEALED_S_MIN
+        ),
+        Condition(
+            samples_after_steady(failed, times),
+            FAILED_LOGINS_MIN,
+            0,
+            "up to {peak} logins in a row failed",
+            "up to {peak} logins to Vault failed in a row",
+            began_at_s=first_failure,
         ),
     ]
 
@@ -136,7 +148,7 @@ def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
 def _describe_outage(result: LinkResult, _: RunTimes) -> str:
     """Describe the failure. Vault only counts as down if a login failed."""
     if not (outage_s := result.evidence.get("outage_s")):
-        return result.reason.partition(";")[0].replace("an instance", "a Vault instance").replace("no instance", "no Vault instance")
+        return str(result.evidence.get("first_condition", result.reason))
     length = f"{'at least ' if result.evidence.get('down_at_end') else ''}{outage_s:.0f}{NBSP}s"
     return f"Vault {'was down' if result.evidence['logins_failed_after'] else 'had no active instance'} for {length}"
 

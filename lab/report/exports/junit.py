@@ -92,7 +92,9 @@ def build_test_cases(run: StoredRun) -> list[JunitCase]:
     reasons = "; ".join(verdict.reasons)
     outcome: Outcome = "passed" if verdict.as_expected else "error" if verdict.verdict == "unknown" else "failure"
     answer = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}"
-    quiet = [result.link for result in hypothesis_links(verdict.links, run.experiment)] if verdict.expected.verdict == "held" else []
+    quiet = (
+        [result.link for result in hypothesis_links(verdict.links, run.history.experiment)] if verdict.expected.verdict == "held" else []
+    )
     return [
         *(_link_case(result, verdict.expected.links, quiet) for result in verdict.links),
         *(_limit_case(result) for result in verdict.limits),

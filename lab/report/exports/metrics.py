@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-from lab.core.series import REQUEST_SERIES_HELP, SERIES_HELP
+from lab.core.series import find_series
 
 METRIC_NAME_PREFIX = "cascade_lab_"
 
@@ -31,8 +31,8 @@ class MetricDefinition:
 
 def metric_for_series(series: str) -> MetricDefinition:
     """Return the metric of a series; series without a help text are exported too."""
-    meaning = {**SERIES_HELP, **REQUEST_SERIES_HELP}.get(series, f"The series {series} of the lab.")
-    if series.endswith("_total"):
+    meaning = find_series(series).help
+    if series.endswith("_total"):  # The other counters were released as gauges, and a counter's name would end with _total.
         return MetricDefinition(METRIC_NAME_PREFIX + series.removesuffix("_total"), 1.0, counter=True, unit="", help=meaning)
     ending, suffix, factor = next(((e, w, f) for e, w, f in _UNIT_SUFFIXES if series.endswith(e)), ("", "", 1.0))
     name = METRIC_NAME_PREFIX + series.removesuffix(ending) + suffix

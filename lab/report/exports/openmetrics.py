@@ -12,7 +12,7 @@ from prometheus_client.openmetrics.exposition import generate_latest
 from prometheus_client.registry import Collector
 
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.series import by_target, read_series
+from lab.checkers.series import by_target
 from lab.history.event_fields import COUNT_FIELDS
 from lab.report.exports.dashboard import DASHBOARD_FILE, stored_run_dashboard
 from lab.report.exports.metrics import build_gauge, metric_for_series
@@ -99,7 +99,7 @@ def series_metrics(run: StoredRun) -> Iterator[Metric]:
     for name in sorted({event["series"] for event in run.samples() if event["value"] is not None}):
         metric = metric_for_series(name)
         family = metric.empty_family()
-        for target, points in by_target(read_series(run.history, name)).items():
+        for target, points in by_target(run.history.samples(name)).items():
             labels, at_ms = [run.verdict.experiment, run.name, run.world, target], 0
             for point in points:
                 if point.value is not None:

@@ -13,7 +13,6 @@ from lab.checkers.links.nodes_not_ready import ready_intervals
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import number, offset, short_node
-from lab.faults.kill_consul_leader import KILL_CONSUL_LEADER
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded_chart_data, node_colour
@@ -120,18 +119,14 @@ def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, ori
     """Return the shaded periods: each fault, each action, and the flood. `origin_s` is the run's time at 0 on the axis."""
     end_s = run_time_axis(history, times).end_s
     periods = []
-    opened: dict[str, float] = {}
-    for event in history.events_of("fault"):
-        title = ACTIONS[event["fault"]].title if event["fault"] in ACTIONS else event["fault"]  # Another version may have other faults.
-        if event["change"] == "injected":
-            opened[title] = event.at_s
-        if event["change"] == "healed" and title in opened:
-            begin_s = opened.pop(title)  # A kill is a moment, so it is drawn as one second.
-            periods.append((title, "fault", begin_s, begin_s + 1 if event["fault"] == KILL_CONSUL_LEADER else event.at_s))
-    periods += [(title, "fault", at_s, end_s) for title, at_s in opened.items()]
+    for fault in (fault for fault in history.faults if "injected" in fault.changes):
+        kind = ACTIONS.get(fault.name)  # Another version may have other faults.
+        until_s = fault.injected_s + 1 if kind and kind.acts_once else fault.healed_s  # A kill is a moment, so it is drawn as one second.
+        periods.append((kind.title if kind else fault.name, "fault", fault.injected_s, end_s if until_s == math.inf else until_s))
     for action in action_results(history, {}):
-        if action.started_at_s is not None:
-            periods.append((action.action, "action", action.started_at_s, action.ended_at_s or max(end_s, action.started_at_s)))
+        if (started_s := action.started_at_s) is not None:
+            until_s = action.ended_at_s or max(end_s, started_s)
+            periods.append((action.action, "action", started_s, until_s))
     if times and (flood := flood_period_s(history, times)):
         periods.append(("Log flood", "flood", *flood))
     return [{"label": label, "kind": kind, **time.period_geometry(begin - origin_s, end - origin_s)} for label, kind, begin, end in periods]

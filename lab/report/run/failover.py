@@ -1,4 +1,4 @@
-"""Measures and describes the failover after stop-node and kill-consul-leader, for the summary and the overview.
+"""Measures and describes the failover after a fault has stopped nodes or killed Consul's leader, for the summary and the overview.
 
 Times are on the run clock. The time of something that did not happen is infinite.
 """
@@ -6,15 +6,14 @@ Times are on the run clock. The time of something that did not happen is infinit
 import math
 from dataclasses import dataclass
 
-from lab.checkers.node_stops import NodeStop, fault_times_s, find_node_stops
 from lab.core.formatting import NBSP, join_with_and, pluralize, short_node
-from lab.faults.kill_consul_leader import KILL_CONSUL_LEADER
-from lab.faults.stop_node import STOP_NODE
+from lab.faults.effects import Effect
 from lab.history.history import History
+from lab.history.planned_losses import PlannedLoss, find_node_stops
 from lab.report.run.pod_moves import find_node_losses
 from lab.report.run.strips import Period
 
-FAILOVER_FAULTS = frozenset({STOP_NODE, KILL_CONSUL_LEADER})
+FAILOVER_EFFECTS = frozenset({Effect.NODES_STOPPED, Effect.LEADER_KILLED})
 LEADER_SERIES = ("consul_read_ms", "consul_write_ms", "agent_read_ms")
 """Only a leader can answer these requests. The probes send four a second, at most half a second apart."""
 _SERVING = ("up", "serving")
@@ -44,61 +43,60 @@ class Failover:
 def find_failovers(history: History, until_s: float) -> list[Failover]:
     """Return the failovers in order of time. `until_s` is the end of the run, or the present time of a run in progress."""
     stops = [_node_failover(history, stop, until_s) for stop in find_node_stops(history)]
-    kills = [_leader_failover(history, at_s, until_s) for at_s in _leader_kills_s(history)]
+    kills = [
+        _leader_failover(history, kill.injected_s, until_s)
+        for kill in history.faults_with(Effect.LEADER_KILLED)
+        if "witnessed" in kill.changes
+    ]
     return sorted([*stops, *kills], key=lambda failover: failover.at_s)
 
 
-def _node_failover(history: History, stop: NodeStop, until_s: float) -> Failover:
+def _node_failover(history: History, stop: PlannedLoss, until_s: float) -> Failover:
     names = join_with_and([short_node(node) for node in stop.nodes])
     subject, was, it, its = ("Node", "was", "it", "its") if len(stop.nodes) == 1 else ("Nodes", "were", "them", "their")
-    lost = f"NotReady after {_seconds(stop.not_ready_s - stop.at_s)}" if stop.not_ready_s <= until_s else ""
+    lost = f"NotReady after {_seconds(stop.not_ready_s - stop.fault.injected_s)}" if stop.not_ready_s <= until_s else ""
     pods, moved_s = _count_pods(history, stop), [at_s for at_s in _moved_at_s(history, stop) if at_s <= until_s]
     is_complete = len(moved_s) >= pods
     if not pods:
-        figure, moved, back_s = "no pods", f"no pod of the app had run on {it}", stop.at_s
+        figure, moved, back_s = "no pods", f"no pod of the app had run on {it}", stop.fault.injected_s
     elif is_complete:
         back_s = max(moved_s)
-        after = _seconds(back_s - stop.at_s)
+        after = _seconds(back_s - stop.fault.injected_s)
         figure, moved = f"moved in {after}", f"{its} {pluralize(pods, 'pod')} ran elsewhere after {after}"
     else:
         figure, moved = f"{len(moved_s)} of {pods} moved", f"{len(moved_s) or 'none'} of {its} {pluralize(pods, 'pod')} ran elsewhere"
         back_s = min(_all_pods_running_s(history, stop), until_s)
-    text = f"{subject} {names} {was} stopped for {_seconds(min(stop.healed_s, until_s) - stop.at_s)}. "
+    text = f"{subject} {names} {was} stopped for {_seconds(min(stop.fault.healed_s, until_s) - stop.fault.injected_s)}. "
     text += f"Kubernetes {f'marked {it} {lost}' if lost else f'did not mark {it} NotReady'}, and {moved}."
     if stop.ready_s <= until_s:
-        text += f" The {subject.lower()} {was} Ready {_seconds(max(0.0, stop.ready_s - stop.healed_s))} after {its} restart."
+        text += f" The {subject.lower()} {was} Ready {_seconds(max(0.0, stop.ready_s - stop.fault.healed_s))} after {its} restart."
     elif lost:
         text += f" The {subject.lower()} {was} still NotReady at the end."
-    periods = [(0.0, until_s, _SERVING), (stop.at_s, back_s, ("down", "pods missing"))]
-    return Failover(stop.at_s, text, f"Pods of {names}", figure, lost and f"{subject.lower()} {lost}", periods, is_complete)
+    periods = [(0.0, until_s, _SERVING), (stop.fault.injected_s, back_s, ("down", "pods missing"))]
+    return Failover(stop.fault.injected_s, text, f"Pods of {names}", figure, lost and f"{subject.lower()} {lost}", periods, is_complete)
 
 
-def _count_pods(history: History, stop: NodeStop) -> int:
+def _count_pods(history: History, stop: PlannedLoss) -> int:
     """Count the pods that ran on the nodes when they were stopped."""
-    latest = {event["pod"]: event for event in history.events_of("pod") if event.at_s <= stop.at_s}
+    latest = {event["pod"]: event for event in history.events_of("pod") if event.at_s <= stop.fault.injected_s}
     return sum(event["change"] == "running" and event.get("node") in stop.nodes for event in latest.values())
 
 
-def _moved_at_s(history: History, stop: NodeStop) -> list[float]:
+def _moved_at_s(history: History, stop: PlannedLoss) -> list[float]:
     """Return when each replacement of the nodes' pods became Ready on another node."""
-    losses = (loss for loss in find_node_losses(history) if loss.node in stop.nodes and stop.at_s <= loss.at_s <= stop.not_ready_s)
+    losses = (
+        loss for loss in find_node_losses(history) if loss.node in stop.nodes and stop.fault.injected_s <= loss.at_s <= stop.not_ready_s
+    )
     return [pod.ready_at_s for loss in losses for pod in loss.replacements if pod.node not in stop.nodes]
 
 
-def _all_pods_running_s(history: History, stop: NodeStop) -> float:
+def _all_pods_running_s(history: History, stop: PlannedLoss) -> float:
     """Return when the app had all its pods again after the nodes' return."""
-    wanted = history.header["experiment"]["workload"]["pods"]
-    since_s = stop.ready_s if math.isfinite(stop.not_ready_s) else stop.healed_s
+    wanted = history.experiment.workload.pods
+    since_s = stop.ready_s if math.isfinite(stop.not_ready_s) else stop.fault.healed_s
     return next(
         (count.at_s for count in history.samples("pods_running") if count.at_s >= since_s and (count.value or 0) >= wanted), math.inf
     )
-
-
-def _leader_kills_s(history: History) -> list[float]:
-    """Return the times of the injections that killed a leader."""
-    injections_s = fault_times_s(history, KILL_CONSUL_LEADER, "injected")
-    proofs_s = fault_times_s(history, KILL_CONSUL_LEADER, "witnessed")
-    return [max((at_s for at_s in injections_s if at_s <= proof_s), default=proof_s) for proof_s in proofs_s]
 
 
 def _leader_failover(history: History, at_s: float, until_s: float) -> Failover:

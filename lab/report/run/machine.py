@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from lab.checkers.cpu_weights import system_cpu_share_in_flood
+from lab.checkers.missed_links import system_cpu_share_in_flood
 from lab.checkers.run_times import RunTimes
 from lab.core.nodes import KUBELET, PODS
 from lab.history.history import History

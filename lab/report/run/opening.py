@@ -3,12 +3,12 @@
 import math
 from collections.abc import Sequence
 
-from lab.checkers.links.gossip_churn import AGENT_LOSS_FAULTS
 from lab.checkers.links.log_flood import broker_release_s
-from lab.checkers.pod_changes import ROLLING_UPDATE
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
+from lab.faults.effects import Effect
 from lab.faults.table import ACTIONS
+from lab.history.faults import InjectedFault
 from lab.history.history import Event, History
 
 EFFECT_DELAY_S_MAX = 60.0
@@ -19,8 +19,9 @@ def first_trigger_s(history: History, verdict: Verdict) -> float:
     """Return when the trigger that `describe_trigger` names began, or minus infinity if there is none."""
     if (away_s := verdict.link(0).fired_at_s) is not None:
         return away_s
-    event = _log_burst(history) or _first_fault(history)
-    return -math.inf if event is None else event.at_s
+    if burst := _log_burst(history):
+        return burst.at_s
+    return fault.opened_s if (fault := _first_fault(history)) else -math.inf
 
 
 def describe_trigger(history: History, verdict: Verdict, times: RunTimes, first_s: float | None, pod_changes_s: Sequence[float]) -> str:
@@ -40,11 +41,11 @@ def describe_trigger(history: History, verdict: Verdict, times: RunTimes, first_
     if burst:
         return f"Starting {early_s:.0f} s before the log burst," if early_s > 0 else f"With {_describe_extra_lines(history)},"
     if fault is None:
-        return "With no other fault," if history.first_event("fault", fault=ROLLING_UPDATE) else "Without an injected fault,"
-    name = fault["fault"]
+        return "With no other fault," if history.faults else "Without an injected fault,"
+    name = fault.name
     if early_s > 0:
         return f"Starting {early_s:.0f} s before the fault {name},"
-    return f"{ACTIONS[name].agents_lost}, and" if name in AGENT_LOSS_FAULTS else f"With the fault {name},"
+    return f"{ACTIONS[name].agents_lost}, and" if name in ACTIONS and ACTIONS[name].agents_lost else f"With the fault {name},"
 
 
 def _describe_outage(history: History, verdict: Verdict, times: RunTimes, first_s: float | None, pod_changes_s: Sequence[float]) -> str:
@@ -78,7 +79,7 @@ def _describe_extra_lines(history: History) -> str:
     return f"{history.header['experiment']['workload']['flood_lines_per_s']:,.0f} extra log lines/s"
 
 
-def _first_fault(history: History) -> Event | None:
-    """Return the first event of a fault that removes agents, or else of any fault but the rolling update, which has its own sentence."""
-    faults = [event for event in history.events_of("fault") if event["fault"] != ROLLING_UPDATE]
-    return next((event for event in faults if event["fault"] in AGENT_LOSS_FAULTS), faults[0] if faults else None)
+def _first_fault(history: History) -> InjectedFault | None:
+    """Return the first fault that removes agents, or else any first fault but an update of the pods, which has its own sentence."""
+    faults = history.faults_with(Effect.AGENTS_LOST) or [fault for fault in history.faults if Effect.PODS_UPDATED not in fault.effects]
+    return faults[0] if faults else None

@@ -32,7 +32,8 @@ def headline(verdict: Verdict) -> str:
     elif verdict.verdict != verdict.expected.verdict:
         expectation = f"but was expected to {'hold' if verdict.expected.verdict == 'held' else 'fail'}"
     elif broken := [limit.name for limit in verdict.limits if limit.status == "broken"]:
-        expectation = "but a limit was broken" if len(broken) == 1 else f"but {len(broken)} limits were broken"
+        conjunction = "but" if verdict.verdict == "held" else "and"
+        expectation = f"{conjunction} {'a limit was' if len(broken) == 1 else f'{len(broken)} limits were'} broken"
     else:
         expectation = "but the run was not as expected"
     return f"The platform {plain_outcome(verdict)}, {expectation}.{missing}"

@@ -18,7 +18,6 @@ from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.nodes_not_ready import ReadyInterval, ready_intervals
 from lab.checkers.links.table import LINKS
 from lab.checkers.links.vault_down import outage_periods_s
-from lab.checkers.pod_changes import is_eviction
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
@@ -26,6 +25,7 @@ from lab.checkers.series import Series, attempted_samples, by_target, peak_value
 from lab.core.formatting import NBSP, number, offset, short_node
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
+from lab.history.pod_changes import is_eviction
 from lab.report.key_figures import KeyFigures
 from lab.report.run.chain import TimeAxis, shaded_periods
 from lab.report.run.curves import Curve, latency_curve, linear_curve

@@ -26,7 +26,7 @@ from lab.report.run.outcome import headline, plain_outcome
 from lab.report.run.overview import Overview
 from lab.report.run.pod_moves_figure import pod_moves_context
 from lab.report.run.response import buttons_context, recovery_context
-from lab.report.run.sentence import extra_sentences, is_simulated, summarize_run
+from lab.report.run.sentence import extra_sentences, is_simulated, reason_instead_of_summary, summary_below_headline
 from lab.report.run.state import RunState
 from lab.report.run.strips import vault_instance_strips
 from lab.report.template import render_template
@@ -50,6 +50,8 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
     neighbour_charts = _neighbour_panels(history) if neighbour else []
     timeline = _timeline_context(history, verdict.links, clock, time, focus)
     log = kube_log.event_rows(history, time)
+    first_reason = reason_instead_of_summary(history, verdict)
+    other_reasons = [reason for reason in verdict.reasons if reason != first_reason and not _is_shown_elsewhere(reason)]
     return render_template(
         "page.html.j2",
         chain.chart_data(time, clock.axis_label, timeline["shades"], [*charts, *neighbour_charts]),
@@ -59,7 +61,8 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         verdict=verdict,
         headline=headline(verdict),
         outcome=plain_outcome(verdict),
-        sentence=summarize_run(history, verdict),
+        sentence=summary_below_headline(history, verdict),
+        first_reason=first_reason,
         stayed_down=verdict.metastable.verdict and verdict.metastable.recovered_at_s is None and not was_stopped_early(history),
         also=extra_sentences(verdict),
         overview=Overview(history, verdict.links, verdict.requests, clock, focus, time.end_s, limits=verdict.limits),
@@ -89,7 +92,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         ],
         caveat=causes.CAUSE_CAVEAT,
         logs=log_accounting_shares(verdict),
-        reasons=[reason for reason in verdict.reasons if ") fired: " not in reason and not reason.startswith("the limit ")],
+        reasons=other_reasons,
         settings=settings_by_group(history),
         log_files=history.events_of("log_file"),
         machine=machine.describe_machine(history),
@@ -216,6 +219,11 @@ def _timeline_context(
         "strips": chain.node_strips(history, time, until_s),
         "vault_strips": vault_instance_strips(history, time, until_s or time.end_s),
     }
+
+
+def _is_shown_elsewhere(reason: str) -> bool:
+    """Return whether the tables of links and limits have this reason."""
+    return ") fired: " in reason or reason.startswith("the limit ")
 
 
 def _neighbour_panels(history: History) -> list[Panel]:

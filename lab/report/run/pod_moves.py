@@ -8,11 +8,11 @@ from collections import Counter, defaultdict, deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from lab.checkers.links.nodes_not_ready import injected_nodes
 from lab.checkers.links.pods_evicted import eviction_times_s
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import NBSP, join_with_and, offset, pluralize, short_node
 from lab.history.history import Event, History
+from lab.history.planned_losses import find_planned_losses
 
 LOSSES_DESCRIBED_MAX = 8
 """Later losses are only counted, because a simulated cluster has thousands."""
@@ -55,7 +55,7 @@ class _MoveTracker:
 
     def __init__(self, history: History, times: RunTimes) -> None:
         self.losses: list[NodeLoss] = []
-        self._injected = injected_nodes(history)
+        self._planned = find_planned_losses(history)
         self._eviction_times_s = eviction_times_s(history, times)
         self._latest_loss: dict[str, NodeLoss] = {}
         self._not_ready: set[str] = set()
@@ -70,7 +70,8 @@ class _MoveTracker:
             self._not_ready.discard(node)
         elif node not in self._not_ready:
             self._not_ready.add(node)
-            loss = NodeLoss(node, event.at_s, node in self._injected, node in self._latest_loss, self._received.pop(node, []))
+            is_injected = any(planned.excuses(node, event.at_s) for planned in self._planned)
+            loss = NodeLoss(node, event.at_s, is_injected, node in self._latest_loss, self._received.pop(node, []))
             self.losses.append(loss)
             self._latest_loss[node] = loss
 

@@ -3,24 +3,23 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from lab.checkers import lost_port, time_lapse
+from lab.checkers.doubts.table import DOUBTS_BY_NAME
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.metastable import LINK_NUMBER, LINKS_THAT_MUST_RECOVER, first_failure_s, had_fault
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
-from lab.checkers.node_stops import stopped_nodes
-from lab.checkers.pod_changes import ROLLING_UPDATE, PodChange, count_updated_pods, find_pod_changes, update_periods_s
 from lab.checkers.pool import Pool
-from lab.checkers.recovery import NOT_MEASURED, measure_recovery, platform_conditions, was_stopped_early
+from lab.checkers.recovery import measure_recovery, platform_conditions, was_stopped_early
 from lab.checkers.run_times import RunTimes
 from lab.checkers.sight import UNSEEN_AT_END
-from lab.checkers.trust import SATURATED_REASON
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
+from lab.faults.effects import Effect
 from lab.history.history import History
+from lab.history.pod_changes import PodChange, count_updated_pods, find_pod_changes, update_periods_s
 from lab.report.key_figures import KeyFigures
 from lab.report.run.clusters import describe_blast_radius
-from lab.report.run.failover import FAILOVER_FAULTS, find_failovers
+from lab.report.run.failover import FAILOVER_EFFECTS, find_failovers
 from lab.report.run.opening import describe_trigger, first_trigger_s
 from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
 from lab.report.run.quota import describe_quota
@@ -49,19 +48,30 @@ def summarize_run(history: History, verdict: Verdict) -> str:
     return f"{'Simulated: ' if is_simulated(history) else ''}{f'{events} {shippers}'.rstrip() if has_collapsed else shippers + events}"
 
 
+def summary_below_headline(history: History, verdict: Verdict) -> str:
+    """Return the summary without a reason for a missing verdict, because the headline and the list of reasons give that."""
+    if reason_instead_of_summary(history, verdict) is None:
+        return summarize_run(history, verdict)
+    return describe_missing_lines(verdict.shippers).strip()
+
+
 def is_simulated(history: History) -> bool:
     """Return whether the simulator wrote this history."""
-    return bool(history.header.get("world") == "simulated")
+    return history.is_simulated
+
+
+def reason_instead_of_summary(history: History, verdict: Verdict) -> str | None:
+    """Return why the run has no verdict, if there is nothing else to tell or if that would mislead."""
+    voiding = (one.reason for one in verdict.doubts if one.name in DOUBTS_BY_NAME and DOUBTS_BY_NAME[one.name].voids_links)
+    has_no_story = verdict.verdict == "unknown" and ("injected_nodes" in verdict.link(3).evidence or not _any_link_fired(verdict))
+    return next(voiding, verdict.reasons[0] if has_no_story or RunTimes.from_history(history) is None else None)
 
 
 def _describe_events(history: History, verdict: Verdict) -> str:
-    times = RunTimes.from_history(history)
+    times, reason = RunTimes.from_history(history), reason_instead_of_summary(history, verdict)
+    if times is None or reason:
+        return f"This run cannot be judged: {_shorten_reason(reason or '')}."
     losses = find_node_losses(history) if "injected_nodes" in verdict.link(3).evidence else None
-    for doubt in (SATURATED_REASON, lost_port.UNKNOWN_REASON, time_lapse.UNKNOWN_REASON):
-        if any(reason.startswith(doubt) for reason in verdict.reasons):
-            return f"This run cannot be judged: {doubt}."
-    if times is None or (verdict.verdict == "unknown" and (losses is not None or not _any_link_fired(verdict))):
-        return f"This run cannot be judged: {_shorten_reason(verdict.reasons[0])}."
     changes = [
         change for change in find_pod_changes(history) if change.cause in ("update", "outside") and times.is_judged(change.event.at_s)
     ]
@@ -79,9 +89,9 @@ def _describe_events(history: History, verdict: Verdict) -> str:
 
 def _describe_side_effects(history: History, times: RunTimes, verdict: Verdict) -> str:
     """Return the sentences that follow those on a failover: other faults, the requests, and the links that are not the failover itself."""
-    others = sorted({event["fault"] for event in history.events_of("fault")} - FAILOVER_FAULTS - {ROLLING_UPDATE})
+    others = sorted({fault.name for fault in history.faults if fault.effects.isdisjoint({*FAILOVER_EFFECTS, Effect.PODS_UPDATED})})
     text = f" The run also injected {join_with_and(others)}." if others else ""
-    told = (4, 5) if stopped_nodes(history) and verdict.link(3).status != "fired" else ()
+    told = (4, 5) if history.faults_with(Effect.NODES_STOPPED) and verdict.link(3).status != "fired" else ()
     fired = (result for result in verdict.links if result.status == "fired" and result.link not in (*told, *SERVICE_LINKS))
     text += _as_sentence([describe(result, times) for result in fired if (describe := LINKS[result.link].describe)])
     figures, services = KeyFigures.from_verdict(verdict), _describe_services(verdict, times)
@@ -212,9 +222,12 @@ def _cpu_margin_sentences(verdict: Verdict) -> list[str]:
 
 
 def _shorten_reason(reason: str) -> str:
-    """Return the first line of a reason, shortened."""
+    """Return the first line of a reason. A long one ends after its last whole clause that fits, if there is one."""
     words = reason.strip().partition("\n")[0].rstrip(" .:").split()
-    return " ".join(words) if len(words) <= REASON_WORDS_MAX else f"{' '.join(words[:REASON_WORDS_MAX])} ..."
+    if len(words) <= REASON_WORDS_MAX:
+        return " ".join(words)
+    clause_ends = [count for count, word in enumerate(words[:REASON_WORDS_MAX], 1) if word.endswith((":", ";"))]
+    return " ".join(words[: clause_ends[-1]])[:-1] if clause_ends else f"{' '.join(words[:REASON_WORDS_MAX])} ..."
 
 
 def _any_link_fired(verdict: Verdict) -> bool:
@@ -261,7 +274,7 @@ def _describe_remaining_problems(history: History, verdict: Verdict) -> str:
         return f"{join_with_and([LINK_SUBJECTS.get(link, f'link {link}') for link in out])} had not returned to normal"
     times = RunTimes.from_history(history)
     conditions = platform_conditions(history, times) if times else {}
-    return join_with_and([problem for problem, since_s in conditions.items() if since_s is None and not problem.endswith(NOT_MEASURED)])
+    return join_with_and([problem.clause for problem, since_s in conditions.items() if since_s is None and not problem.is_gap])
 
 
 def _had_time_to_recover(history: History) -> bool:

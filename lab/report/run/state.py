@@ -21,13 +21,14 @@ from lab.checkers.incident_clock import (
     name_first_fault,
 )
 from lab.checkers.links.consul_slow import READ_WINDOW_S, WINDOW_READS_MIN, capped_p99
-from lab.checkers.links.log_flood import is_broker_fault
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import settled_at_s
 from lab.checkers.series import Series, peak_value, present_values, samples_between
 from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
+from lab.faults.effects import Effect
 from lab.history.history import Event, Sample
+from lab.history.older import declared_fields
 from lab.report.events import describe_event
 
 PLAN_TOLERANCE_S = 0.5
@@ -127,14 +128,14 @@ class RunState:
         if not phases:
             return IncidentClock(self.origin_s, STEADY_START)
         steady_end_s, faults = phases[1][1] if len(phases) > 1 else end_s, self.experiment.get("faults", ())
-        if heals_s := _numbers(fault.get("heal_at_s") for fault in faults if is_broker_fault(fault.get("fault"))):
+        if heals_s := _numbers(fault.get("heal_at_s") for fault in faults if Effect.KAFKA_AWAY in _effects(fault)):
             zero_s = steady_end_s + max(heals_s)
             if len(self.kafka_returns_s) >= len(heals_s) and abs(self.kafka_returns_s[-1] - zero_s) > PLAN_TOLERANCE_S:
                 zero_s = self.kafka_returns_s[-1]
             return IncidentClock(zero_s, KAFKA_RETURN if len(heals_s) == 1 else LAST_KAFKA_RETURN)
         if injections_s := _numbers(fault.get("inject_at_s") for fault in faults):
-            first = next((fault.get("fault") for fault in faults if fault.get("inject_at_s") == min(injections_s)), None)
-            return IncidentClock(steady_end_s + min(injections_s), name_first_fault(first))
+            first = next(fault for fault in faults if fault.get("inject_at_s") == min(injections_s))
+            return IncidentClock(steady_end_s + min(injections_s), name_first_fault(_effects(first)))
         if self.planned_s("flood"):
             return IncidentClock(steady_end_s + (self.planned_s("outage") or 0.0), FLOOD_START)
         return IncidentClock(steady_end_s, STEADY_END)
@@ -170,6 +171,11 @@ class RunState:
         """Return the seconds until the planned end, or None before the steady phase and after the run."""
         phases, end_s = self.phase_schedule()
         return None if self.ended or not phases else max(0.0, end_s - self.at_s)
+
+
+def _effects(fault: Mapping[str, Any]) -> list[str]:
+    """Return the effects of a planned fault, which the history records only when it is injected."""
+    return list(declared_fields(fault.get("fault"), fault)["effects"])
 
 
 def _numbers(values: Iterable[object]) -> list[float]:
@@ -256,7 +262,7 @@ class RunTracker:
 
     def _observe_fault(self, name: str, target: str, change: str) -> str:
         faults = self.state.faults
-        if change == "healed" and is_broker_fault(name):
+        if change == "healed" and Effect.KAFKA_AWAY in _effects({"fault": name}):
             self.state.kafka_returns_s += (self.state.at_s,)
         if change == "open":
             faults[name, target] = OpenFault(name, change, self._heal_at_s(name))

@@ -10,7 +10,7 @@ from lab.core import screen
 from lab.core.formatting import join_with_and, offset
 from lab.history.history import History
 from lab.report.run.response import action_lines, recovery_lines
-from lab.report.run.sentence import extra_sentences, summarize_run
+from lab.report.run.sentence import extra_sentences, summary_below_headline
 from lab.report.run.shippers import shipper_text_table
 
 REASON_LINES_MAX = 8
@@ -21,7 +21,7 @@ _NOT_NEEDED = re.compile(r"; .*|cascade-lab-|(?<=\d) \([A-Z][^)]*\)")
 
 def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
     """Yield the result of a run with all details."""
-    yield summarize_run(history, verdict)
+    yield from filter(None, [summary_below_headline(history, verdict)])
     yield from extra_sentences(verdict)
     yield from shipper_text_table(verdict.shippers)
     yield from link_lines(verdict, IncidentClock.from_history(history))
@@ -37,7 +37,7 @@ def screen_lines(history: History, verdict: Verdict, room: int, columns: int = s
     def wrapped(*texts: str, hang: int = 2) -> list[str]:
         return [line for text in texts for line in screen.wrap(text, hang, columns)]
 
-    summary = wrapped(summarize_run(history, verdict), hang=0)
+    summary = wrapped(*filter(None, [summary_below_headline(history, verdict)]), hang=0)
     ending = ["", verdict_line(verdict), *screen.first_lines(wrapped(*_reason_lines(verdict)), REASON_LINES_MAX)]
     shippers = screen.table([re.split(r" {2,}", line.strip()) for line in shipper_text_table(verdict.shippers)], "  ", columns)
     has_fired = any(link.fired_at_s is not None for link in verdict.links)

@@ -10,7 +10,7 @@ from typing import Any
 from lab.checkers.links import metastable
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import present_values, read_series
+from lab.checkers.series import present_values
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 from lab.history.history import History
@@ -227,7 +227,7 @@ def _compare_series(title: str, unit: str, series: str, lab: Sequence[ComparedRu
 
 
 def _resample_series(run: ComparedRun, series: str, grid: Sequence[float]) -> dict[float, float]:
-    points, origin_s = total_backlog(run.history) if series == "log_backlog_bytes" else read_series(run.history, series), run.origin_s
+    points, origin_s = total_backlog(run.history) if series == "log_backlog_bytes" else run.history.samples(series), run.origin_s
     cells = groupby(points, key=lambda point: RESAMPLING_INTERVAL_S * math.floor((point.at_s - origin_s) / RESAMPLING_INTERVAL_S))
     return {at_s: fmean(numbers) for at_s, cell in cells if at_s in grid and (numbers := present_values(cell))}
 

@@ -3,9 +3,9 @@
 import json
 from collections.abc import Iterator, Sequence
 
-from lab.checkers.time_lapse import REAL_TIME_PREFIX
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and, long_duration, number
+from lab.experiments.real_time import REAL_TIME_PREFIX
 from lab.logs.table import SHIPPERS
 from lab.studies.edge.result import NODES_LOST_LINK, SearchResult, Trial
 

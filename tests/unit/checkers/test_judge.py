@@ -25,6 +25,7 @@ from tests.support.histories import (
     cascade,
     constant,
     contained,
+    header,
     killed,
     platform,
     requests,
@@ -81,7 +82,11 @@ def test_a_run_is_as_expected_without_a_warning(story, answer: str) -> None:
         (lambda: baseline().stop(1), "unknown", "the steady phase never ended, so there is nothing to compare with; no samples were taken"),
         (lambda: baseline().drop("agent_read_ms"), "unknown", "link 6 (Consul slow) is unknown"),
         (lambda: cascade().drop("agent_read_ms"), "deviated", "link 6 (Consul slow) is unknown"),
-        (lambda: contained().asking(hypothesis_links=[7]), "held", "link 3 (Nodes NotReady) fired"),
+        (
+            lambda: contained().asking(hypothesis_links=[7]),
+            "unknown",
+            "link 7 (Vault down) is part of the hypothesis, but was not measured",
+        ),
         (lambda: contained().asking(expected={"verdict": "deviated", "links": [10]}), "deviated", "10 was expected to fire and did not"),
         (lambda: cascade().asking(expected={"verdict": "deviated", "links": [7]}), "deviated", "expected to fire and was not measured"),
         (early_churn, "deviated", " s before any of its causes"),
@@ -90,7 +95,7 @@ def test_a_run_is_as_expected_without_a_warning(story, answer: str) -> None:
         (lambda: cascade().drop_kind("fault", change="witnessed"), "unknown", "fault pause-broker had no visible effect"),
         (lambda: cascade().asking(faults=[{"fault": "pause-broker"}] * 2), "unknown", "fault pause-broker had no visible effect"),
         (lambda: cascade().asking(remedies=[{"remedy": "redeploy-agents"}]), "unknown", "remedy redeploy-agents had no visible effect"),
-        (lambda: cascade().add(295, "lab", samples=1553, samples_late=1280), "unknown", "this machine was busy with other work: 82.4 %"),
+        (lambda: cascade().add(295, "lab", samples=1553, samples_late=1280), "unknown", "the probes did not get enough CPU: 82.4 %"),
         (lambda: baseline().stop(1).add(1, "sample", series="x", target="", value=1, late=True), "unknown", "were late (1 of 1)"),
         (lambda: prepared(pods_weight=37.5), "unknown", "37.5 times that of its kubelet instead of 96 times"),
     ],
@@ -106,15 +111,6 @@ def test_the_labs_own_cpu_use_is_a_warning_only_if_samples_were_late(late: int, 
     story = baseline().drop_kind("lab").during("lab_cpu_cores", "lab", (0, END / 2), 0.05, 0.09)
     verdict = story.add(295, "lab", samples=1000, samples_late=late).verdict()
     assert ("the lab itself used 7.0 % of one core" in verdict.warnings) == warned
-
-
-@pytest.mark.parametrize(("share", "explained"), [(0.15, False), (0.36, True)])
-def test_the_verdict_says_why_no_node_was_lost(share: float, explained: bool) -> None:
-    story = baseline().add(0, "phase", phase="prepare", state="end", settings={"machine_check": {"system_cpu_share": share}})
-    history = story.history()
-    history.header["experiment"]["expected"] = {"verdict": "deviated", "links": [3]}
-    (missed,) = [reason for reason in judge(history, None).reasons if reason.startswith("link 3 was expected")]
-    assert ("keep 36% of their normal CPU" in missed) == explained
 
 
 @pytest.mark.parametrize(
@@ -149,7 +145,12 @@ def test_run_times_come_from_phases_or_fall_back_to_other_events() -> None:
     assert RunTimes.from_history(cascade().history()) == RunTimes(STEADY, STEADY + 15, OUTAGE, FLOOD, RECOVERY, END)
     bare = cascade().drop_kind("step").drop_kind("phase", phase="flood").drop_kind("phase", phase="heal")
     assert RunTimes.from_history(bare.history()) == RunTimes(STEADY, STEADY + 15, OUTAGE, FLOOD + 0.3, RECOVERY, END)
-    short = Story().add(0, "phase", phase="steady", state="begin").add(12, "phase", phase="steady", state="end")
+    short = (
+        Story()
+        .add(0, "run", **header("short", "held", [], []))
+        .add(0, "phase", phase="steady", state="begin")
+        .add(12, "phase", phase="steady", state="end")
+    )
     assert RunTimes.from_history(short.add(20, "fault", fault="redeploy-agents", change="healed").history()) == RunTimes(
         0, 4, 12, None, None, 20
     )

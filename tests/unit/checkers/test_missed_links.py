@@ -2,10 +2,11 @@
 
 import pytest
 
+from lab.checkers.doubts.run import Run
 from lab.checkers.missed_links import explain_missed_links
 from lab.checkers.run_times import RunTimes
 from lab.experiments.load import load_experiment
-from tests.support.histories import STEADY, cascade, contained, with_link
+from tests.support.histories import cascade, contained, with_link
 
 
 def reasons(story, expected, flood_s, quiet=(), **experiment):
@@ -15,7 +16,9 @@ def reasons(story, expected, flood_s, quiet=(), **experiment):
     verdict = with_link(verdict, 1, recovered_at_s=times.release_s + flood_s)
     for link in quiet:
         verdict = with_link(verdict, link, status="quiet", reason="all was well")
-    return explain_missed_links(history, times, verdict.links)
+    return explain_missed_links(
+        Run(history=history, times=times, requests=None, links=verdict.links, hypothesis=[], limits=[], actions=[], answer="held")
+    )
 
 
 @pytest.mark.parametrize(("backlog_s", "flood_s", "wanted_s"), [(240, 36, 600), (600, 30, 1800)])
@@ -43,12 +46,3 @@ def test_a_later_link_refers_to_the_first_quiet_one():
 
 def test_nodes_that_never_returned_need_a_longer_run():
     assert "returned; raise recovery_s" in reasons(cascade(), [7], 90, (7,))[0]
-
-
-def test_kubelets_that_kept_their_cpu_come_before_a_short_flood():
-    story = (
-        contained()
-        .drop_kind("node")
-        .add(STEADY, "phase", phase="prepare", state="end", settings={"machine_check": {"system_cpu_share": 0.4}})
-    )
-    assert "kubelet and runtime keep 40%" in reasons(story, [3], 20, (3,))[0]

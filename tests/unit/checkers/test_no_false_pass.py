@@ -3,27 +3,25 @@
 The recordings are `lab run cascade --fix broker-quota` and `lab run ordinary-day`, without the events that no checker needs.
 """
 
-import functools
 from dataclasses import replace
-from pathlib import Path
 
 import numpy as np
 import pytest
 
-from lab.checkers.cpu_weights import system_cpu_share_in_flood
 from lab.checkers.judge import check_all_links, judge
 from lab.checkers.links.log_flood import flood_period_s
 from lab.checkers.links.table import LINKS
+from lab.checkers.missed_links import system_cpu_share_in_flood
 from lab.checkers.run_times import RunTimes
 from lab.checkers.speed import COMPARED_SETTING, FLOOD_SETTING, STEADY_SETTING, reference_settings
 from lab.core.reasons import reason_fields
-from lab.history.history import HISTORY_FILE, History
+from lab.history.history import History
 from lab.report.run.machine import describe_machine
 from lab.report.run.sentence import summarize_run
+from tests.support.recordings import recorded
 
 pytestmark = pytest.mark.slow
 
-RECORDED = Path(__file__).parents[2] / "data" / "recorded"
 SEED = 20190115
 RUNS = ("quota-fix", "ordinary-day")
 SERIES = sorted(
@@ -36,11 +34,6 @@ ONLY_IN_EVIDENCE = {
 }
 """No value of these series can fire a link on capped nodes."""
 FAILURES = ("connection reset by peer", "connection refused", "HTTP 500", "the probe raised KeyError", "not asked: 4 requests wait")
-
-
-@functools.cache
-def recorded(run):
-    return History.read(RECORDED / run / HISTORY_FILE)
 
 
 def edited(history, series, period_s, change):

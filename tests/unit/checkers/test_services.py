@@ -1,5 +1,7 @@
 """Tests that the verdict names exits, a stale balancer and a lagging server, and nothing harmless."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from lab.checkers.run_times import RunTimes
@@ -9,7 +11,9 @@ from tests.support.histories import END, FLOOD, Story, platform
 
 def warnings_of(story):
     history = story.history()
-    return service_warnings(history, RunTimes.from_history(history))
+    return service_warnings(
+        SimpleNamespace(history=history, times=RunTimes.from_history(history) or RunTimes.without_steady_phase(history))
+    )
 
 
 def phases_only():

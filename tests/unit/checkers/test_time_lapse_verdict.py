@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.checkers.time_lapse import with_real_time_command
+from lab.experiments.real_time import with_real_time_command
 from lab.report.run.sentence import summarize_run
 from tests.support import histories
 from tests.support.histories import APP_NODES, FLOOD, OUTAGE

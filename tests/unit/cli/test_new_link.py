@@ -9,7 +9,7 @@ from lab.checkers.conditions import Condition, judge_conditions
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import peak_value, read_series, samples_after_steady
+from lab.checkers.series import peak_value, samples_after_steady
 from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.experiments.fields import experiment_schema
 from lab.experiments.links import LINK_MODULES
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.slow
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    used = samples_after_steady(read_series(history, "disk_used_ratio"), times)
+    used = samples_after_steady(history.samples("disk_used_ratio"), times)
     full = Condition(used, bound=0.95, calm=0.8, description="a disk was full")
     return judge_conditions(LINK, [full], times, "every disk had space", peak=peak_value(used))
 

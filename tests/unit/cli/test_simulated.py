@@ -15,7 +15,8 @@ from lab.backends.dispatch import run_command
 from lab.backends.parallel import results_as_completed
 from lab.backends.sidecar_limit import sidecar_limit_cores
 from lab.backends.simulator import create_jobs, execute_job, history_sha256
-from lab.core.series import NOT_SIMULATED, SERIES_HELP
+from lab.core.series import SERIES
+from lab.core.series_types import Need
 from lab.experiments.load import load_experiment
 from lab.history.history import History
 from tests.support.command_line import SET_SHORT, SHORT
@@ -52,7 +53,7 @@ def test_a_simulated_run_needs_no_client_and_leaves_the_folder_of_a_run(tmp_path
     assert "SIMULATED" in ran.stderr
     verdict = json.loads(ran.stdout)["verdict"]
     assert verdict["fidelity"][0].startswith("SIMULATED")
-    assert set(SERIES_HELP) - NOT_SIMULATED == {
+    assert {name for name, series in SERIES.items() if series.origin == "probe" and Need.CONTAINERS not in series.needs} == {
         event["series"] for event in History.read(tmp_path / "run" / "history.jsonl").events_of("sample")
     }
     page = (tmp_path / "run" / "report.html").read_text()

@@ -18,7 +18,7 @@ SHORT = ExperimentSource(
 
 def judged_as_short(story):
     experiment = load_experiment(SHORT)
-    return story.asking(hypothesis_links=experiment.hypothesis_links, expected=experiment.expected.model_dump()).judged()
+    return story.with_platform().asking(hypothesis_links=experiment.hypothesis_links, expected=experiment.expected.model_dump()).judged()
 
 
 def outage_alone():

@@ -37,3 +37,10 @@ def test_a_rate_needs_two_readings_far_enough_apart_of_a_counter_that_was_not_re
     rate = Rate(clock, min_interval_s=0.5)
     counts = [(0, 0), (0.25, 90), (1.75, 200), (1, 5), (1, 8)]
     assert [clock.sleep(pause_s) or rate.of(count) for pause_s, count in counts] == [None, None, 100, None, 3]
+
+
+def test_an_error_in_a_measurement_reaches_the_caller_and_frees_its_slot():
+    poller = Poller(1, wait_s=30)
+    with pytest.raises(KeyError):
+        poller.poll(lambda: {}["Stats"], "a")
+    assert poller.poll(lambda: [Reading("s", "t", 1)], "a") == [Reading("s", "t", 1)]

@@ -46,10 +46,12 @@ def domino():
     return story.add(SECOND_LOST_S + 5, "node", node=SECOND, ready="False")
 
 
-def with_idle_cpu(story, target, span_s, *, capped=True):
-    """Pin the second node to core 1, and leave no CPU of this target idle for a while."""
-    settings = {"machine_check": {"nodes": {SECOND: {"cpus": [1]}}}, **({"caps": {"app_cap_cores": 0.22}} if capped else {})}
+def with_idle_cpu(story, target, span_s, *, capped=True, cap_share=0.4):
+    """Pin the second node to core 1, give it this share of its cap, and leave no CPU of this target idle for a while."""
+    limits = {SECOND: {"cpus": [1], "cap_cores": 0.22 * capped}}
+    settings = {"machine_check": {"nodes": limits}, **({"caps": {"app_cap_cores": 0.22}} if capped else {})}
     story.add(STEADY - 1, "phase", phase="prepare", state="end", settings=settings)
+    story.during("node_cpu_cores", SECOND, (SECOND_LOST_S - 12, SECOND_LOST_S), cap_share * 0.22, 0.05, every_s=2)
     for name in ("host", "cpu0", "cpu1"):
         story.during("host_idle_ratio", name, span_s, 0.01 if name == target else 0.3, 0.3, every_s=2)
     return story
@@ -130,8 +132,16 @@ def test_a_node_that_is_lost_on_a_saturated_machine_proves_nothing(target, span_
     assert ("the machine itself was saturated" in summarize_run(history, judged)) == (verdict == "unknown")
 
 
-@pytest.mark.parametrize(("multiple", "advice"), [(2.4, "--set shape.cap_multiple=2"), (1.15, "use fewer pods")])
-def test_a_saturated_run_suggests_lower_caps_unless_the_normal_load_would_fill_them(multiple, advice):
+@pytest.mark.parametrize(("cap_share", "grace_s", "doubts"), [(0.99, 12, []), (0.6, 12, ["saturation"]), (0.99, 20, ["saturation"])])
+def test_saturation_is_a_doubt_only_if_the_node_did_not_get_its_cap_in_the_grace_period(cap_share, grace_s, doubts):
+    story = domino().asking(shape={"node_grace_period_s": grace_s})
+    verdict = with_idle_cpu(story, "host", (SECOND_LOST_S - 20, SECOND_LOST_S), cap_share=cap_share).verdict()
+    assert [doubt.name for doubt in verdict.doubts] == doubts
+    assert ("it got 60% of its cap" in verdict.reasons[0]) == (cap_share == 0.6)
+
+
+@pytest.mark.parametrize(("multiple", "advice"), [(2.4, "--set shape.cap_multiple=2"), (2, "use fewer pods")])
+def test_a_saturated_run_never_suggests_a_multiple_below_2(multiple, advice):
     story = with_idle_cpu(domino().asking(shape={"cap_multiple": multiple}), "cpu1", (SECOND_LOST_S - 20, SECOND_LOST_S))
     (reason,) = [reason for reason in story.verdict().reasons if "saturated" in reason]
     assert reason.endswith(advice)

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 import pytest
 
 from lab.core.errors import Refused
-from lab.core.series import SERIES_HELP
+from lab.core.series import SERIES
 from lab.report.exports.chaostoolkit import export_chaostoolkit
 from lab.report.exports.columns import SERIES_COLUMNS, export_csv
 from lab.report.exports.junit import JunitCase, build_test_cases, export_junit, render_junit_xml
@@ -92,7 +92,7 @@ def test_metrics_have_base_units(series: str, name: str, factor: float) -> None:
 
 
 def test_every_series_of_a_run_is_explained() -> None:
-    assert {event["series"] for name in ("cascade", "platform") for event in stored(name).samples()} <= set(SERIES_HELP)
+    assert {event["series"] for name in ("cascade", "platform") for event in stored(name).samples()} <= set(SERIES)
 
 
 def test_each_sample_keeps_its_time_and_missing_ones_are_not_zero() -> None:

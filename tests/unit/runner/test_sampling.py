@@ -23,8 +23,9 @@ def run(tmp_path):
         with closing(HistoryWriter(tmp_path / "history.jsonl", clock, [events.append])) as history:
             sampling = Sampling(probes, watches, Recorder(history), clock)
             sampling.start()
-            eventually(lambda: len(events) >= count)
-            return events[:count], sampling, sampling.stop()
+            eventually(lambda: len(events) > count)
+            assert (events[0].kind, events[0]["names"]) == ("probes", [probe.name for probe in probes])
+            return events[1 : count + 1], sampling, sampling.stop()
 
     return run
 

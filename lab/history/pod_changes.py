@@ -10,16 +10,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from lab.faults.effects import Effect
+from lab.faults.table import OPERATOR_ACTIONS
 from lab.history.history import Event, History
 
 EVICTION_REASONS = ("DeletionByTaintManager", "TaintManagerEviction", "Evicted", "NodeLost", "NodeControllerEviction")
-ROLLING_UPDATE = "rolling-update"
-"""This fault replaces the app's pods one at a time until it is healed."""
 UPDATE_OVERRUN_S = 30.0
 """The last replacement may finish this long after the heal. Chosen: a pod takes up to 30 s to start on a capped node."""
 
-POD_CHANGING_STEPS = ("churn-pods", "redeploy-agents", "scale-app")
-"""These faults, remedies and actions also create and delete pods, and go on doing so after their end."""
 
 Cause = Literal["eviction", "failure", "update", "lab", "outside"]
 
@@ -40,14 +38,7 @@ def is_eviction(event: Event) -> bool:
 
 def update_periods_s(history: History) -> list[tuple[float, float]]:
     """Return the begin and end of each rolling update. One that was never healed does not end."""
-    periods: list[tuple[float, float]] = []
-    for event in history.events_of("fault"):
-        is_running = bool(periods) and periods[-1][1] == math.inf
-        if event["fault"] == ROLLING_UPDATE and event["change"] in ("open", "injected") and not is_running:
-            periods.append((event.at_s, math.inf))
-        elif event["fault"] == ROLLING_UPDATE and event["change"] == "healed" and is_running:
-            periods[-1] = (periods[-1][0], event.at_s)
-    return periods
+    return [(fault.opened_s, fault.healed_s) for fault in history.faults_with(Effect.PODS_UPDATED)]
 
 
 def find_pod_changes(history: History) -> list[PodChange]:
@@ -93,5 +84,7 @@ def count_updated_pods(changes: Sequence[PodChange]) -> int:
 
 
 def _first_pod_changing_step_s(history: History) -> float:
-    steps = (event for kind in ("fault", "action") for event in history.events_of(kind) if event.get(kind) in POD_CHANGING_STEPS)
-    return min((event.at_s for event in steps), default=math.inf)
+    """Return when the first fault, remedy or action began that scales the app. Pods go on changing after its end."""
+    scaling = {name for name, action in OPERATOR_ACTIONS.items() if action.scales_app}
+    actions_s = (event.at_s for event in history.events_of("action") if event["action"] in scaling)
+    return min([*actions_s, *(fault.opened_s for fault in history.faults_with(Effect.PODS_SCALED))], default=math.inf)

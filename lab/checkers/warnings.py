@@ -1,0 +1,80 @@
+"""Lists the warnings, which may explain a verdict but never change it. They have the signature of a doubt."""
+
+from collections.abc import Iterator
+
+from lab.checkers import clock_jumps, services
+from lab.checkers.doubts import machine, speed
+from lab.checkers.doubts.run import Check, Run
+from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names
+from lab.checkers.machine import describe_shortage, high_steal_share, measure_lab_cost
+from lab.checkers.order import simulated_order_warnings
+from lab.checkers.speed import measure_slowdown, measure_speed_up
+from lab.core.formatting import pluralize
+from lab.experiments.real_time import with_real_time_command
+
+CAP_MULTIPLE_MIN = 1.08
+"""App nodes whose cap is a lower multiple of their use can fail without a fault."""
+CORE_THROTTLED_SHARE_MAX = 0.2
+"""If the core node is throttled in more of the steady phase's periods, Vault and Consul can fail before any app node is starved."""
+LATE_SAMPLES_SHARE_MAX = 0.01
+"""A larger share of late samples causes a warning. Late samples are marked but still valid."""
+LAB_CPU_CORES_MAX = 0.05
+"""If samples were late and the lab's own processes used more cores than this, the lab may have delayed them itself."""
+
+
+def _tight_caps(run: Run) -> Iterator[str]:
+    sizing = run.history.prepared_settings.get("sizing", {})
+    if (multiple := sizing.get("achieved_multiple", CAP_MULTIPLE_MIN)) < CAP_MULTIPLE_MIN:
+        yield f"the app nodes' cap was only {multiple:.2f} times their use before the fault, so they may have failed without it"
+    if (share := sizing.get("core_throttled_share", 0.0)) > CORE_THROTTLED_SHARE_MAX:
+        yield f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods, so Consul may have failed without it"
+
+
+def _busy_machine(run: Run) -> Iterator[str]:
+    short = [node for node, at_s in first_loss_times_s(run.history, run.times).items() if describe_shortage(run.history, node, at_s)]
+    if short and not any(machine.saturation(run)):
+        yield f"the machine itself was saturated before it lost {join_names(short)}, so the number of lost nodes may be too high"
+    cost = measure_lab_cost(run.history)
+    if LATE_SAMPLES_SHARE_MAX < cost.late_share <= machine.LATE_SAMPLES_SHARE_MAX:
+        yield cost.describe_late_samples()
+        if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
+            yield f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core"
+    if share := high_steal_share(run.history):
+        yield f"the hypervisor gave {share:.0%} of this machine's CPU to other machines: run again at a quieter time"
+
+
+def _restored_weights(run: Run) -> Iterator[str]:
+    if nodes := [event["node"] for event in run.history.events_of("cpu_weight") if event["change"] == "restored"]:
+        yield f"a CPU weight changed {pluralize(len(nodes), 'time')} on {join_names(sorted(set(nodes)))}, and the lab restored it"
+
+
+def _clock_jumps(run: Run) -> Iterator[str]:
+    for at_s, jump_s in sorted(clock_jumps.find_jumps_s(run.history).items()):
+        when = IncidentClock.from_history(run.history).describe(at_s)
+        yield f"the machine's clock jumped by {jump_s} s at {when}, which link 2 leaves out"
+
+
+def _differences_from_real_time(run: Run) -> list[str]:
+    header, backlog_s = run.history.header, run.history.experiment.workload.backlog_s
+    if run.history.is_simulated:
+        return simulated_order_warnings(run.links)
+    return with_real_time_command(header.get("real_time_differences") or [], header.get("command", ""), backlog_s)
+
+
+def _changed_speed(run: Run) -> Iterator[str]:
+    if (faster := measure_speed_up(run.history, run.times)) and not any(speed.faster_machine(run)):
+        yield f"{faster.description}, so the nodes had more capacity than the experiment asks for"
+    if (slower := measure_slowdown(run.history, run.times, run.links)) and not any(speed.slower_machine(run)):
+        yield f"{slower.description}, so the nodes had less capacity than the experiment asks for"
+
+
+WARNINGS: tuple[Check, ...] = (
+    services.service_warnings,
+    _tight_caps,
+    _busy_machine,
+    _restored_weights,
+    _clock_jumps,
+    _differences_from_real_time,
+    _changed_speed,
+)

@@ -1,0 +1,71 @@
+"""Joins the events of each fault of a run: what it does, what it hit, and when."""
+
+import math
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+
+@dataclass(slots=True)
+class InjectedFault:
+    """Describes one injection of a fault or remedy. Times are on the run clock, and infinite for what did not happen.
+
+    Args:
+        name: as in the experiment.
+        effects: its values of `lab.faults.effects.Effect`.
+        nodes: the nodes that it hit, or none if it is not aimed at nodes.
+        is_remedy: it helps the platform, and is no damage.
+        changes: the time of each change, such as `injected`.
+        heal_seq: the number of the event that records its heal.
+    """
+
+    name: str
+    effects: frozenset[str]
+    nodes: list[str]
+    is_remedy: bool
+    changes: dict[str, float] = field(default_factory=dict)
+    heal_seq: int | None = None
+
+    @property
+    def opened_s(self) -> float:
+        """Return when the injection began."""
+        return min(self.changes.values())
+
+    @property
+    def injected_s(self) -> float:
+        """Return when the fault was confirmed as active."""
+        return self.changes.get("injected", math.inf)
+
+    @property
+    def witnessed_s(self) -> float:
+        """Return when its effect was seen from outside."""
+        return self.changes.get("witnessed", math.inf)
+
+    @property
+    def healed_s(self) -> float:
+        """Return when it was confirmed as healed."""
+        return self.changes.get("healed", math.inf)
+
+
+def join_fault_events(
+    events: Iterable[tuple[int, float, Mapping[str, Any]]], fill_in: Callable[[str, int], Mapping[str, Any]]
+) -> list[InjectedFault]:
+    """Return the faults in the order of their injection.
+
+    Args:
+        events: the `seq`, time and fields of each fault event. Those without a `number` are joined by name, as they never overlapped.
+        fill_in: returns the fields that a first event lacks, given the fault's name and the number of its earlier injections.
+    """
+    faults: list[InjectedFault] = []
+    latest: dict[tuple[str, object], InjectedFault] = {}
+    for seq, at_s, fields in events:
+        name, change = fields["fault"], fields["change"]
+        key = name, fields.get("number")
+        if key not in latest or (change in ("open", "injected") and latest[key].changes.keys() & {change, "injected"}):
+            hit = fields if "effects" in fields else fill_in(name, sum(fault.name == name for fault in faults))
+            latest[key] = InjectedFault(name, frozenset(hit["effects"]), list(hit.get("nodes", ())), bool(hit.get("is_remedy")))
+            faults.append(latest[key])
+        latest[key].changes.setdefault(change, at_s)
+        if change == "healed":
+            latest[key].heal_seq = seq
+    return faults
