@@ -89,6 +89,11 @@ class Consul:
         """Return the leader's address, which is empty if there is no leader."""
         return str(self._call_api("ask for the leader", self._client.status.leader))
 
+    def last_log_term(self) -> int:
+        """Return the Raft term of a server's latest log entry. Each new leader writes one, and a failed election does not."""
+        info = self._call_api("ask an agent about info", self._client.agent.self)
+        return int(info["Stats"]["raft"]["last_log_term"])
+
     def gossip_stats(self) -> dict[str, str]:
         """Return the agent's `serf_lan` statistics as text, such as `health_score`, `intent_queue` and `failed`."""
         info = self._call_api("ask an agent about info", self._client.agent.self)

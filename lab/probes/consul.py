@@ -14,6 +14,8 @@ from lab.probes.polling import FIRST_READING, SimpleProbe, latency, measured, po
 
 PROBE_KV_KEY = "lab/probe"
 HTTP_PORT = 8500
+POLLS_PER_TERM = 2
+"""The term is read less often than the leader, because it comes with 20 kB of other facts, and the servers' CPU is capped."""
 SERIES = ("consul_cpu_cores", "consul_throttled_ratio")
 
 
@@ -43,24 +45,51 @@ def agent_reads(client: Consul, clock: Clock) -> Probe:
     return latency("agent_read_ms", "agents", lambda: client.read(PROBE_KV_KEY), clock, interval_s=0.5, timeout_s=10.0)
 
 
-def leader_changes(client: Consul) -> Probe:
-    """Count leader changes since the start. A leader that returns after a time without any also counts.
+class _ElectionCounter:
+    """Counts the elections that a server shows: by another leader, by a time without one, or by a new term of its Raft log."""
 
-    An election takes at least 2 s with the lab's `raft_multiplier`, so a 2 s interval misses few.
-    """
-    last, leaders = "", 0
+    def __init__(self, client: Consul) -> None:
+        self._client = client
+        self._polls = itertools.count()
+        self._leader = ""
+        self._leaders = 0
+        self._term: int | None = None
+        self._has_counted_term = False
 
-    def count() -> int:
-        nonlocal last, leaders
-        leader = client.leader()
-        leaders += leader not in ("", last)
-        last = leader
+    def count(self) -> int:
+        """Return the elections since the first leader was seen.
+
+        Raises:
+            Unavailable: the server does not answer, or knows no leader.
+        """
+        term = self._read_term() if next(self._polls) % POLLS_PER_TERM == 0 else None
+        leader = self._client.leader()
+        is_new_leader = leader not in ("", self._leader)
+        is_new_term = term is not None and self._term is not None and term > self._term
+        if is_new_leader or (leader and is_new_term and not self._has_counted_term):
+            self._leaders += 1
+        self._leader = leader
+        if term is None:
+            self._has_counted_term |= is_new_leader
+        else:  # The leader is read after the term, so its election may only show in the next term that is read.
+            self._has_counted_term = is_new_leader and not is_new_term and self._term is not None
+            self._term = max(term, self._term or 0)
         if not leader:
             raise Unavailable("find Consul's leader", "no leader")
-        return leaders - 1
+        return self._leaders - 1
 
+    def _read_term(self) -> int | None:
+        try:
+            return self._client.last_log_term()
+        except Unavailable:  # The answer waits for Raft's main loop, unlike the leader's address.
+            return None
+
+
+def leader_changes(client: Consul) -> Probe:
+    """Count the elections since the start. A leader that steps down can win again within the interval, which only the term shows."""
+    counter = _ElectionCounter(client)
     return polling_probe(
-        "consul_leader", lambda: [measured("leader_changes", "servers", count)], interval_s=2.0, timeout_s=5.0, max_in_flight=1
+        "consul_leader", lambda: [measured("leader_changes", "servers", counter.count)], interval_s=2.0, timeout_s=10.0, max_in_flight=1
     )
 
 

@@ -40,8 +40,24 @@ def test_each_kind_of_request_is_timed_under_its_own_name(clock, make, call, key
 
 
 def test_leader_changes_count_other_leaders_and_times_without_one(clock):
-    probe = consul.leader_changes(SimpleNamespace(leader=answers("", "a", "a", silent, "a", "b", "", "b", "", "a")))
+    probe = consul.leader_changes(SimpleNamespace(leader=answers("", "a", "a", silent, "a", "b", "", "b", "", "a"), last_log_term=silent))
     assert over_time(probe, clock, 10, "leader_changes servers") == ["no leader", 0, 0, "timed out", 0, 1, "no leader", 2, "no leader", 3]
+
+
+@pytest.mark.parametrize(
+    ("leaders", "terms", "expected"),
+    [
+        ("aaaaaa", [2, 3, 3], [0, 0, 1, 1, 1, 1]),
+        ("abbbbb", [2, 3, 3], [0, 1, 1, 1, 1, 1]),
+        ("aabbbb", [2, 5, 5], [0, 0, 1, 1, 1, 1]),
+        ("aabbbb", [2, 2, 3], [0, 0, 1, 1, 1, 1]),
+        ("abbbbb", [2, 3, 4], [0, 1, 1, 1, 2, 2]),
+    ],
+    ids=["the same leader wins", "term after the leader", "both at once, with split votes", "leader just after the term", "both kinds"],
+)
+def test_leader_changes_count_each_election_once(clock, leaders, terms, expected):
+    probe = consul.leader_changes(SimpleNamespace(leader=answers(*leaders), last_log_term=answers(*terms)))
+    assert over_time(probe, clock, 6, "leader_changes servers") == expected
 
 
 def test_the_configuration_ages_from_the_last_time_that_it_matched_the_catalog(clock):
