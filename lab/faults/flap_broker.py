@@ -8,7 +8,7 @@ from pydantic import Field
 from lab.core.cluster import Cluster
 from lab.core.nodes import BackgroundScript
 from lab.faults.fault import Fault, Period
-from lab.faults.pause_broker import BROKER, WITNESS_TIMEOUT_S
+from lab.faults.pause_broker import BROKER, is_broker_silent
 
 FLAP_LOOP = "lab-flap-broker"
 
@@ -45,4 +45,4 @@ class FlapBroker(Fault):
         return cluster.nodes.runs(FLAP_LOOP) or cluster.nodes.stopped([cluster.core], BROKER)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return not cluster.broker_answers(WITNESS_TIMEOUT_S)
+        return is_broker_silent(self, cluster)

@@ -12,6 +12,11 @@ WITNESS_TIMEOUT_S = 2.0
 """`has_effect` waits this long for the broker. A running broker answers a metadata request within 10 ms."""
 
 
+def is_broker_silent(fault: Fault, cluster: Cluster) -> bool:
+    """Return whether the broker gives no answer. The wait must end before a short fault does."""
+    return not cluster.broker_answers(min(WITNESS_TIMEOUT_S, (fault.heal_at_s - fault.inject_at_s) / 2))
+
+
 class PauseBroker(Fault):
     """Freeze the broker's processes."""
 
@@ -38,4 +43,4 @@ class PauseBroker(Fault):
         return cluster.nodes.stopped([cluster.core], BROKER)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return not cluster.broker_answers(WITNESS_TIMEOUT_S)
+        return is_broker_silent(self, cluster)

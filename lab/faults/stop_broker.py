@@ -5,7 +5,7 @@ from typing import Literal
 
 from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
-from lab.faults.pause_broker import BROKER, WITNESS_TIMEOUT_S
+from lab.faults.pause_broker import BROKER, is_broker_silent
 
 RESTARTER_PROGRAM = "kafka-restarter"
 """This shell restarts the broker unless it is frozen (manifests/factors/stoppable-kafka)."""
@@ -38,4 +38,4 @@ class StopBroker(Fault):
         return cluster.nodes.stopped([cluster.core], RESTARTER_PROGRAM)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return not cluster.broker_answers(WITNESS_TIMEOUT_S)
+        return is_broker_silent(self, cluster)

@@ -6,6 +6,7 @@ Before a fault is injected, it is in the ledger on disk, so that any process can
 from collections.abc import Callable
 from copy import copy
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from lab.core.cluster import Cluster
@@ -14,6 +15,7 @@ from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
 from lab.faults.fault import Action, Fault
 from lab.history.recorder import Recorder
+from lab.runner.effect_check import EffectCheck
 from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry
 from lab.runner.watchdog_client import Watchdog
 
@@ -29,6 +31,8 @@ take more than 10 s to create the first pod of a redeployment.
 """
 
 POLL_INTERVAL_S = 0.05
+FIRST_LOOK_S = 2.0
+"""The planned heal of a very short fault waits this long for the first look at its effect."""
 
 
 def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
@@ -45,6 +49,8 @@ class _OpenFault:
     entry: Entry
     fault: Action
     event: int
+    number: int
+    effect: EffectCheck | None = None
 
 
 class FaultInjector:
@@ -68,7 +74,9 @@ class FaultInjector:
         self._injected: dict[int, Entry] = {}
 
     def inject(self, number: int, fault: Action, heal_by_s: float, cause: int) -> None:
-        """Record the fault in the ledger and at the node agent, inject it, check that it is active, and look for its effect.
+        """Record the fault in the ledger and at the node agent, inject it, and check that it is active.
+
+        Call `advance` afterwards, which looks for its effect.
 
         Args:
             number: index of the fault or remedy in the experiment's actions.
@@ -87,13 +95,13 @@ class FaultInjector:
             raise Aborted(
                 f"write the ledger before {fault.name}", f"{error.strerror or error}; nothing was injected", "free disk space"
             ) from error
-        opened = _OpenFault(entry, fault, cause)
+        opened = _OpenFault(entry, fault, cause, number)
         self._open[number] = opened
         self._watchdog.ledger_changed()
         if isinstance(fault, Fault):
             self._register_undo(number, entry, fault)
         self._injected[number] = entry
-        self._record_fault_change(opened, "open", blast_radius=fault.blast_radius)
+        self._record_fault_change(opened, "open", blast_radius=fault.blast_radius, **fault.history_fields(self._cluster.app_nodes))
         fault.inject(self._cluster)
         if problem := self._await_condition(fault.is_active, ACTIVE_TIMEOUT_S):
             raise Aborted(
@@ -102,7 +110,43 @@ class FaultInjector:
                 "lab doctor; then run again",
             )
         self._record_fault_change(opened, "injected")
-        if self._await_condition(fault.has_effect, min(EFFECT_TIMEOUT_S, heal_by_s - self._cluster.clock.now_s())) is None:
+        until_s = min(self._cluster.clock.now_s() + EFFECT_TIMEOUT_S, heal_by_s)
+        opened.effect = EffectCheck(lambda: self._check(fault.has_effect, "") is None, until_s)
+        self._look_for_effect(opened, 0.0)
+
+    @property
+    def awaits_effect(self) -> bool:
+        """Return whether the effect of a fault is still being looked for."""
+        return any(opened.effect for opened in self._open.values())
+
+    def advance(self) -> None:
+        """Record the effects that have become visible. This returns at once, so that one fault never delays another."""
+        for opened in self._open.values():
+            self._look_for_effect(opened, 0.0)
+
+    def require_open_faults(self) -> None:
+        """Check that no other process has healed a fault, as the watchdog does with all of them once one is overdue.
+
+        Raises:
+            Aborted: one has.
+        """
+        still_open = {entry.id for entry in self._ledger.open_entries()} if self._open else set()
+        if healed := [opened.fault.name for opened in self._open.values() if opened.entry.id not in still_open]:
+            raise Aborted(f"keep {', '.join(healed)} in place", "another process healed it before its time", "run it again")
+
+    def await_effects(self) -> None:
+        """Wait until each open fault has shown its effect, or its time for that is over."""
+        for opened in self._open.values():
+            while opened.effect:
+                self._look_for_effect(opened, FIRST_LOOK_S)
+                self._cluster.clock.sleep(POLL_INTERVAL_S if opened.effect else 0)
+
+    def _look_for_effect(self, opened: _OpenFault, wait_s: float) -> None:
+        if opened.effect is None or (is_visible := opened.effect.poll(wait_s)) is None:
+            return
+        if is_visible or self._cluster.clock.now_s() >= opened.effect.until_s:
+            opened.effect = None
+        if is_visible:
             self._record_fault_change(opened, "witnessed")
 
     def _register_undo(self, number: int, entry: Entry, fault: Fault) -> None:
@@ -121,6 +165,9 @@ class FaultInjector:
         opened = self._open.get(number)
         if opened is None:
             return None
+        if cause is not None and opened.effect and not opened.effect.looks:
+            self._look_for_effect(opened, FIRST_LOOK_S)
+        opened.effect = None
         opened.event = opened.event if cause is None else cause
         why = heal_entry(opened.entry, self._cluster)
         if why is None:
@@ -140,21 +187,27 @@ class FaultInjector:
         return failed + [HealFailure(entry, why) for entry in again if (why := heal_entry(entry, self._cluster))]
 
     def _await_condition(self, condition: Callable[[Cluster], bool], timeout_s: float) -> str | None:
-        """Return None once `condition` holds, or the last problem after the timeout. Errors are retried, as the fault may cause them."""
+        """Return None once `condition` holds, or the last problem after the timeout."""
+        return poll(self._cluster.clock, partial(self._check, condition, f"timed out after {timeout_s:g} s"), timeout_s, POLL_INTERVAL_S)
 
-        def check() -> str | None:
-            try:
-                return None if condition(self._cluster) else f"timed out after {timeout_s:g} s"
-            except LabError as error:
-                return f"the last check failed: {error.tried}: {error.cause}"
-            except ValueError as error:  # A busy Docker daemon can lose a program's output.
-                return f"the last check had no usable answer: {error}"
+    def _check(self, condition: Callable[[Cluster], bool], otherwise: str) -> str | None:
+        """Return None if `condition` holds, and else the problem. An error is only a problem, because the fault may cause it."""
+        try:
+            return None if condition(self._cluster) else otherwise
+        except LabError as error:
+            return f"the last check failed: {error.tried}: {error.cause}"
+        except ValueError as error:  # A busy Docker daemon can lose a program's output.
+            return f"the last check had no usable answer: {error}"
 
-        return poll(self._cluster.clock, check, timeout_s, POLL_INTERVAL_S)
-
-    def _record_fault_change(self, opened: _OpenFault, change: str, **more: str) -> None:
+    def _record_fault_change(self, opened: _OpenFault, change: str, **more: Any) -> None:
         """Record a change of a fault. A history that cannot be written must not stop the healing."""
-        fields: dict[str, Any] = {"fault": opened.fault.name, "target": opened.fault.target, "change": change, **more}
+        fields: dict[str, Any] = {
+            "fault": opened.fault.name,
+            "target": opened.fault.target,
+            "change": change,
+            "number": opened.number,
+            **more,
+        }
         try:
             opened.event = self._recorder.record("fault", cause=opened.event, sync=True, **fields)
         except LabError:

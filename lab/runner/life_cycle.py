@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from copy import copy
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, TypeVar
@@ -114,10 +115,10 @@ class LifeCycle:
         try:
             problems = self._call_to_the_end(lambda: finish("interrupted" if self._exit else status))
         except Exception as unfinished:  # noqa: BLE001  # The history must end after any error.
-            failure = unfinished if isinstance(unfinished, NotHealed) else _as_lab_error("aborted", unfinished)
+            failure = _both(failure, unfinished if isinstance(unfinished, NotHealed) else _as_lab_error("aborted", unfinished))
         if self._exit and not failure:
             status, failure = "interrupted", _as_lab_error("interrupted", self._exit)
-        failure = not_healed_error(failed) if failed else failure
+        failure = _both(failure, not_healed_error(failed) if failed else None)
         status = "aborted" if failure and status == "completed" else status
         reason = "; ".join([*([_describe_failure(failure)] if failure else []), *(problems or ())])
         try:
@@ -170,6 +171,17 @@ def _as_lab_error(status: Status, error: BaseException | None) -> LabError | Non
         aborted = Aborted("finish the run", f"{type(error).__name__}: {error}", "lab doctor; then run again")
     aborted.__cause__ = error
     return aborted
+
+
+def _both(earlier: LabError | None, later: LabError | None) -> LabError | None:
+    """Return one error that names both. Something that is not healed decides the exit code and the advice."""
+    if earlier is None or later is None:
+        return earlier or later
+    if isinstance(later, NotHealed):
+        return NotHealed(later.tried, f"{later.cause}; before that, {_describe_failure(earlier)}", later.next_step)
+    joined = copy(earlier)
+    joined.cause = f"{earlier.cause}; afterwards, {_describe_failure(later)}"
+    return joined
 
 
 def _describe_failure(error: LabError) -> str:

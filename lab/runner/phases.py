@@ -1,5 +1,6 @@
 """Runs the phases of an experiment in order. Signals and folders are handled in `lab.runner.run`."""
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -26,6 +27,10 @@ from lab.sizing.loop import SIZING_S_MAX
 
 POLL_S = 0.5
 """The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
+EFFECT_POLL_S = 0.05
+"""While a fault's effect has not been seen, the runner looks for it at this interval."""
+CAPS_POLL_S = 5.0
+"""The caps and the ledger are read back at this interval after the steady phase."""
 
 
 class World(CappedNodes, Protocol):
@@ -61,6 +66,13 @@ class World(CappedNodes, Protocol):
 
         Raises:
             Aborted: the set-up has changed.
+        """
+
+    def verify_caps(self) -> None:
+        """Check quickly that the nodes still have their caps, unless the run itself has lifted them.
+
+        Raises:
+            Aborted: another process has removed one.
         """
 
     def probes(self) -> Sequence[Probe]: ...
@@ -113,6 +125,7 @@ class Phases:
     """The logs include the preparation only if it fails, because it restarts the services."""
     _flood_step: int | None = None
     _backlog: BacklogWriter | None = None
+    _check_caps_at_s: float = math.inf
 
     def run(self) -> None:
         """Run the preparation, the steady phase, the timeline and the recovery.
@@ -124,6 +137,7 @@ class Phases:
         self.response.prepare()
         self._run_prepare_phase()
         self._run_steady_phase()
+        self._check_caps_at_s = self.clock.now_s() + CAPS_POLL_S
         origin_s = self.recorder.now_s()
         self.response.begin(origin_s)
         if lapse := self.experiment.time_lapse:
@@ -132,6 +146,7 @@ class Phases:
             self._wait_until(origin_s + step.at_s)
             self._execute_step(step, origin_s)
         self._run_recovery_phase(origin_s + timeline_end_s(self.experiment))
+        self._check_caps()
         self._end_phase()
 
     def heal(self) -> list[HealFailure]:
@@ -265,8 +280,17 @@ class Phases:
         if problem := self.load.problem():
             raise Aborted("keep the load running", problem, "read locust.log in the run's folder, then run again")
         started_s = self.clock.now_s()
+        self.injector.advance()
         self.response.advance(in_recovery_phase=self._phase == "recovery")
+        if started_s >= self._check_caps_at_s:
+            self._check_caps()
+        seconds = min(seconds, EFFECT_POLL_S) if self.injector.awaits_effect else seconds
         self.clock.sleep(seconds - (self.clock.now_s() - started_s))
+
+    def _check_caps(self) -> None:
+        self.world.verify_caps()
+        self.injector.require_open_faults()
+        self._check_caps_at_s = self.clock.now_s() + CAPS_POLL_S
 
     def _begin_phase(self, name: str) -> int:
         self._phase = name

@@ -2,9 +2,10 @@
 
 import math
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Any
 
-from lab.core.errors import Aborted
+from lab.core.errors import Aborted, Unavailable
 from lab.core.nodes import CAP_PERIOD_S, CpuSettings
 from lab.experiments.experiment import Shape
 from lab.platform.cluster import ManagedCluster
@@ -38,6 +39,18 @@ def read_back(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[str,
         advice = "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile"
         raise Aborted("keep the nodes' CPU limits until the fault", "; ".join(wrong), advice)
     return {node: {"cap_cores": round(real.cap_cores, 4), "period_s": real.period_s, "cpus": real.cpus} for node, real in found.items()}
+
+
+def require_any_caps(cluster: ManagedCluster) -> None:
+    """Check that each app node has a cap. Its size is not checked, because an operator's action may raise it.
+
+    Raises:
+        Aborted: a cap is gone.
+    """
+    with suppress(Unavailable):  # The next check asks again.
+        if uncapped := [node for node in cluster.app_nodes if not cluster.nodes.cpu_settings(node).cap_cores]:
+            cause = f"another process removed the CPU cap of {', '.join(uncapped)}, so the nodes were not those of the experiment"
+            raise Aborted("keep the nodes' CPU caps", cause, "run it again, and do not use `docker update` meanwhile")
 
 
 def _describe_mismatches(node: str, real: CpuSettings, caps: CpuCaps, shape: Shape, is_app: bool) -> Iterator[str]:

@@ -228,6 +228,7 @@ class FakeWorld:
         self.pods = 0
         self.provided = 0
         self.changed_setup = ""
+        self.has_lost_caps = False
         self.pods_missing = 0
         self.generator = FakeLoad()
 
@@ -248,6 +249,10 @@ class FakeWorld:
 
     def size_nodes(self, wait: Any, record: Any) -> None:
         pass
+
+    def verify_caps(self) -> None:
+        if self.has_lost_caps:
+            raise Aborted("keep the nodes' CPU caps", "another process removed them")
 
     def verify_setup(self) -> None:
         if self.changed_setup:

@@ -101,6 +101,9 @@ class ExistingWorld:
     def verify_setup(self) -> None:
         """Do nothing, because the lab sets no limits on these nodes."""
 
+    def verify_caps(self) -> None:
+        """Do nothing, because these nodes have no caps."""
+
     def lift_caps(self) -> None:
         """Do nothing, because these nodes have no caps."""
 

@@ -89,6 +89,7 @@ class KindWorld:
         self._checked: dict[str, Any] = {}
         self._load: LocalLoadGenerator | None = None
         self._burst_lines = 0
+        self._are_caps_lifted = False
         self._speed_probe = SpeedProbe(self.cluster.nodes.fixed_work_cpu_s)
         self._announced: set[str] = set()
         self._weights_are_set = threading.Event()
@@ -205,13 +206,20 @@ class KindWorld:
         if self._experiment.shape.capped:
             check.read_back(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
 
+    def verify_caps(self) -> None:
+        """Check that no other process has removed the caps of the app nodes."""
+        if self._experiment.shape.capped and not self._are_caps_lifted:
+            check.require_any_caps(self.cluster)
+
     def lift_caps(self) -> None:
         """Remove the caps of the app nodes."""
+        self._are_caps_lifted = True
         if self._experiment.shape.capped:
             self.cluster.cap(dict.fromkeys(self.cluster.app_nodes, 0.0))
 
     def restore_caps(self) -> None:
         """Set the caps of the steady phase again, and read them back."""
+        self._are_caps_lifted = False
         if self._experiment.shape.capped:
             check.apply_caps(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
 

@@ -34,9 +34,10 @@ class ShipperFaults:
     _numbers: Iterator[int] = field(default_factory=itertools.count)
 
     def inject(self, fault: Fault, at_most_s: float) -> int:
-        """Inject a fault, and return its number."""
+        """Inject a fault, wait for its effect, and return its number."""
         number = next(self._numbers)
         self.injector.inject(number, fault, self.clock.now_s() + at_most_s, self.cause)
+        self.injector.await_effects()
         return number
 
     def heal(self, number: int) -> None:

@@ -110,7 +110,7 @@ def test_only_a_node_lost_after_the_steady_phase_makes_the_next_run_recreate_the
 
 @pytest.mark.parametrize(("lost", "is_marked"), [("a", False), ("b", True)])
 def test_the_cluster_is_kept_if_it_lost_only_the_node_that_the_run_stopped(lost, is_marked):
-    start = Event(0, 0, "run", None, {"experiment": {"faults": [{"fault": "stop-node", "nodes": 1}]}})
+    start = Event(0, 0, "fault", None, {"change": "open", "effects": ["nodes-stopped"], "nodes": ["a"]})
     run(Collapsed(), start, STEADY_END, Event(0, 0, "node", None, {"node": lost, "ready": "Unknown"}))
     assert paths.CLUSTER_STAMP.exists() == is_marked
 

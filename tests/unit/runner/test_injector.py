@@ -69,4 +69,5 @@ def test_the_check_for_an_effect_is_retried_after_an_error(
 
     monkeypatch.setattr(FakeCluster, "broker_answers", late)
     parts[2].inject(0, FAULT, 1040.0, 0)
+    parts[2].await_effects()
     assert [event["change"] for event in History.read(tmp_path / "history.jsonl").events_of("fault")] == ["open", "injected", "witnessed"]

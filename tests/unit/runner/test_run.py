@@ -15,6 +15,7 @@ from short import experiment
 from lab.adapters.clock import SystemClock
 from lab.core.errors import Aborted, NotHealed, Refused
 from lab.core.ledger import Entry, Ledger
+from lab.faults.kill_agents import KillAgents
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.history.history import History
 from lab.report.folder import read_and_judge
@@ -419,3 +420,51 @@ def test_no_fault_is_injected_if_the_setup_changed_in_the_steady_phase(harness: 
     outcome = harness.run()
     assert (outcome.status, "worker2 is not pinned" in outcome.reason) == ("aborted", True)
     assert harness.history.first_event("fault") is None
+
+
+def test_waiting_for_the_effect_of_one_fault_delays_no_other(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first effect shows only once the second fault is injected, so a runner that waits for it never sees it."""
+    monkeypatch.setattr("lab.runner.injector.FIRST_LOOK_S", 30)
+    second_is_injected = threading.Event()
+    harness.at("fault", second_is_injected.set, fault="kill-agents", change="injected")
+    harness.world.cluster.broker_answers = lambda _: not second_is_injected.wait(20)
+    (first,) = experiment().faults
+    second = KillAgents(fault="kill-agents", inject_at_s=first.heal_at_s / 2, heal_at_s=first.heal_at_s)
+    assert harness.run(faults=[first, second]).error is None
+    paused, killed = harness.history.faults
+    assert killed.injected_s <= paused.witnessed_s <= paused.healed_s
+
+
+def test_the_history_says_which_probes_ran_and_what_a_fault_does(done: Harness) -> None:
+    opened = done.history.first_event("fault", change="open")
+    assert (opened["effects"], opened["nodes"], opened["number"]) == (["kafka-away"], [], 0)
+    assert done.history.probes == {"steady"}
+
+
+def test_a_run_whose_caps_another_process_has_removed_is_aborted(harness: Harness) -> None:
+    harness.at("fault", lambda: setattr(harness.world, "has_lost_caps", True), change="injected")
+    outcome = harness.run()
+    assert outcome.status == "aborted"
+    assert "CPU caps" in outcome.reason
+
+
+def test_a_run_whose_fault_another_process_has_healed_is_aborted(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lab.runner.phases.CAPS_POLL_S", 0)
+    harness.at("fault", lambda: harness.ledger.close("run/0"), change="injected")
+    (fault,) = experiment().faults
+    outcome = harness.run(faults=[fault.model_copy(update={"heal_at_s": 30})], outage_s=30)
+    assert outcome.reason == "could not keep pause-broker in place: another process healed it before its time"
+
+
+@pytest.mark.parametrize(("later", "kind"), [(RuntimeError("no ledger"), Aborted), (NotHealed("heal cpu-limits", "no ledger"), NotHealed)])
+def test_an_error_in_the_clean_up_does_not_hide_that_of_the_run(harness: Harness, monkeypatch: pytest.MonkeyPatch, later, kind) -> None:
+    def fail(*_):
+        raise later
+
+    monkeypatch.setattr("lab.runner.cpu_limits.remove", fail)
+    harness.world.changed_setup = "a cap is wrong"
+    outcome = harness.run()
+    assert type(outcome.error) is kind
+    for text in (str(outcome.error), harness.history.last_event("end")["reason"]):
+        assert "a cap is wrong" in text
+        assert "no ledger" in text
