@@ -98,7 +98,7 @@ test-slow: setup
 test-cluster: setup
 	@.venv/bin/pytest -v -m 'cluster and not systemd$(if $(QUICK), and not long)' --log-level=INFO --durations=12
 
-## test-cascade: prove the collapse, a fix and the control on a new lab, and keep the runs in runs/; needs an idle machine
+## test-cascade: prove the collapse, a fix and the control on a new lab, and keep the runs in runs/
 test-cascade: setup
 	@.venv/bin/pytest -v --durations=6 tests/cluster/test_cascade.py
 

@@ -63,7 +63,8 @@ class SteadyStateCheck:
         advice = f"lab status; or fewer pods: --set workload.pods={max(1, self._pods * 3 // 4)}"
         if self._missing_queries(now_s):
             advice = (
-                "read Consul's answers in locust.log in the run's folder; if Docker's port forwarding limits the connections, use fewer: "
+                "read Consul's answers in locust.log in the run's folder, and logs/forwarder.log in the cache; "
+                "if Docker's port forwarding limits the connections, use fewer: "
                 "--set workload.watches=N"
             )
         return Aborted("reach a steady state before the fault", "; ".join(self.violations(now_s)), advice)
