@@ -1,4 +1,4 @@
-"""Implements `lab edge`, which searches how far a setting can go before nodes are lost."""
+"""Implements `lab edge`, which searches how far a setting can go before nodes are lost or a limit breaks."""
 
 import json
 import re
@@ -22,9 +22,8 @@ from lab.core.files import write_atomically
 from lab.experiments.load import read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, search
-from lab.studies.edge.estimate import RUNS_MAX
 from lab.studies.edge.page import render_edge_page
-from lab.studies.edge.result import NODES_LOST_LINK, SearchResult
+from lab.studies.edge.result import SearchResult
 from lab.studies.edge.shipper import SEARCH_RANGE, shipper_settings
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.experiment_loader import ExperimentLoader
@@ -55,11 +54,12 @@ RangeOption = Annotated[
     "lab edge cascade",
     "lab edge cascade --shipper filebeat",
     "lab edge cascade --shipper ./chart -f values.yaml --at-least 15m",
+    "lab edge slow-consul.yaml --vary faults.0.delay_ms=50..2000",
     "lab edge cascade --world sim",
     "lab edge cascade --fix sidecar-limit --out remedies",
     "lab edge cascade --vary workload.lines_per_request=50..500 --at-least 100 --out lines",
     "lab edge cascade --vary outage_s=1m..15m --context staging --dry-run",
-    exits="0 done, 1 nodes were lost up to --at-least, 2 usage or refused, 3 no clear result, 4 failed or interrupted, 5 not healed",
+    exits="0 done, 1 harm was found up to --at-least, 2 usage or refused, 3 no clear result, 4 failed or interrupted, 5 not healed",
     see=("lab run", "lab sweep", "lab experiments fields"),
     verbose=True,
 )
@@ -77,20 +77,25 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     world: WorldOption = "kind",
     out: Annotated[Path | None, path_option("folder of the search; default: runs/edge-NAME, in the simulator runs/edge-NAME-sim")] = None,
     at_least: Annotated[
-        str | None, typer.Option(metavar="VALUE", help="for CI: exit code 1 if any run of any --arm loses nodes up to this value")
+        str | None,
+        typer.Option(metavar="VALUE", help="for CI: exit code 1 if any run of any --arm loses nodes or breaks a limit up to this value"),
     ] = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="check the arguments and print the plan; changes nothing")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="print only the result, as JSON; everything else goes to standard error")] = False,
     target: OptionalRemoteTarget,
 ) -> None:
-    """Find how long Kafka may be away until nodes are lost.
+    """Find where nodes are lost, or where a limit breaks.
 
-    With `--shipper` it says after how many minutes of outage the return of your shipper takes the lab's nodes down, and how many lines it
-    had lost by then. The pods then write the logs of these minutes during a short pause.
+    By default it finds how long Kafka may be away. With `--shipper` it says after how many minutes of outage the return of your
+    shipper takes the lab's nodes down, and how many lines it had lost by then. The pods then write the logs of these minutes during a
+    short pause.
 
     `--vary` finds the threshold of any other numeric field. The search is a bisection that tolerates noisy results, and on kind it starts
     at the simulator's estimate. It writes edge.html, edge.json and junit.xml after each run. The same command continues an interrupted
     search, unless the experiment, a component or an image has changed.
+
+    If the limits of your file decide its verdict, the search names the limit that breaks first, and edge.html plots its figure against the
+    setting. It starts in the middle of the range and takes up to 7 runs. If a limit breaks as the setting falls, put the larger end first.
     """
     where = target.context.server if target else world
     suffix = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" if world == "sim" else ""
@@ -136,7 +141,7 @@ def _print_plan(spec: SearchSpec, study: Study, runner: "ContainerRunner | None"
     console.text(f"This would {action} a search of {spec.field} from {spec.axis.harmless:g} to {spec.axis.harmful:g} in {study.folder}.")
     if runner:
         console.text(f"{search.describe_duration(spec)} The plan for the harmful end of the range:")
-        runner.print_plan(spec.experiments_at(spec.axis.harmful), RUNS_MAX)
+        runner.print_plan(spec.experiments_at(spec.axis.harmful), spec.runs_max)
 
 
 def _print_search_results(spec: SearchSpec, searches: Sequence[SearchResult], folder: Path, console: LabConsole, *, as_json: bool) -> None:
@@ -151,9 +156,10 @@ def _print_search_results(spec: SearchSpec, searches: Sequence[SearchResult], fo
 
 
 def _next_steps(spec: SearchSpec, result: SearchResult, folder: Path) -> list[tuple[str, str]]:
-    """Suggest a closer look at the mildest run that lost nodes, or else at the last run. A simulated search stores no reports."""
-    losses = [run for run in result.runs if run.value == result.first_loss and run.link_fired(NODES_LOST_LINK)]
-    run, which = (losses[0], "the mildest run that lost nodes") if losses else (result.runs[-1], "the last run")
+    """Suggest a closer look at the mildest harmful run, or else at the last run. A simulated search stores no reports."""
+    harmful = [run for run in result.runs if run.value == result.first_harm and result.is_harmful(run)]
+    harm = "broke a limit" if result.by_limits else "lost nodes"
+    run, which = (harmful[0], f"the mildest run that {harm}") if harmful else (result.runs[-1], "the last run")
     if run.href:
         return [(shlex.join(["lab", "report", str((folder / unquote(run.href)).parent), "--open"]), f"see {which}")]
     if spec.plan.experiment == "-":

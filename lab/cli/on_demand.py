@@ -50,7 +50,7 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, Command]] = {
     },
     "Test your log shipper": {
         "shipper": Command("shipper_commands", "Find out when a log shipper loses lines, and fix it.", is_main=True),
-        "edge": Command("edge_commands", "Find how long Kafka may be away until nodes are lost.", is_main=True),
+        "edge": Command("edge_commands", "Find where nodes are lost, or where a limit breaks.", is_main=True),
     },
     "Read the results": {
         "report": Command("run_commands", "Show the result of a stored run, and write its report.", is_main=True),

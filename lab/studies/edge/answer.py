@@ -5,15 +5,18 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from lab.core.formatting import NBSP, join_with_and, long_duration, pluralize
+from lab.core.formatting import join_with_and, long_duration, pluralize
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
 from lab.report.sweep.proportions import exact_interval, format_count
-from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Threshold, round_to_two_digits
-from lab.studies.edge.shipper import BACKLOG_FIELD, lines_lost, shipper_sentences
+from lab.studies.edge.limits import limit_sentences
+from lab.studies.edge.result import BACKLOG_FIELD, NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Threshold, round_to_two_digits
+from lab.studies.edge.shipper import lines_lost, shipper_sentences
 
 
 def describe_result(search: SearchResult) -> str:
     """Say what the variant's nodes survive, what breaks beyond that, whether the platform recovers, and which runs disagree."""
+    if search.by_limits:
+        return " ".join([*limit_sentences(search), *_unknown_run_sentences(search)])
     return " ".join(
         [*_survival_sentences(search), *_recovery_sentences(search), *_unknown_run_sentences(search), *shipper_sentences(search)]
     )
@@ -25,29 +28,27 @@ def describe_hint(search: SearchResult) -> str | None:
         return None
     hint = search.hints[NODES_LOST_LINK]
     outside = "before this range" if search.axis.step_of_value(hint) < 0 else "beyond this range"
-    where = f"near {_format_with_unit(search, round_to_two_digits(hint))}" if search.axis.contains(hint) else outside
+    where = f"near {search.format_value(round_to_two_digits(hint))}" if search.axis.contains(hint) else outside
     effect = f"{'costs' if saved < 0 else 'saves'} {pluralize(abs(saved), 'run')}"
     return f"The simulator expects the edge {where}. Starting there {effect} (computed)."
 
 
 def _survival_sentences(search: SearchResult) -> Iterator[str]:
-    threshold, survived, first_loss = search.threshold(NODES_LOST_LINK), search.survived, search.first_loss
+    threshold, survived, first_harm = search.threshold(NODES_LOST_LINK), search.survived, search.first_harm
     tests_shipper = search.on_kind and any(run.verdict.shippers for run in search.runs)
     owner = "The simulated" if search.simulated else "The lab's" if tests_shipper else "Your"
     nodes = f"{owner} {search.node_noun}s"
     harshest, mildest = ("most", "least") if search.axis.is_rising else ("least", "most")
     if survived is not None:
-        limit = f", the {harshest} that was tried" if first_loss is None else ""
+        limit = f", the {harshest} that was tried" if first_harm is None else ""
         yield f"{nodes} survive {_describe_value(search, survived)}{limit}."
-    elif first_loss is not None:
-        yield f"{nodes} do not even survive {_describe_value(search, first_loss)}, the {mildest} that was tried."
+    elif first_harm is not None:
+        yield f"{nodes} do not even survive {_describe_value(search, first_harm)}, the {mildest} that was tried."
     else:
         yield f"No {'simulated ' if search.simulated else ''}run shows whether nodes are lost."
-    if first_loss is not None:
-        yield f"With {_format_with_unit(search, first_loss)}, {_describe_harm(search, first_loss)}."
-    if counts := [
-        f"{format_count(*_count_losses(search, value))} with {_format_with_unit(search, value)}" for value in _values_at_edge(search)
-    ]:
+    if first_harm is not None:
+        yield f"With {search.format_value(first_harm)}, {_describe_harm(search, first_harm)}."
+    if counts := [f"{format_count(*_count_losses(search, value))} with {search.format_value(value)}" for value in _values_at_edge(search)]:
         yield f"The runs that lost {search.node_noun}s were {join_with_and(counts)}."
     if threshold and threshold.exceptions:
         exceptions = _list_values(search, (value for value, _ in threshold.exceptions))
@@ -56,7 +57,7 @@ def _survival_sentences(search: SearchResult) -> Iterator[str]:
 
 
 def _values_at_edge(search: SearchResult) -> list[float]:
-    return [value for value in (search.survived, search.first_loss) if value is not None]
+    return [value for value in (search.survived, search.first_harm) if value is not None]
 
 
 def _count_losses(search: SearchResult, value: float) -> tuple[int, int]:
@@ -88,7 +89,7 @@ def _recovery_sentences(search: SearchResult) -> Iterator[str]:
         yield f"The platform recovered by itself in {format_count(recovered, len(outcomes))} of the runs."
     else:
         direction = "on" if search.axis.is_rising else "down"
-        yield f"From {_format_with_unit(search, threshold.value)} {direction}, the platform does not recover by itself."
+        yield f"From {search.format_value(threshold.value)} {direction}, the platform does not recover by itself."
     if exceptions := list(_recovery_exceptions(search, threshold)):
         yield f"Exceptions: it {', and it '.join(exceptions)}."
 
@@ -100,16 +101,10 @@ def _recovery_exceptions(search: SearchResult, threshold: Threshold) -> Iterator
 
 
 def _unknown_run_sentences(search: SearchResult) -> Iterator[str]:
-    if unknown := [run for run in search.runs if run.link_fired(NODES_LOST_LINK) is None]:
+    if unknown := [run for run in search.runs if search.is_harmful(run) is None]:
         yield f"Not counted: {pluralize(len(unknown), 'run')} without a clear result."
         if search.inconclusive:
             yield f"The search is not finished: {unknown[-1].verdict.reasons[0]}."
-
-
-def _format_with_unit(search: SearchResult, value: float) -> str:
-    if search.field == BACKLOG_FIELD:
-        return long_duration(value)
-    return f"{value:g}{NBSP}s" if search.field.endswith("_s") and not search.field.endswith("_per_s") else f"{value:g}"
 
 
 def _list_values(search: SearchResult, values: Iterable[float]) -> str:
@@ -117,7 +112,7 @@ def _list_values(search: SearchResult, values: Iterable[float]) -> str:
     counts = Counter(values)
     repeated = counts.total() > len(counts)
     return join_with_and(
-        [_format_with_unit(search, value) + (f" ({pluralize(count, 'run')})" if repeated else "") for value, count in counts.items()]
+        [search.format_value(value) + (f" ({pluralize(count, 'run')})" if repeated else "") for value, count in counts.items()]
     )
 
 
@@ -125,16 +120,14 @@ def _describe_value(search: SearchResult, value: float) -> str:
     if search.field == BACKLOG_FIELD:
         return f"Kafka's return with the logs of {long_duration(value)}"
     kafka_away = search.field == "outage_s" and any(run.link_fired(0) for run in search.runs)
-    return (
-        f"Kafka being away for {_format_with_unit(search, value)}" if kafka_away else f"{search.field} = {_format_with_unit(search, value)}"
-    )
+    return f"Kafka being away for {search.format_value(value)}" if kafka_away else f"{search.field} = {search.format_value(value)}"
 
 
 def check_result(search: SearchResult, at_least: float | None) -> Outcome:
-    """Return "failure" if a run lost nodes up to `at_least`, "error" if the runs cannot tell, and otherwise "passed"."""
+    """Return "failure" if a run was harmful up to `at_least`, "error" if the runs cannot tell, and otherwise "passed"."""
     if at_least is None:
         return "error" if search.inconclusive else "passed"
-    survives = search.no_node_lost_up_to(at_least)
+    survives = search.is_harmless_up_to(at_least)
     return "failure" if survives is False else "passed" if survives and not search.inconclusive else "error"
 
 
@@ -142,7 +135,8 @@ def as_junit(experiment: str, world: str, searches: Sequence[SearchResult], at_l
     """Return `junit.xml` with one test case for each variant."""
     cases = []
     for search in searches:
-        name = "the edge is found" if at_least is None else f"nodes survive {search.field}={at_least:g}"
+        claim = "limits are kept with" if search.by_limits else "nodes survive"
+        name = "the edge is found" if at_least is None else f"{claim} {search.field}={at_least:g}"
         cases.append(JunitCase(f"{search.arm}: {name}" if search.arm else name, check_result(search, at_least), describe_result(search)))
     return render_junit_xml(f"{experiment}.edge", cases, {"world": world}, "\n".join(case.message for case in cases), {"time": "0.000"})
 
@@ -154,6 +148,7 @@ def as_json(experiment: str, world: str, searches: Sequence[SearchResult]) -> di
 
 def _arm_as_json(search: SearchResult) -> dict[str, Any]:
     links = {"nodes_lost": NODES_LOST_LINK, "stays_down": NO_RECOVERY_LINK}
+    limit_edge = {"first": search.first_broken_limits, "kept": search.survived, "broken": search.first_harm}
     return {
         "arm": search.arm,
         "field": search.field,
@@ -161,6 +156,7 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
         "to": search.axis.harmful,
         "answer": describe_result(search),
         "edges": {name: _threshold_as_json(search, link) for name, link in links.items()},
+        **({"limit_edge": limit_edge} if search.by_limits else {}),
         "losses": [
             {
                 "value": value,
@@ -168,7 +164,7 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
                 "runs": count[1],
                 "share_interval": [round(end, 3) for end in exact_interval(*count)],
             }
-            for value in _values_at_edge(search)
+            for value in ([] if search.by_limits else _values_at_edge(search))
             for count in [_count_losses(search, value)]
         ],
         "runs": [
@@ -176,6 +172,7 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
                 "value": run.value,
                 **{name: run.link_fired(link) for name, link in links.items()},
                 **({"lines_lost": lines_lost(run)} if run.verdict.shippers else {}),
+                **({"limit_broken": search.is_harmful(run), **run.verdict.model_dump(include={"limits"})} if search.by_limits else {}),
                 "report": run.href,
             }
             for run in search.runs
@@ -185,7 +182,7 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
 
 
 def _threshold_as_json(search: SearchResult, link: int) -> dict[str, Any] | None:
-    if (threshold := search.threshold(link)) is None:
+    if search.by_limits or (threshold := search.threshold(link)) is None:
         return None
     return {
         "found": threshold.found,

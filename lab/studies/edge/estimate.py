@@ -23,6 +23,9 @@ simulated search with 15 % noise and 2 % outliers takes 7 runs and has a median 
 RUNS_MIN, RUNS_MAX = 3, 8
 PRECISION_FACTOR = 1.26
 """The search ends when 80 % of the weight is within this factor, or after `RUNS_MAX` runs."""
+LIMIT_RUNS_MAX, LIMIT_PRECISION_FACTOR, LIMIT_RUNS_PER_SIDE = 7, 1.3, 2
+"""A search for a broken limit narrows the edge to this factor, and then repeats both sides. The values are chosen so that a range of a
+factor of 60 takes six runs, and a search with runs of 200 s ends within 25 minutes."""
 HINT_TOLERANCE = math.sqrt(2)
 """The threshold on containers is assumed to be within this factor of the simulator's."""
 
@@ -52,6 +55,10 @@ class SearchAxis:
     def contains(self, value: float) -> bool:
         """Return whether the value is within the range."""
         return min(self.harmless, self.harmful) <= value <= max(self.harmless, self.harmful)
+
+    def clamp(self, value: float) -> float:
+        """Return the value, or the nearest end if it is outside the range."""
+        return sorted((self.harmless, value, self.harmful))[1]
 
     def value_at_step(self, step: float) -> float:
         """Return the value that lies this many steps from the harmless end."""

@@ -1,15 +1,20 @@
 """Renders the page of an edge search: for each variant the answer, and all runs along the axis of the varied field."""
 
+import math
 from collections.abc import Sequence
 from typing import Any
 
 from lab.core.formatting import number, pluralize
+from lab.experiments.limits import format_value
 from lab.report.template import render_template
 from lab.studies.edge.answer import describe_hint, describe_result
 from lab.studies.edge.estimate import SearchAxis
+from lab.studies.edge.limits import describe_bounds
 from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial, round_to_two_digits
 
 AXIS_SECTIONS = 4
+LOG_SCALE_FACTOR = 20
+"""Figures that differ by more than this factor get a logarithmic scale, chosen so that a time-out does not hide the bound."""
 
 
 def render_edge_page(experiment: str, changes: Sequence[str], searches: Sequence[SearchResult]) -> str:
@@ -23,6 +28,7 @@ def render_edge_page(experiment: str, changes: Sequence[str], searches: Sequence
         rows=[_variant_context(search) for search in searches],
         total=pluralize(sum(len(search.runs) for search in searches), "run"),
         simulated=searches[0].simulated,
+        by_limits=searches[0].by_limits,
         node=searches[0].node_noun,
     )
 
@@ -53,6 +59,29 @@ def _variant_context(search: SearchResult) -> dict[str, Any]:
         "dots": dots,
         "marks": marks,
         "ticks": ticks,
+        "plots": [_limit_plot(search, name) for name in search.limit_names if search.by_limits],
+        "edge": sorted(_x_percent(axis, value) for value in (search.survived, search.first_harm) if value),
+    }
+
+
+def _limit_plot(search: SearchResult, name: str) -> dict[str, Any]:
+    """Lay out the figures of one limit against the setting. `height` maps each figure and bound to a share of the plot's height."""
+    results = search.limit_results(name)
+    limit = results[0][1]
+    judged = [(run, result) for run, result in results if result.status != "unknown"]
+    bounds = {bound for _, result in results for bound in (result.min, result.max) if bound is not None}
+    figures = bounds | {result.value for _, result in judged if result.value is not None}
+    is_logarithmic = 0 < min(figures) < max(figures) / LOG_SCALE_FACTOR
+    scale = math.log if is_logarithmic else float
+    low, high = min(figures) if is_logarithmic else 0, max(figures)
+    return {
+        "name": name,
+        "is_first": name in search.first_broken_limits,
+        "caption": f"{limit.series}{' on a logarithmic scale' if is_logarithmic else ''}; allowed: {describe_bounds(limit)}",
+        "height": {figure: (scale(figure) - scale(low)) / (scale(high) - scale(low) or 1) for figure in (low, *figures)},
+        "labels": {figure: format_value(figure, limit.series, 3) for figure in (low, high)},
+        "bounds": {bound: format_value(bound, limit.series) for bound in sorted(bounds)},
+        "dots": [(_x_percent(search.axis, run.value), run, result) for run, result in judged],
     }
 
 

@@ -1,13 +1,17 @@
 """Derives the thresholds of one variant from its runs. A run whose verdict is unknown counts for nothing."""
 
-from collections.abc import Mapping, Sequence
+import math
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from lab.checkers.limits import LimitResult
 from lab.checkers.verdict import Verdict
+from lab.core.formatting import NBSP, long_duration
 from lab.studies.edge.estimate import SearchAxis, ThresholdEstimate, estimate_threshold, runs_needed
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX
 
+BACKLOG_FIELD = "workload.backlog_s"
 NODES_LOST_LINK, NO_RECOVERY_LINK = 3, 10
 """These are the numbers of the two links whose thresholds are searched."""
 
@@ -54,6 +58,7 @@ class SearchResult:
         hints: the simulator's estimate of each link's threshold.
         simulated: whether the runs themselves are simulated.
         on_kind: whether they ran on the lab's own nodes.
+        by_limits: whether a broken limit makes a run harmful. Otherwise a lost node does.
     """
 
     arm: str
@@ -63,10 +68,24 @@ class SearchResult:
     hints: Mapping[int, float]
     simulated: bool = False
     on_kind: bool = False
+    by_limits: bool = False
+
+    def is_harmful(self, run: Trial) -> bool | None:
+        """Return whether the run is beyond the edge, or None if it cannot tell."""
+        if self.by_limits and run.verdict.verdict != "unknown":
+            return any(limit.status == "broken" for limit in run.verdict.limits)
+        return run.link_fired(NODES_LOST_LINK)
+
+    def harm_outcomes(self) -> list[tuple[float, bool]]:
+        """Return the value of each conclusive run and whether it was harmful, from harmless to harmful."""
+        return self._sorted_outcomes(self.is_harmful)
 
     def outcomes(self, link: int) -> list[tuple[float, bool]]:
         """Return the value of each conclusive run and whether the link fired, from harmless to harmful."""
-        outcomes = [(run.value, fired) for run in self.runs if (fired := run.link_fired(link)) is not None]
+        return self._sorted_outcomes(lambda run: run.link_fired(link))
+
+    def _sorted_outcomes(self, judge: Callable[[Trial], bool | None]) -> list[tuple[float, bool]]:
+        outcomes = [(run.value, outcome) for run in self.runs if (outcome := judge(run)) is not None]
         return sorted(outcomes, key=lambda outcome: (self.axis.step_of_value(outcome[0]), not outcome[1]))
 
     def estimate(self, link: int) -> ThresholdEstimate:
@@ -84,16 +103,16 @@ class SearchResult:
         return "other node" if self.has_injected_loss else "node"
 
     @property
-    def first_loss(self) -> float | None:
-        """Return the most harmless value at which a run lost nodes, if any did."""
-        return next((value for value, lost in self.outcomes(NODES_LOST_LINK) if lost), None)
+    def first_harm(self) -> float | None:
+        """Return the most harmless value at which a run was harmful, if any was."""
+        return next((value for value, harmed in self.harm_outcomes() if harmed), None)
 
     @property
     def survived(self) -> float | None:
-        """Return the most harmful value that was tried and up to which no run lost a node, if there is one."""
+        """Return the most harmful value that was tried and up to which no run was harmful, if there is one."""
         survived = None
-        for value, lost in self.outcomes(NODES_LOST_LINK):  # at equal values, a loss sorts first
-            if lost:
+        for value, harmed in self.harm_outcomes():  # at equal values, a harmful run sorts first
+            if harmed:
                 break
             survived = value
         return survived
@@ -101,11 +120,11 @@ class SearchResult:
     @property
     def inconclusive(self) -> bool:
         """Return whether the search has no conclusive run, or gave up because its last runs were all unknown."""
-        return all(run.link_fired(NODES_LOST_LINK) is None for run in self.runs[-RUN_ATTEMPTS_MAX:])
+        return all(self.is_harmful(run) is None for run in self.runs[-RUN_ATTEMPTS_MAX:])
 
-    def no_node_lost_up_to(self, value: float) -> bool | None:
-        """Return whether the runs show that no node is lost up to this value, or None if they cannot tell yet."""
-        if self.first_loss is not None and self.axis.step_of_value(self.first_loss) <= self.axis.step_of_value(value):
+    def is_harmless_up_to(self, value: float) -> bool | None:
+        """Return whether the runs show that no value up to this one is harmful, or None if they cannot tell yet."""
+        if self.first_harm is not None and self.axis.step_of_value(self.first_harm) <= self.axis.step_of_value(value):
             return False
         return True if self.survived is not None and self.axis.step_of_value(value) <= self.axis.step_of_value(self.survived) else None
 
@@ -128,6 +147,34 @@ class SearchResult:
             return Threshold(estimated.found, None, [(value, fired) for value, fired in outcomes if fired != (estimated.found == "all")])
         edge = round_to_two_digits(estimated.middle)
         return Threshold("edge", edge, [(value, fired) for value, fired in outcomes if fired != (step(value) >= step(edge))])
+
+    def limit_results(self, name: str) -> list[tuple[Trial, LimitResult]]:
+        """Return each conclusive run with its result for this limit, from harmless to harmful."""
+        runs = sorted(self.runs, key=lambda run: self.axis.step_of_value(run.value))
+        return [(run, limit) for run in runs if self.is_harmful(run) is not None for limit in run.verdict.limits if limit.name == name]
+
+    def limit_broken_at(self, name: str) -> float | None:
+        """Return the most harmless value at which a run broke this limit, if any did."""
+        return next((run.value for run, limit in self.limit_results(name) if limit.status == "broken"), None)
+
+    @property
+    def limit_names(self) -> list[str]:
+        """Return the names of the limits in the order in which they break. Those that never broke come last."""
+        names = dict.fromkeys(limit.name for run in self.runs if self.is_harmful(run) is not None for limit in run.verdict.limits)
+        return sorted(names, key=lambda name: self.axis.step_of_value(value) if (value := self.limit_broken_at(name)) else math.inf)
+
+    @property
+    def first_broken_limits(self) -> list[str]:
+        """Return the names of the limits that broke at `first_harm`."""
+        return [name for name in self.limit_names if self.first_harm and self.limit_broken_at(name) == self.first_harm]
+
+    def format_value(self, value: float) -> str:
+        """Format a value of the varied field with its unit."""
+        if self.field == BACKLOG_FIELD:
+            return long_duration(value)
+        if self.by_limits and self.field.endswith("_ms"):
+            return f"{value:g}{NBSP}ms"
+        return f"{value:g}{NBSP}s" if self.field.endswith("_s") and not self.field.endswith("_per_s") else f"{value:g}"
 
     def runs_saved(self) -> int | None:
         """Compute how many runs the simulator's hint saves in a search without noise, or return None without a hint."""

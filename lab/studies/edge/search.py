@@ -1,4 +1,4 @@
-"""Searches how far a setting can go before nodes are lost. The search is a bisection that tolerates noisy results.
+"""Searches how far a setting can go before nodes are lost or a limit breaks. The search is a bisection that tolerates noisy results.
 
 Each value follows from the results so far, so an interrupted search continues from the stored runs, also with another range.
 """
@@ -20,7 +20,7 @@ from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.studies.duration import estimate_run_s
-from lab.studies.edge.estimate import PRECISION_FACTOR, RUNS_MAX, RUNS_MIN
+from lab.studies.edge.estimate import LIMIT_PRECISION_FACTOR, LIMIT_RUNS_MAX, LIMIT_RUNS_PER_SIDE, PRECISION_FACTOR, RUNS_MAX, RUNS_MIN
 from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial
 from lab.studies.edge.spec import SearchSpec, field_value
 from lab.studies.study import Study, completed_verdict
@@ -38,7 +38,7 @@ PublishResults = Callable[[Sequence[SearchResult]], None]
 
 @dataclass(slots=True)
 class _Bisection:
-    """Chooses the next value for one arm. It searches the threshold of each of `links` in turn, with `RUNS_MAX` runs for each."""
+    """Chooses the next value for one arm. Unless limits decide, it searches each of `links` in turn, with `RUNS_MAX` runs for each."""
 
     spec: SearchSpec
     links: Sequence[int]
@@ -49,7 +49,7 @@ class _Bisection:
 
     def add(self, number: int, trial: Trial) -> None:
         """Add a run. An unknown run, and a stored run that was chosen for another range, use none of the budget."""
-        conclusive = trial.link_fired(NODES_LOST_LINK) is not None
+        conclusive = self.search.is_harmful(trial) is not None
         if conclusive and trial.value == self._bisect():
             self.budget_used += 1
         self.unknown_in_a_row = 0 if conclusive else self.unknown_in_a_row + 1
@@ -61,9 +61,11 @@ class _Bisection:
         if self.unknown_in_a_row >= RUN_ATTEMPTS_MAX:
             return None
         required = self.spec.at_least
-        return self._bisect() or (required if required and self.search.no_node_lost_up_to(required) is None else None)
+        return self._bisect() or (required if required and self.search.is_harmless_up_to(required) is None else None)
 
     def _bisect(self) -> float | None:
+        if self.spec.by_limits:
+            return self._value_for_limits() if self.budget_used < LIMIT_RUNS_MAX else None
         for position, link in enumerate(self.links, 1):
             never_judged = link != NODES_LOST_LINK and not self.search.outcomes(link)  # An experiment may have no recovery phase.
             if never_judged or self.budget_used >= position * RUNS_MAX:
@@ -74,16 +76,29 @@ class _Bisection:
                 return value
         return None
 
+    def _value_for_limits(self) -> float | None:
+        """Halve the gap around the edge until it is narrow, try both ends if one side has no run, and then repeat each side."""
+        axis, kept, broken = self.spec.axis, self.search.survived, self.search.first_harm
+        low, high = axis.clamp(kept or axis.harmless), axis.clamp(broken or axis.harmful)
+        middle = self.spec.rounded(math.sqrt(low * high))
+        if max(low / high, high / low) > LIMIT_PRECISION_FACTOR and middle not in (low, high):
+            return middle
+        tried = [value for value, _ in self.search.harm_outcomes()]
+        ends = () if kept and broken else (axis.harmless, axis.harmful)
+        untried = [value for value in (low, high, *ends) if value not in tried]
+        unconfirmed = [side for side in (kept, broken) if side and axis.contains(side) and tried.count(side) < LIMIT_RUNS_PER_SIDE]
+        return next(iter(untried + unconfirmed), None)
+
     def _value_below_first_loss(self) -> float | None:
         """Return a value that narrows the gap below the first loss, if it is wide. An outlier can leave such a gap."""
-        axis, survived, first_loss = self.spec.axis, self.search.survived, self.search.first_loss
-        if first_loss is None or axis.step_of_value(first_loss) <= 0:
+        axis, survived, first_harm = self.spec.axis, self.search.survived, self.search.first_harm
+        if first_harm is None or axis.step_of_value(first_harm) <= 0:
             return None
         if survived is None:
             return axis.harmless
-        middle = self.spec.rounded(math.sqrt(survived * first_loss))
-        is_wide = max(survived / first_loss, first_loss / survived) > PRECISION_FACTOR
-        return middle if is_wide and axis.contains(middle) and middle not in (survived, first_loss) else None
+        middle = self.spec.rounded(math.sqrt(survived * first_harm))
+        is_wide = max(survived / first_harm, first_harm / survived) > PRECISION_FACTOR
+        return middle if is_wide and axis.contains(middle) and middle not in (survived, first_harm) else None
 
 
 def _continue_search(
@@ -100,7 +115,7 @@ def _continue_search(
     """
     simulated = spec.plan.world == "sim"
     links = (NODES_LOST_LINK, NO_RECOVERY_LINK) if simulated else (NODES_LOST_LINK,)
-    empty = SearchResult("", spec.field, spec.axis, (), {}, simulated, on_kind=spec.plan.world == "kind")
+    empty = SearchResult("", spec.field, spec.axis, (), {}, simulated, on_kind=spec.plan.world == "kind", by_limits=spec.by_limits)
     arms = {arm: _Bisection(spec, links, replace(empty, arm=arm.title, hints=hints.get(arm, {}))) for arm in spec.arms}
     for arm, bisection in arms.items():
         for number, name in sorted((int(name.partition("-")[0]), name) for name in stored):
@@ -118,7 +133,7 @@ def _continue_search(
 
 
 def search_in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConsole, publish: PublishResults) -> list[SearchResult]:
-    """Search both thresholds in the simulator, and store the runs in `folder`.
+    """Search in the simulator, and store the runs in `folder`.
 
     Raises:
         Refused: the simulator does not support the experiment, or an input has changed.
@@ -151,10 +166,10 @@ def _values_in_settings(field: str, settings: Iterable[str]) -> Iterator[float]:
 def search_on_containers(
     spec: SearchSpec, study: Study, runner: "ContainerRunner", console: LabConsole, publish: PublishResults
 ) -> list[SearchResult]:
-    """Search the threshold above which nodes are lost. The same runs show whether the platform recovers by itself.
+    """Search the threshold above which nodes are lost or a limit breaks.
 
     On kind the search starts at the simulator's estimate. The simulator does not know the nodes of an existing cluster, so there the search
-    starts in the middle of the range.
+    starts in the middle of the range, as a search for a broken limit always does.
 
     Raises:
         LabError: a run was refused, aborted or not healed; the same command continues.
@@ -167,16 +182,17 @@ def search_on_containers(
             stored[folder.name] = Trial(_stored_value(folder, spec.field), verdict, f"{quote(folder.name)}/report.html")
     if not stored:  # without a finished run the study may have been changed, which outdates its hints
         shutil.rmtree(study.folder / HINTS_FOLDER, ignore_errors=True)
-        runner.prepare(most_harmful, RUNS_MAX)  # fail before the minutes of simulation
+        runner.prepare(most_harmful, spec.runs_max)  # fail before the minutes of simulation
 
     def execute(run: PlannedRun, value: float) -> Trial:
-        runner.prepare(most_harmful, RUNS_MAX)
+        runner.prepare(most_harmful, spec.runs_max)
         console.line(f"run {run.round}: {' '.join(run.variant.settings)}")
         experiment = spec.experiment(run.variant, run.round)
         verdict = runner.run(run, experiment, _folders_with_caps(spec, study, experiment))
         return Trial(value, verdict, f"{quote(run.folder)}/report.html")
 
-    return _continue_search(spec, _simulate_hints(spec, study, console) if spec.plan.world == "kind" else {}, stored, execute, publish)
+    hints = _simulate_hints(spec, study, console) if spec.plan.world == "kind" and not spec.by_limits else {}
+    return _continue_search(spec, hints, stored, execute, publish)
 
 
 def _folders_with_caps(spec: SearchSpec, study: Study, experiment: Experiment) -> list[Path] | None:
@@ -230,5 +246,9 @@ def describe_duration(spec: SearchSpec) -> str:
     experiments = spec.experiments_at(spec.rounded(spec.axis.middle))
     round_s = sum(map(estimate_run_s, experiments))
     variants = f" for each of {pluralize(len(experiments), 'variant')}" if len(experiments) > 1 else ""
+    if spec.by_limits:
+        longest_s = max(sum(map(estimate_run_s, spec.experiments_at(end))) for end in (spec.axis.harmless, spec.axis.harmful))
+        total = f"At most {spec.runs_max} runs{variants}, together up to {longest_s * spec.runs_max / 60:.0f} min."
+        return f"{total} A run with an unknown verdict is repeated, and stored runs are not."
     minutes = f"{round_s * RUNS_MIN / 60:.0f} to {round_s * RUNS_MAX / 60:.0f} min"
     return f"{RUNS_MIN} to {RUNS_MAX} runs{variants}, together {minutes}. Stored runs are not repeated."

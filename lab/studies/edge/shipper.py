@@ -7,9 +7,8 @@ from lab.core.errors import Refused
 from lab.core.formatting import join_with_and, long_duration, number
 from lab.experiments.real_time import REAL_TIME_PREFIX
 from lab.logs.table import SHIPPERS
-from lab.studies.edge.result import NODES_LOST_LINK, SearchResult, Trial
+from lab.studies.edge.result import BACKLOG_FIELD, NODES_LOST_LINK, SearchResult, Trial
 
-BACKLOG_FIELD = "workload.backlog_s"
 SEARCH_RANGE = f"{BACKLOG_FIELD}=2m..60m"
 """The harmful end is the longest outage that can be repeated in real time."""
 SCOPE_SENTENCE = "This compares shippers and settings on the lab's starved nodes, and promises nothing for yours."
@@ -40,7 +39,7 @@ def lines_lost(run: Trial) -> int | None:
 def shipper_sentences(search: SearchResult) -> Iterator[str]:
     """Say how many lines the shipper lost on both sides of the edge, how real time would differ, and what the answer is good for."""
     measured = [run for run in search.runs if run.link_fired(NODES_LOST_LINK) is not None and run.verdict.shippers]
-    at_edge = {run.value: run for value in (search.survived, search.first_loss) for run in measured if run.value == value}
+    at_edge = {run.value: run for value in (search.survived, search.first_harm) for run in measured if run.value == value}
     if not at_edge:
         return
     yield f"The shipper had lost {join_with_and([_describe_loss(search, run) for run in at_edge.values()])}."

@@ -9,8 +9,8 @@ from lab.core.units import unit_of_name
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import parse_location
 from lab.experiments.time_lapse import only_outage, shortest_pause_s
-from lab.studies.edge.estimate import SearchAxis
-from lab.studies.edge.shipper import BACKLOG_FIELD
+from lab.studies.edge.estimate import LIMIT_RUNS_MAX, RUNS_MAX, SearchAxis
+from lab.studies.edge.result import BACKLOG_FIELD
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, parse_variants
 
@@ -24,7 +24,8 @@ class SearchSpec:
         loader: loads the experiment of a run.
         axis: the range of values.
         is_integer: whether the field takes only whole numbers.
-        at_least: the value that the nodes must survive, if the user gave one.
+        at_least: the value that must be harmless, if the user gave one.
+        by_limits: whether the limits alone decide the verdict in every arm, so that the search looks for a broken limit.
     """
 
     plan: StudyPlan
@@ -32,6 +33,7 @@ class SearchSpec:
     axis: SearchAxis
     is_integer: bool = False
     at_least: float | None = None
+    by_limits: bool = False
 
     @classmethod
     def parse(cls, plan: StudyPlan, loader: ExperimentLoader, at_least: str | None) -> "SearchSpec":
@@ -54,6 +56,7 @@ class SearchSpec:
             raise Refused(f"use --vary {varied}", f"an arm also sets {field}", "give each field once")
         experiments = [experiment for end in (ends[0], ends[1]) for experiment in spec.experiments_at(end)]
         spec = replace(spec, is_integer=isinstance(field_value(experiments[0].model_dump(), field), int))
+        spec = replace(spec, by_limits=all(experiment.expected.limits_only for experiment in experiments))
         if at_least is None:
             return spec
         required = _parse_positive_number(at_least, field)
@@ -73,6 +76,11 @@ class SearchSpec:
     def arms(self) -> list[Variant]:
         """Return the variants that are searched, each on its own."""
         return parse_variants((), self.plan.arms)
+
+    @property
+    def runs_max(self) -> int:
+        """Return the most conclusive runs that an arm is planned to take on containers. `at_least` may need a run of its own."""
+        return LIMIT_RUNS_MAX + (self.at_least is not None) if self.by_limits else RUNS_MAX
 
     def rounded(self, value: float) -> float:
         """Round a value to a whole number or to three significant digits. The ends of the range are not rounded."""
