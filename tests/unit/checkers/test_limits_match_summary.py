@@ -135,7 +135,7 @@ def test_a_limit_on_any_series_that_the_experiment_does_not_measure_is_refused(n
 
 def test_a_hypothesis_on_vault_is_refused_with_several_clusters():
     with pytest.raises(Refused, match=r"link 7, which is not measured in this experiment: it needs clusters\.count 1"):
-        load_experiment("baseline", ["clusters={count: 2, app_nodes: 4}", "workload.pods=10", "hypothesis_links=[7]"])
+        load_experiment("small-clusters", ["clusters.count=2", "hypothesis_links=[7]"])
 
 
 def test_the_name_of_each_series_ends_with_its_unit():

@@ -15,9 +15,11 @@ from short import experiment
 from lab.adapters.clock import SystemClock
 from lab.core.errors import Aborted, NotHealed, Refused
 from lab.core.ledger import Entry, Ledger
+from lab.core.protocols import Reading
 from lab.faults.kill_agents import KillAgents
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.history.history import History
+from lab.probes.polling import SimpleProbe
 from lab.report.folder import read_and_judge
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
@@ -356,6 +358,10 @@ def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_
 
 @pytest.mark.slow
 def test_the_recovery_phase_can_end_early(harness: Harness) -> None:
+    """Links 4 to 6 need samples, because a link that has none for some seconds rules out a recovery."""
+    own = harness.world.probes
+    readings = [Reading(series, "lab", 0) for series in ("evictions_total", "members_alive", "agent_read_ms")]
+    harness.world.probes = lambda: [*own(), SimpleProbe("links", 0.1, 60.0, lambda: readings)]
     outcome = harness.run(recovery_s=120.0, recovery_ends_early=True, recovery_stable_s=0.5)
     assert outcome.status == "completed"
     assert read_and_judge(harness.out)[1].recovery.status == "recovered"
@@ -430,7 +436,8 @@ def test_waiting_for_the_effect_of_one_fault_delays_no_other(harness: Harness, m
     harness.world.cluster.broker_answers = lambda _: not second_is_injected.wait(20)
     (first,) = experiment().faults
     second = KillAgents(fault="kill-agents", inject_at_s=first.heal_at_s / 2, heal_at_s=first.heal_at_s)
-    assert harness.run(faults=[first, second]).error is None
+    harness.world.size_nodes = lambda *_: experiment().model_copy(update={"faults": [first, second]})
+    assert harness.run().error is None
     paused, killed = harness.history.faults
     assert killed.injected_s <= paused.witnessed_s <= paused.healed_s
 
@@ -452,7 +459,9 @@ def test_a_run_whose_fault_another_process_has_healed_is_aborted(harness: Harnes
     monkeypatch.setattr("lab.runner.phases.CAPS_POLL_S", 0)
     harness.at("fault", lambda: harness.ledger.close("run/0"), change="injected")
     (fault,) = experiment().faults
-    outcome = harness.run(faults=[fault.model_copy(update={"heal_at_s": 30})], outage_s=30)
+    longer = {"faults": [fault.model_copy(update={"heal_at_s": 30})], "outage_s": 30}
+    harness.world.size_nodes = lambda *_: experiment().model_copy(update=longer)
+    outcome = harness.run()
     assert outcome.reason == "could not keep pause-broker in place: another process healed it before its time"
 
 
