@@ -4,6 +4,7 @@ Objects stay plain JSON, because converting them to the models of the kubernetes
 """
 
 import base64
+import contextlib
 import json
 import warnings
 from collections.abc import Iterator, Mapping
@@ -278,6 +279,11 @@ class Kube:
             self._request_with_retry("DELETE", path, {}, {"propagationPolicy": "Background"})
         except NotFound:
             return
+
+    def delete_pod(self, name: str) -> None:
+        """Delete one pod without a grace period, if it exists."""
+        with contextlib.suppress(NotFound):
+            self._request_with_retry("DELETE", f"{PODS}/{name}", {}, {"gracePeriodSeconds": 0})
 
     def delete_pods(self, selector: str, *, grace_s: int = 0, namespace: str = NAMESPACE) -> None:
         """Delete all pods with these labels at once."""

@@ -9,12 +9,13 @@ import signal
 import time
 from base64 import b64encode
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, is_dataclass
 from typing import Any
 
 from . import machine, nodes, priority, processes, runtimes, service_logs, sockets
 from .claim import ClientLock
+from .delays import Delays
 from .failure import CommandFailed
 from .logs import AgentLogs
 from .loops import Loops
@@ -53,6 +54,7 @@ class Handlers:
     def __init__(self, owner: str = "") -> None:
         self._nodes: dict[str, nodes.Node] = {}
         self._loops = Loops()
+        self._delays = Delays()
         self._logs = AgentLogs()
         self._usage = CgroupUsage()
         self._agents = processes.ConsulAgents()
@@ -249,6 +251,25 @@ class Handlers:
     def kill_pods(self, nodes: Sequence[str]) -> None:
         """Kill every process of every pod in these nodes."""
         processes.send_signal(processes.find_in_pods(self._cgroup_markers(nodes)), signal.SIGKILL)
+
+    @command(on_existing=True)
+    def kill_pod(self, node: str, uid: str) -> None:
+        """Kill every process of one of the lab's pods."""
+        in_pods = processes.find_in_pods(self._cgroup_markers([node]))
+        processes.send_signal((process for process in in_pods if process.pod == uid), signal.SIGKILL)
+
+    @command()
+    def start_delay(self, node: str, queue: int, settings: Mapping[str, float]) -> None:
+        """Hold the packets of a netfilter queue in this node. The settings are those of `packet_queue.main`."""
+        self._delays.start(self._node(node), queue, settings)
+
+    @command()
+    def delay_counters(self, queue: int) -> dict[str, float]:
+        return self._delays.counters(queue)
+
+    @command()
+    def end_delay(self, queue: int) -> None:
+        self._delays.end(queue)
 
     @command()
     def signal_shippers(self, nodes: Sequence[str], number: int, pods: Sequence[str] | None = None) -> None:

@@ -64,6 +64,18 @@ class BrokerQuota(Protocol):
         """Return the delay that the broker now imposes on this client id."""
 
 
+@dataclass(frozen=True, slots=True)
+class ListedPod:
+    """Holds what a fault may know about a pod. A pod that is terminating is not ready."""
+
+    name: str
+    uid: str
+    node: str
+    address: str
+    created_at: str
+    is_ready: bool
+
+
 class Cluster(Protocol):
     """Represents a cluster that runs the lab's platform.
 
@@ -86,6 +98,12 @@ class Cluster(Protocol):
     @property
     def app_nodes(self) -> list[str]:
         """Return the names of the nodes that run the workload."""
+
+    def list_pods(self, component: str) -> list[ListedPod]:
+        """Return the pods of one component of the lab, such as `app` or `consul`."""
+
+    def delete_pod(self, name: str) -> None:
+        """Delete a pod without a grace period, if it exists."""
 
     def broker_answers(self, timeout_s: float) -> bool:
         """Return whether Kafka answers a metadata request within `timeout_s`."""

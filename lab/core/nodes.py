@@ -127,6 +127,10 @@ class Nodes:
         """Kill every process of every pod in these kind nodes."""
         self.send(Handlers.kill_pods, self._ids_of(nodes))
 
+    def kill_pod(self, node: str, uid: str) -> None:
+        """Kill every process of one of the lab's pods."""
+        self.send_to(node, Handlers.kill_pod, uid)
+
     def signal_shippers(self, nodes: Sequence[str], number: int, pods: Sequence[str] | None = None) -> None:
         """Send a signal to the log shippers in these nodes, or only to those in the pods with these uids."""
         self.send(Handlers.signal_shippers, self._ids_of(nodes), int(number), pods)

@@ -442,7 +442,7 @@ class Experiment(Strict):
             "neighbour.pods": self.neighbour.pods,
             "remedies": self.remedies,
             "hypothesis_links": set(self.hypothesis_links) & LINKS_THAT_NEED_CONSUL,
-            **{f"faults.{number}.fault": spec.target in ("agents", "consul") for number, spec in enumerate(self.faults)},
+            **{f"faults.{number}.fault": spec.target in ("agents", "consul", "balancer") for number, spec in enumerate(self.faults)},
         }
         for path in (path for path, needed in needs_consul.items() if needed and not workload.consul_and_vault):
             raise ValueError(f"{path} has a value that needs workload.consul_and_vault")

@@ -22,10 +22,12 @@ def check_same_kind(faults: Sequence[Fault]) -> None:
     Raises:
         ValueError: two of them do.
     """
-    for first, second in _overlapping_pairs(faults, lambda fault: fault.fault):
+    for first, second in _overlapping_pairs(faults, lambda fault: fault.exclusive_name):
         earlier, later = faults[first], faults[second]
         if later.inject_at_s == earlier.inject_at_s:
-            raise ValueError(f"faults.{second}.inject_at_s ({later.inject_at_s:g}) must differ from that of the {earlier.fault} before it")
+            raise ValueError(
+                f"faults.{second}.inject_at_s ({later.inject_at_s:g}) must differ from that of the {earlier.exclusive_name} before it"
+            )
         raise ValueError(_describe_overlap(faults, first, second))
 
 
@@ -76,5 +78,5 @@ def _describe_overlap(faults: Sequence[Fault], first: int, second: int, reason: 
     advice = f"; set faults.{first}.heal_at_s to {later.inject_at_s:g} or less" if can_end_sooner else ""
     return (
         f"faults.{second}.inject_at_s ({later.inject_at_s:g}) must not be before "
-        f"the heal of the {earlier.fault} before it ({earlier.heal_at_s:g}){reason}{advice}"
+        f"the heal of the {earlier.exclusive_name} before it ({earlier.heal_at_s:g}){reason}{advice}"
     )

@@ -18,6 +18,8 @@ class Effect(StrEnum):
     """The app's pods are replaced in good order, which is normal operation."""
     PODS_SCALED = "pods-scaled"
     """The app's pods are created and deleted, also after the heal."""
+    PODS_KILLED = "pods-killed"
+    """The pods that the fault hits die at once, and are replaced."""
     LEADER_KILLED = "leader-killed"
     """The Consul server that leads exits once."""
 

@@ -1,10 +1,10 @@
 """Defines the base classes of faults and remedies: their settings in an experiment, and how they are injected, checked and healed."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Collection, Sequence
-from typing import Annotated, Any, ClassVar
+from collections.abc import Collection, Mapping, Sequence
+from typing import Annotated, Any, ClassVar, Self
 
-from pydantic import Field, model_validator
+from pydantic import Field, PrivateAttr, model_validator
 
 from lab.core.cluster import Cluster
 from lab.core.durations import Seconds
@@ -40,6 +40,8 @@ class Action(Strict, ABC):
     inject_at_s: Seconds = 0
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s")
 
+    _seed: int = PrivateAttr(0)
+
     @model_validator(mode="after")
     def _require_heal_after_inject(self) -> "Action":
         if self.heal_at_s <= self.inject_at_s and not self.has_default_heal:
@@ -68,6 +70,33 @@ class Action(Strict, ABC):
     def hit_nodes(self, app_nodes: Sequence[str]) -> Sequence[str]:
         """Return those of the app nodes that the action is aimed at, or none if it is not aimed at nodes."""
         return ()
+
+    @property
+    def hit_times_s(self) -> Sequence[float]:
+        """Return the seconds after the injection at which the runner calls `hit_pods`."""
+        return ()
+
+    def hit_pods(self, cluster: Cluster, number: int) -> Sequence[str]:
+        """Act on pods, for the time with this index in `hit_times_s`, and return their names for the history."""
+        return ()
+
+    def with_seed(self, seed: int) -> Self:
+        """Return a copy whose random choices follow this seed."""
+        copy = self.model_copy()
+        copy._seed = seed
+        return copy
+
+    def require_support(self, cluster: Cluster) -> None:
+        """Raise `Refused` if this cluster cannot have the action. This is called before the run, and must change nothing."""
+
+    def measure(self, cluster: Cluster) -> dict[str, float | str]:
+        """Return figures on what the action did, just before its heal. An error makes the verdict unknown."""
+        return {}
+
+    @classmethod
+    def describe_measured(cls, figures: Mapping[str, float | str]) -> str:  # noqa: ARG003  # Subclasses use it.
+        """Return a sentence on the figures of `measure`, for the summary."""
+        return ""
 
     def history_fields(self, app_nodes: Sequence[str]) -> dict[str, Any]:
         """Return what the history records about the action before it is injected."""
@@ -122,6 +151,11 @@ class Fault(Action):
 
     @property
     def name(self) -> str:
+        return self.fault
+
+    @property
+    def exclusive_name(self) -> str:
+        """Return a name that no two faults may have at the same time, because healing one would end both."""
         return self.fault
 
     @property

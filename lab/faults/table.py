@@ -11,6 +11,7 @@ from lab.faults.flap_broker import FlapBroker
 from lab.faults.freeze_node_shippers import FreezeNodeShippers
 from lab.faults.kill_agents import KillAgents
 from lab.faults.kill_consul_leader import KillConsulLeader
+from lab.faults.kill_pod import KillPod
 from lab.faults.kill_shipper import KillShipper
 from lab.faults.line_writers import LineWriters
 from lab.faults.operator_action import OperatorAction
@@ -24,6 +25,7 @@ from lab.faults.reject_requests import RejectRequests
 from lab.faults.rolling_update import RollingUpdate
 from lab.faults.scale_app import ScaleApp
 from lab.faults.shed_queries import ShedQueries
+from lab.faults.slow_network import SlowNetwork
 from lab.faults.stop_broker import StopBroker
 from lab.faults.stop_evictions import StopEvictions
 from lab.faults.stop_node import StopNode
@@ -42,6 +44,8 @@ AnyFault = (
     | RollingUpdate
     | StopNode
     | KillConsulLeader
+    | KillPod
+    | SlowNetwork
 )
 AnyRemedy = RedeployAgents
 AnyOperatorAction = AddAppCpu | AddConsulCpu | StopEvictions | PauseShippers | ScaleApp | ShedQueries | DoNothing

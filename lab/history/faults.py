@@ -17,6 +17,9 @@ class InjectedFault:
         is_remedy: it helps the platform, and is no damage.
         changes: the time of each change, such as `injected`.
         heal_seq: the number of the event that records its heal.
+        pods: when it hit each of its pods.
+        measured: its own figures on what it did.
+        problem: why it has none, if it should have.
     """
 
     name: str
@@ -25,6 +28,9 @@ class InjectedFault:
     is_remedy: bool
     changes: dict[str, float] = field(default_factory=dict)
     heal_seq: int | None = None
+    pods: dict[str, float] = field(default_factory=dict)
+    measured: Mapping[str, Any] = field(default_factory=dict)
+    problem: str = ""
 
     @property
     def opened_s(self) -> float:
@@ -65,7 +71,9 @@ def join_fault_events(
             hit = fields if "effects" in fields else fill_in(name, sum(fault.name == name for fault in faults))
             latest[key] = InjectedFault(name, frozenset(hit["effects"]), list(hit.get("nodes", ())), bool(hit.get("is_remedy")))
             faults.append(latest[key])
-        latest[key].changes.setdefault(change, at_s)
+        fault = latest[key]
+        fault.changes.setdefault(change, at_s)
+        fault.pods |= dict.fromkeys(fields.get("pods", ()), at_s)
         if change == "healed":
-            latest[key].heal_seq = seq
+            fault.heal_seq, fault.measured, fault.problem = seq, fields.get("measured") or {}, str(fields.get("problem") or "")
     return faults

@@ -1,6 +1,7 @@
 """Fills in what older and simulated histories do not record: what each fault hit, and which probes ran."""
 
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from lab.faults.table import ACTIONS
@@ -24,8 +25,15 @@ def declared_fields(name: object, settings: Mapping[str, Any], app_nodes: Sequen
     """Return what the class of a stored fault declares. Another version of the lab may have other faults and settings."""
     if (kind := ACTIONS.get(str(name))) is None:
         return {"effects": []}
-    usable = {key: settings[key] for key, field in kind.model_fields.items() if type(settings.get(key)) is type(field.default)}
-    return kind.model_construct(**usable).history_fields(app_nodes)
+    usable = {
+        key: settings[key]
+        for key, field in kind.model_fields.items()
+        if key in settings and type(settings[key]) in (type(field.default), field.annotation)
+    }
+    usable |= {key: settings[key] for key, field in kind.model_fields.items() if field.is_required() and key in settings}
+    with suppress(AttributeError, KeyError):  # The effects may depend on a setting that is missing or damaged.
+        return kind.model_construct(**usable).history_fields(app_nodes)
+    return {"effects": []}
 
 
 def probes(header: Mapping[str, Any], experiment: StoredExperiment) -> frozenset[str]:

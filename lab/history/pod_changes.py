@@ -1,7 +1,7 @@
 """Finds why each pod was created or ended.
 
-The cause is an eviction, a failure of the pod, the lab's rolling update, another step of the lab, or something outside the lab, such as a
-user's kubectl.
+The cause is an eviction, a failure of the pod, a fault that kills it, the lab's rolling update, another step of the lab, or something
+outside the lab, such as a user's kubectl.
 """
 
 import math
@@ -19,7 +19,7 @@ UPDATE_OVERRUN_S = 30.0
 """The last replacement may finish this long after the heal. Chosen: a pod takes up to 30 s to start on a capped node."""
 
 
-Cause = Literal["eviction", "failure", "update", "lab", "outside"]
+Cause = Literal["eviction", "failure", "kill", "update", "lab", "outside"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +29,11 @@ class PodChange:
     event: Event
     is_end: bool
     cause: Cause
+
+    @property
+    def is_planned(self) -> bool:
+        """Return whether a fault replaces exactly this pod on purpose."""
+        return self.cause in ("update", "kill")
 
 
 def is_eviction(event: Event) -> bool:
@@ -44,8 +49,8 @@ def update_periods_s(history: History) -> list[tuple[float, float]]:
 def find_pod_changes(history: History) -> list[PodChange]:
     """Return the creations and ends of pods in order of time.
 
-    Kubernetes does not record which pod replaces which, so the next pod that is created after an eviction or a failure counts as its
-    replacement.
+    Kubernetes does not record which pod replaces which, so the next pod that is created after an eviction, a failure or a kill counts
+    as its replacement.
     """
     updates, lab_since_s = update_periods_s(history), _first_pod_changing_step_s(history)
 
@@ -54,6 +59,7 @@ def find_pod_changes(history: History) -> list[PodChange]:
             return "update"
         return "lab" if at_s >= lab_since_s else "outside"
 
+    killed = {pod for fault in history.faults_with(Effect.PODS_KILLED) for pod in fault.pods}
     changes = []
     ended: set[str] = set()
     unreplaced: deque[Cause] = deque()
@@ -62,14 +68,23 @@ def find_pod_changes(history: History) -> list[PodChange]:
         if change == "created" and event.get("reason") != "at start":
             changes.append(PodChange(event, is_end=False, cause=unreplaced.popleft() if unreplaced else deliberate_cause(event.at_s)))
             ended.discard(pod)
-        elif pod not in ended and (is_eviction(event) or (change == "failed" and event.get("reason"))):
-            unreplaced.append("eviction" if is_eviction(event) else "failure")
+        elif pod not in ended and (cause := _cause_of_loss(event, is_killed=pod in killed)):
+            unreplaced.append(cause)
             changes.append(PodChange(event, is_end=True, cause=unreplaced[-1]))
             ended.add(pod)
         elif pod not in ended and change in ("terminating", "deleted"):
             changes.append(PodChange(event, is_end=True, cause=deliberate_cause(event.at_s)))
             ended.add(pod)
     return changes
+
+
+def _cause_of_loss(event: Event, *, is_killed: bool) -> Cause | None:
+    """Return why a pod was lost, if this event shows that and its ReplicaSet will replace it."""
+    if is_killed and event["change"] in ("terminating", "deleted", "failed"):
+        return "kill"
+    if is_eviction(event):
+        return "eviction"
+    return "failure" if event["change"] == "failed" and event.get("reason") else None
 
 
 def count_updated_pods(changes: Sequence[PodChange]) -> int:

@@ -9,6 +9,7 @@ from lab.report.run.state import RunState
 FAULT_SENTENCES = {
     "pause-broker": {"injected": "Kafka is frozen", "healed": "Kafka is back"},
     "stop-broker": {"injected": "Kafka is stopped", "healed": "Kafka is back"},
+    "slow-network": {"injected": "the network is slow", "healed": "the network is normal again"},
     "kill-consul-leader": {"injected": "Consul's leader is killed"},
 }
 """Any other fault is told by its name."""
@@ -20,6 +21,8 @@ def tell_event(event: Event, state: RunState) -> str | None:
     match event.kind:
         case "phase" if (event["phase"], event["state"]) == ("steady", "begin"):
             sentence = "The load is running, and the lab measures the steady state."
+        case "fault" if event["change"] == "hit":
+            sentence = f"{event['fault']} hits {', '.join(event.get('pods', ()))}"
         case "fault" if (change := event["change"]) in ("injected", "healed"):
             general = f"{event['fault']} is {change}"
             sentence = FAULT_SENTENCES.get(event["fault"], {}).get(change, general)

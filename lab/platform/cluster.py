@@ -4,16 +4,17 @@ import contextlib
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Literal
 
 from lab.adapters.balancer import CANARY_ADDRESS, Balancer
 from lab.adapters.consul import Consul
 from lab.adapters.kafka import Broker
-from lab.adapters.kube import Kube
+from lab.adapters.kube import Kube, Object, label_selector
 from lab.adapters.kubectl import apply_kustomization
 from lab.core.clock import Clock
-from lab.core.cluster import Cluster
+from lab.core.cluster import Cluster, ListedPod
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
 from lab.core.files import write_atomically
@@ -47,6 +48,19 @@ echo "$wanted" > $file
 systemctl restart kubelet
 until curl --silent --fail --output /dev/null http://127.0.0.1:10248/healthz; do sleep 0.2; done
 """
+
+
+def _listed_pod(pod: Object) -> ListedPod:
+    metadata, status = pod["metadata"], pod["status"]
+    is_ready = any((entry["type"], entry["status"]) == ("Ready", "True") for entry in status.get("conditions", ()))
+    return ListedPod(
+        name=metadata["name"],
+        uid=metadata["uid"],
+        node=pod["spec"].get("nodeName", ""),
+        address=status.get("podIP", ""),
+        created_at=metadata["creationTimestamp"],
+        is_ready=is_ready and "deletionTimestamp" not in metadata,
+    )
 
 
 class PlatformCluster(Cluster):
@@ -108,6 +122,16 @@ class PlatformCluster(Cluster):
     def kube(self) -> Kube:
         """Open a client of the Kubernetes API. The caller closes it."""
         return Kube(self.kubeconfig)
+
+    def list_pods(self, component: str) -> list[ListedPod]:
+        """Return the pods of one component of the lab."""
+        with closing(self.kube()) as kube:
+            return list(map(_listed_pod, kube.pods(label_selector(component))))
+
+    def delete_pod(self, name: str) -> None:
+        """Delete a pod without a grace period, if it exists."""
+        with closing(self.kube()) as kube:
+            kube.delete_pod(name)
 
     def consul(self) -> Consul:
         """Return a client of the Consul servers that makes a new connection for each request."""

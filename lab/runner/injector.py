@@ -5,7 +5,7 @@ Before a fault is injected, it is in the ledger on disk, so that any process can
 
 from collections.abc import Callable
 from copy import copy
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
@@ -51,6 +51,7 @@ class _OpenFault:
     event: int
     number: int
     effect: EffectCheck | None = None
+    hits_due_s: list[tuple[int, float]] = field(default_factory=list)
 
 
 class FaultInjector:
@@ -110,6 +111,8 @@ class FaultInjector:
                 "lab doctor; then run again",
             )
         self._record_fault_change(opened, "injected")
+        opened.hits_due_s = [(place, self._cluster.clock.now_s() + after_s) for place, after_s in enumerate(fault.hit_times_s)]
+        self._hit_if_due(opened)
         until_s = min(self._cluster.clock.now_s() + EFFECT_TIMEOUT_S, heal_by_s)
         opened.effect = EffectCheck(lambda: self._check(fault.has_effect, "") is None, until_s)
         self._look_for_effect(opened, 0.0)
@@ -120,8 +123,9 @@ class FaultInjector:
         return any(opened.effect for opened in self._open.values())
 
     def advance(self) -> None:
-        """Record the effects that have become visible. This returns at once, so that one fault never delays another."""
+        """Make the hits that are due, and record visible effects. It waits for no effect, so that one fault never delays another."""
         for opened in self._open.values():
+            self._hit_if_due(opened)
             self._look_for_effect(opened, 0.0)
 
     def require_open_faults(self) -> None:
@@ -140,6 +144,20 @@ class FaultInjector:
             while opened.effect:
                 self._look_for_effect(opened, FIRST_LOOK_S)
                 self._cluster.clock.sleep(POLL_INTERVAL_S if opened.effect else 0)
+
+    def _hit_if_due(self, opened: _OpenFault) -> None:
+        if opened.hits_due_s and opened.hits_due_s[0][1] <= self._cluster.clock.now_s():
+            place, _ = opened.hits_due_s.pop(0)
+            began_s = self._recorder.now_s()
+            if pods := opened.fault.hit_pods(self._cluster, place):
+                self._record_fault_change(opened, "hit", at_s=began_s, pods=list(pods))
+
+    def _measure(self, fault: Action) -> dict[str, Any]:
+        """Return the fields with what a fault has measured, or with the reason why it could not."""
+        try:
+            return {"measured": figures} if (figures := fault.measure(self._cluster)) else {}
+        except Exception as error:  # noqa: BLE001  # Nothing may stop the heal.
+            return {"problem": error.cause if isinstance(error, LabError) else f"{type(error).__name__}: {error}"}
 
     def _look_for_effect(self, opened: _OpenFault, wait_s: float) -> None:
         if opened.effect is None or (is_visible := opened.effect.poll(wait_s)) is None:
@@ -169,9 +187,10 @@ class FaultInjector:
             self._look_for_effect(opened, FIRST_LOOK_S)
         opened.effect = None
         opened.event = opened.event if cause is None else cause
+        measured = self._measure(opened.fault)
         why = heal_entry(opened.entry, self._cluster)
         if why is None:
-            self._record_fault_change(opened, "healed")
+            self._record_fault_change(opened, "healed", **measured)
             why = close_ledger_entry(self._ledger, opened.entry)
         self._watchdog.ledger_changed()
         if why is not None:

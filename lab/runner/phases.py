@@ -259,7 +259,7 @@ class Phases:
             self._start_load("flood", self.experiment.flood_s, seq)
             return
         if step.action == "inject" and step.fault is not None:
-            spec = self.experiment.actions[step.fault]
+            spec = self.experiment.actions[step.fault].with_seed(self.experiment.seed + step.fault)
             planned_s = self.clock.now_s() + origin_s + spec.heal_at_s - self.recorder.now_s()
             self.injector.inject(step.fault, spec, planned_s, seq)
         elif step.fault is not None and (failure := self.injector.heal(step.fault, seq)):

@@ -84,6 +84,8 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
     with life_cycle.claim_lab("run", request.experiment.name, request.out):
         folder = life_cycle.folder
         request = replace(request, experiment=context.world.prepare_machine() or request.experiment)
+        for action in request.experiment.actions:
+            action.require_support(context.world.cluster)
         facts = context.world.facts()
         make_folder(folder)
         ControlServer(request.state).reset(is_held=request.experiment.hold)

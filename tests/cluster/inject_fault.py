@@ -32,6 +32,7 @@ def main() -> None:
     recorder = Recorder(HistoryWriter(folder / "history.jsonl", clock), Interrupts().shielded)
     injector = FaultInjector(folder.name, open_main(), Ledger(FAULT_LEDGER_FILE), recorder, guard)
     injector.inject(0, action_of(name, settings), clock.now_s() + LONG_S, recorder.record("step", step=name, state="begin"))
+    injector.await_effects()
     sys.stdout.write("injected\n")
     sys.stdout.flush()
     clock.sleep(LONG_S)

@@ -287,6 +287,13 @@ def killed_in_the_outage(limited_user, folder, *, with_agent):
         run.kill()
 
 
+def test_a_pod_is_killed_and_replaced_with_the_documented_permissions(foreign, limited_user, tmp_path):
+    kill = ["--set=faults=[{fault: kill-pod}]", "--pull-secret", str(foreign.login)]
+    answer = lab("run", "baseline", *limited_user, "--yes", *SHORT_RUN, *kill, f"--out={tmp_path / 'run'}")
+    assert answer.code == 0, answer.text
+    assert "1 pod was killed, and its replacement was Ready after" in answer.words
+
+
 def test_a_killed_runner_is_healed_and_leaves_no_load(limited_user, tmp_path):
     killed_in_the_outage(limited_user, tmp_path, with_agent=False)
     wait_for(is_healed, HEALED_WITHIN_S)

@@ -46,7 +46,7 @@ SETTINGS: dict[str, dict[str, object]] = {
     "redeploy-agents": {"key": "unchanged"},
 }
 """These faults are not tested with their defaults."""
-TESTED_IN_A_RUN = ("stop-broker", "stop-node", "kill-consul-leader")
+TESTED_IN_A_RUN = ("stop-broker", "stop-node", "kill-consul-leader", "kill-pod", "slow-network")
 CLOCK = SystemClock()
 BROKER_HEALED_WITHIN_S = 10.0
 """The lab promises this time from the runner's death. Faults of the workload get longer, because half of the agents restart at once."""

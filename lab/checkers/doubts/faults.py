@@ -13,13 +13,14 @@ RETURN_WATCHED_S_MIN = 10.0
 
 
 def no_effect(run: Run) -> Iterator[str]:
-    """A fault or a remedy had no visible effect."""
+    """A fault or a remedy had no visible effect, such as a delay on a path without packets, or could not measure what it did."""
     experiment = run.history.experiment
     seen = Counter(fault.name for fault in run.history.faults if "witnessed" in fault.changes)
     planned = {"fault": [fault.fault for fault in experiment.faults], "remedy": [remedy.remedy for remedy in experiment.remedies]}
     for kind, names in planned.items():
         for name in sorted(Counter(names) - seen):
             yield f"{kind} {name} had no visible effect, so this run proves nothing"
+    yield from (f"fault {fault.name} could not measure what it did: {fault.problem}" for fault in run.history.faults if fault.problem)
 
 
 def node_not_lost(run: Run) -> Iterator[str]:

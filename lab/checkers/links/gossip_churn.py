@@ -77,13 +77,13 @@ def _rejoin_events(history: History) -> Iterator[Event]:
 
 
 def unplanned_member_changes(history: History) -> list[Event]:
-    """Return the changes of members, without the first join and the departure of those that the lab's rolling update replaced."""
-    return [event for event, pod in _changes_with_pod_change(history) if pod is None or pod.cause != "update"]
+    """Return the changes of members, without the first join and the departure of those whose pod a fault replaced on purpose."""
+    return [event for event, pod in _changes_with_pod_change(history) if pod is None or not pod.is_planned]
 
 
 def count_orderly_departures(history: History, moments_s: Sequence[float], after_s: float) -> list[int]:
     """Count for each moment the members that have been gone for `after_s`, and that left gracefully or whose pod was deleted without an
-    eviction. Those of the rolling update count at once.
+    eviction. Those of a planned replacement count at once.
     """
     begins_s, ends_s = [], []
     counted_from_s: dict[str, float] = {}
@@ -93,8 +93,8 @@ def count_orderly_departures(history: History, moments_s: Sequence[float], after
             begins_s.append(begin_s)
             ends_s.append(event.at_s)
         cause = pod.cause if pod else None
-        if event["state"] == "left" or (event["state"] == "failed" and cause in ("update", "lab", "outside")):
-            counted_from_s[member] = min(begin_s, event.at_s + (0.0 if cause == "update" else after_s))
+        if event["state"] == "left" or (event["state"] == "failed" and cause in ("update", "kill", "lab", "outside")):
+            counted_from_s[member] = min(begin_s, event.at_s + (0.0 if pod and pod.is_planned else after_s))
     begins_s = sorted([*begins_s, *counted_from_s.values()])
     return [bisect_right(begins_s, at_s) - bisect_right(ends_s, at_s) for at_s in moments_s]
 
@@ -120,7 +120,7 @@ def _changes_with_pod_change(history: History) -> Iterator[tuple[Event, PodChang
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire when `CHURN_SHARE_MIN` of the steady pool changes within `CHURN_WINDOW_S`, or is gone at once, beyond the steady state.
 
-    The members that the lab's rolling update replaces do not count, and others that left in good order count only within the window.
+    The members whose pods a fault replaces on purpose do not count, and others that left in good order count only within the window.
     """
     churn, gone = churn_share(history, times), _lost_share(history, times)
     usual = steady_range(churn, times)
@@ -165,7 +165,7 @@ def count_changed_members(changes: Sequence[tuple[float, str]], at_s: float) -> 
 
 
 def gone_members(history: History, times: RunTimes) -> set[str]:
-    """Return the distinct members that failed or left after the steady phase, other than by the rolling update."""
+    """Return the distinct members that failed or left after the steady phase, other than by a planned replacement."""
     changes = unplanned_member_changes(history)
     return {str(event["member"]) for event in changes if times.is_judged(event.at_s) and event["state"] in GONE_STATES}
 

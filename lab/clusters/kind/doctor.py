@@ -19,13 +19,14 @@ from lab.adapters.capabilities import CAPABILITY_NAMES, missing_capabilities, us
 from lab.adapters.engine_address import address
 from lab.adapters.forwarder import is_port_free
 from lab.adapters.packages import Distribution
-from lab.clusters.kind import memory
+from lab.clusters.kind import kernel, memory
 from lab.clusters.kind.engine import KERNEL_LOG, has_kernel_log
 from lab.clusters.kind.obstacles import Obstacle, is_remote
 from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS, TUNNELED_CONSUL_PORT
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
+from lab.faults.slow_network import KERNEL_OPTION
 
 GIB = memory.GIB
 CORES_NEEDED = 2
@@ -60,7 +61,7 @@ class Host:
     empty.
 
     `cgroup` is v1 or v2, or "" if no engine is running. `obstacle` is why the lab can neither use the selected engine nor start its own.
-    `has_kernel_log` says whether the nodes get /dev/kmsg, and is None if that is not known yet.
+    `has_kernel_log` says whether the nodes get /dev/kmsg. It and `has_netfilter_queue` are None if that is not known yet.
     `conflicts` are foreign containers, networks and routes that are in the lab's way, as `network NAME`.
     `disk_to_pull` and `disk_to_build` are the disk space for the cluster and the missing images, if these are pulled or built.
     """
@@ -87,6 +88,7 @@ class Host:
     images_made: bool
     disk_to_pull: int
     disk_to_build: int
+    has_netfilter_queue: bool | None = None
 
 
 def read_host(
@@ -134,6 +136,7 @@ def read_host(
         images_made=images_made,
         disk_to_pull=disk[0],
         disk_to_build=disk[1],
+        has_netfilter_queue=kernel.has_netfilter_queue() if engine_info.get("KernelVersion") in (None, platform.release()) else None,
     )
 
 
@@ -151,6 +154,7 @@ def check_host(host: Host, *, light: bool = False) -> list[Finding]:
         *_check_kubectl(host),
         _check_cgroup(host),
         _check_kernel_log(host),
+        _check_netfilter_queue(host),
         _check_capabilities(host),
         _check_open_files(host),
         _check_ports(host),
@@ -305,6 +309,16 @@ def _check_cgroup(host: Host) -> Finding:
     return Finding(
         "cgroups", "ok", f"cgroup {host.cgroup}" + (": works by default with Kubernetes up to 1.34" if host.cgroup == "v1" else "")
     )
+
+
+def _check_netfilter_queue(host: Host) -> Finding:
+    if host.has_netfilter_queue is None:
+        return Finding("packet delay", "ok", "not known; a run with slow-network checks the kernel first")
+    if not host.has_netfilter_queue:
+        return Finding(
+            "packet delay", "warn", "the kernel has no netfilter queue", f"only slow-network needs a kernel with {KERNEL_OPTION}"
+        )
+    return Finding("packet delay", "ok", "the kernel has the netfilter queue for slow-network")
 
 
 def _check_kernel_log(host: Host) -> Finding:

@@ -121,8 +121,10 @@ def shaded_periods(history: History, times: RunTimes | None, time: TimeAxis, ori
     periods = []
     for fault in (fault for fault in history.faults if "injected" in fault.changes):
         kind = ACTIONS.get(fault.name)  # Another version may have other faults.
-        until_s = fault.injected_s + 1 if kind and kind.acts_once else fault.healed_s  # A kill is a moment, so it is drawn as one second.
-        periods.append((kind.title if kind else fault.name, "fault", fault.injected_s, end_s if until_s == math.inf else until_s))
+        spans_s = [(fault.injected_s, end_s if fault.healed_s == math.inf else fault.healed_s)]
+        if kind and kind.acts_once:  # A kill is a moment, so it is drawn as one second.
+            spans_s = [(at_s, at_s + 1) for at_s in sorted(set(fault.pods.values())) or [fault.injected_s]]
+        periods += [(kind.title if kind else fault.name, "fault", *span_s) for span_s in spans_s]
     for action in action_results(history, {}):
         if (started_s := action.started_at_s) is not None:
             until_s = action.ended_at_s or max(end_s, started_s)

@@ -1,4 +1,4 @@
-"""Measures and describes the failover after a fault has stopped nodes or killed Consul's leader, for the summary and the overview.
+"""Measures and describes the failover after a fault has stopped nodes, or killed pods or Consul's leader, for the summary and the overview.
 
 Times are on the run clock. The time of something that did not happen is infinite.
 """
@@ -6,14 +6,16 @@ Times are on the run clock. The time of something that did not happen is infinit
 import math
 from dataclasses import dataclass
 
-from lab.core.formatting import NBSP, join_with_and, pluralize, short_node
+from lab.core.formatting import NBSP, format_range, join_with_and, pluralize, short_node
 from lab.faults.effects import Effect
+from lab.history.faults import InjectedFault
 from lab.history.history import History
 from lab.history.planned_losses import PlannedLoss, find_node_stops
+from lab.history.pod_changes import find_pod_changes
 from lab.report.run.pod_moves import find_node_losses
 from lab.report.run.strips import Period
 
-FAILOVER_EFFECTS = frozenset({Effect.NODES_STOPPED, Effect.LEADER_KILLED})
+FAILOVER_EFFECTS = frozenset({Effect.NODES_STOPPED, Effect.PODS_KILLED, Effect.LEADER_KILLED})
 LEADER_SERIES = ("consul_read_ms", "consul_write_ms", "agent_read_ms")
 """Only a leader can answer these requests. The probes send four a second, at most half a second apart."""
 _SERVING = ("up", "serving")
@@ -48,7 +50,8 @@ def find_failovers(history: History, until_s: float) -> list[Failover]:
         for kill in history.faults_with(Effect.LEADER_KILLED)
         if "witnessed" in kill.changes
     ]
-    return sorted([*stops, *kills], key=lambda failover: failover.at_s)
+    pods = [_pod_failover(history, fault, until_s) for fault in history.faults_with(Effect.PODS_KILLED) if fault.pods]
+    return sorted([*stops, *kills, *pods], key=lambda failover: failover.at_s)
 
 
 def _node_failover(history: History, stop: PlannedLoss, until_s: float) -> Failover:
@@ -97,6 +100,29 @@ def _all_pods_running_s(history: History, stop: PlannedLoss) -> float:
     return next(
         (count.at_s for count in history.samples("pods_running") if count.at_s >= since_s and (count.value or 0) >= wanted), math.inf
     )
+
+
+def _pod_failover(history: History, fault: InjectedFault, until_s: float) -> Failover:
+    ready_s = _replaced_at_s(history)
+    spans_s = [(killed_s, ready_s.get(pod, math.inf)) for pod, killed_s in fault.pods.items()]
+    took_s = sorted(back_s - killed_s for killed_s, back_s in spans_s if back_s <= until_s)
+    count, is_complete = len(spans_s), len(took_s) == len(spans_s)
+    figure = f"{len(took_s)} of {count} replaced"
+    outcome = f"{len(took_s) or 'none'} had a Ready replacement by the end"
+    if is_complete:
+        figure, took = f"replaced in {_seconds(took_s[-1])}", format_range(round(took_s[0], 1), round(took_s[-1], 1), "s")
+        outcome = f"{'its replacement was' if count == 1 else 'their replacements were'} Ready after {took}"
+    sentence = f"{pluralize(count, 'pod')} {'was' if count == 1 else 'were'} killed, and {outcome}."
+    periods = [(0.0, until_s, _SERVING), *((killed_s, min(back_s, until_s), ("down", "pods missing")) for killed_s, back_s in spans_s)]
+    return Failover(fault.injected_s, sentence, "Killed pods", figure, f"{pluralize(count, 'pod')} killed", periods, is_complete)
+
+
+def _replaced_at_s(history: History) -> dict[str, float]:
+    """Return when the replacement of each killed pod became Ready. They are paired in order of time."""
+    changes = [change for change in find_pod_changes(history) if change.cause == "kill"]
+    killed, created = ([change.event["pod"] for change in changes if change.is_end == is_end] for is_end in (True, False))
+    running = {pod: history.first_event("pod", pod=new, change="running") for pod, new in zip(killed, created, strict=False)}
+    return {pod: event.at_s for pod, event in running.items() if event}
 
 
 def _leader_failover(history: History, at_s: float, until_s: float) -> Failover:

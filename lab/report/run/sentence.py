@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from lab.checkers.doubts.table import DOUBTS_BY_NAME
 from lab.checkers.incident_clock import IncidentClock
@@ -15,6 +16,7 @@ from lab.checkers.sight import UNSEEN_AT_END
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
 from lab.faults.effects import Effect
+from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.history.pod_changes import PodChange, count_updated_pods, find_pod_changes, update_periods_s
 from lab.report.key_figures import KeyFigures
@@ -84,7 +86,16 @@ def _describe_events(history: History, verdict: Verdict) -> str:
         effects = _describe_effects(history, times, verdict, changes)
     else:
         effects = _describe_no_effect(history, times, verdict) + _as_sentence(_describe_services(verdict, times))
-    return f"{_describe_pod_changes(history, changes)}{effects}"
+    return f"{_describe_measured_faults(history)}{_describe_pod_changes(history, changes)}{effects}"
+
+
+def _describe_measured_faults(history: History) -> str:
+    """Return a sentence and a space for each fault that has measured what it did."""
+    sentences = []
+    for fault in (fault for fault in history.faults if fault.measured and fault.name in ACTIONS):
+        with suppress(LookupError, TypeError, ValueError):  # Another version of the lab may have other figures.
+            sentences.append(f"{ACTIONS[fault.name].describe_measured(fault.measured)} ")
+    return "".join(sentences)
 
 
 def _describe_side_effects(history: History, times: RunTimes, verdict: Verdict) -> str:

@@ -262,7 +262,7 @@ class RunTracker:
 
     def _observe_fault(self, name: str, target: str, change: str) -> str:
         faults = self.state.faults
-        if change == "healed" and Effect.KAFKA_AWAY in _effects({"fault": name}):
+        if change == "healed" and (target == "broker" or Effect.KAFKA_AWAY in _effects({"fault": name})):
             self.state.kafka_returns_s += (self.state.at_s,)
         if change == "open":
             faults[name, target] = OpenFault(name, change, self._heal_at_s(name))

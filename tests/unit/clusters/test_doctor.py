@@ -52,6 +52,7 @@ def test_a_healthy_host_has_only_ok_findings() -> None:
         ({"memory": int(4.105 * GIB)}, "memory", "missing", "4.1 GiB, 4.2 GiB needed"),
         ({"memory": int(7.65 * GIB)}, "memory", "ok", "7.6 GiB"),
         ({"memory": round(9.7 * GIB)}, "memory", "ok", "9.7 GiB"),
+        ({"has_netfilter_queue": False}, "packet delay", "warn", "no netfilter queue"),
         ({"kubectl_missing": True}, "kubectl", "missing", "not installed"),
         ({"disk_free": 1 * GIB}, "disk", "missing", "1 GiB free"),
         ({"disk_free": 11 * GIB}, "disk", "missing", "11 GiB free"),

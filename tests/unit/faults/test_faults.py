@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from lab.core.cluster import ListedPod
 from lab.core.ledger import Entry, Ledger
 from lab.faults.fault import Fault
 from lab.faults.table import FAULTS
@@ -86,6 +87,18 @@ class Shell(FakeAgent):
     def kill_pods(self, nodes):
         self.nodes_with_pods -= set(nodes)
 
+    def kill_pod(self, node, uid):
+        self.nodes_with_pods -= {uid}
+
+    def start_delay(self, node, queue, settings):
+        self.loops[queue] = settings
+
+    def delay_counters(self, queue):
+        return {"held": 1} if queue in self.loops else {}
+
+    def end_delay(self, queue):
+        self.loops.pop(queue, None)
+
     def pods(self, nodes):
         return list(self.nodes_with_pods.intersection(nodes))
 
@@ -97,7 +110,8 @@ class Shell(FakeAgent):
 
 
 def fault(name: str, **settings: Any) -> Fault:
-    more = {"pods_low": 10, "pods_high": 35} if name == "churn-pods" else {}
+    required = {"churn-pods": {"pods_low": 10, "pods_high": 35}, "slow-network": {"path": "clients-to-consul", "delay_ms": 100}}
+    more = required.get(name, {})
     return FAULTS[name].model_validate({"fault": name, **more, **settings})
 
 
@@ -110,6 +124,8 @@ def agent(tmp_path: Path) -> Shell:
 def cluster(agent: Shell) -> Any:
     cluster: Any = FakeCluster(agent, FakeClock())
     cluster.consul_leader = lambda: "198.18.1.7:8300" if (agent.folder / "log").exists() else "198.18.1.2:8300"
+    cluster.list_pods = lambda _: [ListedPod("a", "id-one", "one", "198.19.1.2", "", is_ready=True)]
+    cluster.delete_pod = lambda _: None
     return cluster
 
 
@@ -122,6 +138,7 @@ def test_inject_and_heal_are_idempotent(cluster: Any, name: str) -> None:
     chosen.heal(cluster)
     assert not chosen.is_active(cluster)
     chosen.inject(cluster)
+    chosen.hit_pods(cluster, 0)
     chosen.inject(cluster)
     assert (chosen.is_active(cluster), chosen.has_effect(cluster)) == (True, True)
     chosen.heal(cluster)
