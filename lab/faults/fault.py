@@ -76,6 +76,11 @@ class Action(Strict, ABC):
         """Return the seconds after the injection at which the runner calls `hit_pods`."""
         return ()
 
+    @property
+    def is_single_act(self) -> bool:
+        """Return whether the action acts once, and does not repeat that by itself."""
+        return self.acts_once and len(self.hit_times_s) <= 1
+
     def hit_pods(self, cluster: Cluster, number: int) -> Sequence[str]:
         """Act on pods, for the time with this index in `hit_times_s`, and return their names for the history."""
         return ()

@@ -164,7 +164,7 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
 
 def _injection_lines(at: str, experiment: Experiment, action: Action, cluster: PlatformCluster) -> Iterator[str]:
     size = ClusterSize(len(cluster.app_nodes), experiment.workload.pods, experiment.workload.agents_per_pod)
-    yield f"{at} inject {action.name}{' once' if action.acts_once else ''}, which affects at most {action.blast_radius_on(size)}"
+    yield f"{at} inject {action.name}{' once' if action.is_single_act else ''}, which affects at most {action.blast_radius_on(size)}"
     if isinstance(action, Fault):
         deadline_s = experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S
         yield _undo_line(f"    undone by the node agent at {deadline_s:g} s at the latest", action)
@@ -173,7 +173,7 @@ def _injection_lines(at: str, experiment: Experiment, action: Action, cluster: P
 
 def _undo_line(line: str, action: Action) -> str:
     """Make the line a detail if the action acts once, because its heal repairs nothing."""
-    return _Detail(line) if action.acts_once else line
+    return _Detail(line) if action.is_single_act else line
 
 
 def _describe_backlog_step(experiment: Experiment, state: str) -> str:
