@@ -90,8 +90,8 @@ def test_no_election_is_reported_if_no_leader_was_killed():
 
 
 def test_the_first_experiments_of_the_manual_have_ten_valid_lines(tmp_path):
-    files = re.findall(r"```yaml\n(.*?)```", (project() / "docs/experiments/first-experiments.md").read_text(), re.DOTALL)
-    assert [len(text.splitlines()) for text in files] == [10] * 3
+    files = re.findall(r"```yaml[^\n]*\n(.*?)```", (project() / "docs/experiments/first-experiments.md").read_text(), re.DOTALL)
+    assert [len(text.splitlines()) for text in files] == [10] * 5
     for text in files:
         (tmp_path / "first.yaml").write_text(text)
         assert load_experiment(str(tmp_path / "first.yaml")).expected.limits_only
