@@ -14,10 +14,10 @@ import sys
 import time
 from collections import deque
 
-NETLINK_NETFILTER, QUEUE_SUBSYSTEM, SO_RCVBUFFORCE, SOL_NETLINK, NETLINK_NO_ENOBUFS = 12, 3, 33, 270, 5
+AF_NETLINK, NETLINK_NETFILTER, QUEUE_SUBSYSTEM, SO_RCVBUFFORCE, SOL_NETLINK, NETLINK_NO_ENOBUFS = 16, 12, 3, 33, 270, 5
 PACKET, VERDICT, CONFIG, VERDICT_BATCH, ERROR = 0, 1, 2, 3, 2
 DROP, ACCEPT, REQUEST, ACKNOWLEDGE = 0, 1, 1, 4
-"""These numbers are those of linux/netlink.h and linux/netfilter/nfnetlink_queue.h."""
+"""These numbers are those of linux/socket.h, linux/netlink.h and linux/netfilter/nfnetlink_queue.h."""
 PACKET_ID_OFFSET = 24
 HELD_PACKETS_MAX = 20_000
 """Further packets pass at once, and are counted. Each held packet occupies the kernel's memory."""
@@ -36,7 +36,7 @@ class KernelQueue:
 
     def __init__(self, number: int) -> None:
         self._number = number
-        self.socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER)
+        self.socket = socket.socket(AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER)
         self.socket.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, RECEIVE_BUFFER_BYTES)
         self.socket.setsockopt(SOL_NETLINK, NETLINK_NO_ENOBUFS, 1)
         bind, only_metadata, length = struct.pack("!BxH", 1, 0), struct.pack("!IB", 0, 1), struct.pack("!I", 2**20)
