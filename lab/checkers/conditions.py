@@ -20,18 +20,18 @@ class Condition:
         bound: the condition is met at or above this threshold.
         calm: the condition is over at or below this value.
         description: description, with `{peak}` for the largest value.
-        summary: the same for the summary of the run, where it must name its subject.
         sustained_s: minimum duration in seconds.
         began_at_s: returns when the problem began, given the sample that met the condition. By default it began at that sample.
+        summary: the description for the summary of the run, if it must name its subject there.
     """
 
     series: Series
     bound: float
     calm: float
     description: str
-    summary: str
     sustained_s: float = 0.0
     began_at_s: Callable[[Sample], float] = lambda sample: sample.at_s
+    summary: str = ""
 
     def first_sample(self) -> Sample | None:
         """Return the sample that met the condition, or None if it was never met."""
@@ -53,7 +53,8 @@ def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTime
     fired_at_s = round(max(min(condition.began_at_s(sample) for sample, condition in met), times.steady_end_s), 4)
     back_s = latest_time_s([recovery_time_s(condition.series, condition.calm, sample.at_s) for sample, condition in met])
     reason = "; ".join(condition.fill_in(condition.description) for _, condition in met)
-    fields["evidence"]["first_condition"] = met[0][1].fill_in(met[0][1].summary)
+    _, first = met[0]
+    fields.setdefault("evidence", {})["first_condition"] = first.fill_in(first.summary or first.description)
     return link.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **fields)
 
 

@@ -334,11 +334,16 @@ _TABLE = (
 )
 SERIES = {series.name: series for series in _TABLE}
 TIMED_OUT_MS = {series.name: series.timeout_ms for series in _TABLE if series.timeout_ms}
+_UNITS_BY_SUFFIX = {"_ms": Unit.MS, "_bytes": Unit.BYTES, "_per_s": Unit.PER_S, "_s": Unit.S, "_cores": Unit.CORES, "_ratio": Unit.SHARE}
+"""The first match wins."""
 
 
 def find_series(name: str) -> Series:
-    """Return the entry of a series. A history may have others, such as those of a neighbour or of another version of the lab."""
-    return SERIES.get(name) or Series(name, Unit.COUNT, f"The series {name} of the lab.")
+    """Return the entry of a series. One that is not in the table, such as that of a user's probe, gets the unit that its name ends with."""
+    if name in SERIES:
+        return SERIES[name]
+    unit = next((unit for suffix, unit in _UNITS_BY_SUFFIX.items() if name.endswith(suffix)), Unit.COUNT)
+    return Series(name, unit, f"The series {name} of the lab.")
 
 
 def split_statistic(name: str) -> tuple[str, str | None]:

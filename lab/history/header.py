@@ -52,7 +52,7 @@ def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
             f"read {name}", f"{where} in its opening event: {problem}", "restore the file, or run the experiment again"
         ) from error
     own = fields["experiment"]
-    completed = header.experiment.model_dump(mode="json", exclude={"neighbour", "limits", "runbook"} - own.keys())
+    completed = header.experiment.model_dump(mode="json", exclude={"clusters", "neighbour", "limits", "runbook"} - own.keys())
     as_written = {field: own[field] for field in ("expected", "limits") if field in own}
     return {**fields, "experiment": {**completed, **as_written, **_hypothesis_of_fix(fields)}}
 

@@ -50,7 +50,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
             stale_s,
             fresh_s,
             "its configuration was up to {peak} s old",
-            "the load balancer's configuration was up to {peak} s old",
+            summary="the load balancer's configuration was up to {peak} s old",
             began_at_s=lambda age: passed_age_at_s(age, stale_s),
         ),
         Condition(
@@ -58,15 +58,15 @@ def check(history: History, times: RunTimes) -> LinkResult:
             100 * LOST_SHARE_MIN,
             50 * LOST_SHARE_MIN,
             "up to {peak} % of its backends did not answer",
-            "up to {peak} % of the load balancer's backends did not answer",
             BACKENDS_DOWN_S,
+            summary="up to {peak} % of the load balancer's backends did not answer",
         ),
         Condition(
             failing,
             100 * FAILED_SHARE_MIN,
             0,
             "up to {peak} % of the requests through it failed",
-            "up to {peak} % of the requests through the load balancer failed",
+            summary="up to {peak} % of the requests through the load balancer failed",
             began_at_s=lambda share: failures_onset_s(answers, WINDOW_S, share.at_s),
         ),
     ]

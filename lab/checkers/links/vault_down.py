@@ -71,6 +71,7 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
     sealed = history.samples("vault_sealed")
     always = {point.target for point in steady_samples(sealed, times) if point.value}
     unsealed_before = [point for point in sealed if point.target not in always]
+    sealed_later = samples_after_steady(unsealed_before, times)
     failed = consecutive_failures(history.samples("vault_login_ms"))
     leader_lost = partial(_active_instance_lost_at_s, history.samples("vault_health_code"))
     first_failure = partial(_first_failed_login_at_s, attempted_samples(history, "vault_login_ms"))
@@ -80,18 +81,16 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
             NO_ACTIVE_INSTANCE_S,
             NO_ACTIVE_INSTANCE_S * 2 / 3,
             "no instance was active for up to {peak} s",
-            "no Vault instance was active for up to {peak} s",
+            summary="no Vault instance was active for up to {peak} s",
             began_at_s=leader_lost,
         ),
-        Condition(
-            samples_after_steady(unsealed_before, times), 1, 0, "an instance was sealed", "a Vault instance was sealed", SEALED_S_MIN
-        ),
+        Condition(sealed_later, 1, 0, "an instance was sealed", SEALED_S_MIN, summary="a Vault instance was sealed"),
         Condition(
             samples_after_steady(failed, times),
             FAILED_LOGINS_MIN,
             0,
             "up to {peak} logins in a row failed",
-            "up to {peak} logins to Vault failed in a row",
+            summary="up to {peak} logins to Vault failed in a row",
             began_at_s=first_failure,
         ),
     ]
