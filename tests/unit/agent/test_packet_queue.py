@@ -1,4 +1,4 @@
-"""Tests what becomes of queued packets, with a fake of the kernel's queue. tests/cluster/test_slow_network.py uses the real one."""
+"""Tests what becomes of queued packets, with a fake of the kernel's queue. tests/cluster/test_slow_paths.py uses the real one."""
 
 import pytest
 

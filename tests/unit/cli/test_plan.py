@@ -38,7 +38,7 @@ def test_the_plan_does_not_read_the_keys_of_a_running_lab(tmp_path: Path, monkey
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_says_how_it_is_undone(fault: str) -> None:
-    needed = {"pods_low": 5, "pods_high": 10} if fault == "churn-pods" else {}
+    needed = {"churn-pods": {"pods_low": 5, "pods_high": 10}, "slow-network": {"path": "clients-to-kafka", "delay_ms": 100}}.get(fault, {})
     lines = planned("log-burst", f"faults={json.dumps([{'fault': fault, 'heal_at_s': 40, **needed}])}")
     (number,) = [number for number, line in enumerate(lines) if f"inject {fault}" in line]
     assert json.loads(lines[number + 2])["order"] in {"send_signal", "end_loop", "run", "write"}
