@@ -138,12 +138,23 @@ class Node:
     def write_cap(self, cap_cores: float, period_s: float, group: str = "") -> None:
         """Write the CPU quota and period to the node's cgroup, or to one within it. A cap of 0 removes the quota.
 
+        A cgroup within the node may save the unused quota of one period for a burst, if the kernel is at least 5.14.
+
         Raises:
             OSError: the kernel refused the values, and the previous cap still applies.
         """
         period_us, quota_us = round(period_s * 1e6), round(cap_cores * period_s * 1e6)
         if cap_cores and quota_us <= 0:
             raise ValueError(f"a cap of {cap_cores:g} cores in {period_s:g} s leaves no CPU time")
+        burst = self._folder / group / ("cpu.cfs_burst_us" if self._v1 else "cpu.max.burst")
+        may_burst = bool(group) and burst.exists()
+        if may_burst:
+            burst.write_text("0", encoding="ascii")  # The kernel refuses a quota below the burst.
+        self._write_quota(quota_us, period_us, group)
+        if may_burst:
+            burst.write_text(str(quota_us), encoding="ascii")
+
+    def _write_quota(self, quota_us: int, period_us: int, group: str) -> None:
         if not self._v1:
             (self._folder / group / "cpu.max").write_text(f"{quota_us or 'max'} {period_us}", encoding="ascii")
             return

@@ -28,6 +28,8 @@ CAP_MULTIPLE_LOWEST = 2.0
 """The lab lowers an app node's multiple no further. Below it, the platform can fail on an ordinary day."""
 CAP_PERIOD_S = 0.1
 """This is the kernel's default period of a CPU cap, which `docker update --cpus` also uses."""
+CONSUL_CAP_PERIOD_S = 0.5
+"""A Consul server may save one period's quota. So a second's CPU is ready for the queries that one pod's change wakes."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,7 @@ from lab.core.cluster import Cluster, ListedPod
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
 from lab.core.files import write_atomically
-from lab.core.nodes import CAP_PERIOD_S, KUBELET, PODS, Nodes, in_parallel
+from lab.core.nodes import CAP_PERIOD_S, CONSUL_CAP_PERIOD_S, KUBELET, PODS, Nodes, in_parallel
 from lab.core.paths import STATE, VAULT_KEYS
 from lab.core.progress import Progress
 from lab.experiments.experiment import Shape
@@ -251,7 +251,7 @@ class ManagedCluster(PlatformCluster, ABC):
     def cap_consul_servers(self, cores: float) -> None:
         """Limit the CPU of each Consul server, as a limit in its pod would, but without a restart; 0 removes the limits."""
         for group in self.nodes.consul_cgroups(self.core).values():
-            self.nodes.write_cap(self.core, cores, CAP_PERIOD_S, group)
+            self.nodes.write_cap(self.core, cores, CONSUL_CAP_PERIOD_S if cores else CAP_PERIOD_S, group)
 
     @abstractmethod
     def running_nodes(self) -> list[str]:

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Any
 
 from lab.core.errors import Aborted, Unavailable
-from lab.core.nodes import CAP_PERIOD_S, CpuSettings
+from lab.core.nodes import CAP_PERIOD_S, CONSUL_CAP_PERIOD_S, CpuSettings
 from lab.experiments.experiment import Shape
 from lab.platform.cluster import ManagedCluster
 from lab.sizing.caps import CpuCaps
@@ -34,7 +34,7 @@ def read_back(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[str,
     wrong = [text for node, real in found.items() for text in _describe_mismatches(node, real, caps, shape, node != cluster.core)]
     for server, group in cluster.nodes.consul_cgroups(cluster.core).items() if caps.consul_cap_cores else ():
         found[server] = real = cluster.nodes.cpu_settings(cluster.core, group)
-        wrong += _describe_wrong_cap(server, real, caps.consul_cap_cores, CAP_PERIOD_S)
+        wrong += _describe_wrong_cap(server, real, caps.consul_cap_cores, CONSUL_CAP_PERIOD_S)
     if wrong:
         advice = "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile"
         raise Aborted("keep the nodes' CPU limits until the fault", "; ".join(wrong), advice)

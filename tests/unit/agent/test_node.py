@@ -67,6 +67,22 @@ def test_a_cgroup_within_the_node_has_its_own_cap_and_counters(tmp_path, lay_out
     node.write_cap(0.125, 0.1, nodes.PODS)
     assert (node.cpu_settings(nodes.PODS).cap_cores, node.cpu_settings().cap_cores) == (0.125, 0)
     assert node.cgroup_cpu(nodes.PODS) == CpuCounters(1.25, 9, 3)
+    assert not list(tmp_path.rglob("*burst*")), "this kernel has no bursts"
+
+
+@pytest.mark.parametrize(
+    ("lay_out", "folder", "burst"), [(v1, f"cg/cpu/docker/{ID}", "cpu.cfs_burst_us"), (v2, f"cg/docker/{ID}", "cpu.max.burst")]
+)
+def test_only_a_cgroup_within_the_node_may_save_its_quota_and_only_while_it_is_capped(tmp_path, lay_out, folder, burst):
+    lay_out(tmp_path, f"/docker/{ID}")
+    for group in ("", nodes.PODS):
+        for name, text in {"cpu.cfs_quota_us": "-1", "cpu.cfs_period_us": "100000", burst: "0"}.items():
+            write(tmp_path / folder / group / name, text)
+    node = Node(ID, tmp_path / "proc", tmp_path / "cg")
+    for cap_cores, saved_us in ((0.1, "50000"), (0, "0")):
+        node.write_cap(cap_cores, 0.5)
+        node.write_cap(cap_cores, 0.5, nodes.PODS)
+        assert [(tmp_path / folder / group / burst).read_text() for group in ("", nodes.PODS)] == ["0", saved_us]
 
 
 @pytest.mark.parametrize(
