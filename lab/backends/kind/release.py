@@ -11,12 +11,13 @@ from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.group import ClusterGroup
 from lab.core import paths
-from lab.core.errors import LabError, Refused, TimedOut
+from lab.core.errors import LabError, Refused, TimedOut, Unavailable
 from lab.core.ledger import Ledger
 from lab.faults.effects import Effect
 from lab.history.history import Event
 from lab.live.console import LabConsole
 from lab.platform.health import is_only_balancer_stale, why_app_is_down
+from lab.platform.priority import prioritized
 from lab.platform.wait import wait_until
 from lab.runner.lock import run_lock
 
@@ -45,7 +46,8 @@ class Release:
 
     def __exit__(self, _kind: type[BaseException] | None, _error: BaseException | None, _trace: TracebackType | None) -> None:
         if self._released is not None and not Ledger(paths.FAULT_LEDGER_FILE).open_entries():
-            with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):  # Another run may have the lab by now.
+            # Another run may have the lab by now, or the nodes may be gone.
+            with contextlib.suppress(Refused, Unavailable), run_lock(paths.LOCK, SystemClock()), prioritized(self._released.nodes):
                 await_app(self._console, self._released)
 
     def observe(self, event: Event) -> None:

@@ -2,6 +2,7 @@
 
 import json
 import threading
+from contextlib import contextmanager, nullcontext
 from types import SimpleNamespace
 from unittest.mock import MagicMock
 
@@ -78,6 +79,7 @@ class Console(FakeProgress):
 def state(monkeypatch, tmp_path):
     for name in ("LOCK", "CLUSTER_STAMP", "FAULT_LEDGER_FILE"):
         monkeypatch.setattr(paths, name, tmp_path / name)
+    monkeypatch.setattr(release, "prioritized", nullcontext)
 
 
 def run(cluster, *events, then=lambda: None, **options):
@@ -94,6 +96,20 @@ def test_the_report_is_written_after_the_caps_are_lifted_and_before_the_wait_for
     cluster, seen = Collapsed(), []
     assert run(cluster, STEADY_END, then=lambda: seen.append((cluster.lifted_s, cluster.free_s))) == ""
     assert (seen, cluster.free_s) == ([(1000, 0)], 30)
+
+
+def test_the_lab_comes_before_other_work_until_the_app_answers(monkeypatch):
+    cluster, seen_s = Collapsed(), []
+
+    @contextmanager
+    def prioritized(_nodes):
+        seen_s.append(cluster.free_s)
+        yield
+        seen_s.append(cluster.free_s)
+
+    monkeypatch.setattr(release, "prioritized", prioritized)
+    run(cluster, STEADY_END)
+    assert seen_s == [0, 30]
 
 
 def test_the_app_is_awaited_after_an_error_too():
