@@ -31,9 +31,7 @@ class Claims(VerdictPart):
 
 
 def compute_claims(history: History, times: RunTimes) -> Claims:
-    """Compute the four figures. Nodes and reads count from the heal of the last fault, pods and members from the end of the steady
-    phase.
-    """
+    """Compute the four figures. Nodes and reads count from the last heal, pods and members from the end of the steady phase."""
     steady_ms = read_ms_p99(history, times.settled_s, times.steady_end_s)
     later_ms = read_ms_p99(history, times.from_release_s, times.end_s)
     ratio = later_ms / steady_ms if later_ms is not None and steady_ms else None
@@ -44,6 +42,7 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
     gone = len(gone_members(history, times)) / pool if pool else None
     nodes = len(nodes_not_ready_since(history, times, times.from_release_s))
     evicted = evicted_pods_share(history, times)
+    has_consul_failed = (ratio or 0) >= READ_SLOWDOWN_MIN and (gone or 0) >= GONE_MEMBERS_SHARE_MIN
     return Claims(
         nodes_not_ready_after_release=nodes,
         pods_evicted_share=evicted,
@@ -52,8 +51,5 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
         agent_read_p99_ratio=ratio,
         members_gone_share=gone,
         members_gone_share_at_once=at_once,
-        met=nodes >= LOST_NODES_MIN
-        and evicted >= EVICTED_SHARE_MIN
-        and (ratio or 0) >= READ_SLOWDOWN_MIN
-        and (gone or 0) >= GONE_MEMBERS_SHARE_MIN,
+        met=nodes >= LOST_NODES_MIN and evicted >= EVICTED_SHARE_MIN and has_consul_failed,
     )

@@ -44,9 +44,7 @@ class Condition:
 
 
 def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTimes, calm: str, **fields: Any) -> LinkResult:
-    """Return the result of a link that fires when one of `conditions` is met. `calm` is the reason if none is met, and `fields` go into
-    the result.
-    """
+    """Return the result, with these `fields`, of a link that fires when one of `conditions` is met. `calm` is the reason if none is."""
     met = [(sample, condition) for condition in conditions if (sample := condition.first_sample())]
     if not met:
         return link.result("quiet", calm, **fields)

@@ -1,11 +1,11 @@
-"""Measures how busy the machine was: the lab's late samples, the steal time, and the CPU that a node got before it was lost."""
+"""Measures how busy the machine was: the lab's late samples, the steal time, and the CPU that the nodes got when they failed."""
 
 from statistics import fmean
 
 from pydantic import Field
 
 from lab.checkers.result import VerdictPart
-from lab.checkers.series import present_values, samples_between
+from lab.checkers.series import latencies_ms, present_values, samples_between
 from lab.history.history import History
 
 STEAL_TIME_SHARE_MAX = 0.1
@@ -16,6 +16,8 @@ CAP_SHARE_MIN = 0.9
 """A node that uses this share of its cap is limited by the cap, and not by its neighbours."""
 CPU_INTERVAL_S = 2.0
 """A sample of a CPU's use covers this time before it."""
+STALL_S = 4.0
+"""A call to a runtime that takes this long has stalled. Each node gets one call in this time."""
 
 
 class LabCost(VerdictPart):
@@ -49,12 +51,20 @@ def high_steal_share(history: History) -> float | None:
     return share if share > STEAL_TIME_SHARE_MAX else None
 
 
-def describe_shortage(history: History, node: str, lost_at_s: float) -> str | None:
-    """Say how the machine kept this node short of CPU in the grace period before its loss, or return None if it did not."""
-    window_s = history.experiment.shape.node_grace_period_s
+def describe_stall(history: History, failed_s: float) -> str | None:
+    """Say how the machine kept most app nodes short of CPU while their runtimes stalled at this time, or return None if it did not."""
+    calls = [(call.target, call.at_s, (call.value or 0) / 1000) for call in latencies_ms(history, "cri_latency_ms")]
+    stalls = [(node, end_s, took_s) for node, end_s, took_s in calls if took_s >= STALL_S and 0 <= end_s - failed_s <= took_s + STALL_S]
+    short = {node: shortage for node, end_s, took_s in stalls if (shortage := describe_shortage(history, node, end_s, took_s))}
+    are_most = len(short) > len(history.targets("cri_latency_ms")) / 2
+    return f"at the first failure, {len(short)} runtimes stalled; while that of {min(short)} did, {short[min(short)]}" if are_most else None
+
+
+def describe_shortage(history: History, node: str, end_s: float, window_s: float) -> str | None:
+    """Say how the machine kept this node short of CPU in the window before `end_s`, or return None if it did not."""
 
     def mean(series: str, target: str) -> float | None:
-        values = present_values(samples_between(history.samples(series, target), lost_at_s - window_s + CPU_INTERVAL_S, lost_at_s))
+        values = present_values(samples_between(history.samples(series, target), end_s - window_s + CPU_INTERVAL_S, end_s))
         return fmean(values) if len(values) >= window_s / CPU_INTERVAL_S / 2 else None  # One busy moment is not the whole window.
 
     limits = history.prepared_settings.get("machine_check", {}).get("nodes", {}).get(node, {})
@@ -65,5 +75,5 @@ def describe_shortage(history: History, node: str, lost_at_s: float) -> str | No
     got = "" if share is None else f"it got {share:.0%} of its cap, and "
     for target, what in {"host": "the machine's CPU", **({f"cpu{cores[0]}": "its core"} if len(cores) == 1 else {})}.items():
         if (idle := mean("host_idle_ratio", target)) is not None and idle < IDLE_SHARE_MIN:
-            return f"in the {window_s:g} s before {node} was lost, {got}{idle:.1%} of {what} was idle"
+            return f"{got}{idle:.1%} of {what} was idle"
     return None

@@ -136,8 +136,7 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
 def rejoined_members(history: History, begin_s: float, end_s: float) -> tuple[list[Event], list[Event]]:
     """Return the events of members that came back in this period, in two lists: those known to be dead, and the others.
 
-    A member is dead if it had no running process. If the run did not record that, it is dead if its replacement has joined or its pod was
-    deleted.
+    A member is dead if it had no running process. Without that record, it is dead if its replacement has joined or its pod was deleted.
     """
     gone: set[str] = set()
     newest: dict[tuple[str, int], int] = {}

@@ -25,9 +25,7 @@ PHASES = {
 
 
 class ProfileSummary(VerdictPart):
-    """Summarizes a subset of the requests. In the percentiles (nearest rank), a request that failed or got no answer counts with the
-    time-out of 10 s.
-    """
+    """Summarizes a subset of the requests. In the percentiles (nearest rank), a failed or unanswered one counts as 10 s, the time-out."""
 
     n: int
     failed: int

@@ -32,7 +32,8 @@ def _tight_caps(run: Run) -> Iterator[str]:
 
 
 def _busy_machine(run: Run) -> Iterator[str]:
-    short = [node for node, at_s in first_loss_times_s(run.history, run.times).items() if describe_shortage(run.history, node, at_s)]
+    losses, grace_s = first_loss_times_s(run.history, run.times), run.history.experiment.shape.node_grace_period_s
+    short = [node for node, at_s in losses.items() if describe_shortage(run.history, node, at_s, grace_s)]
     if short and not any(machine.saturation(run)):
         yield f"the machine itself was saturated before it lost {join_names(short)}, so the number of lost nodes may be too high"
     cost = measure_lab_cost(run.history)

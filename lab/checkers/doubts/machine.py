@@ -3,8 +3,9 @@
 from collections.abc import Iterator
 
 from lab.checkers.doubts.run import Run
+from lab.checkers.links.metastable import first_failure_s
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost
-from lab.checkers.machine import describe_shortage, high_steal_share, measure_lab_cost
+from lab.checkers.machine import describe_shortage, describe_stall, high_steal_share, measure_lab_cost
 from lab.core.nodes import CAP_MULTIPLE_LOWEST, KUBELET, PODS
 
 LATE_SAMPLES_SHARE_MAX = 0.1
@@ -33,15 +34,20 @@ def wrong_weights(run: Run) -> Iterator[str]:
 
 
 def saturation(run: Run) -> Iterator[str]:
-    """In its grace period, the first lost node got under 90 % of its cap, and under 5 % of all cores or of its own core was idle.
+    """In its grace period, the first lost node got under 90 % of its cap, and under 5 % of all cores or of its own core was idle. In a
+    run that lost none, this was so for most nodes while their runtimes stalled for at least 4 s at the first failure.
 
     The verdict rests on that first loss. Later losses, and those of nodes without caps, only cause a warning.
     """
-    first = next(iter(first_loss_times_s(run.history, run.times).items()), None)
-    if first and "caps" in run.history.prepared_settings and (shortage := describe_shortage(run.history, *first)):
+    grace_s, failed_s = run.history.experiment.shape.node_grace_period_s, first_failure_s(run.hypothesis)
+    if first := next(iter(first_loss_times_s(run.history, run.times).items()), None):
+        shortage = (got := describe_shortage(run.history, *first, grace_s)) and f"in the {grace_s:g} s before {first[0]} was lost, {got}"
+    else:
+        shortage = describe_stall(run.history, failed_s) if failed_s else None
+    if shortage and "caps" in run.history.prepared_settings:
         can_shrink = run.history.experiment.shape.cap_multiple > CAP_MULTIPLE_LOWEST
         advice = f"make the nodes smaller with --set shape.cap_multiple={CAP_MULTIPLE_LOWEST:g}" if can_shrink else "use fewer pods"
-        yield f"the machine itself was saturated, so this run proves nothing about nodes: {shortage}; run again, or {advice}"
+        yield f"the machine itself was saturated, so this run proves nothing: {shortage}; run again, or {advice}"
 
 
 def steal_time(run: Run) -> Iterator[str]:

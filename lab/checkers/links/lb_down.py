@@ -99,9 +99,7 @@ def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
 
 
 def _renders_per_min(counted: Series) -> float | None:
-    """Return the renderings per minute between the first and last sample. A restart of the balancer, which resets the counter, counts as
-    0.
-    """
+    """Return the renderings per minute between the first and last sample. A restart, which resets the counter, counts as 0."""
     counts = timed_values(counted)
     if len(counts) < 2 or counts[-1][0] <= counts[0][0]:
         return None

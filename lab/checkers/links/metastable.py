@@ -109,9 +109,7 @@ def first_failure_s(links: Sequence[LinkResult]) -> float | None:
 
 
 def trigger_ended_at_s(history: History, times: RunTimes) -> float | None:
-    """Return the time at which Kafka answered again and any synthetic burst was over, or None if the broker never answered. Without
-    Kafka, return the time of the last heal.
-    """
+    """Return when Kafka answered again and any synthetic burst was over, or None if it never did. Without Kafka, return the last heal."""
     released_s = times.from_release_s
     if not history.experiment.workload.logging:
         return released_s

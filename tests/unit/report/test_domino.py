@@ -207,3 +207,22 @@ def test_an_edge_search_over_falling_caps_counts_only_the_other_nodes():
     assert answer_for((1.6, pods_moved)).endswith(
         "the least that was tried. The runs that lost other nodes were 0 of 1 (0 to 98 %) with 1.6."
     )
+
+
+@pytest.mark.parametrize(
+    ("nodes", "cap_share", "idle_share", "stalled_s", "doubts"),
+    [(3, 0.3, 0.0, 200, ["saturation"]), (2, 0.3, 0.0, 200, []), (3, 0.99, 0.0, 200, []), (3, 0.3, 0.3, 200, []), (3, 0.3, 0.0, 150, [])],
+    ids=["most nodes", "few nodes", "limited by their caps", "idle machine", "at another time"],
+)
+def test_a_slow_consul_proves_nothing_while_the_machine_starves_most_nodes(nodes, cap_share, idle_share, stalled_s, doubts):
+    story = (
+        histories.baseline().during("agent_read_ms", "agents", (200, 230), 5000, 5).during("consul_read_ms", "servers", (200, 230), 5000, 5)
+    )
+    settings = {"machine_check": {"nodes": {node: {"cap_cores": 0.2} for node in APP_NODES}}, "caps": {"app_cap_cores": 0.2}}
+    story.add(STEADY - 1, "phase", phase="prepare", state="end", settings=settings)
+    story.during("host_idle_ratio", "host", (100, 250), idle_share, 0.3, every_s=2)
+    for node in APP_NODES[:nodes]:
+        story.during("node_cpu_cores", node, (100, 250), cap_share * 0.2, 0.05, every_s=2)
+        story.during("cri_latency_ms", node, (stalled_s, stalled_s + 12), 8000, 60, every_s=4)
+    verdict = story.verdict()
+    assert (verdict.link(6).status, [doubt.name for doubt in verdict.doubts]) == ("fired", doubts)
