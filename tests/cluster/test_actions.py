@@ -112,9 +112,9 @@ def test_added_cpu_follows_the_current_caps_and_the_agent_takes_it_back_when_its
         cluster.cap_consul_servers(0.3)
         for name, factor in (("add-app-cpu", "2"), ("add-consul-cpu", "3")):
             assert actions.start(parse_manual_action(name, {"factor": factor}), None, own.clock.now_s() + 600).is_witnessed
-        assert quotas_us() == [100_000, 180_000, 90_000, 90_000, 90_000]
+        assert quotas_us() == [100_000, 180_000, 450_000, 450_000, 450_000], "the servers have a period of 0.5 s"
         own.nodes.transport.close()
-        wait_for(lambda: quotas_us() == [50_000, 60_000, 30_000, 30_000, 30_000], 60)
+        wait_for(lambda: quotas_us() == [50_000, 60_000, 150_000, 150_000, 150_000], 60)
     finally:
         cluster.remove_cpu_limits()
     assert [cluster.nodes.cpu_settings(cluster.core, group).cap_cores for group in servers.values()] == [0, 0, 0]
