@@ -7,6 +7,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
+import psutil
 import pytest
 
 from lab.adapters.clock import SystemClock
@@ -142,7 +143,7 @@ def _assert_only_the_lab_has_priority(weights_before):
     programs = "\n".join(prioritized_programs())
     for part in ("capped_run", "loadtests/steady.py", "docker-proxy", "containerd-shim"):
         assert part in programs
-    assert "pytest" not in programs
+    assert " ".join(psutil.Process().cmdline()) not in prioritized_programs()
 
 
 def _assert_second_run_is_refused(run, folder):
