@@ -9,7 +9,7 @@ from lab.clusters.kind.cluster import open_main
 from lab.history.history import HISTORY_FILE, History
 from lab.report.run.failover import find_failovers
 from tests.cluster.background import running_small
-from tests.cluster.command import CLEAN, kafka_answers, status, wait_for
+from tests.cluster.command import CLEAN, docker, kafka_answers, status, wait_for
 
 pytestmark = pytest.mark.cluster
 
@@ -49,7 +49,7 @@ def test_packets_flow_again_when_the_agent_dies_although_the_rules_remain(tmp_pa
         run.await_event("fault", change="witnessed")
         assert not kafka_answers()
         (holder,) = _holders()
-        agent = shell.run_unchecked(["ps", "-o", "ppid=", "-p", holder], timeout_s=10).output.strip()
+        agent = shell.run_unchecked(["ps", "-o", "ppid=", "-p", holder], timeout_s=10).out.strip()
         shell.run_unchecked(["kill", "-KILL", agent], timeout_s=10)
         wait_for(kafka_answers, 10)
         assert not _holders()
@@ -59,8 +59,8 @@ def test_packets_flow_again_when_the_agent_dies_although_the_rules_remain(tmp_pa
 
 
 def _rules():
-    return shell.run_unchecked(["docker", "exec", open_main().core, "iptables", "-w", "-t", "mangle", "-S"], timeout_s=60).output
+    return docker("exec", open_main().core, "iptables", "-w", "-t", "mangle", "-S")
 
 
 def _holders():
-    return shell.run_unchecked(["pgrep", "-f", "lab-agent-.*/packet_queue.py"], timeout_s=10).output.split()
+    return shell.run_unchecked(["pgrep", "-f", "lab-agent-.*/packet_queue.py"], timeout_s=10).out.split()
