@@ -19,7 +19,7 @@ PARTITION = "{fault: slow-network, path: clients-to-kafka, loss_ratio: 100 %, in
 
 def test_two_paths_are_slow_at_once_a_killed_pod_is_replaced_and_a_killed_run_leaves_no_rule(tmp_path, up):
     up()
-    paths = {"clients-to-kafka": "kafka_answer_ms", "between-consul-servers": "consul_read_ms"}
+    paths = {"clients-to-kafka": "kafka_answer_ms", "between-consul-servers": "consul_write_ms"}
     slow = [f"{{fault: slow-network, path: {path}, delay_ms: {DELAY_MS} ms, heal_at_s: 10}}" for path in paths]
     faults = ", ".join([*slow, "{fault: kill-pod, heal_at_s: 10}", PARTITION.replace("START", "10")])
     with running_small(tmp_path, "outage_s=900", f"faults=[{faults}]") as run:
