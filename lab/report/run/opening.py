@@ -4,6 +4,7 @@ import math
 from collections.abc import Sequence
 
 from lab.checkers.links.log_flood import broker_release_s
+from lab.checkers.links.table import LINKS
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.faults.effects import Effect
@@ -63,12 +64,19 @@ def _describe_outage(history: History, verdict: Verdict, times: RunTimes, first_
         return f"Starting {away_s - first_s:.0f} s before {outage},"
     has_other_cause = any(first_s - EFFECT_DELAY_S_MAX <= at_s <= first_s for at_s in pod_changes_s)
     if first_s < back_s:
-        return f"Starting during {outage}," if has_other_cause else "While Kafka was away,"
+        has_later_effect = _last_effect_s(verdict) >= back_s
+        return f"Starting during {outage}," if has_other_cause or has_later_effect else "While Kafka was away,"
     drained_s = back_s if backlog.status != "fired" else backlog.recovered_at_s or math.inf
     loaded_until_s = max(back_s, drained_s, (times.flood_end_s or math.inf) if burst else 0.0)
     if has_other_cause or first_s > loaded_until_s + EFFECT_DELAY_S_MAX:
         return f"Starting {first_s - back_s:.0f} s after {outage},"
     return returned
+
+
+def _last_effect_s(verdict: Verdict) -> float:
+    """Return when the last of the links fired that the summary can name."""
+    named = (result for result in verdict.links if LINKS[result.link].describe)
+    return max((result.fired_at_s for result in named if result.fired_at_s is not None), default=-math.inf)
 
 
 def _log_burst(history: History) -> Event | None:

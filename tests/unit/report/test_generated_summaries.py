@@ -40,6 +40,10 @@ class Plan:
         return min(self.failures, default=self.starved)[0]
 
     @property
+    def last_s(self):
+        return max(self.failures, default=self.starved)[0]
+
+    @property
     def healed_s(self):
         return max(self.outage[1] if self.outage != NEVER else 50, 169 if self.by_update else 50)
 
@@ -139,7 +143,7 @@ CLAUSES = {
     r"The rolling update replaced (\d+) pods?\.": lambda p, n: p.by_update and n == len(p.replaced_at_s),
     r"Something other than the lab replaced (\d+) pods?\.": lambda p, n: not p.by_update and n == len(p.replaced_at_s),
     r"When Kafka returned after (\d+) s": lambda p, s: is_outage(p, s) and followed_return(p),
-    r"While Kafka was away": lambda p: p.outage[0] <= p.first_s < p.outage[1] and not p.has_other_cause,
+    r"While Kafka was away": lambda p: p.outage[0] <= p.first_s <= p.last_s < p.outage[1] and not p.has_other_cause,
     r"Starting (\d+) s before Kafka's outage of (\d+) s": lambda p, lead, s: is_outage(p, s) and near(lead, p.outage[0] - p.first_s),
     r"Starting during Kafka's outage of (\d+) s": lambda p, s: is_outage(p, s) and p.outage[0] <= p.first_s < p.outage[1],
     r"Starting (\d+) s after Kafka's outage of (\d+) s": lambda p, lag, s: is_outage(p, s) and near(lag, p.first_s - p.outage[1]),
