@@ -32,8 +32,8 @@ class Answer:
 
     @property
     def words(self) -> str:
-        """Return the text on one line, so that a phrase is found wherever it was wrapped."""
-        return " ".join(self.text.split())
+        """Return the text on one line, so that a phrase or a command is found wherever it was wrapped."""
+        return " ".join(self.text.replace("\\\n", "").split())
 
 
 def lab(*arguments: str, timeout_s: float = 900, caller=()) -> Answer:
