@@ -11,7 +11,7 @@ The lab counts the queries by the servers' open connections, so a query that is 
 Each kind of error is written to standard error once.
 
 LOAD_PARENT_FD is the file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
-Each line on that pipe says how many of the queries are to be open. The lab opens them that way, and the action shed-queries closes them.
+Each line on that pipe says how many of the queries are to be open. Before the first line, LOAD_FIRST_QUERIES of them are, by default all.
 """
 
 import asyncio
@@ -134,13 +134,14 @@ async def keep_queries_open(number: int, server: str, services: Sequence[str]) -
     indices = await read_indices(server, services[:number])
     watchers = [Watcher(server, service, indices.get(service, 0)) for service in itertools.islice(itertools.cycle(services), number)]
     tasks = [asyncio.create_task(watcher.run()) for watcher in watchers]
-    limit = 0
-    while line := await limits.readline():
+    limit, line = 0, os.environ.get("LOAD_FIRST_QUERIES", str(number))
+    while line:
         admitted, limit = limit, min(number, int(line))
         for watcher in watchers[limit:admitted]:
             watcher.shed()
         for place, watcher in enumerate(watchers[admitted:limit]):
             watcher.admit(place * START_INTERVAL_S)
+        line = (await limits.readline()).decode()
     for task in tasks:
         task.cancel()
 

@@ -91,8 +91,7 @@ class LocalLoadGenerator:
     def start_watchers(self, queries: int) -> None:
         """Start the watchers with this many of their blocking queries, unless they are running."""
         if self._settings.watches and self._watchers is None:
-            self._watchers = self._start_child(watchers_argv(self._settings), {})
-            self.limit_queries(queries)
+            self._watchers = self._start_child(watchers_argv(self._settings), {"LOAD_FIRST_QUERIES": str(queries)})
 
     def start_backlog(self, lines: int, duration_s: float) -> None:
         """Start a second Locust, which makes the pods write these lines within `duration_s`."""

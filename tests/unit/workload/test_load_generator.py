@@ -16,6 +16,7 @@ import pytest
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.clock import SystemClock
 from lab.core.errors import Unavailable
+from lab.core.paths import project
 from lab.workload import locust
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 from tests.support.fakes import assert_even, eventually, has_ended
@@ -203,6 +204,20 @@ def test_watchers_that_start_before_locust_keep_their_number_of_queries(server, 
     assert server.queries.count("7") == 5
     load.limit_queries(20)
     eventually(lambda: server.queries.count("7") == 20)
+
+
+def test_watchers_in_a_pod_open_all_queries_without_a_limit_from_the_lab(server, tmp_path, request):
+    server.later = {"0": "7"}
+    settings = LoadSettings(tmp_path / "locust.csv", 10, 0, 0, watches=20, consul=f"127.0.0.1:{server.server_port}")
+    python, *watchers = locust.watchers_argv(settings)
+    program = ChildProcess([python, project() / "loadtests/kill_on_disconnect.py", *watchers], tmp_path / "locust.log")
+    request.addfinalizer(lambda: program.close_stdin_and_wait(60))
+
+    def send_heartbeat_and_count():
+        program.send(b"{}\n")
+        return server.queries.count("7")
+
+    eventually(lambda: send_heartbeat_and_count() == 20)
 
 
 def test_watchers_raise_a_low_open_file_limit(server, start, monkeypatch):
