@@ -1,7 +1,7 @@
 """Watches the CPU weights in the app nodes, and restores any that change.
 
-A kubelet sets its own weight for the pods when it starts, and on some hosts every minute. With that weight no node starves. The node agent
-reads and writes the cgroups from outside, so none of this waits for a starved node.
+A kubelet sets its own weight for the pods when it starts, and again every minute while it cannot set their memory limit. With that weight
+no node starves. The node agent reads and writes the cgroups from outside, so none of this waits for a starved node.
 """
 
 import math
