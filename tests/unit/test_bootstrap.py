@@ -12,10 +12,11 @@ from lab.core.paths import project
 BOOTSTRAP = project() / "scripts" / "bootstrap"
 PYTHON = """#!{real} -IS
 import sys
-sys.version_info = (3, {minor}, 0)
-if "sys.version_info" in sys.argv[2]:
+sys.version_info, sys.executable = (3, {minor}, 0), sys.argv[0]
+if "import sys" in sys.argv[2]:
     exec(sys.argv[2])
-print("3.{minor}.0")
+else:
+    print("3.{minor}.0")
 """
 UV = """#!/bin/sh
 case "$1 $2" in
@@ -38,8 +39,12 @@ def start_bootstrap(folder, minor=11, other=""):
     for name, text in mocks.items():
         (programs / name).write_text(text)
         (programs / name).chmod(0o755)
+    shim = folder / "shims" / "python3"
+    shim.parent.mkdir()
+    shim.write_text(f'#!/bin/sh\nexec "{programs}/python3" "$@"\n')
+    shim.chmod(0o755)
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    return subprocess.Popen([BOOTSTRAP, folder], env={"PATH": f"{programs}:/usr/bin:/bin"}, text=True, **pipes)
+    return subprocess.Popen([BOOTSTRAP, folder], env={"PATH": f"{shim.parent}:{programs}:/usr/bin:/bin"}, text=True, **pipes)
 
 
 def bootstrap(folder, minor=11, other="", sync_status=0):
@@ -73,6 +78,11 @@ def test_a_failed_step_ends_the_script_with_its_exit_code(tmp_path):
 def test_an_unsupported_python_is_replaced_by_a_supported_one(tmp_path, minor, used):
     pythons = re.findall(r"--python \S*/(\S+)$", bootstrap(tmp_path, minor, "/opt/python3.13").stdout, re.MULTILINE)
     assert set(pythons) == {used}
+
+
+def test_uv_gets_the_interpreter_and_not_its_shim(tmp_path):
+    pythons = re.findall(r"--python (.+)$", bootstrap(tmp_path).stdout, re.MULTILINE)
+    assert set(pythons) == {str(tmp_path / "tools" / "bin" / "python3")}
 
 
 def test_without_a_supported_python_the_error_names_the_versions(tmp_path):
