@@ -18,6 +18,8 @@ PODS = "kubelet.slice/kubelet-kubepods.slice"
 KUBELET = "kubelet.slice/kubelet.service"
 RUNTIME = "system.slice"
 """These are the cgroups of all pods, of the kubelet and of the container runtime, relative to a kind node's cgroup."""
+PODS_SLICE = "kubelet.slice"
+"""This parent of `PODS` has the pods' weight, because the kubelet writes its own weight to `PODS`."""
 SIGKILL_EXIT_CODE = 137
 """A program has this exit code after SIGKILL, which `timeout` sends when the time is up."""
 DOCKER_CONTAINERS_DIR = Path("/var/lib/lab-engine/containers")

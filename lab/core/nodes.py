@@ -11,12 +11,12 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from lab.agent.commands import Handlers
 from lab.agent.machine import MachineCpu
-from lab.agent.nodes import KUBELET, PODS, RUNTIME, CpuCounters, CpuSettings
+from lab.agent.nodes import KUBELET, PODS, PODS_SLICE, RUNTIME, CpuCounters, CpuSettings
 from lab.agent.priority import DEFAULT_WEIGHT
 from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S, Request, Transport, send
 from lab.core.errors import LabError, NotHealed, Refused, Unavailable
 
-__all__ = ["KUBELET", "PODS", "RUNTIME", "CpuCounters", "CpuSettings", "MachineCpu", "Transport"]
+__all__ = ["KUBELET", "PODS", "PODS_SLICE", "RUNTIME", "CpuCounters", "CpuSettings", "MachineCpu", "Transport"]
 """Other packages import these names of `lab.agent` from here."""
 
 P = ParamSpec("P")
@@ -30,6 +30,13 @@ CAP_PERIOD_S = 0.1
 """This is the kernel's default period of a CPU cap, which `docker update --cpus` also uses."""
 CONSUL_CAP_PERIOD_S = 0.5
 """A Consul server may save one period's quota. So a second's CPU is ready for the queries that one pod's change wakes."""
+
+
+def pods_weight_ratio(weights: Mapping[str, float]) -> float:
+    """Return the pods' CPU weight as a multiple of the kubelet's. In older histories, both weights are within `PODS_SLICE`."""
+    pods = PODS if PODS in weights else PODS_SLICE
+    kubelet = KUBELET if KUBELET in weights else f"{PODS_SLICE}/kubelet.service"
+    return weights[pods] / weights[kubelet]
 
 
 @dataclass(frozen=True, slots=True)

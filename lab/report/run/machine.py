@@ -5,7 +5,7 @@ from typing import Any
 
 from lab.checkers.missed_links import system_cpu_share_in_flood
 from lab.checkers.run_times import RunTimes
-from lab.core.nodes import KUBELET, PODS
+from lab.core.nodes import pods_weight_ratio
 from lab.history.history import History
 
 
@@ -37,7 +37,7 @@ def _describe_weight(history: History, settings: Mapping[str, Any]) -> Iterator[
     """Say that the lab chose the pods' CPU weight, and how much CPU that left kubelet and runtime in the flood."""
     if weights := settings.get("cpu_weights"):
         yield (
-            f"The pods had {weights[PODS] / weights[KUBELET]:.0f} times the CPU weight of the kubelet. This weight is the lab's choice "
+            f"The pods had {pods_weight_ratio(weights):.0f} times the CPU weight of the kubelet. This weight is the lab's choice "
             "(shape.pods_weight), so that a full node starves its kubelet; it is not known from the incident."
         )
     if (times := RunTimes.from_history(history)) and (share := system_cpu_share_in_flood(history, times)) is not None:
