@@ -15,7 +15,7 @@ class LogBurstUser(Paced):
     @task
     def log(self) -> None:
         """Request one burst of log lines."""
-        self.client.get(f"/log?lines={LINES_EACH}", name="log")
+        self.send(f"/log?lines={LINES_EACH}", "log")
 
 
 run("flood", PageUser, *([LogBurstUser] if LogBurstUser.fixed_count else []))

@@ -2,9 +2,10 @@
 
     python loadtests/kill_on_disconnect.py PROGRAM ARGUMENT...
 
-Locust's workers alone would go on for a minute without their master.
+Locust's workers alone would go on for a minute without their master. The lab's request to stop sending is passed on to the program.
 """
 
+import contextlib
 import os
 import subprocess
 import sys
@@ -13,6 +14,8 @@ from select import select
 
 SILENCE_S = 10.0
 """This equals five missed heartbeats from the lab."""
+STOP_SENDING = b"!"
+"""No heartbeat contains this byte (lab/workload/locust.py)."""
 
 
 def main() -> int:
@@ -21,8 +24,12 @@ def main() -> int:
         heard_s = time.monotonic()
         while program.poll() is None and time.monotonic() - heard_s < SILENCE_S:
             if select([0], [], [], 0.5)[0]:
-                if not os.read(0, 4096):
+                heard = os.read(0, 4096)
+                if not heard:
                     break
+                if STOP_SENDING in heard:
+                    with contextlib.suppress(BrokenPipeError):
+                        os.write(program.stdin.fileno(), STOP_SENDING)
                 heard_s = time.monotonic()
         code = program.poll() or 0
         program.kill()

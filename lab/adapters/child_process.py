@@ -75,6 +75,10 @@ class ChildProcess:
     def close_stdin_and_wait(self, within_s: float | None) -> None:
         """Close the program's standard input and wait for it to exit. After `within_s`, the program is left running."""
         self._stdin.close()
+        self.wait(within_s)
+
+    def wait(self, within_s: float | None) -> None:
+        """Wait for the program to exit. After `within_s`, it is left running."""
         with contextlib.suppress(subprocess.TimeoutExpired):
             self._child.wait(within_s)
 

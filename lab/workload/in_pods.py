@@ -12,7 +12,7 @@ from pathlib import Path
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import read_log_tail
 from lab.experiments.experiment import Workload
-from lab.workload.locust import KILL_GRACE_S, LoadSettings, backlog_environment, locust_environment
+from lab.workload.locust import KILL_GRACE_S, LAST_REQUESTS_S, STOP_SENDING, LoadSettings, backlog_environment, locust_environment
 
 APP_URLS = {"pods": "http://app:8080", "balancer": "http://balancer-external:8080"}
 """The keys are the values of `workload.through`."""
@@ -46,7 +46,9 @@ class LoadInPods:
         self._pods = pods
         self._start = start
         self._log = settings.csv.with_name("locust.log")
-        self._locust: list[ChildProcess] = []
+        self._master: list[ChildProcess] = []
+        self._workers: list[ChildProcess] = []
+        self._stopping: list[ChildProcess] = []
         self._watchers: list[ChildProcess] = []
         self._backlog: list[ChildProcess] = []
         self._copying: list[threading.Thread] = []
@@ -55,7 +57,7 @@ class LoadInPods:
 
     def start(self, profile: str, duration_s: float) -> None:
         """Start `profile` for `duration_s`, after stopping the current one. The first call waits for the first request."""
-        _stop_programs(self._locust)
+        self._stop_sending()
         pods, settings = self._pods(), self._settings
         first = next(iter(pods))
         variables = {
@@ -65,8 +67,9 @@ class LoadInPods:
             "LOAD_WORKERS": str(len(pods)),
         }
         variables["LOAD_ZERO_EPOCH_S"] = variables.pop("LOAD_ZERO_S")
-        for pod, role in [(first, "master"), *((pod, "worker") for pod in pods)]:
-            self._locust.append(self._start_in_pod(pod, {**variables, "LOAD_ROLE": role}, f"{profile}.py", settings.host))
+        self._master.append(self._start_in_pod(first, {**variables, "LOAD_ROLE": "master"}, f"{profile}.py", settings.host))
+        for pod in pods:
+            self._workers.append(self._start_in_pod(pod, {**variables, "LOAD_ROLE": "worker"}, f"{profile}.py", settings.host))
         if settings.watches and not self._watchers:
             self._watchers.append(
                 self._start_in_pod(first, {}, "watchers.py", str(settings.watches), CONSUL_ADDRESS, str(settings.workloads))
@@ -87,16 +90,28 @@ class LoadInPods:
 
     def stop(self) -> None:
         """Stop all programs, and wait for their last requests. Idempotent."""
-        _stop_programs(self._locust)
+        self._stop_sending()
         _stop_programs(self._backlog)
         _stop_programs(self._watchers)
+        for worker in self._stopping:
+            worker.wait(LAST_REQUESTS_S)
+        _stop_programs(self._stopping)
         for thread in self._copying:
             thread.join(KILL_GRACE_S)
 
     def problem(self) -> str | None:
         """Return why a program stopped early, with the end of the log, or None."""
-        code = next((program.code for program in (*self._locust, *self._backlog, *self._watchers) if program.code), None)
+        programs = (*self._master, *self._workers, *self._backlog, *self._watchers)
+        code = next((program.code for program in programs if program.code), None)
         return f"a program of the load stopped with exit code {code}: {read_log_tail(self._log)}" if code else None
+
+    def _stop_sending(self) -> None:
+        """Leave the workers to wait for their open requests. The master is killed, because the next one needs its port."""
+        for worker in self._workers:
+            worker.send(STOP_SENDING)
+        self._stopping += self._workers
+        self._workers = []
+        _stop_programs(self._master)
 
     def _start_in_pod(self, pod: str, variables: Mapping[str, str], program: str, *args: str) -> ChildProcess:
         command = ["env", *(f"{name}={value}" for name, value in variables.items()), "python3", "-S", "loadtests/kill_on_disconnect.py"]

@@ -1,6 +1,7 @@
 """Generates the load in separate processes: Locust sends the requests, and the watchers keep blocking queries open at Consul.
 
 `lab` never imports `locust`, which patches the process. Locust stops after its duration; both stop on request, and when the lab ends.
+A Locust that is stopped still waits for its open requests, so that the slowest ones are recorded too.
 """
 
 import os
@@ -14,11 +15,15 @@ from lab.adapters.local_processes import count_tcp_connections
 from lab.adapters.shell import read_log_tail
 from lab.core.endpoints import DEFAULT_ENDPOINTS, HOST, Endpoints
 from lab.core.paths import project
-from lab.core.requests import REQUESTS_FILES
+from lab.core.requests import REQUESTS_FILES, TIMEOUT_MS
 from lab.experiments.experiment import Workload
 
 KILL_GRACE_S = 5.0
 """SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s; more would delay healing."""
+STOP_SENDING = b"!"
+"""On this input, Locust sends no more requests, and exits once the open ones have ended (loadtests/shared.py)."""
+LAST_REQUESTS_S = TIMEOUT_MS / 1000 + 2.0
+"""A stopped Locust gets this long: the time-out of its last request, and a margin for a busy machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +74,13 @@ class LoadSettings:
 
 
 class LocalLoadGenerator:
-    """Runs at most one Locust at a time, and the watchers, which keep running when the profile changes."""
+    """Runs one profile at a time, and the watchers, which keep running when the profile changes."""
 
     def __init__(self, settings: LoadSettings) -> None:
         self._settings = settings
         self._log = settings.csv.with_name("locust.log")
         self._running: ChildProcess | None = None
+        self._stopping: list[ChildProcess] = []
         self._watchers: ChildProcess | None = None
         self._backlog: ChildProcess | None = None
 
@@ -84,7 +90,7 @@ class LocalLoadGenerator:
         Raises:
             Unavailable: Locust or the watchers cannot be started.
         """
-        self._end_locust()
+        self._stop_sending()
         self._running = self._start_child(locust_argv(profile, self._settings.host), locust_environment(self._settings, duration_s))
         self.start_watchers(self._settings.watches)
 
@@ -106,12 +112,15 @@ class LocalLoadGenerator:
             self._backlog = None
 
     def stop(self) -> None:
-        """Stop Locust and the watchers, and wait for at most twice `KILL_GRACE_S` each; safe if none is running."""
-        self._end_locust()
+        """Stop Locust and the watchers, and wait for the open requests; safe if none is running."""
+        self._stop_sending()
         self.stop_backlog()
         if self._watchers:
             self._watchers.end(KILL_GRACE_S)
             self._watchers = None
+        while self._stopping:
+            self._stopping[-1].wait(LAST_REQUESTS_S)
+            self._stopping.pop().end(KILL_GRACE_S)
 
     def limit_queries(self, number: int) -> None:
         """Keep only this many blocking queries open. The others are closed at once, and return when the limit is raised."""
@@ -132,9 +141,10 @@ class LocalLoadGenerator:
     def _start_child(self, command: Sequence[str], env: Mapping[str, str]) -> ChildProcess:
         return ChildProcess(command, self._log, {**env, "LOAD_PARENT_FD": "0"})
 
-    def _end_locust(self) -> None:
+    def _stop_sending(self) -> None:
         if self._running:
-            self._running.end(KILL_GRACE_S)
+            self._running.send(STOP_SENDING)
+            self._stopping.append(self._running)
             self._running = None
 
 

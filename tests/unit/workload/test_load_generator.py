@@ -237,7 +237,7 @@ def test_watchers_survive_a_profile_change_and_stop_with_the_load(start):
     load = start(watches=1)
     first = set(psutil.Process().children()) - others
     load.start("flood", 120)
-    assert sorted(map(has_ended, first)) == [False, True]
+    eventually(lambda: sorted(map(has_ended, first)) == [False, True])
     load.stop()
     assert set(psutil.Process().children()) <= others
 
