@@ -13,6 +13,7 @@ from lab.core.series_types import Need
 from lab.experiments.defaults import overrides_to_defaults
 from lab.experiments.experiment import Experiment
 from lab.experiments.traits import Setting, iter_settings
+from lab.history.sizing import SizingRecord
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE, choose_folder
 from lab.sim.chain.plan import Scenario
@@ -40,7 +41,7 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
     console: LabConsole,
     target: "RemoteTarget | None" = None,
     *,
-    caps_of: Path | None = None,
+    first: SizingRecord | None = None,
     has_next_run: bool = False,
 ) -> JudgedRun:
     """Run the experiment in a world that supports it, judge it and write the report.
@@ -52,7 +53,7 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
         command: the command that repeats it, for the history. For the simulator it is from `run_command`.
         console: shows the progress.
         target: an existing cluster to use instead of kind.
-        caps_of: the folder of a run whose caps the nodes of kind keep.
+        first: the sizing of the run on kind that this one is compared with.
         has_next_run: the command makes another run on kind after this one.
 
     Raises:
@@ -66,11 +67,9 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
     from lab.backends.existing import runner as existing_runner  # noqa: PLC0415
     from lab.backends.existing.remote import deployed, without_unavailable_shippers  # noqa: PLC0415
     from lab.backends.kind import runner  # noqa: PLC0415
-    from lab.sizing.adaptation import Adaptation  # noqa: PLC0415
 
     if target is None:
-        adaptation = Adaptation.of_run(caps_of) if caps_of else None
-        return runner.run(experiment, out, command, console, adaptation=adaptation, has_next_run=has_next_run)
+        return runner.run(experiment, out, command, console, first=first, has_next_run=has_next_run)
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A bad folder fails before the installation.
     experiment = without_unavailable_shippers(experiment, console)
     with deployed(target, [experiment], console) as cluster:

@@ -9,8 +9,8 @@ from lab.faults.partition_broker import PartitionBroker
 from lab.faults.pause_broker import PauseBroker
 from lab.faults.stop_broker import StopBroker
 
-FLOOD_S = 90.0
-"""The calibration chooses the backlog so that shipping it takes this long. With 40 % of it, runs miss the links 7 to 9."""
+FLOOD_S = 110.0
+"""The sizing chooses the backlog so that shipping it takes this long. Floods of 85 to 200 s give the whole chain."""
 REST_S = 18.0
 """The writing ends this long before Kafka returns, so that shippers with a disk queue finish reading and the nodes come to rest."""
 SPEED_UP_MAX = 20.0

@@ -27,6 +27,7 @@ from lab.history.event_fields import validation_error
 from lab.history.experiment import StoredExperiment
 from lab.history.faults import InjectedFault, join_fault_events
 from lab.history.header import FORMAT, complete_header
+from lab.history.sizing import SizingRecord
 
 LOGS_FOLDER = "logs"
 """This folder of a run has a file NAME.log for each `log_file` event without a problem."""
@@ -425,6 +426,11 @@ class History:
     def prepared_settings(self) -> dict[str, Any]:
         """Return the settings of the prepared system, which are empty if it was never prepared."""
         return next((dict(event["settings"]) for event in reversed(self._kinds.get("phase", ())) if event.get("settings")), {})
+
+    @cached_property
+    def sizing(self) -> SizingRecord:
+        """Return the record of the sizing, which is empty without caps. A simulated run has its caps in the header."""
+        return SizingRecord.from_settings(self.prepared_settings or self.header.get("settings") or {})
 
     @cached_property
     def faults(self) -> list[InjectedFault]:

@@ -63,6 +63,11 @@ def _listed_pod(pod: Object) -> ListedPod:
     )
 
 
+def pinned_cores(pods: int) -> int:
+    """Return the number of cores that the app nodes share when they are pinned."""
+    return max(PINNED_CORES, math.ceil(pods / PODS_PER_CORE_MAX))
+
+
 class PlatformCluster(Cluster):
     """Adds what the platform needs to `Cluster`, the interface of faults, probes and the runner.
 
@@ -167,7 +172,7 @@ class PlatformCluster(Cluster):
         Weights only count between processes that wait for the same core. With an idle one next to the pods, the kubelet gets its CPU
         whatever they weigh, which it would not on a host whose cores are all busy. The core node gets the next cores, if there are any.
         """
-        cores = max(PINNED_CORES, math.ceil(pods / PODS_PER_CORE_MAX))
+        cores = pinned_cores(pods)
         for number, node in enumerate(self.app_nodes):
             self.pin_node(node, number % cores)
         if len(self.nodes.cpu_settings(self.core).machine_cpus) >= cores + CORE_NODE_CORES:
@@ -222,6 +227,11 @@ class PlatformCluster(Cluster):
 
 class ManagedCluster(PlatformCluster, ABC):
     """Represents a cluster that the lab has created, so that it may also cap and stop the nodes and load images into them."""
+
+    @property
+    @abstractmethod
+    def cores(self) -> int:
+        """Return the number of cores of the nodes' machine."""
 
     @abstractmethod
     def cap(self, cores: Mapping[str, float], period_s: float = CAP_PERIOD_S) -> None:

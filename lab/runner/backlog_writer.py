@@ -1,31 +1,14 @@
 """Makes the pods write the backlog of a time-lapse while Kafka is paused, and counts what they wrote."""
 
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any
 
 from lab.core.cluster import Cluster
 from lab.core.protocols import LoadGenerator
 from lab.experiments.time_lapse import TimeLapse
 from lab.history.recorder import Recorder
 from lab.logs.tally import parse_tallies
-
-
-class CappedNodes(Protocol):
-    """Defines what the writer needs from the system under test."""
-
-    @property
-    def cluster(self) -> Cluster:
-        """Return the cluster into which the faults are injected."""
-
-    def lift_caps(self) -> None:
-        """Remove the caps of the app nodes, if they have any."""
-
-    def restore_caps(self) -> None:
-        """Set the caps of the steady phase again.
-
-        Raises:
-            Aborted: a node does not have its cap afterwards.
-        """
+from lab.sizing.node_sizing import NodeSizing
 
 
 @dataclass(slots=True)
@@ -36,7 +19,8 @@ class BacklogWriter:
     """
 
     plan: TimeLapse
-    nodes: CappedNodes
+    cluster: Cluster
+    sizing: NodeSizing | None
     load: LoadGenerator
     recorder: Recorder
     _lines_before: int = 0
@@ -52,14 +36,16 @@ class BacklogWriter:
         if state == "pause":
             self._lines_before = self._written_lines()
         elif state == "write":
-            self.nodes.lift_caps()
+            if self.sizing:
+                self.sizing.lift()
             self.load.start_backlog(self.plan.extra_lines, origin_s + self.plan.rest_at_s - self.recorder.now_s())
         elif state == "rest":
             self.load.stop_backlog()
-            self.nodes.restore_caps()
+            if self.sizing:
+                self.sizing.restore()
         else:
             counted = {"written": self._written_lines() - self._lines_before}
         self.recorder.record("backlog", state=state, **counted)
 
     def _written_lines(self) -> int:
-        return sum(tally.written_lines for tally in parse_tallies(self.nodes.cluster.nodes.read_counter_files()).values())
+        return sum(tally.written_lines for tally in parse_tallies(self.cluster.nodes.read_counter_files()).values())

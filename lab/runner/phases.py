@@ -8,13 +8,14 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from lab.core.clock import Clock
+from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError
 from lab.core.formatting import pluralize
 from lab.core.progress import Progress
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
-from lab.runner.backlog_writer import BacklogWriter, CappedNodes
+from lab.runner.backlog_writer import BacklogWriter
 from lab.runner.heal import HealFailure, not_healed_error
 from lab.runner.injector import FaultInjector
 from lab.runner.quota import QuotaRunner
@@ -24,6 +25,7 @@ from lab.runner.sidecar_limit import SidecarLimit
 from lab.runner.steady import SETTLE_TIMEOUT_S, SteadyStateCheck
 from lab.runner.timeline import TimelineStep, timeline, timeline_end_s
 from lab.sizing.loop import SIZING_S_MAX
+from lab.sizing.node_sizing import NodeSizing
 
 POLL_S = 0.5
 """The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
@@ -33,8 +35,16 @@ CAPS_POLL_S = 5.0
 """The caps and the ledger are read back at this interval after the steady phase."""
 
 
-class World(CappedNodes, Protocol):
+class World(Protocol):
     """Defines what the runner needs from the system under test."""
+
+    @property
+    def cluster(self) -> Cluster:
+        """Return the cluster into which the faults are injected."""
+
+    @property
+    def sizing(self) -> NodeSizing | None:
+        """Return the owner of the nodes' caps, or None if they get none."""
 
     def prepare_machine(self) -> Experiment | None:
         """Prepare the images. Return the experiment if it was corrected for this machine. The lock is held and all
@@ -50,29 +60,6 @@ class World(CappedNodes, Protocol):
 
         Raises:
             Aborted: there was no steady state in time; the message has the last state.
-        """
-
-    def size_nodes(self, wait: Callable[[float], None], record: Callable[..., object]) -> Experiment | None:
-        """Cap the nodes under the running load, if the lab may cap them. `record` writes the fields of a `sizing` event.
-
-        Return the experiment if a measurement may have corrected its time-lapse.
-
-        Raises:
-            LabError: the caps that the experiment asks for cannot be had.
-        """
-
-    def verify_setup(self) -> None:
-        """Check that the system is still set up as planned, just before the first fault.
-
-        Raises:
-            Aborted: the set-up has changed.
-        """
-
-    def verify_caps(self) -> None:
-        """Check quickly that the nodes still have their caps, unless the run itself has lifted them.
-
-        Raises:
-            Aborted: another process has removed one.
         """
 
     def probes(self) -> Sequence[Probe]: ...
@@ -141,7 +128,7 @@ class Phases:
         origin_s = self.recorder.now_s()
         self.response.begin(origin_s)
         if lapse := self.experiment.time_lapse:
-            self._backlog = BacklogWriter(lapse, self.world, self.load, self.recorder)
+            self._backlog = BacklogWriter(lapse, self.world.cluster, self.world.sizing, self.load, self.recorder)
         for step in timeline(self.experiment):
             self._wait_until(origin_s + step.at_s)
             self._execute_step(step, origin_s)
@@ -215,29 +202,32 @@ class Phases:
             self._wait_until(self.recorder.now_s() + 0.5)
         if self.quota:  # This comes before the sizing, so that the steady range does not include the measurement's load on the broker.
             with self.progress.step("Measuring the producers, and setting Kafka's quota"):
-                self.quota.set(lambda seconds: self._wait_until(self.recorder.now_s() + seconds), run_s_max)
+                self.quota.set(self._wait_for, run_s_max)
             begun_s = self.recorder.now_s()
         if self.sidecar_limit:  # This comes before the sizing, because cgroup v1 refuses a node's cap below the lifted limit.
             self._limit_sidecars(self.sidecar_limit)
             begun_s = self.recorder.now_s()
-        sized = self.world.size_nodes(
-            lambda seconds: self._wait_until(self.recorder.now_s() + seconds), partial(self.recorder.record, "sizing")
-        )
-        if sized and sized != self.experiment:
-            self.experiment = self.response.experiment = sized
-            self.record_correction(sized)
+        if self.world.sizing:
+            self._size_nodes(self.world.sizing)
         self._wait_until(begun_s + self.experiment.steady_s)
         deadline_s = self.recorder.now_s() + SETTLE_TIMEOUT_S
         while self.gate.violations(now_s := self.recorder.now_s()):
             if now_s >= deadline_s:
                 raise self.gate.failure(now_s)
             self._check_and_sleep(POLL_S)
-        self.world.verify_setup()
+        if self.world.sizing:
+            self.world.sizing.verify()
         self._end_phase(settings=self.world.facts().get("settings"))
+
+    def _size_nodes(self, sizing: NodeSizing) -> None:
+        sized = sizing.settle(self.load, self._wait_for, partial(self.recorder.record, "sizing"))
+        if sized != self.experiment:
+            self.experiment = self.response.experiment = sized
+            self.record_correction(sized)
 
     def _limit_sidecars(self, limit: SidecarLimit) -> None:
         with self.progress.step("Measuring the sidecars, and limiting their CPU") as step:
-            use_cores, limit_cores = limit.set(lambda seconds: self._wait_until(self.recorder.now_s() + seconds))
+            use_cores, limit_cores = limit.set(self._wait_for)
             self.recorder.record("sidecar_limit", sync=True, use_cores=use_cores, limit_cores=limit_cores)
             step.set_detail(f"each uses {1000 * use_cores:.1f} millicores, and gets {1000 * limit_cores:.0f}")
 
@@ -270,6 +260,9 @@ class Phases:
         while self.recorder.now_s() < until_s and not self.response.is_over:
             self._check_and_sleep(min(POLL_S, until_s - self.recorder.now_s()))
 
+    def _wait_for(self, seconds: float) -> None:
+        self._wait_until(self.recorder.now_s() + seconds)
+
     def _wait_until(self, at_s: float) -> None:
         while (left_s := at_s - self.recorder.now_s()) > 0:
             self._check_and_sleep(min(left_s, POLL_S))
@@ -288,7 +281,8 @@ class Phases:
         self.clock.sleep(seconds - (self.clock.now_s() - started_s))
 
     def _check_caps(self) -> None:
-        self.world.verify_caps()
+        if self.world.sizing:
+            self.world.sizing.require_caps()
         self.injector.require_open_faults()
         self._check_caps_at_s = self.clock.now_s() + CAPS_POLL_S
 

@@ -5,14 +5,13 @@ from contextlib import suppress
 from itertools import cycle
 
 from lab.checkers.run_times import WARM_UP_S_MAX
-from lab.core.cluster import Producers
+from lab.core.cluster import Cluster, Producers
 from lab.core.errors import Aborted, LabError
 from lab.core.ledger import Entry
 from lab.core.polling import poll
 from lab.core.protocols import Reading
 from lab.experiments.experiment import Experiment
 from lab.probes.polling import measured, polling_probe
-from lab.runner.backlog_writer import CappedNodes
 from lab.runner.heal import BROKER_QUOTA, POLL_INTERVAL_S, HealFailure, close_ledger_entry, heal_entry, not_healed_error
 from lab.runner.life_cycle import LifeCycle
 from lab.runner.watchdog_client import Watchdog
@@ -35,12 +34,12 @@ class QuotaRunner:
         setup_s: is about the time that `set` takes.
     """
 
-    def __init__(self, experiment: Experiment, world: CappedNodes, life_cycle: LifeCycle, watchdog: Watchdog) -> None:
+    def __init__(self, experiment: Experiment, cluster: Cluster, life_cycle: LifeCycle, watchdog: Watchdog) -> None:
         self._experiment = experiment
-        self._world = world
+        self._cluster = cluster
         self._life_cycle = life_cycle
         self._watchdog = watchdog
-        self._quota = world.cluster.broker_quota()
+        self._quota = cluster.broker_quota()
         self._entry: Entry | None = None
         self._client_ids: Iterator[str] | None = None
         self._measure_s = min(max(experiment.steady_s, MEASURE_S_MIN), MEASURE_S_MAX)
@@ -67,7 +66,7 @@ class QuotaRunner:
             found = self._quota.read()
             return None if found == bytes_per_s else f"the broker reports {'none' if found is None else f'{found:.0f} B/s'}"
 
-        if problem := poll(self._world.cluster.clock, check, READ_BACK_TIMEOUT_S, POLL_INTERVAL_S):
+        if problem := poll(self._cluster.clock, check, READ_BACK_TIMEOUT_S, POLL_INTERVAL_S):
             raise Aborted(f"set a quota of {bytes_per_s} B/s on Kafka", problem, "lab doctor; then run again")
         normal, ids = round(producers.bytes_per_s, 1), list(producers.client_ids)
         self._life_cycle.recorder.record(
@@ -85,7 +84,7 @@ class QuotaRunner:
             return
         with suppress(LabError):
             self._life_cycle.recorder.record("quota", change="checked", bytes_per_s=self._quota.read())
-        why = heal_entry(self._entry, self._world.cluster) or close_ledger_entry(self._life_cycle.ledger, self._entry)
+        why = heal_entry(self._entry, self._cluster) or close_ledger_entry(self._life_cycle.ledger, self._entry)
         self._watchdog.ledger_changed()
         if why is not None:
             raise not_healed_error([HealFailure(self._entry, why)])
@@ -95,7 +94,7 @@ class QuotaRunner:
 
     def _store_undo(self, remove_after_s: float) -> None:
         self._watchdog.ensure_ready()
-        self._entry = Entry(f"{self._life_cycle.folder.name}/quota", BROKER_QUOTA, {}, self._world.cluster.clock.now_s() + remove_after_s)
+        self._entry = Entry(f"{self._life_cycle.folder.name}/quota", BROKER_QUOTA, {}, self._cluster.clock.now_s() + remove_after_s)
         try:
             self._life_cycle.ledger.open(self._entry)
         except OSError as error:

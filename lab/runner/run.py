@@ -125,7 +125,7 @@ def _build_phases(request: Request, context: RunContext, life_cycle: LifeCycle) 
     targets = Targets(world.cluster, load if isinstance(load, BlockingQueries) else None, experiment.workload.watches)
     actions = ActionRunner(folder.name, targets, life_cycle.ledger, recorder, context.watchdog)
     response = Response(experiment, clock, recorder, actions, LinkJudge(folder, clock), ControlServer(request.state))
-    quota = QuotaRunner(experiment, world, life_cycle, context.watchdog) if experiment.kafka.quota else None
+    quota = QuotaRunner(experiment, world.cluster, life_cycle, context.watchdog) if experiment.kafka.quota else None
     record_correction = partial(_record_correction, life_cycle, world)
     return Phases(
         experiment,

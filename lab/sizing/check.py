@@ -3,13 +3,12 @@
 import math
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
 
 from lab.core.errors import Aborted, Unavailable
 from lab.core.nodes import CAP_PERIOD_S, CONSUL_CAP_PERIOD_S, CpuSettings
 from lab.experiments.experiment import Shape
+from lab.history.sizing import CpuCaps, NodeLimits
 from lab.platform.cluster import ManagedCluster
-from lab.sizing.caps import CpuCaps
 
 CAP_TOLERANCE = 0.01
 """A quota is a whole number of microseconds, so a cap is much more exact than this share."""
@@ -24,7 +23,7 @@ def apply_caps(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> None:
     read_back(cluster, caps, shape)
 
 
-def read_back(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[str, dict[str, Any]]:
+def read_back(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[str, NodeLimits]:
     """Return the cap, period and cores of each node and of each capped Consul server, as its cgroup has them.
 
     Raises:
@@ -38,7 +37,7 @@ def read_back(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[str,
     if wrong:
         advice = "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile"
         raise Aborted("keep the nodes' CPU limits until the fault", "; ".join(wrong), advice)
-    return {node: {"cap_cores": round(real.cap_cores, 4), "period_s": real.period_s, "cpus": real.cpus} for node, real in found.items()}
+    return {node: NodeLimits(cap_cores=round(real.cap_cores, 4), period_s=real.period_s, cpus=real.cpus) for node, real in found.items()}
 
 
 def require_any_caps(cluster: ManagedCluster) -> None:

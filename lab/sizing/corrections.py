@@ -15,6 +15,11 @@ from lab.experiments.traits import calibration_key
 PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
 BACKLOG, OUTAGE = "workload.backlog_s", "outage_s"
 CAP_MULTIPLE, CONSUL_MULTIPLE = "shape.cap_multiple", "shape.consul_cap_multiple"
+STEADY_PHASE_ONLY = (
+    *("faults=[]", "remedies=[]", "limits=[]", "expected={verdict: held}"),
+    *("outage_s=0", "flood_s=0", "recovery_s=0", "metastable_after_s=0", "workload.backlog_s=0"),
+)
+"""With these changes, a run only sizes its nodes."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,19 +1,15 @@
 """Derives the corrections of an experiment from a calibration. The same calibration always gives the same corrections."""
 
-from lab.experiments.experiment import BACKLOG_S_MAX, WATCHES_MAX, Experiment
-from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
-from lab.sizing import corrections
+from lab.experiments.experiment import WATCHES_MAX, Experiment
+from lab.sizing import corrections, flood
 from lab.sizing.calibration import Calibration
-from lab.sizing.caps import CORE_MULTIPLE, cores_for_caps
+from lab.sizing.caps import CORE_MULTIPLE, cores_for_caps, nodes_per_core
 from lab.sizing.corrections import reference
+from lab.sizing.flood import APP_NODES
 from lab.sizing.measure import CpuUse
 
-APP_NODES = 5
-"""The lab's cluster has this many app nodes (kind-config.yaml)."""
 APP_GROWTH, CORE_GROWTH = 0.6, 0.3
 """Twice the pods of `cascade` raise the use of an app node and of the core node by about these shares."""
-SYSTEM_LOSS_SHARE = 0.85
-"""In a flood, the sidecars get about this share of the CPU that kubelet and runtime normally use."""
 USUAL_IDLE_LINES_PER_S = 1450.0
 """With the CPU that the idle core node uses, a sidecar ships this many lines a second on shared cores of an Intel Xeon."""
 WORK_SPEED_MIN = 1.5
@@ -23,16 +19,13 @@ CONSUL_LEADER_MULTIPLE = 1.5
 
 
 def values_for_line_cost(calibration: Calibration) -> dict[str, float]:
-    """Return the backlog that the sidecars of `cascade` ship in `FLOOD_S`, the pause to write it, and the cap of Consul's servers.
+    """Return the backlog of `cascade` at the calibration's use, the pause to write it, and the cap of Consul's servers.
 
-    All experiments get these values, whatever their load and shipper, because their own would cancel the change that they test. The cost
-    of a line also stands for that of a blocking query, so Consul gets less spare CPU where busy work is cheap compared with idle use.
+    Other loads and shippers keep these values, because their own would cancel the change that they test. The cost of a line also stands
+    for that of a blocking query, so Consul gets less spare CPU where busy work is cheap compared with idle use.
     """
     use, cascade = calibration.use, reference()
-    gained_cores = APP_NODES * ((cascade.shape.cap_multiple - 1) * use.app_cores + SYSTEM_LOSS_SHARE * use.system_cores)
-    backlog_s = FLOOD_S * gained_cores / calibration.line_cpu_s / (cascade.workload.requests_per_s * cascade.workload.lines_per_request)
-    backlog_s = min(BACKLOG_S_MAX, max(2 * cascade.outage_s, round(backlog_s, -1)))
-    values = {corrections.BACKLOG: backlog_s, corrections.OUTAGE: max(cascade.outage_s, shortest_pause_s(backlog_s))}
+    values = flood.values_for_cap(cascade.shape.cap_multiple * use.app_cores, use, calibration.line_cpu_s)
     if (work_speed := use.core_cores / calibration.line_cpu_s / USUAL_IDLE_LINES_PER_S) >= WORK_SPEED_MIN:
         spare = cascade.shape.consul_cap_multiple - CONSUL_LEADER_MULTIPLE
         values[corrections.CONSUL_MULTIPLE] = round(CONSUL_LEADER_MULTIPLE + spare / work_speed, 2)
@@ -44,13 +37,16 @@ def values_for_fewer_pods(experiment: Experiment, use: CpuUse, host_cores: int) 
     workload, usual_pods = experiment.workload, reference().workload.pods
     nodes = experiment.clusters.app_nodes if experiment.clusters.count > 1 else APP_NODES
 
-    def needed_cores(pods: int) -> float:
+    def fits(pods: int) -> bool:
         app_cores = use.app_cores * (1 + APP_GROWTH * (pods / nodes / (usual_pods / APP_NODES) - 1))
         core_cores = use.core_cores * (1 + CORE_GROWTH * (pods / usual_pods - 1))
-        return nodes * experiment.shape.cap_multiple * app_cores + CORE_MULTIPLE * core_cores
+        cap_cores = experiment.shape.cap_multiple * app_cores
+        if nodes_per_core(nodes, pods, host_cores) * cap_cores > 1:
+            return False
+        return nodes * cap_cores + CORE_MULTIPLE * core_cores <= cores_for_caps(experiment, host_cores)
 
     candidates = [workload.pods, *range((workload.pods - 1) // nodes * nodes, usual_pods - 1, -nodes)]
-    pods = next((pods for pods in candidates if needed_cores(pods) <= cores_for_caps(experiment, host_cores)), candidates[-1])
+    pods = next(filter(fits, candidates), candidates[-1])
     if pods == workload.pods or not corrections.may_correct(experiment, corrections.PODS):
         return {}
     # With a service for each pod, one pod's change must wake as many queries as before. Otherwise each answer is smaller with fewer pods.

@@ -17,16 +17,17 @@ from lab.clusters.kind import engine
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import parse_location
+from lab.history.sizing import SizingRecord
 from lab.images import containers
 from lab.images.table import IMAGES, image_of_part
 from lab.live.console import LabConsole
 from lab.platform import components
 from lab.platform.overlays import Overlay
-from lab.sizing.adaptation import Adaptation
 from lab.sizing.caps import SizingMissed
+from lab.sizing.corrections import STEADY_PHASE_ONLY
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.inputs import deployment_digests
-from lab.studies.shared_caps import STEADY_PHASE_ONLY, adaptation_from
+from lab.studies.shared_caps import record_to_follow
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun
 
@@ -84,7 +85,7 @@ class ContainerRunner:
             prepare.prebuild_images(self._console, experiments)
         self._experiments = experiments
 
-    def run(self, planned: PlannedRun, experiment: Experiment, caps_of: Iterable[Path] | None) -> Verdict:
+    def run(self, planned: PlannedRun, experiment: Experiment, caps_of: Iterable[Path] | None, *, keep_caps: bool = True) -> Verdict:
         """Execute one run and return its verdict. An earlier attempt in its folder is renamed.
 
         Args:
@@ -92,13 +93,15 @@ class ContainerRunner:
             experiment: the experiment of this run.
             caps_of: None if the run sizes its own nodes. Otherwise it keeps the caps of the first conclusive run in these folders, or
                 else those of a steady phase of the first variant.
+            keep_caps: if False, the run takes only the multiple and the length of the flood from that run.
 
         Raises:
             LabError: an input has changed, or the run was refused, aborted or not healed.
         """
         kept = None
         if caps_of is not None and not self._target:
-            kept = adaptation_from(filter(has_conclusive_run, caps_of), experiment) or adaptation_from([self._sizing_run()], experiment)
+            kept = record_to_follow(filter(has_conclusive_run, caps_of), experiment, keep_caps=keep_caps)
+            kept = kept or record_to_follow([self._sizing_run()], experiment, keep_caps=keep_caps)
         verdict = self._execute(experiment, planned.variant.settings, self._study.folder / planned.folder, kept)
         if verdict.verdict == "unknown":
             self._console.text(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
@@ -112,7 +115,7 @@ class ContainerRunner:
             self._execute(self._loader.load(settings), settings, folder, None)
         return folder
 
-    def _execute(self, experiment: Experiment, settings: Sequence[str], folder: Path, kept: Adaptation | None) -> Verdict:
+    def _execute(self, experiment: Experiment, settings: Sequence[str], folder: Path, kept: SizingRecord | None) -> Verdict:
         """Execute a run, and repeat it up to `RUN_ATTEMPTS_MAX` times while its nodes cannot be sized."""
         command = run_command(self._study.plan.experiment, [*self._study.plan.changes, *settings])
         for attempt in range(1, RUN_ATTEMPTS_MAX + 1):
@@ -123,7 +126,7 @@ class ContainerRunner:
                     existing_runner.run(self._cluster, experiment, folder, f"{command} {self._cluster.context.options}", self._console)
                 else:
                     arms = list(self._study.experiments.values())
-                    kind_runner.run(experiment, folder, command, self._console, adaptation=kept, arms=arms)
+                    kind_runner.run(experiment, folder, command, self._console, first=kept, arms=arms)
                 break
             except SizingMissed as error:
                 if attempt == RUN_ATTEMPTS_MAX:

@@ -1,4 +1,4 @@
-"""Tests fixes against a run of the same experiment without them, which shows the collapse and gives the nodes their caps."""
+"""Tests fixes against a run of the same experiment without them, which shows the collapse and gives the nodes their size."""
 
 import json
 import shlex
@@ -19,12 +19,14 @@ from lab.experiments.fixes import expect_to_hold, find_fix, fix_settings
 from lab.experiments.inputs import user_file_digests
 from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import HISTORY_FILE
+from lab.history.sizing import SizingRecord, read_sizing
 from lab.live.console import LabConsole
 from lab.report.common_time import CommonTime
 from lab.report.fix_effect import FixEffect
 from lab.report.folder import read_header
 from lab.runner.folder import EXPERIMENT_FILE, INPUTS_FILE, choose_folder
 from lab.studies.duration import describe_minutes
+from lab.studies.shared_caps import keeps_caps, record_to_follow
 from lab.studies.study import completed_verdict
 
 RUNS_FOLDER = Path("runs")
@@ -68,7 +70,9 @@ class FixTest:
         """
         choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
         if folder := self.find_unfixed_run(out):
-            console.text(f"This takes {describe_minutes([self.fixed])}. The fix is compared with {folder}, and gets its caps and backlog.")
+            console.text(
+                f"This takes {describe_minutes([self.fixed])}. The fix is compared with {folder}, and gets {self.describe_size()}."
+            )
             return judging.JudgedRun.read(folder)
         console.text(
             f"This takes {describe_minutes([self.unfixed, self.fixed])}. There is no conclusive run of {self.unfixed.name} from the "
@@ -77,6 +81,16 @@ class FixTest:
         run = dispatch.run_experiment(self.unfixed, "kind", None, command, console, has_next_run=True)
         console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
         return run
+
+    def describe_size(self) -> str:
+        """Say what the run with the fixes takes from the run without them."""
+        if keeps_caps(self.unfixed, self.fixed):
+            return "its caps and backlog"
+        return "its multiple and the length of its flood"
+
+    def record_to_follow(self, unfixed_run: Path) -> SizingRecord | None:
+        """Return the record from which the run with the fixes is sized."""
+        return record_to_follow([unfixed_run], self.fixed, keep_caps=keeps_caps(self.unfixed, self.fixed))
 
     def find_unfixed_run(self, out: Path | None) -> Path | None:
         """Return the newest conclusive run on kind without the fixes, in `runs` or next to `out`, unless it is too old."""
@@ -102,9 +116,10 @@ class FixTest:
 
     def _has_unfixed_experiment(self, folder: Path) -> bool:
         """Return whether the run differs from the unfixed experiment only by the lab's own corrections, or by stopping early."""
-        from lab.sizing.adaptation import Adaptation  # noqa: PLC0415  # A simulated run needs no clients for containers.
+        from lab.sizing.corrections import Corrections  # noqa: PLC0415  # A simulated run needs no clients for containers.
 
-        wanted = (Adaptation.of_run(folder) or Adaptation()).corrections.apply(self.unfixed).model_dump(mode="json")
+        record, _ = read_sizing(folder / HISTORY_FILE)
+        wanted = Corrections(record.values_for_machine).apply(self.unfixed).model_dump(mode="json")
         stored = json.loads((folder / EXPERIMENT_FILE).read_bytes())
         return {**stored, "stop_early": False} == {**wanted, "stop_early": False}
 

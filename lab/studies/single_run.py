@@ -59,7 +59,8 @@ class RunRequest:
         """Print what a run on containers would do."""
         if self.fix and not self.target:
             folder = self.fix.find_unfixed_run(out)
-            console.text(f"The nodes would get the caps of {folder or 'a first run without the fix, which doubles the time'}.")
+            other = folder or "a first run without it, which doubles the time"
+            console.text(f"The fix would be compared with {other}, and would get {self.fix.describe_size()}.")
         dispatch.print_plan(self.experiment, console, self.target)
 
     def execute(self, out: Path | None, console: LabConsole) -> judging.JudgedRun:
@@ -73,8 +74,8 @@ class RunRequest:
             unfixed = self.fix.unfixed_run_on_kind(out, self.unfixed_command, console)
         elif self.world == "kind":
             console.text(f"This run of {self.experiment.name} takes {describe_minutes([self.experiment])}.")
-        caps_of = unfixed.folder if unfixed else None
-        run = dispatch.run_experiment(self.experiment, self.world, out, self.command, console, self.target, caps_of=caps_of)
+        first = self.fix.record_to_follow(unfixed.folder) if self.fix and unfixed else None
+        run = dispatch.run_experiment(self.experiment, self.world, out, self.command, console, self.target, first=first)
         if self.fix and unfixed:
             run.add_fix_effect(self.fix.effect_on_kind(run, unfixed))
         elif self.fix:

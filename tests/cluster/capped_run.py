@@ -8,15 +8,12 @@ from pathlib import Path
 
 from lab.backends.kind import runner
 from lab.experiments.load import load_experiment
+from lab.history.sizing import CpuCaps, SizingRecord
 from lab.live.console import terminal
-from lab.sizing.adaptation import Adaptation
-from lab.sizing.caps import CpuCaps
 from tests.cluster.command import SMALL_EXPERIMENT
 
 CHANGES = ("outage_s=900", "shape.capped=true", "shape.pinned=true", "shape.pods_weight=200")
 CAPS = CpuCaps(app_cap_cores=1.0, core_cap_cores=2.0, consul_cap_cores=1.5)
 
 if __name__ == "__main__":
-    runner.run(
-        load_experiment(SMALL_EXPERIMENT, CHANGES), Path(sys.argv[-1]), "capped_run.py", terminal(), adaptation=Adaptation(caps=CAPS)
-    )
+    runner.run(load_experiment(SMALL_EXPERIMENT, CHANGES), Path(sys.argv[-1]), "capped_run.py", terminal(), first=SizingRecord(caps=CAPS))

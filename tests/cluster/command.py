@@ -12,7 +12,7 @@ from lab.adapters import shell
 from lab.adapters.clock import SystemClock
 from lab.adapters.kafka import Broker
 from lab.core.paths import project
-from lab.sizing.record import stored_settings
+from lab.history.history import HISTORY_FILE, History
 
 DEADLINE_S = 180.0
 """A state that an idle machine reaches within 20 s may take this long, so that only a defect misses the deadline."""
@@ -92,6 +92,11 @@ def lossy_config(folder):
     assert lossy != default
     (folder / "lossy.conf").write_text(lossy, encoding="utf-8")
     return folder / "lossy.conf"
+
+
+def stored_settings(run):
+    """Return the settings with which the run's steady phase ended."""
+    return History.read(run / HISTORY_FILE).prepared_settings
 
 
 def assert_cascade_happened(run):

@@ -22,11 +22,11 @@ from lab.core import paths
 from lab.core.nodes import PODS
 from lab.history.history import History
 from lab.report.fix_effect import FIX_FILE
-from lab.sizing.record import stored_settings
 from tests.cluster.command import (
     LAB,
     assert_cascade_happened,
     lab,
+    stored_settings,
     verdict,
     wait_for,
 )
@@ -113,14 +113,17 @@ def test_the_cascade_leaves_a_usable_lab(cascade):
     assert bring_up.why_unusable(cluster) == "it lost nodes in the last run"
 
 
-def test_a_quota_on_kafka_prevents_the_collapse_under_the_same_caps(workdir, cascade):
+def test_a_quota_on_kafka_prevents_the_collapse_at_the_same_multiple(workdir, cascade):
     collapsed = cascade.only_run()  # Without a collapse, the fix would prove nothing.
     fixed = run_command(workdir, "fix", "run", "cascade", "--fix", "broker-quota").only_run()
     _assert_platform_held(fixed)
     found = verdict(fixed)
     assert [link["status"] for link in found["links"][:2]] == ["fired", "fired"]
     assert found["quota"]["throttled_s"] > 0
-    assert stored_settings(fixed)["caps"] == stored_settings(collapsed)["caps"]
+    own, first = stored_settings(fixed)["sizing"], stored_settings(collapsed)["sizing"]
+    assert not own["fixed"]
+    assert own["asked_multiple"] == first["asked_multiple"]
+    assert own["planned_flood_s"] == first["planned_flood_s"]
     (compared,) = json.loads((fixed / FIX_FILE).read_text(encoding="utf-8"))["unfixed"]
     assert compared["links"][3]["fired_at_s"] == verdict(collapsed)["links"][3]["fired_at_s"]
 

@@ -7,9 +7,8 @@ import sys
 import pytest
 
 from lab.report.folder import read_header
-from lab.sizing.record import stored_settings
 from tests.cluster import cgroup2
-from tests.cluster.command import lab, verdict
+from tests.cluster.command import lab, stored_settings, verdict
 from tests.cluster.cpu_limits import CASCADE_WEIGHTS
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]

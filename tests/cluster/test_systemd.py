@@ -18,9 +18,8 @@ from lab.live.console import terminal
 from lab.platform import priority
 from lab.report.folder import read_header
 from lab.shippers.scorecard.history import read_shipper_test
-from lab.sizing.record import stored_settings
 from tests.cluster import cgroup2
-from tests.cluster.command import lab
+from tests.cluster.command import lab, stored_settings
 from tests.cluster.cpu_limits import CASCADE_WEIGHTS
 from tests.cluster.machine import machine
 from tests.cluster.systemd import registry, root_folder

@@ -220,6 +220,28 @@ class FakeCluster:
         return not self.agent.frozen & {"java", "kafka-restarter"} or self.deaf
 
 
+class FakeSizing:
+    """Stands in for `NodeSizing`, and settles on this experiment after a call of `meanwhile`."""
+
+    def __init__(self, experiment: Any, meanwhile: Any = lambda: None, changed_setup: str = "") -> None:
+        self.experiment = experiment
+        self.meanwhile = meanwhile
+        self.changed_setup = changed_setup
+        self.has_lost_caps = False
+
+    def settle(self, *_: Any) -> Any:
+        self.meanwhile()
+        return self.experiment
+
+    def require_caps(self) -> None:
+        if self.has_lost_caps:
+            raise Aborted("keep the nodes' CPU caps", "another process removed them")
+
+    def verify(self) -> None:
+        if self.changed_setup:
+            raise Aborted("keep the nodes' CPU limits", self.changed_setup)
+
+
 class FakeWorld:
     """Fakes a steady system around a fake cluster. `pods_missing` breaks the steady state."""
 
@@ -227,8 +249,7 @@ class FakeWorld:
         self.cluster: Any = FakeCluster()
         self.pods = 0
         self.provided = 0
-        self.changed_setup = ""
-        self.has_lost_caps = False
+        self.sizing: FakeSizing | None = None
         self.pods_missing = 0
         self.generator = FakeLoad()
 
@@ -246,17 +267,6 @@ class FakeWorld:
 
     def reset(self, pods: int) -> None:
         self.pods = pods
-
-    def size_nodes(self, wait: Any, record: Any) -> None:
-        pass
-
-    def verify_caps(self) -> None:
-        if self.has_lost_caps:
-            raise Aborted("keep the nodes' CPU caps", "another process removed them")
-
-    def verify_setup(self) -> None:
-        if self.changed_setup:
-            raise Aborted("keep the nodes' CPU limits", self.changed_setup)
 
     def probes(self) -> list[Any]:
         running = Reading("pods_running", "lab", self.pods - self.pods_missing)

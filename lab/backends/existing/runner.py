@@ -2,7 +2,7 @@
 
 import contextlib
 import platform
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import astuple, replace
 from functools import partial
 from importlib.metadata import version
@@ -59,7 +59,9 @@ def run(cluster: ExistingCluster, experiment: Experiment, out: Path | None, comm
 
 
 class ExistingWorld:
-    """Implements `lab.runner.phases.World` for a run on an existing cluster."""
+    """Implements `lab.runner.phases.World` for a run on an existing cluster, whose nodes the lab does not cap."""
+
+    sizing = None
 
     def __init__(self, progress: Progress, experiment: Experiment, cluster: ExistingCluster) -> None:
         self._progress = progress
@@ -94,21 +96,6 @@ class ExistingWorld:
         )
         measure.await_idle(cluster, self._progress)
         self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)
-
-    def size_nodes(self, wait: Callable[[float], None], record: Callable[..., object]) -> None:
-        """Do nothing, because the lab does not cap these nodes."""
-
-    def verify_setup(self) -> None:
-        """Do nothing, because the lab sets no limits on these nodes."""
-
-    def verify_caps(self) -> None:
-        """Do nothing, because these nodes have no caps."""
-
-    def lift_caps(self) -> None:
-        """Do nothing, because these nodes have no caps."""
-
-    def restore_caps(self) -> None:
-        """Do nothing, because these nodes have no caps."""
 
     def probes(self) -> Sequence[Probe]:
         """Return the standard probes without `SKIPPED_PROBES`."""

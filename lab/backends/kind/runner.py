@@ -1,7 +1,6 @@
 """Runs an experiment on the lab's kind cluster."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
@@ -12,14 +11,15 @@ from lab.backends.kind.world import KindWorld
 from lab.checkers.doubts.table import DOUBTS
 from lab.experiments.experiment import Experiment
 from lab.experiments.real_time import with_real_time_command
+from lab.history.sizing import SizingRecord
 from lab.live.console import LabConsole
 from lab.logs.deployment import Deployment
 from lab.logs.plan import plan_lines
 from lab.runner.folder import choose_folder
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.run import Request
-from lab.sizing.adaptation import Adaptation
 from lab.sizing.calibration import discard_calibration
+from lab.sizing.corrections import Corrections
 
 
 def run(
@@ -28,7 +28,7 @@ def run(
     command: str,
     console: LabConsole,
     *,
-    adaptation: Adaptation | None = None,
+    first: SizingRecord | None = None,
     arms: Sequence[Experiment] = (),
     has_next_run: bool = False,
 ) -> judging.JudgedRun:
@@ -39,7 +39,7 @@ def run(
         out: the run's folder, or None for `runs/UTC-name`.
         command: the command that repeats the run, for the history.
         console: shows the run.
-        adaptation: that of a run with another load or shipper, from `Adaptation.of_run`. Without it, the calibration is used.
+        first: the sizing of the run that this one is compared with. Without it, the calibration is used.
         arms: the experiments of the study that the run belongs to.
         has_next_run: the command makes another run after this one.
 
@@ -49,18 +49,19 @@ def run(
     choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A folder that is taken is refused now, not after minutes.
     deployment = _check_shipper(experiment, console)
     local_lab.ensure_engine_for(console, experiment)
-    adaptation = adaptation or replace(calibration.adapt(console, experiment, arms), is_compared=bool(arms))
-    adapted = adaptation.corrections.apply(experiment)
+    start = first or calibration.starting_record(console, experiment, arms)
+    adapted = Corrections(start.calibrated_values).apply(experiment)
     for sentence in with_real_time_command(time_lapse.real_time_differences(adapted, deployment), command, adapted.workload.backlog_s):
         console.text(f"warning: {sentence}")
     local_lab.ensure_cluster_for(console, adapted)
-    world = KindWorld(console, experiment, adaptation=adaptation, deployment=deployment)
+    world = KindWorld(console, experiment, start=start, deployment=deployment)
     request = Request(adapted, command=command, git=provenance.git_state(), out=out)
     with Release(console, has_next_run=has_next_run or bool(arms)) as release:
         judged = judge_outcome(execution.execute(request, world, console, release, is_watched=True), console)
     found = {doubt.name for doubt in judged.verdict.doubts}
     doubts_machine = any(doubt.is_about_machine and doubt.name in found for doubt in DOUBTS)
-    if adaptation.may_calibrate and doubts_machine and not arms:  # The runs of a study keep it, so that they stay comparable.
+    uses_calibration = world.sizing and world.sizing.uses_calibration
+    if uses_calibration and doubts_machine and not arms:  # The runs of a study keep it, so that they stay comparable.
         discard_calibration()
         console.text("The machine may also have spoiled the calibration, so the next run measures the cost of a log line again.")
     return judged

@@ -1,14 +1,12 @@
 """Sets up the system under test of a run on kind: its clusters, CPU limits, probes and load."""
 
 import platform
-import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import asdict, replace
 from functools import cached_property
 from importlib.metadata import version
 from pathlib import Path
-from statistics import median
 from typing import Any
 
 from lab.adapters.clock import SystemClock
@@ -17,7 +15,6 @@ from lab.backends.kind import prepare
 from lab.backends.kind.machine import host_facts, machine_key
 from lab.backends.service_logs import save_service_logs
 from lab.backends.shipper_input import deployment_facts
-from lab.checkers import speed
 from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup
@@ -25,6 +22,7 @@ from lab.core.errors import Refused
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.experiments.vault import DEFAULT_STORAGE
+from lab.history.sizing import SizingRecord
 from lab.images import shippers, versions
 from lab.images.linked import linked_modules_of_image
 from lab.images.table import image_of_part
@@ -39,18 +37,9 @@ from lab.probes.consul import applied_index, consul_cpu_probe
 from lab.probes.cpu_weights import CpuWeightWatch
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
 from lab.probes.nodes import idle_cpu_probe
-from lab.probes.speed import SpeedProbe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner import cpu_limits
-from lab.sizing import check
-from lab.sizing.adaptation import Adaptation
-from lab.sizing.calibration import Calibration, save_calibration
-from lab.sizing.caps import CpuCaps
-from lab.sizing.corrections import CAP_MULTIPLE, Corrections
-from lab.sizing.fit import values_for_line_cost
-from lab.sizing.line_cost import SidecarTotals, measure_burst
-from lab.sizing.loop import SizingLoop
-from lab.sizing.measure import CpuUse, Wait
+from lab.sizing.node_sizing import NodeSizing
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
@@ -63,7 +52,7 @@ class KindWorld:
         console: shows the steps.
         experiment: the experiment to run, without its corrections.
         clusters: the main cluster and its possible neighbours, or None for those of this machine.
-        adaptation: how the run is adapted to this machine, or None for not at all.
+        start: the record from which its sizing starts, or None for an empty one.
         deployment: the loaded `workload.deployment`, if the experiment has one.
     """
 
@@ -72,13 +61,12 @@ class KindWorld:
         console: LabConsole,
         experiment: Experiment,
         clusters: Sequence[KindCluster] | None = None,
-        adaptation: Adaptation | None = None,
+        start: SizingRecord | None = None,
         deployment: Deployment | None = None,
     ) -> None:
         self._console = console
         self._requested = experiment
-        self._adaptation = adaptation or Adaptation()
-        self._experiment = self._adaptation.corrections.apply(experiment)
+        self._start = start or SizingRecord()
         self._deployment = deployment
         self._clusters = clusters or open_clusters()
         self.cluster = prepare.cluster_for(experiment, self._clusters)
@@ -88,41 +76,36 @@ class KindWorld:
             raise Refused("run an experiment", "the lab is not running", "lab up")
         self._checked: dict[str, Any] = {}
         self._load: LocalLoadGenerator | None = None
-        self._burst_lines = 0
-        self._are_caps_lifted = False
-        self._speed_probe = SpeedProbe(self.cluster.nodes.fixed_work_cpu_s)
-        self._announced: set[str] = set()
-        self._weights_are_set = threading.Event()
+        self.sizing = self._new_sizing()
+
+    @property
+    def _experiment(self) -> Experiment:
+        return self.sizing.experiment if self.sizing else self._requested
+
+    def _new_sizing(self) -> NodeSizing | None:
+        if not self._requested.shape.capped:
+            return None
+        return NodeSizing(self.cluster, self._requested, self._start, machine_key(self.cluster), self._console, self._require_disk)
 
     def prepare_machine(self) -> Experiment:
         """Build missing images, and return the experiment with its corrections and without unavailable shippers."""
-        self._require_disk()
+        self._require_disk(self._experiment)
         for cluster in self._neighbours:
             if not cluster.exists():
                 doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
-        self._experiment, left_out = shippers.without_unavailable_shippers(self._console, self._experiment)
-        for line in left_out:
-            self._console.text(line)
+        self._requested, left_out = shippers.without_unavailable_shippers(self._console, self._requested)
+        if left_out:
+            self._console.text(*left_out)
+            self.sizing = self._new_sizing()
         prepare.build_images(self._console, self.cluster, self._experiment)
         if not self._group:  # A group removes all other clusters when it starts.
             prepare.remove_temporary_clusters(self._console, self._clusters)
-        if not self._adaptation.may_calibrate:
-            self._announce_corrections()
         return self._experiment
 
-    def _require_disk(self) -> None:
-        if self._experiment.time_lapse:
+    def _require_disk(self, experiment: Experiment) -> None:
+        if experiment.time_lapse:
             free_kib = self.cluster.nodes.shell(self.cluster.core, "df -Pk /var").split()[-3]
-            time_lapse.require_disk(self._experiment, 1024 * int(free_kib))
-
-    def _announce_corrections(self) -> None:
-        """Print the corrections that have not been printed yet."""
-        corrections = self._adaptation.corrections
-        lines = [f"Adapted to this machine: {reason}." for reason in corrections.describe(self._requested)]
-        kept = corrections.kept_by_user(self._requested)
-        lines += (f"warning: {path} stays as you set it; the lab would change it to {corrections.values[path]:g} here" for path in kept)
-        self._console.text(*(line for line in lines if line not in self._announced))
-        self._announced.update(lines)
+            time_lapse.require_disk(experiment, 1024 * int(free_kib))
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
         """Put the lab before other work, and take the steps of the preparation."""
@@ -136,99 +119,12 @@ class KindWorld:
             self._console.text(f"warning: the lab cannot come before other work here, so that work may spoil the run: {raised.refusal}")
         self._checked = {**evictions.read_kubernetes_settings(self.cluster, experiment), "priority": asdict(raised)}
 
-    def size_nodes(self, wait: Wait, record: Callable[..., object]) -> Experiment | None:
-        """Cap the nodes under the running load, and return the experiment with its corrections for this machine.
-
-        The pods get their CPU weight only after the warm-up and the calibration, because with it a full core takes its nodes down.
-        """
-        if not self._experiment.shape.capped:
-            return None
-        steady_from, kept_caps = SidecarTotals.read(self.cluster), self._adaptation.caps
-        loop = SizingLoop(self.cluster, self._experiment, self.cluster.cores, wait, record)
-        use = loop.warm_up(self._console)
-        if kept_caps is None:
-            use = loop.await_fit(self._console, use)
-        if self._adaptation.may_calibrate:
-            if not ((stored := self._adaptation.calibration) and stored.fits(use)):
-                self._calibrate(use, wait, steady_from)
-            self._announce_corrections()
-        self.cluster.set_cpu_weights(self._experiment.shape.pods_weight)
-        self._weights_are_set.set()
-        loop.experiment = self._experiment
-        found = loop.run(self._console, use, kept_caps)
-        if loop.multiple != self._experiment.shape.cap_multiple:
-            self._correct({**self._adaptation.corrections.values, CAP_MULTIPLE: loop.multiple})
-            self._announce_corrections()
-        self._store_sizing(found)
-        self._warn_of_other_speed()
-        return self._experiment
-
-    def _store_sizing(self, found: dict[str, Any]) -> None:
-        adaptation = self._adaptation
-        if adaptation.calibration:
-            found["sizing"]["line_cpu_s"] = adaptation.calibration.line_cpu_s
-        self._checked |= {
-            **found,
-            **adaptation.speed,
-            speed.COMPARED_SETTING: adaptation.is_compared,
-            "calibrated_values": dict(adaptation.corrections.values),
-            "corrections": dict(adaptation.corrections.allowed_in(self._requested).values),
-            "correction_reasons": list(adaptation.corrections.describe(self._requested)),
-            "cpu_weights": self.cluster.cpu_weights(),
-        }
-
-    def _warn_of_other_speed(self) -> None:
-        """Say before the fault that the machine no longer has the speed of the run whose caps this one keeps."""
-        reference_ms, recent_ms = self._adaptation.speed.get(speed.STEADY_SETTING), list(self._speed_probe.recent_ms)
-        if reference_ms and recent_ms and (change := speed.describe_change(reference_ms, median(recent_ms))):
-            self._console.text(
-                f"warning: the machine is {change} as in the run that set the caps. If that lasts, this run may end without a verdict; "
-                "to compare two runs at the present speed, stop it with Ctrl-C, and repeat both"
-            )
-
-    def _correct(self, values: Mapping[str, float]) -> None:
-        self._adaptation = replace(self._adaptation, corrections=Corrections(values))
-        self._experiment = self._adaptation.corrections.apply(self._requested)
-
-    def _calibrate(self, use: CpuUse, wait: Wait, steady_from: SidecarTotals) -> None:
-        """Measure and store the cost of a line, and correct the experiment for it."""
-        assert self._load is not None
-        with self._console.step("Measuring what a log line costs the sidecar") as step:
-            self._burst_lines, line_cpu_s = measure_burst(self.cluster, self._load, wait, steady_from)
-            step.set_detail(f"{1e6 * line_cpu_s:.0f} microseconds of CPU")
-        save_calibration(calibration := Calibration(machine=machine_key(self.cluster), use=use, line_cpu_s=line_cpu_s))
-        self._adaptation = replace(self._adaptation, calibration=calibration)
-        self._correct(values_for_line_cost(calibration))
-        self._require_disk()
-
-    def verify_setup(self) -> None:
-        """Check the nodes' limits again before the first fault."""
-        if self._experiment.shape.capped:
-            check.read_back(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
-
-    def verify_caps(self) -> None:
-        """Check that no other process has removed the caps of the app nodes."""
-        if self._experiment.shape.capped and not self._are_caps_lifted:
-            check.require_any_caps(self.cluster)
-
-    def lift_caps(self) -> None:
-        """Remove the caps of the app nodes."""
-        self._are_caps_lifted = True
-        if self._experiment.shape.capped:
-            self.cluster.cap(dict.fromkeys(self.cluster.app_nodes, 0.0))
-
-    def restore_caps(self) -> None:
-        """Set the caps of the steady phase again, and read them back."""
-        self._are_caps_lifted = False
-        if self._experiment.shape.capped:
-            check.apply_caps(self.cluster, CpuCaps(**self._checked["caps"]), self._experiment.shape)
-
     def probes(self) -> Sequence[Probe]:
         """Return the standard probes, those of the machine and of each Consul server, and those of the neighbours."""
         cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
         machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})]
-        if self._experiment.shape.capped:
-            machine.append(self._speed_probe)
+        if self.sizing:
+            machine.append(self.sizing.speed_probe)
         if self._group:
             return [*group_probes([self._context, *self._further_contexts]), *machine]
         has_consul = self._experiment.workload.consul_and_vault
@@ -246,7 +142,7 @@ class KindWorld:
         """Return the standard watches, that of the CPU weights, and those of the neighbours."""
         shape = self._experiment.shape
         wanted = cpu_weights(shape.pods_weight)
-        weights = [CpuWeightWatch(self.cluster.nodes, self.cluster.app_nodes, wanted, self._weights_are_set)] if shape.capped else []
+        weights = [CpuWeightWatch(self.cluster.nodes, self.cluster.app_nodes, wanted, self.sizing.weights_are_set)] if self.sizing else []
         if self._group:
             return [*group_watches([self._context, *self._further_contexts]), *weights]
         neighbours = (watch for other in self._neighbour_contexts for watch in neighbour_watches(other))
@@ -260,10 +156,11 @@ class KindWorld:
         return self._load
 
     def facts(self) -> dict[str, Any]:
-        """Return the host, versions, settings and fidelity statement. The settings include what `reset` and `size_nodes` found."""
+        """Return the host, versions, settings and fidelity statement. The settings include what `reset` and the sizing found."""
         experiment, runtime = self._experiment, prepare.runtime_of(self._experiment)
         settings = {
             **self._checked,
+            **(self.sizing.record.to_settings() if self.sizing else {}),
             **({"app_nodes_by_cluster": [member.app_nodes for member in self._group.members]} if self._group else {}),
             "timers": fidelity.timers_of(experiment),
             "workload": experiment.workload.model_dump(),
@@ -291,7 +188,8 @@ class KindWorld:
         """Count where every log line went, except those of a calibration, which were all delivered before the fault."""
         further = [context.kube for context in self._further_contexts]
         counts = observation.count_log_lines(self._experiment, self.cluster, self._context.kube, self._context.topics, further)
-        return counts | {name: counts[name] - self._burst_lines for name in ("written", "delivered")}
+        burst_lines = self.sizing.burst_lines if self.sizing else 0
+        return counts | {name: counts[name] - burst_lines for name in ("written", "delivered")}
 
     @cached_property
     def _context(self) -> ProbeContext:

@@ -21,7 +21,7 @@ workload:
   watches: 2000           # One pod's change wakes 200 of these blocking queries.
   requests_per_s: 4
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
-  backlog_s: 600          # The lab adapts this to the cost of a line, so that the flood lasts about 90 s on any machine.
+  backlog_s: 600          # The lab adapts this to the cost of a line, so that the flood lasts about 110 s on any machine.
   through: balancer
 
 shape:

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -64,10 +64,9 @@ def find_control_run(folder: Path, history: History) -> ControlRun | None:
 
 
 def _cpu_caps(history: History) -> dict[str, float]:
-    """Return the CPU caps that the run had, in cores. The preparation measures them, so it overrides the first event."""
-    recorded = [(event.get("settings") or {}).get("caps") for event in (history.header, *history.events_of("phase"))]
-    caps = next((caps for caps in reversed(recorded) if isinstance(caps, Mapping)), {})
-    return {name: value for name, value in caps.items() if name.endswith("_cores") and isinstance(value, int | float) and value}
+    """Return the CPU caps that the run had, in cores."""
+    caps = history.sizing.caps
+    return {name: cores for name, cores in asdict(caps).items() if cores} if caps else {}
 
 
 def _cpu_caps_match(own: Mapping[str, float], other: Mapping[str, float]) -> bool:

@@ -201,13 +201,13 @@ def _folders_with_caps(spec: SearchSpec, study: Study, experiment: Experiment) -
     If the search varies the load, none of its runs has the unchanged one. The list is then empty, so the nodes are sized in a separate run.
     Unless it varies their shape, only its first run sizes them, because a new sizing can also change the number of pods.
     """
-    from lab.studies.shared_caps import keeps_caps, shares_caps  # noqa: PLC0415  # A simulated search needs no clients for containers.
+    from lab.studies.shared_caps import follows_first_run, keeps_caps  # noqa: PLC0415  # A simulated search needs no clients for containers.
 
     harmless, harmful = (spec.experiments_at(value)[0] for value in (spec.axis.harmless, spec.axis.harmful))
     if keeps_caps(harmless, harmful):
         return []
     earlier = _runs_of_first_arm(spec, study)
-    has_same_nodes = shares_caps(harmless, harmful) and shares_caps(harmful, experiment)
+    has_same_nodes = follows_first_run(harmless, harmful) and follows_first_run(harmful, experiment)
     return earlier if keeps_caps(harmful, experiment) or (earlier and has_same_nodes) else None
 
 

@@ -8,6 +8,8 @@ from lab.adapters.clock import SystemClock
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError, NotHealed, Refused
 from lab.core.formatting import pluralize
+from lab.history.history import HISTORY_FILE
+from lab.history.sizing import read_sizing
 from lab.live.console import LabConsole
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.link_table import shift_link_times
@@ -15,10 +17,9 @@ from lab.report.sweep.page import PlottedRun
 from lab.report.sweep.sizing_table import RunSizing
 from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
-from lab.sizing.record import read_steady_end
 from lab.studies.containers import ContainerRunner, has_conclusive_run
 from lab.studies.duration import describe_minutes
-from lab.studies.shared_caps import shares_caps
+from lab.studies.shared_caps import follows_first_run, keeps_caps, varies_backlog
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
 from lab.studies.sweep.results import describe_early_stop, print_results, write_results
@@ -35,7 +36,7 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
     """
     runs = list(alternating_runs(list(study.experiments), rounds, study.plan.seed))
     first, *others = study.experiments
-    with_first_caps = [variant for variant in others if shares_caps(study.experiments[first], study.experiments[variant])]
+    with_first_caps = [variant for variant in others if follows_first_run(study.experiments[first], study.experiments[variant])]
     if with_first_caps and study.plan.world == "kind":
         _warn_of_larger_pools(study, console)
     pending = [run for run in runs if not has_conclusive_run(study.folder / run.folder)]
@@ -55,7 +56,7 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
         caps_of = _runs_with_caps_for(run, study, with_first_caps)
         try:
             for _ in range(RUN_ATTEMPTS_MAX):
-                if runner.run(run, study.experiments[run.variant], caps_of).verdict != "unknown":
+                if runner.run(run, study.experiments[run.variant], caps_of, keep_caps=_keeps_caps(run.variant, study)).verdict != "unknown":
                     break
         except LabError as error:
             if isinstance(error, NotHealed | Refused) or isinstance(error.__cause__, Interrupted):
@@ -75,16 +76,25 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
 def _runs_with_caps_for(run: PlannedRun, study: Study, with_first_caps: Sequence[Variant]) -> list[Path] | None:
     """Return the folders of the runs whose caps this run can keep, best first, or None if it sizes its own nodes.
 
-    The runs of a round have equal caps. The first variant measures them when it opens a round, and the next round keeps them.
+    The runs of a round have equal caps or an equal multiple. The first variant sets them when it opens a round, for the next one too.
     """
     first = next(iter(study.experiments))
-    sharing = (first, *with_first_caps)
-    if not with_first_caps or run.variant not in sharing:
+    if not with_first_caps or run.variant not in (first, *with_first_caps):
         return None
+    sharing = [first, *(variant for variant in with_first_caps if _keeps_caps(variant, study))]
     same_round = [study.folder / PlannedRun(run.round, variant).folder for variant in sharing]
     if run.variant == first and not any(map(has_conclusive_run, same_round)):
         return None
     return [*same_round, *(study.folder / PlannedRun(number, first).folder for number in range(run.round - 1, 0, -1))]
+
+
+def _keeps_caps(variant: Variant, study: Study) -> bool:
+    """Return whether the variant gets the same caps as the first one. Otherwise it sizes its own nodes, at the same multiple."""
+    first, *others = study.experiments
+    if varies_backlog(study.experiments.values()):
+        return True
+    with_other_load = [other for other in others if keeps_caps(study.experiments[first], study.experiments[other])]
+    return bool(with_other_load) if variant == first else variant in with_other_load
 
 
 def _warn_of_larger_pools(study: Study, console: LabConsole) -> None:
@@ -125,5 +135,6 @@ def _plotted_run(study: Study, run: PlannedRun, verdict: Verdict) -> PlottedRun:
 
 
 def _read_sizing(folder: Path) -> RunSizing:
-    settings, steady_end_s = read_steady_end(folder)
-    return {**(settings.get("sizing") or settings.get("caps") or {}), "steady_end_s": steady_end_s}
+    record, steady_end_s = read_sizing(folder / HISTORY_FILE)
+    stored = record.to_settings()
+    return {**stored.get("sizing", stored.get("caps", {})), "steady_end_s": steady_end_s}

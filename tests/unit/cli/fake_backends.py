@@ -38,6 +38,7 @@ class FakeBackends:
         self.sized: list[Experiment] = []
         self.events: list[str] = []
         self.images = {"cascade-lab/workload:1": "sha256:1"}
+        self.followed: list[float | None] = []
         self.fails_at = 0
         self.misses = 0
         self.error: LabError = Aborted("finish the run", "a node is gone", "run it again")
@@ -58,12 +59,13 @@ class FakeBackends:
         for name, replacement in replacements.items():
             monkeypatch.setattr(name, replacement)
 
-    def _run_on_kind(self, experiment: Experiment, *arguments, adaptation, arms) -> None:
-        if (sizing := adaptation) is None:
-            self.sized.append(experiment)
-        self._run(
-            experiment, *arguments, sizing=round(10 * sizing.caps.app_cap_cores, 3) if sizing else len(self.sized), fixed=bool(sizing)
-        )
+    def _run_on_kind(self, experiment: Experiment, *arguments, first, arms) -> None:
+        if first and first.caps:
+            self._run(experiment, *arguments, sizing=round(10 * first.caps.app_cap_cores, 3), fixed=True)
+            return
+        self.sized.append(experiment)
+        self.followed.append(first and first.sizing.app_cap_cores)
+        self._run(experiment, *arguments, sizing=len(self.sized))
 
     @contextlib.contextmanager
     def _deployed(self, target, *_):

@@ -6,6 +6,7 @@ import shlex
 import shutil
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -39,7 +40,8 @@ def runs(monkeypatch):
     """Replace runs on kind. The platform collapses unless it is expected to hold."""
     made = []
 
-    def run(experiment, _world, out, *_, caps_of=None, has_next_run=False):
+    def run(experiment, _world, out, *_, first=None, has_next_run=False):
+        caps_of = first and first.folder
         assert has_next_run == (caps_of is None and not experiment.stop_early), "only a comparison made for a fix has a next run"
         story = histories.baseline() if experiment.expected.verdict == "held" else histories.cascade()
         folder = out or Path("runs", str(len(made)))
@@ -48,6 +50,7 @@ def runs(monkeypatch):
         return JudgedRun(folder, *story.judged())
 
     monkeypatch.setattr("lab.backends.dispatch.run_experiment", run)
+    monkeypatch.setattr("lab.studies.fix.record_to_follow", lambda folders, *_, **__: SimpleNamespace(folder=folders[0]))
     monkeypatch.setattr("lab.backends.judging.JudgedRun.read", lambda folder: JudgedRun(folder, *histories.cascade().judged()))
     return made
 

@@ -99,6 +99,17 @@ def test_the_runs_of_a_round_have_equal_caps_unless_they_change_only_the_shape(b
     assert "the folder has a different sweep" in lab(*CASCADE, *arms[:2]).text
 
 
+def test_an_arm_with_the_same_steady_load_sizes_its_own_nodes_after_the_first_arm(backends: FakeBackends, lab: Lab) -> None:
+    assert lab(*CASCADE, "--fix", "no-eviction", "--fix", "rsyslog").code == 0
+    assert {run.folder: run.sizing for run in backends.runs} == {"01-unchanged": 1, "01-no-eviction": 2, "01-rsyslog": 1}
+    assert backends.followed == [None, 0.1]
+
+
+def test_all_arms_keep_the_caps_where_the_backlog_varies(backends: FakeBackends, lab: Lab) -> None:
+    assert lab(*CASCADE, "--vary", "workload.backlog_s=300,600", "--fix", "no-eviction").code == 0
+    assert [run.sizing for run in backends.runs] == [1] * 4
+
+
 @pytest.mark.parametrize(("misses", "code"), [(2, 0), (3, Aborted.exit_code)])
 def test_a_run_that_missed_its_multiple_is_tried_three_times(backends: FakeBackends, lab: Lab, misses: int, code: int) -> None:
     backends.misses = misses

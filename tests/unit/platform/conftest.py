@@ -101,6 +101,8 @@ class FakeKube:
 class FakePlatform(ManagedCluster):
     """Fakes the cluster with its Consul and balancer. The pool also has the `stale` members until its servers restart."""
 
+    cores = 2
+
     def __init__(self):
         roles = {"core": "core", "one": "app", "two": "app"}
         self.agent = FakeAgent()

@@ -10,16 +10,18 @@ from tests.support.topics import tally_file
 
 def test_the_caps_are_gone_only_while_locust_writes_and_the_count_is_that_of_the_pods():
     world, recorder = Mock(cluster=FakeCluster()), Mock(now_s=lambda: 102.0)
-    writer = BacklogWriter(TimeLapse(begin_s=0, return_s=60, backlog_s=900, lines_per_s=10), world, world.load, recorder)
+    writer = BacklogWriter(
+        TimeLapse(begin_s=0, return_s=60, backlog_s=900, lines_per_s=10), world.cluster, world.sizing, world.load, recorder
+    )
     world.cluster.agent.tallies |= {"a": tally_file(300), "b": tally_file(200)}
     for state in ("pause", "write", "rest"):
         writer.advance(state, origin_s=100)
     world.cluster.agent.tallies |= {"a": tally_file(4300), "b": tally_file(3200)}
     writer.advance("end", origin_s=100)
     assert [(name, arguments) for name, arguments, _ in world.method_calls] == [
-        ("lift_caps", ()),
+        ("sizing.lift", ()),
         ("load.start_backlog", (8400, 40)),
         ("load.stop_backlog", ()),
-        ("restore_caps", ()),
+        ("sizing.restore", ()),
     ]
     recorder.record.assert_called_with("backlog", state="end", written=7000)

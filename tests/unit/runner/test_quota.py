@@ -11,7 +11,9 @@ from lab.experiments.kafka import Kafka
 from lab.history.history import History
 from lab.runner.heal import claim_and_heal
 from lab.runner.run import Request, RunContext, run_experiment
-from tests.support.fakes import FakeProgress, FakeWatchdog, FakeWorld
+from tests.support.fakes import FakeProgress, FakeSizing, FakeWatchdog, FakeWorld
+
+WITH_QUOTA = experiment(flood=0, kafka=Kafka(quota=True, quota_multiple=2.5)).model_copy(update={"steady_s": 0.15})
 
 
 class Lab:
@@ -49,8 +51,7 @@ class Lab:
         return 2.0
 
     def run(self, *observers):
-        asked = experiment(flood=0, kafka=Kafka(quota=True, quota_multiple=2.5)).model_copy(update={"steady_s": 0.15})
-        request = Request(asked, out=self.folder / "run", state=self.folder)
+        request = Request(WITH_QUOTA, out=self.folder / "run", state=self.folder)
         outcome = run_experiment(request, RunContext(self.world, SystemClock(), FakeProgress(), FakeWatchdog(), observers))
         self.history = History.read(self.folder / "run" / "history.jsonl")
         return outcome
@@ -104,7 +105,7 @@ def test_a_quota_that_the_run_could_not_remove_is_removed_from_the_ledger_alone(
 
 def test_the_caps_are_removed_while_the_quota_still_holds_the_flood_back(lab):
     quotas = []
-    lab.world.size_nodes = lambda *_: lab.ledger.open(Entry("cpu-limits", "cpu-limits", {}, 1e9))
+    lab.world.sizing = FakeSizing(WITH_QUOTA, lambda: lab.ledger.open(Entry("cpu-limits", "cpu-limits", {}, 1e9)))
     lab.world.cluster.remove_cpu_limits, lab.world.cluster.has_cpu_limits = lambda: quotas.append(lab.quota), lambda: False
     assert lab.run().error is None
     assert (quotas, lab.ledger.open_entries()) == ([2500], [])

@@ -24,7 +24,7 @@ from lab.report.folder import read_and_judge
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, run_experiment
-from tests.support.fakes import FakeProgress, FakeWatchdog, FakeWorld, largest_file, silent
+from tests.support.fakes import FakeProgress, FakeSizing, FakeWatchdog, FakeWorld, largest_file, silent
 
 
 class Harness:
@@ -74,7 +74,7 @@ def done(tmp_path_factory: pytest.TempPathFactory) -> Harness:
 
 
 def test_a_correction_in_the_warm_up_reaches_the_timeline_the_header_and_the_experiments_file(harness: Harness) -> None:
-    harness.world.size_nodes = lambda *_: experiment().model_copy(update={"faults": []})
+    harness.world.sizing = FakeSizing(experiment().model_copy(update={"faults": []}))
     assert harness.run().error is None
     assert harness.history.first_event("fault") is None
     first, *rest = harness.history.events
@@ -422,7 +422,7 @@ def test_the_watchdog_is_notified_before_injection_and_after_healing(harness: Ha
 
 
 def test_no_fault_is_injected_if_the_setup_changed_in_the_steady_phase(harness: Harness) -> None:
-    harness.world.changed_setup = "worker2 is not pinned"
+    harness.world.sizing = FakeSizing(experiment(), changed_setup="worker2 is not pinned")
     outcome = harness.run()
     assert (outcome.status, "worker2 is not pinned" in outcome.reason) == ("aborted", True)
     assert harness.history.first_event("fault") is None
@@ -436,7 +436,7 @@ def test_waiting_for_the_effect_of_one_fault_delays_no_other(harness: Harness, m
     harness.world.cluster.broker_answers = lambda _: not second_is_injected.wait(20)
     (first,) = experiment().faults
     second = KillAgents(fault="kill-agents", inject_at_s=first.heal_at_s / 2, heal_at_s=first.heal_at_s)
-    harness.world.size_nodes = lambda *_: experiment().model_copy(update={"faults": [first, second]})
+    harness.world.sizing = FakeSizing(experiment().model_copy(update={"faults": [first, second]}))
     assert harness.run().error is None
     paused, killed = harness.history.faults
     assert killed.injected_s <= paused.witnessed_s <= paused.healed_s
@@ -449,7 +449,8 @@ def test_the_history_says_which_probes_ran_and_what_a_fault_does(done: Harness) 
 
 
 def test_a_run_whose_caps_another_process_has_removed_is_aborted(harness: Harness) -> None:
-    harness.at("fault", lambda: setattr(harness.world, "has_lost_caps", True), change="injected")
+    harness.world.sizing = FakeSizing(experiment())
+    harness.at("fault", lambda: setattr(harness.world.sizing, "has_lost_caps", True), change="injected")
     outcome = harness.run()
     assert outcome.status == "aborted"
     assert "CPU caps" in outcome.reason
@@ -460,7 +461,7 @@ def test_a_run_whose_fault_another_process_has_healed_is_aborted(harness: Harnes
     harness.at("fault", lambda: harness.ledger.close("run/0"), change="injected")
     (fault,) = experiment().faults
     longer = {"faults": [fault.model_copy(update={"heal_at_s": 30})], "outage_s": 30}
-    harness.world.size_nodes = lambda *_: experiment().model_copy(update=longer)
+    harness.world.sizing = FakeSizing(experiment().model_copy(update=longer))
     outcome = harness.run()
     assert outcome.reason == "could not keep pause-broker in place: another process healed it before its time"
 
@@ -471,7 +472,7 @@ def test_an_error_in_the_clean_up_does_not_hide_that_of_the_run(harness: Harness
         raise later
 
     monkeypatch.setattr("lab.runner.cpu_limits.remove", fail)
-    harness.world.changed_setup = "a cap is wrong"
+    harness.world.sizing = FakeSizing(experiment(), changed_setup="a cap is wrong")
     outcome = harness.run()
     assert type(outcome.error) is kind
     for text in (str(outcome.error), harness.history.last_event("end")["reason"]):

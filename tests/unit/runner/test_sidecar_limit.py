@@ -13,7 +13,7 @@ from lab.experiments.load import load_experiment
 from lab.history.history import History
 from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.sidecar_limit import SidecarLimit, has_measured_limit
-from tests.support.fakes import FakeClock, FakeProgress, FakeWatchdog, FakeWorld
+from tests.support.fakes import FakeClock, FakeProgress, FakeSizing, FakeWatchdog, FakeWorld
 
 COMPONENT = "manifests/mitigations/sidecar-limit"
 
@@ -77,7 +77,8 @@ def test_a_run_sets_and_records_the_limit_before_it_caps_the_nodes(tmp_path, mon
     for name in ("WARM_UP_S_MAX", "MEASURE_S"):
         monkeypatch.setattr(f"lab.runner.sidecar_limit.{name}", 0.01)
     pod, world, at_sizing = OnePod(0.0, SystemClock()), FakeWorld(), []
-    world.size_nodes = lambda *_: at_sizing.append(pod.applied)
+    quiet = experiment(faults=False, flood=0)
+    world.sizing = FakeSizing(quiet, lambda: at_sizing.append(pod.applied))
     context = RunContext(world, SystemClock(), FakeProgress(), FakeWatchdog(), sidecar_limit=SidecarLimit([pod]))
-    assert run_experiment(Request(experiment(faults=False, flood=0), out=tmp_path / "run", state=tmp_path), context).error is None
+    assert run_experiment(Request(quiet, out=tmp_path / "run", state=tmp_path), context).error is None
     assert (at_sizing, History.read(tmp_path / "run/history.jsonl").first_event("sidecar_limit")["limit_cores"]) == (["10m"], 0.01)

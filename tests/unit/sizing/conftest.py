@@ -21,9 +21,9 @@ def reach_the_fault(machine, world):
     machine.grace_s, machine.started_s = world.experiment.shape.node_grace_period_s, machine.clock.now_s()
     machine.written = machine.shipped = machine.sidecar_cpu_s = 0
     machine.limits.clear()
-    world.load_generator(world.cluster.state)
+    load = world.load_generator(world.cluster.state)
     world.reset(machine.pods)
-    world.experiment = world.size_nodes(machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields)))
+    world.experiment = world.sizing.settle(load, machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields)))
     world.settings = world.facts()["settings"]
     return world
 
@@ -65,9 +65,9 @@ def start(use_machine):
 
     def start(machine, *settings, name="cascade", given=None):
         console, experiment = use_machine(machine), load_once(name, settings)
-        adaptation = given or calibration.adapt(console, experiment)
+        first = given or calibration.starting_record(console, experiment)
         machine.lines.clear()
         machine.node_agent.asked.clear()
-        return reach_the_fault(machine, kind_world.KindWorld(console, experiment, adaptation=adaptation))
+        return reach_the_fault(machine, kind_world.KindWorld(console, experiment, start=first))
 
     return start

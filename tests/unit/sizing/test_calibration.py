@@ -9,12 +9,13 @@ from lab.backends.kind import calibration
 from lab.core.errors import Aborted
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.experiments.time_lapse import FLOOD_S
+from lab.runner.folder import write_experiment
 from lab.sizing import corrections
-from lab.sizing.adaptation import Adaptation
 from lab.sizing.calibration import CACHE_FILE
 from lab.sizing.caps import DoesNotFit
 from lab.sizing.corrections import Corrections
 from lab.sizing.loop import FIT_WAIT_S
+from lab.studies.shared_caps import record_to_follow
 from tests.support import histories
 
 CONTROLS = ("cascade", "ordinary-day", "baseline", "rehearsal")
@@ -22,6 +23,20 @@ CONTROLS = ("cascade", "ordinary-day", "baseline", "rehearsal")
 
 def platform(experiment):
     return experiment.workload.pods, experiment.workload.requests_per_s, experiment.workload.watches, experiment.shape
+
+
+def flood_s(machine, experiment):
+    """Return how long the model's sidecars need for the backlog, under the caps that it has."""
+    gained_cores = machine.limits[APP][0] - machine.demand()[1]
+    return experiment.workload.backlog_s * LINES_PER_POD_S * machine.pods * machine.line_cpu_s / (5 * gained_cores)
+
+
+def follow(first, folder, *, keep_caps, work_ms=1.5):
+    """Store a run with the sizing of `first`, and return the record from which a compared run starts."""
+    story = histories.baseline().drop_kind("phase", phase="steady", state="end").during("host_work_ms", "host", (0, 50), work_ms, 3)
+    story.add(50, "phase", phase="steady", state="end", settings=first.settings)
+    write_experiment(histories.store(story.stop(120).history(), folder), first.experiment)
+    return record_to_follow([folder], load_experiment("cascade"), keep_caps=keep_caps)
 
 
 def test_the_experiments_on_cascades_platform_have_it_in_their_files():
@@ -38,10 +53,12 @@ def test_each_machine_runs_the_platform_of_the_file_and_calibrates_in_its_first_
 
 
 @pytest.mark.parametrize(("later", "is_measured_again"), [(1.15, False), (0.9, False), (1.6, True), (0.7, True)])
-def test_a_calibration_that_no_longer_fits_is_measured_again(start, later, is_measured_again):
-    first = start(machine := Machine(cores=ROOMY)).experiment
+def test_a_calibration_that_no_longer_fits_is_measured_again(start, later, is_measured_again, tmp_path):
+    start(machine := Machine(cores=ROOMY))
+    first = (tmp_path / CACHE_FILE).read_bytes()
     machine.speed = later
-    assert (start(machine).experiment != first) == is_measured_again
+    start(machine)
+    assert ((tmp_path / CACHE_FILE).read_bytes() != first) == is_measured_again
     start(machine)
     assert machine.calibrations == 1 + is_measured_again
 
@@ -104,11 +121,60 @@ def test_the_users_own_multiple_is_never_lowered(start):
         start(Machine(), "shape.cap_multiple=3")
 
 
-def test_a_run_that_keeps_the_caps_of_a_lowered_multiple_has_that_multiple(start, tmp_path):
+@pytest.mark.parametrize("keep_caps", [True, False])
+def test_a_run_that_follows_one_with_a_lowered_multiple_has_that_multiple(start, tmp_path, keep_caps):
     first = start(machine := Machine(speed=0.85))
-    story = histories.baseline().drop_kind("phase", phase="steady", state="end")
-    story.add(50, "phase", phase="steady", state="end", settings=first.settings)
-    assert start(machine, given=Adaptation.of_run(histories.store(story.history(), tmp_path / "first"))).experiment == first.experiment
+    assert start(machine, given=follow(first, tmp_path / "first", keep_caps=keep_caps)).experiment == first.experiment
+
+
+@pytest.mark.parametrize(("speed", "work_speed"), [(1, 1), (2.2, 2.2), (1.7, 1.5), (1.5, 1.2)])
+def test_a_fix_that_sizes_its_own_nodes_has_the_same_multiple_and_flood_at_another_speed(start, tmp_path, monkeypatch, speed, work_speed):
+    first = start(machine := Machine(speed=1.5, cores=ROOMY))
+    first_flood_s = flood_s(machine, first.experiment)
+    machine.speed, machine.line_cpu_s = speed, 150e-6 / work_speed
+    monkeypatch.setattr("lab.probes.speed.deque", lambda maxlen: [3 / work_speed] * maxlen)
+    fix = start(machine, "kafka.quota=true", given=follow(first, tmp_path / "first", keep_caps=False, work_ms=2))
+    assert fix.settings["sizing"]["achieved_multiple"] == pytest.approx(2.4, abs=0.01)
+    assert flood_s(machine, fix.experiment) == pytest.approx(first_flood_s, rel=0.02)
+    assert fix.settings["is_compared"]
+    assert "caps_host_work_ms" not in fix.settings, "its speed is compared with its own steady phase"
+    assert (machine.calibrations, machine.extra_runs) == (1, 0)
+
+
+def test_a_fix_that_sizes_its_own_nodes_does_not_lower_the_multiple(start, tmp_path):
+    first = start(machine := Machine(speed=1.1))
+    machine.speed = 1
+    assert start(machine, given=follow(first, tmp_path / "first", keep_caps=False)).experiment.shape.cap_multiple == 2.4
+
+
+@pytest.mark.parametrize("later_speed", [1.2, 1.5, 1.9])
+def test_the_flood_is_planned_from_the_final_caps_and_not_from_the_use_at_the_calibration(start, later_speed):
+    start(machine := Machine(speed=1.5, cores=ROOMY))
+    machine.speed = later_speed
+    world = start(machine)
+    assert machine.calibrations == 1
+    assert flood_s(machine, world.experiment) == pytest.approx(FLOOD_S, rel=0.05)
+    assert world.settings["sizing"]["planned_flood_s"] == pytest.approx(FLOOD_S, rel=0.02)
+
+
+def test_a_lowered_multiple_gets_a_smaller_backlog_for_the_same_flood(start):
+    world = start(machine := Machine(speed=0.85))
+    assert world.experiment.shape.cap_multiple == 2
+    assert flood_s(machine, world.experiment) == pytest.approx(FLOOD_S, rel=0.05)
+
+
+def test_the_users_own_multiple_keeps_the_backlog_and_lengthens_the_planned_flood(start):
+    usual = start(machine := Machine(speed=1.5))
+    tight = start(machine, "shape.cap_multiple=1.6")
+    assert tight.experiment.workload.backlog_s == usual.experiment.workload.backlog_s
+    assert tight.settings["sizing"]["planned_flood_s"] == pytest.approx(flood_s(machine, tight.experiment), rel=0.1)
+    assert tight.settings["sizing"]["planned_flood_s"] > 1.5 * FLOOD_S
+
+
+def test_pods_that_overfill_a_pinned_core_are_refused_however_many_cores_are_idle(start):
+    with pytest.raises(DoesNotFit, match="3 of them are pinned to one core"):
+        start(Machine(cores=16), "workload.pods=25")
+    assert start(Machine(cores=16), "workload.pods=25", "shape.pinned=false").settings["sizing"]["achieved_multiple"] == 2.4
 
 
 def test_the_use_under_a_load_that_does_not_fit_can_be_measured(use_machine):
@@ -136,9 +202,7 @@ def test_a_file_with_more_pods_than_fit_runs_with_fewer_and_the_same_load_on_eac
 @pytest.mark.parametrize(("speed", "work_speed", "cores"), [(0.7, 0.5, ROOMY), (1.1, 1, 2), (1.1, 3, 2), (1.5, 6, ROOMY), (5, 5, ROOMY)])
 def test_the_flood_lasts_equally_long_on_any_machine(start, speed, work_speed, cores):
     experiment = start(machine := Machine(speed=speed, work_speed=work_speed, cores=cores)).experiment
-    gained_cores = machine.limits[APP][0] - machine.demand()[1]
-    flood_s = experiment.workload.backlog_s * LINES_PER_POD_S * machine.pods * machine.line_cpu_s / (5 * gained_cores)
-    assert flood_s == pytest.approx(FLOOD_S, rel=0.1)
+    assert flood_s(machine, experiment) == pytest.approx(FLOOD_S, rel=0.1)
     assert experiment.outage_s == experiment.faults[0].heal_at_s >= 60
     assert experiment.outage_s == 60 or experiment.workload.backlog_s > 900, "only a long backlog needs a longer pause"
 
@@ -180,17 +244,15 @@ def test_a_limit_at_kafkas_return_moves_with_a_longer_pause():
 
 
 def test_another_workload_gets_the_backlog_of_cascade_from_one_extra_run(start):
-    machine = Machine(work_speed=3)
+    machine = Machine(work_speed=3, cores=ROOMY)
     runs = [start(machine, "workload.shipper=rsyslog", "workload.lines_per_request=300") for _ in range(2)] + [start(machine)]
     assert len({(run.experiment.workload.backlog_s, run.experiment.outage_s) for run in runs}) == 1
     assert (machine.calibrations, machine.extra_runs) == (1, 1)
 
 
 def test_an_arm_that_keeps_the_caps_of_a_run_without_faults_gets_the_calibrated_backlog(start, tmp_path):
-    settings = start(machine := Machine(work_speed=3), name="baseline").settings
-    story = histories.baseline().drop_kind("phase", phase="steady", state="end").during("host_work_ms", "host", (0, 50), 1.5, 3)
-    story.add(50, "phase", phase="steady", state="end", settings=settings)
-    arm = start(machine, given=Adaptation.of_run(histories.store(story.stop(120).history(), tmp_path / "first")))
+    first = start(machine := Machine(work_speed=3), name="baseline")
+    arm = start(machine, given=follow(first, tmp_path / "first", keep_caps=True))
     assert (arm.experiment, arm.settings["caps_host_work_ms"]) == (start(machine).experiment, 1.5)
 
 
@@ -198,7 +260,7 @@ def test_arms_with_different_multiples_get_the_same_pods(use_machine):
     console, arms = use_machine(Machine()), [load_experiment("domino", [f"shape.cap_multiple={multiple}"]) for multiple in (1.15, 2)]
 
     def pods(together):
-        return {calibration.adapt(console, arm, together).corrections.apply(arm).workload.pods for arm in arms}
+        return {Corrections(calibration.starting_record(console, arm, together).calibrated_values).apply(arm).workload.pods for arm in arms}
 
     assert (len(pods(())), len(pods(arms))) == (2, 1)
 

@@ -1,7 +1,6 @@
 """Tests how a run on kind sizes, limits and checks its nodes, against a model of their cgroups."""
 
 import math
-from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
@@ -10,10 +9,11 @@ from machine_model import APP, CORE, ROOMY, Machine
 
 from lab.core.errors import Aborted, Refused
 from lab.experiments.load import load_experiment
+from lab.history.sizing import SizingRecord
 from lab.sizing import measure
-from lab.sizing.adaptation import Adaptation
 from lab.sizing.caps import SizingMissed
 from lab.sizing.loop import ADJUST_TIMEOUT_S, SIZING_S_MAX
+from lab.studies.shared_caps import record_to_follow
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress
 
@@ -23,16 +23,21 @@ RELEASED_RUN = Path(__file__).parents[2] / "data" / "recorded" / "shared-service
 
 
 @pytest.fixture
-def start(start):
+def start(start, monkeypatch):
     """Leave the experiment as it is written, so that only the loop is tested."""
-    return lambda machine, *settings, given=None, **more: start(machine, *settings, given=given or Adaptation(), **more)
+    monkeypatch.setattr("lab.sizing.node_sizing.needs_calibration", lambda _: False)
+    return lambda machine, *settings, given=None, **more: start(machine, *settings, given=given or SizingRecord(), **more)
+
+
+def released_record():
+    return record_to_follow([RELEASED_RUN], load_experiment("cascade"), keep_caps=True)
 
 
 def test_a_steady_machine_gets_exact_caps_at_once(start):
     world = start(machine := Machine(cores=ROOMY))
     assert (world.experiment, machine.lines, len(world.events)) == (load_experiment("cascade"), [], 1)
     check = world.settings["machine_check"]
-    assert check["nodes"][APP] == {"cap_cores": 0.288, "period_s": 0.5, "cpus": (0,)}
+    assert check["nodes"][APP] == {"cap_cores": 0.288, "period_s": 0.5, "cpus": [0]}
     assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (2.4, 0.8)
     assert machine.elapsed_s == 50
 
@@ -84,10 +89,28 @@ def test_a_use_that_keeps_swinging_a_little_gets_the_caps_of_its_mean(start):
     assert machine.limits[APP][0] == pytest.approx(2.4 * 0.12, rel=0.03)
 
 
+def swinging_then(level):
+    """Return a load that swings until the loop gives up, and that then stays at this level."""
+    return lambda at_s: level if at_s >= 220 else 0.75 if at_s // 20 % 3 == 1 else 1 + 0.25 * (at_s // 20 % 3 == 2)
+
+
+def test_a_use_that_falls_after_the_caps_followed_its_mean_stops_the_run(start):
+    machine = Machine(load=swinging_then(0.5), cores=ROOMY)
+    with pytest.raises(SizingMissed, match=r"cap is 3\.\d+ times their use instead of 2.4 times"):
+        start(machine)
+    assert machine.elapsed_s < SIZING_S_MAX
+
+
+@pytest.mark.parametrize(("level", "is_warned"), [(1, False), (0.86, True)])
+def test_a_multiple_that_is_a_little_off_after_the_caps_followed_the_mean_is_said(start, level, is_warned):
+    start(machine := Machine(load=swinging_then(level), cores=ROOMY))
+    assert any("times their use instead of 2.4 times" in line for line in machine.lines) == is_warned
+
+
 @pytest.mark.parametrize(("work_ms", "said"), [(3.2, ""), (2, "1.5 times as fast"), (4.5, "1.5 times as slow")])
 def test_a_run_with_the_caps_of_another_says_before_its_fault_that_the_speed_differs(start, monkeypatch, work_ms, said):
     monkeypatch.setattr("lab.probes.speed.deque", lambda maxlen: [work_ms] * maxlen)
-    start(machine := Machine(), given=replace(Adaptation.of_run(RELEASED_RUN), speed={"caps_host_work_ms": 3.0}))
+    start(machine := Machine(), given=released_record().model_copy(update={"caps_host_work_ms": 3.0}))
     warnings = [line for line in machine.lines if "in the run that set the caps" in line]
     assert [said in line for line in warnings] == ([True] if said else [])
 
@@ -103,9 +126,9 @@ def test_a_backlog_that_does_not_fit_the_nodes_disk_is_refused_before_the_pods_s
 def test_the_caps_are_lifted_for_the_backlog_and_come_back_exactly(start):
     world = start(machine := Machine())
     before = dict(machine.limits)
-    world.lift_caps()
+    world.sizing.lift()
     assert (machine.limits[APP][0], machine.limits[CORE]) == (0, before[CORE])
-    world.restore_caps()
+    world.sizing.restore()
     assert machine.limits == before
 
 
@@ -134,7 +157,7 @@ def test_an_experiment_without_a_cap_for_consuls_servers_gets_none(start):
 
 
 def test_given_caps_stay_and_their_multiple_is_measured(start):
-    given = Adaptation.of_run(RELEASED_RUN)
+    given = released_record()
     sizing = start(Machine(speed=2), given=given).settings["sizing"]
     assert (sizing["app_cap_cores"], sizing["core_cap_cores"], sizing["fixed"]) == (
         given.caps.app_cap_cores,
@@ -156,10 +179,10 @@ def test_given_caps_stay_and_their_multiple_is_measured(start):
 )
 def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, said):
     world = start(machine := Machine(), name=TIGHT)
-    world.verify_setup()
+    world.sizing.verify()
     change(machine)
     with pytest.raises(Aborted, match=said):
-        world.verify_setup()
+        world.sizing.verify()
 
 
 def test_the_eviction_flags_are_stored_with_the_run(start):
