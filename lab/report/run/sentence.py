@@ -213,13 +213,14 @@ def describe_neighbour(neighbour: NeighbourVerdict) -> str:
 
 
 def extra_sentences(verdict: Verdict) -> list[str]:
-    """Return sentences on a quota, the recovery, missing lines, an existing cluster's CPU margin, the pool and a second cluster."""
+    """Return sentences on the flood, a quota, the recovery, missing lines, an existing cluster's CPU, the pool and a second cluster."""
     evidence = verdict.evidence
+    flood = [] if verdict.backlog is None else [verdict.backlog.describe_flood()]
     pool = [] if evidence.pool is None else [describe_pool(evidence.pool)]
     neighbour = [] if evidence.neighbour is None else [describe_neighbour(evidence.neighbour)]
     recovery = [] if verdict.recovery is None else [describe_recovery(verdict.recovery)]
     quota = [] if verdict.quota is None else [describe_quota(verdict.quota, verdict.logs)]
-    return [*quota, *recovery, *missing_line_hints(verdict.shippers), *_cpu_margin_sentences(verdict), *pool, *neighbour]
+    return [*flood, *quota, *recovery, *missing_line_hints(verdict.shippers), *_cpu_margin_sentences(verdict), *pool, *neighbour]
 
 
 def _cpu_margin_sentences(verdict: Verdict) -> list[str]:

@@ -82,9 +82,12 @@ def read_observations(folder: Path) -> RunObservations:
         raise Refused(f"fit the simulator to {folder}", "it is a simulated run", "name runs on containers")
     if steady is None or history.first_event("phase", phase="steady", state="end") is None:
         raise Refused(f"fit the simulator to {folder}", "its steady phase was not completed", "name completed runs")
-    prepared = [event["settings"] for event in history.events_of("phase") if event.get("settings")]
-    settings = prepared[-1] if prepared else history.header["settings"]
-    cap_cores = float(settings["caps"]["app_cap_cores"])
+    record = history.sizing
+    if record.caps is None:
+        raise Refused(f"fit the simulator to {folder}", "its nodes had no caps", "name runs with shape.capped")
+    cap_cores = record.caps.app_cap_cores
+    older_calibration = (history.prepared_settings or history.header["settings"]).get("calibration") or {}
+    use_cores = record.sizing.app_use_cores if record.sizing else older_calibration.get("use_cores")
     grid = _TimeWindows(history, max(steady[0] + SKIPPED_STARTUP_S, history.sized_at_s(steady[1])))
     throttled, cores, loggers = map(grid.node_window_means, ("node_throttled_ratio", "node_cpu_cores", "sidecar_cpu_cores"))
     at_rest = ~(grid.window_means("pods_pending", "lab") > 0)[:, None]
@@ -92,9 +95,7 @@ def read_observations(folder: Path) -> RunObservations:
     busy = (loggers >= BUSY_LOGGERS_CAP_SHARE * cap_cores) & (grid.node_window_means("log_backlog_bytes") >= BUSY_BACKLOG_BYTES)
     return RunObservations(
         cap_cores=cap_cores,
-        calibrated_cores=float(
-            settings.get("sizing", {}).get("app_use_cores") or (settings.get("calibration") or {}).get("use_cores") or np.nan
-        ),
+        calibrated_cores=float(use_cores or np.nan),
         shipped_per_s=shipped_per_s,
         cores=cores,
         logger_cores=loggers,

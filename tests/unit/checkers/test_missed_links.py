@@ -21,7 +21,7 @@ def reasons(story, expected, flood_s, quiet=(), **experiment):
     )
 
 
-@pytest.mark.parametrize(("backlog_s", "flood_s", "wanted_s"), [(240, 36, 600), (600, 30, 1800)])
+@pytest.mark.parametrize(("backlog_s", "flood_s", "wanted_s"), [(240, 36, 740), (600, 30, 2200)])
 def test_a_short_flood_is_named_once_with_settings_that_are_valid(backlog_s, flood_s, wanted_s):
     first, second = reasons(contained(), [7, 8], flood_s, (7, 8), outage_s=60, workload={"backlog_s": backlog_s})
     assert f"link 7 was expected to fire and did not: the flood lasted only {flood_s} s" in first

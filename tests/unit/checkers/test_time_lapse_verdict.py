@@ -1,9 +1,11 @@
 """A time-lapse counts only if all lines were written, and the nodes were at rest under their caps when Kafka returned."""
 
+import re
+
 import pytest
 
 from lab.experiments.real_time import with_real_time_command
-from lab.report.run.sentence import summarize_run
+from lab.report.run.sentence import extra_sentences, summarize_run
 from tests.support import histories
 from tests.support.histories import APP_NODES, FLOOD, OUTAGE
 
@@ -20,6 +22,16 @@ def test_the_verdict_gives_the_pause_and_the_counted_logs():
     history, verdict = time_lapse().judged()
     assert (verdict.verdict, verdict.backlog.written_lines, verdict.backlog.written_s) == ("deviated", 240_000, 480)
     assert summarize_run(history, verdict).startswith("Kafka was paused for 45 s, with the logs of 8 minutes. When it returned, ")
+
+
+@pytest.mark.parametrize(("until_s", "said"), [(FLOOD + 130, r"and lasted 13[0-2] s\."), (9000, "and had not ended when the run did")])
+def test_the_result_gives_the_planned_and_the_real_length_of_the_flood(until_s, said):
+    settings = {"caps": {"app_cap_cores": 0.2}, "sizing": {"planned_flood_s": 110}}
+    story = (
+        time_lapse().drop_kind("phase", phase="steady", state="end").add(OUTAGE, "phase", phase="steady", state="end", settings=settings)
+    )
+    story.during("log_backlog_bytes", APP_NODES[0], (OUTAGE + 5, until_s), 5e6, 100)
+    assert re.match(f"The flood was planned for 110 s, {said}", extra_sentences(story.verdict())[0])
 
 
 def test_work_during_the_writing_is_no_harm():
