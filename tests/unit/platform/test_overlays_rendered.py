@@ -141,3 +141,10 @@ def test_neighbour_pods_have_their_own_names_and_service(pool):
     assert (f"{servers[0]}:8301" if servers else "198.19.192.20:8301") == joins
     assert bool(servers) == (pool == "own") == (("Deployment", "neighbour-consul") in objects)
     assert objects["Service", "neighbour-agent"]["spec"]["ports"][0]["nodePort"] in neighbour_config().ports
+
+
+def test_reads_from_the_leader_change_only_the_arguments_of_consul_template() -> None:
+    usual, changed = render(Overlay()), render(Overlay(components=(str(paths.project() / "manifests/factors/leader-reads"),)))
+    pod = changed["Deployment", "balancer"]["spec"]["template"]["spec"]
+    assert {entry["name"]: entry.pop("args") for entry in pod["containers"] if "args" in entry} == {"consul-template": ["-max-stale=0s"]}
+    assert components.are_equivalent(list(usual.values()), list(changed.values()))
