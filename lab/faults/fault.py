@@ -67,6 +67,11 @@ class Action(Strict, ABC):
         """Describe the most that the action can affect on a cluster of this size, for the plan."""
         return self.blast_radius
 
+    @property
+    def resources(self) -> set[str]:
+        """Return names for what the action changes. An injection waits for the heal of an earlier action with one of these names."""
+        return {self.name}
+
     def hit_nodes(self, app_nodes: Sequence[str]) -> Sequence[str]:
         """Return those of the app nodes that the action is aimed at, or none if it is not aimed at nodes."""
         return ()
@@ -167,6 +172,13 @@ class Fault(Action):
     def stopped_program(self) -> str:
         """Return the program that this fault freezes or stops, if any. Faults on the same one would undo each other if they overlap."""
         return ""
+
+    @property
+    def resources(self) -> set[str]:
+        names = {self.exclusive_name, self.stopped_program} - {""}
+        if Effect.PODS_SCALED in self.effects or Effect.PODS_UPDATED in self.effects:
+            names.add("the app's replicas")
+        return names
 
     @property
     def needs_node_not_ready(self) -> bool:

@@ -22,7 +22,7 @@ def tell_event(event: Event, state: RunState) -> str | None:
         case "phase" if (event["phase"], event["state"]) == ("steady", "begin"):
             sentence = "The load is running, and the lab measures the steady state."
         case "fault" if event["change"] == "hit":
-            sentence = f"{event['fault']} hits {', '.join(event.get('pods', ()))}"
+            sentence = f"{event['fault']} hits {', '.join(event.get('pods', ())) or 'no pod'}"
         case "fault" if (change := event["change"]) in ("injected", "healed"):
             general = f"{event['fault']} is {change}"
             sentence = FAULT_SENTENCES.get(event["fault"], {}).get(change, general)

@@ -1,8 +1,9 @@
 """Looks for the effect of a fault in the background, because one look can take seconds, as when it waits for a silent broker."""
 
-import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
+
+from lab.runner.background import in_background
 
 
 class EffectCheck:
@@ -25,16 +26,9 @@ class EffectCheck:
     def poll(self, wait_s: float) -> bool | None:
         """Start a look unless one is under way. Return what it saw, or None if it has not finished within `wait_s`."""
         if self._result is None:
-            self._result = Future()
-            threading.Thread(target=self._run, args=(self._result,), name="fault-effect", daemon=True).start()
+            self._result = in_background("fault-effect", self._look)
         if not wait([self._result], wait_s).done:
             return None
         result, self._result = self._result, None
         self.looks += 1
         return result.result()
-
-    def _run(self, result: Future[bool]) -> None:
-        try:
-            result.set_result(self._look())
-        except Exception as error:  # noqa: BLE001  # `poll` raises it in the runner's thread.
-            result.set_exception(error)

@@ -1,9 +1,15 @@
 """Injects and heals the faults of a run.
 
 Before a fault is injected, it is in the ledger on disk, so that any process can heal it, and the node agent has stored its undo commands.
+
+An experiment injects, repeats and heals each fault in the background, so that a slow one delays no other. The changes of one fault run in
+their order. While one is under way, the runner's thread leaves that fault alone.
 """
 
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, wait
+from contextlib import suppress
 from copy import copy
 from dataclasses import dataclass, field
 from functools import partial
@@ -15,8 +21,9 @@ from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
 from lab.faults.fault import Action, Fault
 from lab.history.recorder import Recorder
+from lab.runner.background import in_background
 from lab.runner.effect_check import EffectCheck
-from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry
+from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry, not_healed_error
 from lab.runner.watchdog_client import Watchdog
 
 WATCHDOG_GRACE_S = 30.0
@@ -29,6 +36,9 @@ EFFECT_TIMEOUT_S = 30.0
 """The verdict is unknown unless a fault shows its effect within this time and before it is healed. On two busy cores, Kubernetes can
 take more than 10 s to create the first pod of a redeployment.
 """
+
+CHANGE_TIMEOUT_S = 60.0
+"""A run that is ending waits this long for an injection or a heal that is under way. Chosen: twice the time-out of a heal."""
 
 POLL_INTERVAL_S = 0.05
 FIRST_LOOK_S = 2.0
@@ -44,7 +54,7 @@ def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
     return commands
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class _OpenFault:
     entry: Entry
     fault: Action
@@ -52,10 +62,28 @@ class _OpenFault:
     number: int
     effect: EffectCheck | None = None
     hits_due_s: list[tuple[int, float]] = field(default_factory=list)
+    changes: list[Future[None]] = field(default_factory=list)
+    """These changes run in the background, or `advance` has yet to see their results."""
+    lock: threading.Lock = field(default_factory=threading.Lock)
+    """A change in the background holds this lock."""
+    is_heal_due: bool = False
+    is_closed: bool = False
+    is_given_up: bool = False
+
+    @property
+    def is_idle(self) -> bool:
+        return all(change.done() for change in self.changes)
+
+
+def _await_first_idle(faults: Sequence[_OpenFault]) -> _OpenFault:
+    """Return the first fault that has no change under way, or the first of all if none has finished after `CHANGE_TIMEOUT_S`."""
+    if not any(opened.is_idle for opened in faults):
+        wait([opened.changes[-1] for opened in faults], CHANGE_TIMEOUT_S, FIRST_COMPLETED)
+    return next((opened for opened in faults if opened.is_idle), faults[0])
 
 
 class FaultInjector:
-    """Injects and heals the faults of one run.
+    """Injects and heals the faults of one run. Only the run's own thread may call it.
 
     Args:
         run: name of the run.
@@ -73,6 +101,7 @@ class FaultInjector:
         self._run = run
         self._open: dict[int, _OpenFault] = {}
         self._injected: dict[int, Entry] = {}
+        self._is_ending = False
 
     def inject(self, number: int, fault: Action, heal_by_s: float, cause: int) -> None:
         """Record the fault in the ledger and at the node agent, inject it, and check that it is active.
@@ -88,6 +117,143 @@ class FaultInjector:
         Raises:
             Aborted: the ledger or the agent cannot store the undo step (nothing was injected), or the fault does not become active.
         """
+        self._inject(self._open_in_ledger(number, fault, heal_by_s, cause), heal_by_s)
+
+    def begin_inject(self, number: int, fault: Action, heal_by_s: float, cause: int, when_done: Callable[[], object]) -> None:
+        """Do the same as `inject` in the background, and then call `when_done` there. `advance` raises any error.
+
+        The injection waits only for the heals of earlier faults that use the same resource, because those would undo it.
+        """
+        healing = [other for other in self._open.values() if other.is_heal_due and other.fault.resources & fault.resources]
+        opened = self._open_in_ledger(number, fault, heal_by_s, cause)
+
+        def inject() -> None:
+            self._require_in_ledger([opened])  # The watchdog may have closed the entry while the injection waited.
+            self._inject(opened, heal_by_s)
+            when_done()
+
+        self._begin_change(opened, inject, after=[change for other in healing for change in other.changes])
+
+    def begin_heal(self, number: int, cause: int, when_done: Callable[[], object]) -> None:
+        """Heal an open fault in the background, and then call `when_done` there. `advance` raises `NotHealed` if that fails."""
+        opened = self._open[number]
+        opened.is_heal_due = True
+
+        def heal() -> None:
+            if failure := self._heal(opened, cause):
+                raise not_healed_error([failure])
+            when_done()
+
+        self._begin_change(opened, heal)
+
+    def is_changing(self, number: int) -> bool:
+        """Return whether an injection, hit or heal of this fault has begun in the background, and `advance` has not seen its end."""
+        return number in self._open and bool(self._open[number].changes)
+
+    @property
+    def is_waiting(self) -> bool:
+        """Return whether a change is under way, or the effect of a fault is still being looked for."""
+        return any(opened.changes or opened.effect for opened in self._open.values())
+
+    def advance(self) -> None:
+        """Begin the hits that are due, and record visible effects. It waits for nothing.
+
+        Raises:
+            LabError: a change in the background has failed.
+        """
+        for opened in list(self._open.values()):
+            while opened.changes and opened.changes[0].done():
+                opened.changes.pop(0).result()
+            if opened.changes:
+                continue
+            if opened.is_closed:
+                self._forget(opened)
+                continue
+            self._look_for_effect(opened, 0.0)
+            if self._is_hit_due(opened):
+                self._begin_change(opened, partial(self._hit, opened))
+
+    def require_open_faults(self) -> None:
+        """Check that no other process has healed a fault, as the watchdog does with all of them once one is overdue.
+
+        Raises:
+            Aborted: one has.
+        """
+        self._require_in_ledger([opened for opened in self._open.values() if not opened.is_heal_due])
+
+    def await_effects(self) -> None:
+        """After `inject`, wait until each open fault has shown its effect, or its time for that is over."""
+        for opened in self._open.values():
+            while opened.effect:
+                self._look_for_effect(opened, FIRST_LOOK_S)
+                self._cluster.clock.sleep(POLL_INTERVAL_S if opened.effect else 0)
+
+    def heal(self, number: int, cause: int | None) -> HealFailure | None:
+        """Heal one fault if it is open, confirm that, and close it in the ledger. Return the failure, if any."""
+        opened = self._open.get(number)
+        if opened is None:
+            return None
+        if not opened.lock.acquire(blocking=False):
+            return self._give_up(opened)
+        try:
+            failure = None if opened.is_closed else self._heal(opened, cause)
+        finally:
+            opened.lock.release()
+        if failure is None:
+            self._forget(opened)
+        return failure
+
+    def heal_all(self) -> list[HealFailure]:
+        """Heal every open fault, check all faults of this run again, and return the failures. No further change begins.
+
+        The newest fault goes first. Those with a change under way go last, because their heals must wait for it.
+        """
+        self._is_ending = True
+        failed: list[HealFailure] = []
+        remaining = list(reversed(self._open.values()))
+        while remaining:
+            opened = _await_first_idle(remaining)
+            remaining.remove(opened)
+            if failure := self.heal(opened.number, None):
+                failed.append(failure)
+        again = [entry for number, entry in list(self._injected.items()) if number not in self._open]
+        return failed + [HealFailure(entry, why) for entry in again if (why := heal_entry(entry, self._cluster))]
+
+    def _require_in_ledger(self, faults: Sequence[_OpenFault]) -> None:
+        still_open = {entry.id for entry in self._ledger.open_entries()} if faults else set()
+        if healed := [opened.fault.name for opened in faults if opened.entry.id not in still_open]:
+            raise Aborted(f"keep {', '.join(healed)} in place", "another process healed it before its time", "run it again")
+
+    def _begin_change(self, opened: _OpenFault, change: Callable[[], None], after: Sequence[Future[None]] = ()) -> None:
+        """Make a change once the fault's earlier ones and those in `after` have succeeded, unless the run is ending by then."""
+        earlier_changes = [*opened.changes, *after]
+
+        def change_in_turn() -> None:
+            for earlier in earlier_changes:
+                earlier.result()
+            with opened.lock:
+                if self._is_ending:
+                    return
+                try:
+                    change()
+                finally:
+                    if opened.is_given_up:
+                        heal_entry(opened.entry, self._cluster)
+
+        opened.changes.append(in_background(f"fault-{opened.number}", change_in_turn))
+
+    def _give_up(self, opened: _OpenFault) -> HealFailure:
+        """Undo what a change that does not end has done so far. The ledger and the node agent keep the fault, because it may do more."""
+        opened.is_given_up = True
+        with suppress(Exception):
+            opened.fault.heal(self._cluster)
+        return HealFailure(opened.entry, f"its injection or heal was still under way after {CHANGE_TIMEOUT_S:g} s")
+
+    def _forget(self, opened: _OpenFault) -> None:
+        del self._open[opened.number]
+        self._watchdog.ledger_changed()
+
+    def _open_in_ledger(self, number: int, fault: Action, heal_by_s: float, cause: int) -> _OpenFault:
         self._watchdog.ensure_ready()
         entry = Entry(f"{self._run}/{number}", fault.name, fault.model_dump(mode="json"), heal_by_s + WATCHDOG_GRACE_S)
         try:
@@ -99,10 +265,15 @@ class FaultInjector:
         opened = _OpenFault(entry, fault, cause, number)
         self._open[number] = opened
         self._watchdog.ledger_changed()
+        return opened
+
+    def _inject(self, opened: _OpenFault, heal_by_s: float) -> None:
+        fault = opened.fault
         if isinstance(fault, Fault):
-            self._register_undo(number, entry, fault)
-        self._injected[number] = entry
-        self._record_fault_change(opened, "open", blast_radius=fault.blast_radius, **fault.history_fields(self._cluster.app_nodes))
+            self._register_undo(opened.entry, fault)
+        self._injected[opened.number] = opened.entry
+        declared = fault.history_fields(self._cluster.app_nodes)
+        self._record_fault_change(opened, "open", blast_radius=fault.blast_radius, planned_hits=len(fault.hit_times_s), **declared)
         fault.inject(self._cluster)
         if problem := self._await_condition(fault.is_active, ACTIVE_TIMEOUT_S):
             raise Aborted(
@@ -112,45 +283,21 @@ class FaultInjector:
             )
         self._record_fault_change(opened, "injected")
         opened.hits_due_s = [(place, self._cluster.clock.now_s() + after_s) for place, after_s in enumerate(fault.hit_times_s)]
-        self._hit_if_due(opened)
+        if self._is_hit_due(opened):
+            self._hit(opened)
         until_s = min(self._cluster.clock.now_s() + EFFECT_TIMEOUT_S, heal_by_s)
         opened.effect = EffectCheck(lambda: self._check(fault.has_effect, "") is None, until_s)
         self._look_for_effect(opened, 0.0)
 
-    @property
-    def awaits_effect(self) -> bool:
-        """Return whether the effect of a fault is still being looked for."""
-        return any(opened.effect for opened in self._open.values())
+    def _is_hit_due(self, opened: _OpenFault) -> bool:
+        return bool(opened.hits_due_s) and opened.hits_due_s[0][1] <= self._cluster.clock.now_s()
 
-    def advance(self) -> None:
-        """Make the hits that are due, and record visible effects. It waits for no effect, so that one fault never delays another."""
-        for opened in self._open.values():
-            self._hit_if_due(opened)
-            self._look_for_effect(opened, 0.0)
-
-    def require_open_faults(self) -> None:
-        """Check that no other process has healed a fault, as the watchdog does with all of them once one is overdue.
-
-        Raises:
-            Aborted: one has.
-        """
-        still_open = {entry.id for entry in self._ledger.open_entries()} if self._open else set()
-        if healed := [opened.fault.name for opened in self._open.values() if opened.entry.id not in still_open]:
-            raise Aborted(f"keep {', '.join(healed)} in place", "another process healed it before its time", "run it again")
-
-    def await_effects(self) -> None:
-        """Wait until each open fault has shown its effect, or its time for that is over."""
-        for opened in self._open.values():
-            while opened.effect:
-                self._look_for_effect(opened, FIRST_LOOK_S)
-                self._cluster.clock.sleep(POLL_INTERVAL_S if opened.effect else 0)
-
-    def _hit_if_due(self, opened: _OpenFault) -> None:
-        if opened.hits_due_s and opened.hits_due_s[0][1] <= self._cluster.clock.now_s():
-            place, _ = opened.hits_due_s.pop(0)
-            began_s = self._recorder.now_s()
-            if pods := opened.fault.hit_pods(self._cluster, place):
-                self._record_fault_change(opened, "hit", at_s=began_s, pods=list(pods))
+    def _hit(self, opened: _OpenFault) -> None:
+        """Make the next hit, and record it even if it found no pod."""
+        place, _ = opened.hits_due_s.pop(0)
+        began_s = self._recorder.now_s()
+        pods = opened.fault.hit_pods(self._cluster, place)
+        self._record_fault_change(opened, "hit", at_s=began_s, pods=list(pods))
 
     def _measure(self, fault: Action) -> dict[str, Any]:
         """Return the fields with what a fault has measured, or with the reason why it could not."""
@@ -167,22 +314,28 @@ class FaultInjector:
         if is_visible:
             self._record_fault_change(opened, "witnessed")
 
-    def _register_undo(self, number: int, entry: Entry, fault: Fault) -> None:
+    def _register_undo(self, entry: Entry, fault: Fault) -> None:
         """Make the node agent store the commands that undo the fault."""
         try:
             after_s = entry.heal_by_s - self._cluster.clock.now_s()
             self._cluster.nodes.register_undo(entry.id, undo_commands(fault, self._cluster), after_s)
         except LabError as error:
-            del self._open[number]
-            close_ledger_entry(self._ledger, entry)
             why = f"{error.tried}: {error.cause}; nothing was injected"
             raise Aborted(f"register the undo commands of {fault.name} with the node agent", why, "lab doctor; then run again") from error
 
-    def heal(self, number: int, cause: int | None) -> HealFailure | None:
-        """Heal one fault if it is open, confirm that, and close it in the ledger. Return the failure, if any."""
-        opened = self._open.get(number)
-        if opened is None:
-            return None
+    def _heal(self, opened: _OpenFault, cause: int | None) -> HealFailure | None:
+        was_injected = opened.number in self._injected
+        why = self._undo(opened, cause) if was_injected else None
+        why = why or close_ledger_entry(self._ledger, opened.entry)
+        if why is not None:
+            return HealFailure(opened.entry, why)
+        if was_injected:
+            self._record_fault_change(opened, "closed")
+        opened.is_closed = True
+        return None
+
+    def _undo(self, opened: _OpenFault, cause: int | None) -> str | None:
+        """Return None once the fault is confirmed as healed, and otherwise the reason."""
         if cause is not None and opened.effect and not opened.effect.looks:
             self._look_for_effect(opened, FIRST_LOOK_S)
         opened.effect = None
@@ -191,19 +344,7 @@ class FaultInjector:
         why = heal_entry(opened.entry, self._cluster)
         if why is None:
             self._record_fault_change(opened, "healed", **measured)
-            why = close_ledger_entry(self._ledger, opened.entry)
-        self._watchdog.ledger_changed()
-        if why is not None:
-            return HealFailure(opened.entry, why)
-        self._record_fault_change(opened, "closed")
-        del self._open[number]
-        return None
-
-    def heal_all(self) -> list[HealFailure]:
-        """Heal every open fault, newest first, check all faults of this run again, and return the failures."""
-        failed = [failure for number in reversed(list(self._open)) if (failure := self.heal(number, None))]
-        again = [entry for number, entry in self._injected.items() if number not in self._open]
-        return failed + [HealFailure(entry, why) for entry in again if (why := heal_entry(entry, self._cluster))]
+        return why
 
     def _await_condition(self, condition: Callable[[Cluster], bool], timeout_s: float) -> str | None:
         """Return None once `condition` holds, or the last problem after the timeout."""

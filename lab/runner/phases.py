@@ -16,21 +16,21 @@ from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
 from lab.runner.backlog_writer import BacklogWriter
-from lab.runner.heal import HealFailure, not_healed_error
+from lab.runner.heal import HealFailure
 from lab.runner.injector import FaultInjector
 from lab.runner.quota import QuotaRunner
 from lab.runner.response import Response
 from lab.runner.sampling import Sampling
 from lab.runner.sidecar_limit import SidecarLimit
 from lab.runner.steady import SETTLE_TIMEOUT_S, SteadyStateCheck
-from lab.runner.timeline import TimelineStep, timeline, timeline_end_s
+from lab.runner.timeline import TimelineStep, next_step, timeline, timeline_end_s
 from lab.sizing.loop import SIZING_S_MAX
 from lab.sizing.node_sizing import NodeSizing
 
 POLL_S = 0.5
 """The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
 EFFECT_POLL_S = 0.05
-"""While a fault's effect has not been seen, the runner looks for it at this interval."""
+"""While a fault is being injected or healed, or its effect has not been seen, the runner looks at this interval."""
 CAPS_POLL_S = 5.0
 """The caps and the ledger are read back at this interval after the steady phase."""
 
@@ -129,9 +129,7 @@ class Phases:
         self.response.begin(origin_s)
         if lapse := self.experiment.time_lapse:
             self._backlog = BacklogWriter(lapse, self.world.cluster, self.world.sizing, self.load, self.recorder)
-        for step in timeline(self.experiment):
-            self._wait_until(origin_s + step.at_s)
-            self._execute_step(step, origin_s)
+        self._run_timeline(origin_s)
         self._run_recovery_phase(origin_s + timeline_end_s(self.experiment))
         self._check_caps()
         self._end_phase()
@@ -231,6 +229,18 @@ class Phases:
             self.recorder.record("sidecar_limit", sync=True, use_cores=use_cores, limit_cores=limit_cores)
             step.set_detail(f"each uses {1000 * use_cores:.1f} millicores, and gets {1000 * limit_cores:.0f}")
 
+    def _run_timeline(self, origin_s: float) -> None:
+        steps = timeline(self.experiment)
+        while steps:
+            step = next_step(steps, self.injector.is_changing)
+            left_s = origin_s + step.at_s - self.recorder.now_s() if step else POLL_S
+            if step is None or left_s > 0:
+                self._check_and_sleep(min(left_s, POLL_S))
+                continue
+            self.raise_if_stopped()
+            steps.remove(step)
+            self._execute_step(step, origin_s)
+
     def _execute_step(self, step: TimelineStep, origin_s: float) -> None:
         if step.action == "begin-phase":
             self._end_phase()
@@ -248,13 +258,13 @@ class Phases:
             self._flood_step = seq
             self._start_load("flood", self.experiment.flood_s, seq)
             return
+        record_end = partial(self.recorder.record, "step", cause=seq, step=step.name, state="end")
         if step.action == "inject" and step.fault is not None:
             spec = self.experiment.actions[step.fault].with_seed(self.experiment.seed + step.fault)
             planned_s = self.clock.now_s() + origin_s + spec.heal_at_s - self.recorder.now_s()
-            self.injector.inject(step.fault, spec, planned_s, seq)
-        elif step.fault is not None and (failure := self.injector.heal(step.fault, seq)):
-            raise not_healed_error([failure])
-        self.recorder.record("step", cause=seq, step=step.name, state="end")
+            self.injector.begin_inject(step.fault, spec, planned_s, seq, record_end)
+        elif step.fault is not None:
+            self.injector.begin_heal(step.fault, seq, record_end)
 
     def _run_recovery_phase(self, until_s: float) -> None:
         while self.recorder.now_s() < until_s and not self.response.is_over:
@@ -273,11 +283,12 @@ class Phases:
         if problem := self.load.problem():
             raise Aborted("keep the load running", problem, "read locust.log in the run's folder, then run again")
         started_s = self.clock.now_s()
+        was_waiting = self.injector.is_waiting  # The step that waited for a change follows it at once.
         self.injector.advance()
         self.response.advance(in_recovery_phase=self._phase == "recovery")
         if started_s >= self._check_caps_at_s:
             self._check_caps()
-        seconds = min(seconds, EFFECT_POLL_S) if self.injector.awaits_effect else seconds
+        seconds = min(seconds, EFFECT_POLL_S) if was_waiting or self.injector.is_waiting else seconds
         self.clock.sleep(seconds - (self.clock.now_s() - started_s))
 
     def _check_caps(self) -> None:

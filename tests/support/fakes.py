@@ -25,15 +25,13 @@ from lab.probes.polling import SimpleProbe
 
 @contextmanager
 def largest_file(size_bytes: int) -> Iterator[None]:
-    """Simulate a disk that is full after `size_bytes`, by making the kernel refuse writes with EFBIG."""
-    handler = signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
+    """Simulate a disk that is full after `size_bytes`, by making the kernel refuse writes with EFBIG. Python ignores SIGXFSZ."""
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size_bytes, before[1]))
     try:
         yield
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
-        signal.signal(signal.SIGXFSZ, handler)
 
 
 def silent(*_: Any, **__: Any) -> Any:
