@@ -23,6 +23,7 @@ class Condition:
         sustained_s: minimum duration in seconds.
         began_at_s: returns when the problem began, given the sample that met the condition. By default it began at that sample.
         summary: the description for the summary of the run, if it must name its subject there.
+        explained_by: the links that can cause this condition, the likeliest first; None for all causes of the link.
     """
 
     series: Series
@@ -32,6 +33,7 @@ class Condition:
     sustained_s: float = 0.0
     began_at_s: Callable[[Sample], float] = lambda sample: sample.at_s
     summary: str = ""
+    explained_by: Sequence[int] | None = None
 
     def first_sample(self) -> Sample | None:
         """Return the sample that met the condition, or None if it was never met."""
@@ -48,11 +50,15 @@ def judge_conditions(link: Link, conditions: Sequence[Condition], times: RunTime
     met = [(sample, condition) for condition in conditions if (sample := condition.first_sample())]
     if not met:
         return link.result("quiet", calm, **fields)
-    fired_at_s = round(max(min(condition.began_at_s(sample) for sample, condition in met), times.steady_end_s), 4)
+    met.sort(key=lambda pair: pair[1].began_at_s(pair[0]))
+    first_sample, first = met[0]
+    fired_at_s = round(max(first.began_at_s(first_sample), times.steady_end_s), 4)
     back_s = latest_time_s([recovery_time_s(condition.series, condition.calm, sample.at_s) for sample, condition in met])
     reason = "; ".join(condition.fill_in(condition.description) for _, condition in met)
-    _, first = met[0]
-    fields.setdefault("evidence", {})["first_condition"] = first.fill_in(first.summary or first.description)
+    evidence = fields.setdefault("evidence", {})
+    evidence["first_condition"] = first.fill_in(first.summary or first.description)
+    if first.explained_by is not None:
+        evidence["explained_by"] = list(first.explained_by)
     return link.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=back_s, **fields)
 
 

@@ -5,7 +5,8 @@ one of its causes fired before it, not only if all lower numbers did.
 """
 
 import itertools
-from collections.abc import Sequence
+import math
+from collections.abc import Mapping, Sequence
 
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
@@ -13,18 +14,20 @@ from lab.core.formatting import join_with_and
 
 ORDER_TOLERANCE_S = 5.0
 """An effect may be measured this many seconds before its cause, which allows for two sampling intervals of each."""
+AFTEREFFECT_S_MAX = 60.0
+"""A link can cause another one until this long after it has recovered. Chosen: a starved node is lost after at most 50 s."""
 LINKS_AFTER_EVICTIONS = range(5, 10)
 """In the recorded run of `cascade`, these links follow the evictions of link 4."""
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
-    """Add to each fired link its main cause or else the latest of its causes that did not fire after it, and the seconds between them.
+    """Add to each fired link its cause, and the seconds since that cause.
 
-    Logs that wait for Kafka harm nothing until it is back, so the seconds since then count (`flood_at_s`).
+    A check lists in the evidence `explained_by` the links that can explain what failed, the likeliest first. Without that list, all causes
+    of the link can, the nearest first. The cause is the first of them that had fired and was not long over.
     """
-    fired = {result.link: result.fired_at_s for result in results if result.fired_at_s is not None}
-    floods = {result.link: result.evidence["flood_at_s"] for result in results if "flood_at_s" in result.evidence}
-    return [_with_cause_and_lag(result, fired, floods) for result in results]
+    by_number = {result.link: result for result in results}
+    return [_with_cause_and_lag(result, by_number) for result in results]
 
 
 def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
@@ -63,14 +66,16 @@ def simulated_order_warnings(results: Sequence[LinkResult]) -> list[str]:
     return [warning]
 
 
-def _with_cause_and_lag(result: LinkResult, fired: dict[int, float], floods: dict[int, float]) -> LinkResult:
-    if result.fired_at_s is None:
+def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult]) -> LinkResult:
+    if (at_s := result.fired_at_s) is None:
         return result
-    at_s = result.fired_at_s
-    fired = fired | {link: flood_s for link, flood_s in floods.items() if flood_s <= at_s}
-    causes = set(LINKS[result.link].causes).difference(LINKS[result.link].ruled_out(result))
-    earlier = [(fired[cause], cause) for cause in causes if cause in fired and fired[cause] <= at_s]
-    if not earlier:
-        return result
-    cause_s, cause = max(earlier, key=lambda pair: (pair[1] == LINKS[result.link].main_cause, pair))
-    return result.model_copy(update={"after": cause, "lag_s": round(at_s - cause_s, 3)})
+    for number in result.evidence.get("explained_by", sorted(LINKS[result.link].causes, reverse=True)):
+        cause = by_number.get(number)
+        if cause is None or cause.fired_at_s is None or cause.fired_at_s > at_s:
+            continue
+        if cause.recovered_at_s is not None and cause.recovered_at_s + AFTEREFFECT_S_MAX < at_s:
+            continue
+        flood_s = cause.evidence.get("flood_at_s", math.inf)  # Logs that wait for Kafka harm nothing until it is back.
+        since_s = flood_s if flood_s <= at_s else cause.fired_at_s
+        return result.model_copy(update={"after": number, "lag_s": round(at_s - since_s, 3)})
+    return result

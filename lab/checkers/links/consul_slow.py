@@ -47,6 +47,9 @@ RECOVERED_P99_FACTOR = 3
 """The link has recovered below this multiple of the steady p99, because the p99 of 30 reads varies by a factor of two."""
 FAILED_SHARE_MIN = 0.2
 """The link fires if this share of the reads in a window fails (for example without a leader), so that a fifth of the users get errors."""
+THROUGH_AGENTS, AT_SERVERS = "through the agents", "at the servers"
+CAUSES_BY_PLACE = {AT_SERVERS: (4, 5), THROUGH_AGENTS: (2, 5)}
+"""Evictions change the catalog, which wakes the blocking queries at the servers. A starved node slows down only its own agents."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,8 +85,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     Reads through agents and at the servers have the same threshold. The link is dated by the first of the bad reads that fired it.
     """
     reached = agent_reads(history)
-    agents = _Reads.from_samples("through the agents", reached, times)
-    servers = _Reads.from_samples("at the servers", reads_at_servers(history), times)
+    agents = _Reads.from_samples(THROUGH_AGENTS, reached, times)
+    servers = _Reads.from_samples(AT_SERVERS, reads_at_servers(history), times)
     steady_ms = steady_values(agents.samples, times)
     if len(steady_ms) < WINDOW_READS_MIN:
         return LINK.result(
@@ -108,6 +111,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     rise = f"the {_describe_rise(usual.high, peak_ms)}; " if (peak_ms or 0) >= bound else ""
     reason = f"{rise}{_describe_bad_reads([reads for reads, _ in bad], bound)}"
     onset_s = max(min(failures_onset_s(reads.samples, READ_WINDOW_S, at_s, bound) for reads, at_s in bad), times.steady_end_s)
+    evidence["explained_by"] = list(dict.fromkeys(cause for reads, _ in reversed(bad) for cause in CAUSES_BY_PLACE[reads.place]))
     return LINK.result("fired", reason, fired_at_s=onset_s, recovered_at_s=back_s, **common)
 
 

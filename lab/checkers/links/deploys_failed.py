@@ -26,8 +26,8 @@ CONSECUTIVE_FAILURES = 2
 STEADY_DEPLOYS_MIN = 3
 """The steady phase must have this many deploys; the shortest one has six."""
 NOT_STARTED = (ReasonCode.NOT_ASKED, ReasonCode.PROBE_FAILED)
-STEPS_BY_CAUSE = {7: ("token", "revoke"), 8: ("serve",)}
-"""Vault and the load balancer can only make these steps fail."""
+CAUSES_BY_STEP = {"token": (7, 6), "register": (6,), "serve": (8, 6), "deregister": (6,), "revoke": (7, 6)}
+"""Each step of a deploy depends on these links. Vault and the load balancer in turn depend on Consul."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -38,14 +38,17 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", f"only {pluralize(len(before), 'deploy')} in the steady phase and {len(later)} after it")
     usual = SteadyRange(low=0, high=max(present_values(consecutive_failures(before))), n=len(before))
     failed, steps = consecutive_failures(later), _failures_by_step(later)
-    common = {"steady": usual, "peak": peak_value(failed), "evidence": _collect_evidence(before, later)}
+    evidence = _collect_evidence(before, later)
+    common = {"steady": usual, "peak": peak_value(failed), "evidence": evidence}
     reached = next((place for place, point in enumerate(failed) if point.value == CONSECUTIVE_FAILURES), None)
     if reached is None:
         some = f"{steps.total()} of {len(later)} deploys failed, but never {CONSECUTIVE_FAILURES} in a row"
         return LINK.result("quiet", some if steps else f"none of {len(later)} deploys failed", **common)
     where = ", ".join(f"{count} at {step}" for step, count in steps.most_common())
     reason = f"up to {peak_value(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
-    first_s = max(turned_bad_at_s(later[reached - CONSECUTIVE_FAILURES + 1]), times.steady_end_s)
+    first = later[reached - CONSECUTIVE_FAILURES + 1]
+    first_s = max(turned_bad_at_s(first), times.steady_end_s)
+    evidence["explained_by"] = list(CAUSES_BY_STEP.get(first.failed_step, ()))
     return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=recovery_time_s(failed, 0, first_s), **common)
 
 
@@ -72,12 +75,6 @@ def _collect_evidence(before: Series, later: Series) -> dict[str, object]:
     }
 
 
-def _ruled_out_causes(result: LinkResult) -> list[int]:
-    """Return the links that cannot explain the step at which the first deploy failed."""
-    first_step = next(iter(result.evidence.get("failed_at", ())), None)
-    return [cause for cause, steps in STEPS_BY_CAUSE.items() if first_step and first_step not in steps]
-
-
 LINK = Link(
     number=9,
     title="Deploys fail",
@@ -85,7 +82,6 @@ LINK = Link(
     measure="consecutive failed canary deploys",
     unit="deploys",
     causes=(2, 6, 7, 8),
-    ruled_out=_ruled_out_causes,
     series="deploy_ms",
     sources=("deploy_ms",),
     shown_if={"deploy_ms": lambda sample, _: sample["value"] is None and sample.reason_code not in NOT_STARTED},

@@ -140,6 +140,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         distinct = len(gone_members(history, times))
         if faults := sorted({fault.name for fault in history.faults_with(Effect.AGENTS_LOST) if fault.injected_s <= min(onsets)}):
             evidence["faults"] = faults
+        evidence["explained_by"] = _causes_of_departures(history, times, min(onsets))
         replacements = " and replacements" if distinct > pool else ""
         reason = f"{pluralize(distinct, 'member')}{replacements} {_departure_verb(evidence)}, in a pool of {pool:,}; "
         reason += f"up to {100 * (peak_value(later) or 0):.0f} % of it changed within {CHURN_WINDOW_S} s"
@@ -148,6 +149,19 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", "more than half of the member samples are missing", **common)
     reason = f"fewer than {100 * least:.0f} % of a pool of {pool} changed within {CHURN_WINDOW_S} s"
     return LINK.result("quiet", reason, **common)
+
+
+def _causes_of_departures(history: History, times: RunTimes, until_s: float) -> list[int]:
+    """Return the links that explain the members that were gone until then, the one that explains the most first."""
+    causes: Counter[int] = Counter()
+    for event, pod in _changes_with_pod_change(history):
+        if event["state"] not in GONE_STATES or not times.steady_end_s <= event.at_s <= until_s + SAMPLE_TIME_TOLERANCE_S:
+            continue
+        if pod and pod.cause == "eviction":
+            causes[4] += 1
+        elif event["state"] == "failed" and event.get("living", True):  # Its agent ran, but did not answer in time.
+            causes[2] += 1
+    return [link for link, _ in causes.most_common()]
 
 
 def churn_share(history: History, times: RunTimes) -> list[Sample]:
@@ -250,7 +264,7 @@ LINK = Link(
     short="gossip",
     measure="members that failed, left or joined in the last 20 s, as a share of the steady pool",
     unit="share",
-    causes=(2, 4),  # a starved node affects its agents at once
+    causes=(2, 4),
     sources=("members_alive", "members_failed"),
     shown_by=("member_change", "members_failed", "members_left", "joins_per_s"),
     check=check,

@@ -28,6 +28,8 @@ BACKENDS_DOWN_S = 4
 """The loss must last this many seconds (three samples). A reload alone loses no backends."""
 WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN, FAILED_SHARE_MIN = 20, 10, 3, 0.2
 """The link fires if a fifth of the requests in a window fail, and at least three, as for Consul's reads (link 6)."""
+LOST_BACKENDS_CAUSES = (4, 5, 2)
+"""Backends are lost when their pods are evicted, when gossip removes them from the catalog, or when their nodes starve."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -52,6 +54,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
             "its configuration was up to {peak} s old",
             summary="the load balancer's configuration was up to {peak} s old",
             began_at_s=lambda age: passed_age_at_s(age, stale_s),
+            explained_by=(6,),
         ),
         Condition(
             lost,
@@ -60,6 +63,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
             "up to {peak} % of its backends did not answer",
             BACKENDS_DOWN_S,
             summary="up to {peak} % of the load balancer's backends did not answer",
+            explained_by=LOST_BACKENDS_CAUSES,
         ),
         Condition(
             failing,
@@ -68,6 +72,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
             "up to {peak} % of the requests through it failed",
             summary="up to {peak} % of the requests through the load balancer failed",
             began_at_s=lambda share: failures_onset_s(answers, WINDOW_S, share.at_s),
+            explained_by=LOST_BACKENDS_CAUSES,
         ),
     ]
     return judge_conditions(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
@@ -109,11 +114,11 @@ def _renders_per_min(counted: Series) -> float | None:
 
 LINK = Link(
     number=8,
-    title="Load balancer stale",
+    title="Load balancer fails",
     short="balancer",
     measure="seconds since the balancer last had the same backends as Consul's healthy instances",
     unit="s",
-    causes=(2, 4, 5, 6),  # it follows every change of the catalog
+    causes=(2, 4, 5, 6),
     series="lb_config_age_s",
     sources=("lb_config_age_s", "lb_backends_live", "lb_answer_ms"),
     shown_if={

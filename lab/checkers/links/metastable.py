@@ -56,6 +56,7 @@ def _judge_after_trigger(history: History, times: RunTimes, effects: Sequence[Li
     if not out:
         late = join_with_and([f"link {result.link}" for result in later])
         return _judge_calm(effects, evidence, f"{when}, all links from 3 on were steady, but {late} fired later" if later else "")
+    evidence["explained_by"] = evidence["still_out"]
     back_s = latest_time_s([result.recovered_at_s for result in out])
     reason = f"{when}, these links had not recovered: {', '.join(f'{result.link} ({result.title})' for result in out)}"
     return LINK.result("fired", reason, fired_at_s=judged_s, peak=float(len(out)), recovered_at_s=back_s, evidence=evidence)

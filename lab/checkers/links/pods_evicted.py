@@ -40,7 +40,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("quiet", "no pod was evicted", **common)
     before = peak_value(steady_samples(counted, times)) or 0
     fired_at_s = min([*names.values(), *(point.at_s for point in samples_after_steady(counted, times) if (point.value or 0) > before)])
-    reason = f"{pluralize(total, 'pod')} {'was' if total == 1 else 'were'} evicted, replacements included; {pods:,} ran in the steady state"
+    evicted = evicted or min(total, existing)  # Without events, only the counter knows of them.
+    reason = f"{evicted:,} of {existing:,} pods were evicted"
+    if total > evicted:
+        reason += f", and then {pluralize(total - evicted, 'replacement')}"
     return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(history, times, fired_at_s), **common)
 
 

@@ -75,6 +75,8 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
     failed = consecutive_failures(history.samples("vault_login_ms"))
     leader_lost = partial(_active_instance_lost_at_s, history.samples("vault_health_code"))
     first_failure = partial(_first_failed_login_at_s, attempted_samples(history, "vault_login_ms"))
+    is_on_raft = history.header["experiment"].get("vault", {}).get("storage") == "raft"
+    causes = () if is_on_raft else (6,)  # Vault talks to Consul's servers, and not to the agents of the pods.
     return [
         Condition(
             silence,
@@ -83,8 +85,9 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
             "no instance was active for up to {peak} s",
             summary="no Vault instance was active for up to {peak} s",
             began_at_s=leader_lost,
+            explained_by=causes,
         ),
-        Condition(sealed_later, 1, 0, "an instance was sealed", SEALED_S_MIN, summary="a Vault instance was sealed"),
+        Condition(sealed_later, 1, 0, "an instance was sealed", SEALED_S_MIN, summary="a Vault instance was sealed", explained_by=causes),
         Condition(
             samples_after_steady(failed, times),
             FAILED_LOGINS_MIN,
@@ -92,6 +95,7 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
             "up to {peak} logins in a row failed",
             summary="up to {peak} logins to Vault failed in a row",
             began_at_s=first_failure,
+            explained_by=causes,
         ),
     ]
 
@@ -159,7 +163,6 @@ LINK = Link(
     measure="seconds since a Vault instance was last active",
     unit="s",
     causes=(2, 5, 6),  # it loses its lock if Consul is slow, or marks the member with its session as failed
-    main_cause=6,
     series="vault_health_code",
     sources=("vault_health_code", "vault_login_ms"),
     shown_if={

@@ -184,10 +184,3 @@ def test_the_verdict_follows_its_published_schema_and_can_be_read_again(story) -
     jsonschema.validate(json.loads(text), json.loads(SCHEMA))
     assert Verdict.from_json(text).to_json() == text == judge(history, requests()).to_json()
     assert ("limits" in json.loads(text)) == bool(verdict.limits), "older readers refuse the field"
-
-
-@pytest.mark.parametrize(("step", "cause"), [("token", 7), ("serve", 8), ("register", 6)])
-def test_deploys_fail_after_a_link_that_explains_the_step_at_which_they_failed(step, cause):
-    earlier = [LINKS[link].result("fired", "", fired_at_s=50 + link) for link in (6, 7, 8)]
-    deploys = LINKS[9].result("fired", "", fired_at_s=60, evidence={"failed_at": {step: 4}})
-    assert with_causes_and_lags([*earlier, deploys])[-1].after == cause

@@ -71,9 +71,84 @@ def test_a_cascade_fires_each_link_after_its_cause_and_does_not_recover() -> Non
     story = aging(vault(cascade().with_platform(), (130, END), None), "lb_config_age_s", "balancer", (125, END))
     links = no_deploys(story, (140, END)).verdict().links
     assert [links[number].fired_at_s for number in (0, 1, 3, 4, 5, 10)] == [50, 52, 112, 122, 121, 272]
-    assert [link.after for link in links] == [None, 0, 1, 2, 3, 2, 2, 6, 4, 8, 9]
+    assert [link.after for link in links] == [None, 0, 1, 2, 3, 2, 2, 6, 6, 8, 3]
     assert (links[4].lag_s, links[0].recovered_at_s, links[10].evidence["still_out"]) == (10, FLOOD, [3, 4, 5, 6, 7, 8, 9])
     assert {link.recovered_at_s for link in links[2:]} == {None}
+
+
+def no_backends(story, span_s):
+    return story.during("lb_backends_live", "balancer", span_s, 0, 50)
+
+
+def stale_config(story, span_s):
+    return aging(story, "lb_config_age_s", "balancer", span_s)
+
+
+@pytest.mark.parametrize(
+    ("story", "cause"),
+    [
+        (lambda: no_backends(cascade(), (130, END)), 4),
+        (lambda: cascade().during("lb_answer_ms", "balancer", (130, END), None, 6.0), 4),
+        (lambda: stale_config(cascade(), (130, END)), 6),
+        (lambda: stale_config(no_backends(cascade(), (130, END)), (130, END)), 4),
+        (lambda: stale_config(no_backends(cascade(), (160, END)), (130, END)), 6),
+        (lambda: no_backends(late_renewal(throttled(baseline())), (110, 130)), 2),
+        (lambda: stale_config(late_renewal(throttled(baseline())), (100, 130)), None),
+        (lambda: no_backends(reads(baseline(), (100, 150), 900.0), (120, 150)), None),
+        (lambda: no_backends(contained(), (250, END)), None),
+    ],
+    ids=["backends", "requests", "config", "backends first", "config first", "starved", "fast Consul", "no eviction", "long after"],
+)
+def test_the_balancers_cause_follows_from_what_failed_first(story, cause):
+    result = story().with_platform().link(8)
+    assert (result.status, result.after) == ("fired", cause)
+
+
+@pytest.mark.parametrize(
+    ("pods", "fields", "cause"),
+    [
+        ("app-0", {"state": "left"}, 4),
+        ("app-4", {"state": "failed", "living": True}, 2),
+        ("app-4", {"state": "failed", "living": False}, None),
+        ("app-4", {"state": "left"}, None),
+    ],
+    ids=["evicted", "running", "killed", "deleted"],
+)
+def test_gossip_churns_after_the_link_that_took_its_members_away(pods, fields, cause):
+    story = contained().drop_kind("member_change").series("members_failed", "pool", constant(0))
+    result = story.members((f"{pods}{pod}" for pod in range(10)), 135, **fields).link(5)
+    assert (result.status, result.after) == ("fired", cause)
+
+
+@pytest.mark.parametrize(("series", "target", "cause"), [("agent_read_ms", "agents", 2), ("consul_read_ms", "servers", 4)])
+def test_consuls_cause_follows_from_where_its_reads_were_slow(series, target, cause):
+    story = reads(contained(), (0, 0), 2.0).during(series, target, (130, 160), 900.0, 2.0)
+    assert story.link(6).after == cause
+
+
+@pytest.mark.parametrize(("storage", "is_consul_slow", "cause"), [("consul", True, 6), ("consul", False, None), ("raft", True, None)])
+def test_only_a_slow_consul_that_stores_its_data_explains_vault(storage, is_consul_slow, cause):
+    story = cascade() if is_consul_slow else reads(cascade().drop("consul_read_ms"), (0, 0), 2.0)
+    result = vault(story.with_platform(), (130, END), None).asking(vault={"storage": storage}).link(7)
+    assert (result.status, result.after) == ("fired", cause)
+
+
+@pytest.mark.parametrize(("step", "cause"), [("token", 7), ("serve", 8), ("register", 6)])
+def test_deploys_fail_after_a_link_that_explains_the_step_at_which_they_failed(step, cause):
+    story = stale_config(vault(cascade().with_platform(), (130, END), None), (120, END))
+    assert no_deploys(story, (140, END), f"failed at {step}: timed out").link(9).after == cause
+
+
+def test_a_backlog_that_did_not_fire_causes_nothing():
+    story = contained()
+    for node in APP_NODES:
+        story.series("log_backlog_bytes", node, constant(100))
+    verdict = story.series("shipped_lines_per_s", "logs", constant(25)).verdict()
+    assert (verdict.link(1).status, verdict.link(2).status, verdict.link(2).after) == ("quiet", "fired", None)
+
+
+def test_evicted_replacements_are_counted_apart():
+    assert contained().add(160, "pod", pod="new", **EVICTING).link(4).reason == "10 of 50 pods were evicted, and then 1 replacement"
 
 
 def test_a_contained_failure_recovers() -> None:
@@ -126,8 +201,8 @@ def test_quiet_deploys_say_whether_any_failed() -> None:
         (2, lambda s: aging(s.drop("node_throttled_ratio"), "lease_gap_s", NODE, (100, 112)), (101, 112), "lease gap was 11 s"),
         (2, lambda s: throttled(blocked(s), (160, 166)), (101, 221), "blocked although CPU was available"),
         (2, lambda s: late_renewal(throttled(blocked(s), (95, 230))), (96, 103), "short of CPU"),
-        (4, lambda s: s.during("evictions_total", "lab", (0, 130), 2, 9), (130, 130), "7 pods were evicted"),
-        (4, lambda s: s.drop("pods_running").add(100, "pod", pod="app-00", **EVICTING), (100, None), "50 ran in the steady state"),
+        (4, lambda s: s.during("evictions_total", "lab", (0, 130), 2, 9), (130, 130), "7 of 50 pods were evicted"),
+        (4, lambda s: s.drop("pods_running").add(100, "pod", pod="app-00", **EVICTING), (100, None), "1 of 50 pods were evicted"),
         (5, lambda s: s.members(range(10), 100.5, "alive", 1), (106, 128), "0 members failed or left"),
         (5, lambda s: s.during("members_failed", "pool", (100, 110), 9, 0), (100, 100), "in a pool of 53"),
         (6, lambda s: reads(s, (100, 104), None), (90.251, 122.5), "the p99 rose from 2\u00a0ms to >10\u00a0s; it passed the threshold"),
