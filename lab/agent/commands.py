@@ -20,7 +20,7 @@ from .failure import CommandFailed
 from .logs import AgentLogs
 from .loops import Loops
 from .machine import MachineCpu
-from .nodes import CpuCounters, CpuSettings
+from .nodes import CpuCounters, CpuSettings, CpuStalls
 from .protocol import COMMAND_KEY, COMMANDS, REPLY_TIMEOUT_S, Request, command
 from .undo import RETRY_DURATION_S, UNDO_DIR, Undo
 from .usage import CgroupUsage
@@ -98,7 +98,7 @@ class Handlers:
 
     @command()
     def cpu_weights_by_node(self, nodes: Sequence[str], groups: Sequence[str]) -> list[dict[str, float]]:
-        """Return the weights in each of these nodes. A cgroup that is gone, as while its service restarts, is left out."""
+        """Return the weights in each of these nodes. A cgroup that cannot be read, as in a stopped node, is left out."""
         found: list[dict[str, float]] = [{} for _ in nodes]
         for container, weights in zip(nodes, found, strict=True):
             with contextlib.suppress(CommandFailed):
@@ -116,6 +116,10 @@ class Handlers:
     def cpu_left(self, node: str) -> dict[str, float]:
         """Return the node's `cores`, and the `kept_cores` that kubelet and runtime keep when the pods want all of them."""
         raise CommandFailed(f"compute the spare CPU of {node[:12]}", "only the agents of an existing cluster do that")
+
+    @command()
+    def cpu_stalls(self, node: str) -> CpuStalls:
+        return self._node(node).cpu_stalls()
 
     @command()
     def cpu_settings(self, node: str, group: str = "") -> CpuSettings:

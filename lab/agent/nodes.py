@@ -15,9 +15,9 @@ from .failure import CommandFailed, NodeGone
 from .processes import CGROUPS, PROC, all_pids, cpu_used_s
 
 PODS = "kubelet.slice/kubelet-kubepods.slice"
-KUBELET = "kubelet.slice/kubelet.service"
+KUBELET = "kubeletd.slice"
 RUNTIME = "system.slice"
-"""These are the cgroups of all pods, of the kubelet and of the container runtime, relative to a kind node's cgroup."""
+"""These are the cgroups of all pods, of the kubelet and of the container runtime, relative to the cgroup of an app node on kind."""
 PODS_SLICE = "kubelet.slice"
 """This parent of `PODS` has the pods' weight, because the kubelet writes its own weight to `PODS`."""
 SIGKILL_EXIT_CODE = 137
@@ -25,6 +25,7 @@ SIGKILL_EXIT_CODE = 137
 DOCKER_CONTAINERS_DIR = Path("/var/lib/lab-engine/containers")
 """The Docker daemon's state of each container is mounted here, read-only (moby daemon/container/container.go, `config.v2.json`)."""
 CONTAINER_ID_PATTERN = re.compile(r"[0-9a-f]{64}")
+FULL_PRESSURE_PATTERN = re.compile(r"^full .*total=(\d+)", re.MULTILINE)
 CPUS_DIR = Path("/sys/devices/system/cpu")
 CLUSTER_LABEL = "io.x-k8s.kind.cluster"
 CLUSTER_PREFIX = "cascade-lab"
@@ -47,6 +48,19 @@ class CpuCounters:
     throttled_periods: int
     pods_used_s: float | None = None
     services_used_s: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CpuStalls:
+    """Holds the times in which a node could not run its work, since it started.
+
+    Args:
+        stalled_s: counts the seconds in which it had runnable processes and none ran (PSI "full", Linux 5.13), or is None without PSI.
+        throttled_s: counts the throttled seconds of each cgroup that has any. The node itself is ".".
+    """
+
+    stalled_s: float | None
+    throttled_s: dict[str, float]
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +124,7 @@ class Node:
         self._folder = (groups / "cpu" if self._v1 else groups) / path
         self._cpuset = groups / "cpuset" / path if self._v1 else self._folder
         self._usage = groups / "cpuacct" / path / "cpuacct.usage"
+        self._pressure = (groups / "unified" if self._v1 else groups) / path / "cpu.pressure"
 
     def is_running(self) -> bool:
         """Return whether the node still has the same init process."""
@@ -132,6 +147,20 @@ class Node:
     def _read_periods(self, group: str) -> tuple[int, int]:
         stat = dict(line.split() for line in _read_cgroup_file(self._folder / group / "cpu.stat").splitlines())
         return int(stat.get("nr_periods", 0)), int(stat.get("nr_throttled", 0))
+
+    def cpu_stalls(self) -> CpuStalls:
+        """Return how long the node has had work without running any, and how long caps have throttled it and the cgroups in it."""
+        stalled_s = None
+        with contextlib.suppress(OSError):  # PSI may be off, and cgroup v1 has it only in a unified hierarchy.
+            if full := FULL_PRESSURE_PATTERN.search(self._pressure.read_text(encoding="ascii")):
+                stalled_s = int(full[1]) / 1e6
+        throttled_s = {}
+        for folder, _, _ in os.walk(self._folder):
+            with contextlib.suppress(OSError):  # The container may have exited.
+                stat = dict(line.split() for line in Path(folder, "cpu.stat").read_text(encoding="ascii").splitlines())
+                if seconds := int(stat.get("throttled_time", 0)) / 1e9 + int(stat.get("throttled_usec", 0)) / 1e6:
+                    throttled_s[os.path.relpath(folder, self._folder)] = seconds
+        return CpuStalls(stalled_s, throttled_s)
 
     def cpu_settings(self, group: str = "") -> CpuSettings:
         """Return the node's cores, and the cap of the node or of a cgroup within it."""

@@ -10,7 +10,6 @@ from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names
 from lab.checkers.machine import describe_shortage, high_steal_share, measure_lab_cost
 from lab.checkers.order import simulated_order_warnings
 from lab.checkers.speed import measure_slowdown, measure_speed_up
-from lab.core.formatting import pluralize
 from lab.experiments.real_time import with_real_time_command
 
 CAP_MULTIPLE_MIN = 1.08
@@ -45,9 +44,8 @@ def _busy_machine(run: Run) -> Iterator[str]:
         yield f"the hypervisor gave {share:.0%} of this machine's CPU to other machines: run again at a quieter time"
 
 
-def _restored_weights(run: Run) -> Iterator[str]:
-    if nodes := [event["node"] for event in run.history.events_of("cpu_weight") if event["change"] == "restored"]:
-        yield f"a CPU weight changed {pluralize(len(nodes), 'time')} on {join_names(sorted(set(nodes)))}, and the lab restored it"
+def _changed_cpu_settings(run: Run) -> list[str]:
+    return [event["message"] for event in run.history.events_of("cpu_setting")]
 
 
 def _clock_jumps(run: Run) -> Iterator[str]:
@@ -74,7 +72,7 @@ WARNINGS: tuple[Check, ...] = (
     services.service_warnings,
     _tight_caps,
     _busy_machine,
-    _restored_weights,
+    _changed_cpu_settings,
     _clock_jumps,
     _differences_from_real_time,
     _changed_speed,

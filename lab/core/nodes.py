@@ -11,12 +11,12 @@ from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from lab.agent.commands import Handlers
 from lab.agent.machine import MachineCpu
-from lab.agent.nodes import KUBELET, PODS, PODS_SLICE, RUNTIME, CpuCounters, CpuSettings
+from lab.agent.nodes import KUBELET, PODS, PODS_SLICE, RUNTIME, CpuCounters, CpuSettings, CpuStalls
 from lab.agent.priority import DEFAULT_WEIGHT
 from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S, Request, Transport, send
 from lab.core.errors import LabError, NotHealed, Refused, Unavailable
 
-__all__ = ["KUBELET", "PODS", "PODS_SLICE", "RUNTIME", "CpuCounters", "CpuSettings", "MachineCpu", "Transport"]
+__all__ = ["KUBELET", "PODS", "PODS_SLICE", "RUNTIME", "CpuCounters", "CpuSettings", "CpuStalls", "MachineCpu", "Transport"]
 """Other packages import these names of `lab.agent` from here."""
 
 P = ParamSpec("P")
@@ -172,6 +172,10 @@ class Nodes:
         """Return a node's CPU counters since it started."""
         return self.send_to(node, Handlers.cpu)
 
+    def cpu_stalls(self, node: str) -> CpuStalls:
+        """Return how long a kind node could not run its work, since it started."""
+        return self.send_to(node, Handlers.cpu_stalls)
+
     def cgroup_cpu_s(self, node: str, group: str) -> float:
         """Return the CPU seconds that a cgroup in a node has used."""
         return self.send_to(node, Handlers.cgroup_cpu_s, group)
@@ -247,9 +251,13 @@ class Nodes:
         """Give the lab the same CPU weight as other work on the nodes' machine."""
         self.send(Handlers.restore_priority)
 
+    def priority_weight(self) -> int:
+        """Return the lab's CPU weight against other work."""
+        return self.send(Handlers.priority_weight)
+
     def has_priority(self) -> bool:
         """Return whether the lab comes before other work on the nodes' machine."""
-        return self.send(Handlers.priority_weight) != DEFAULT_WEIGHT
+        return self.priority_weight() != DEFAULT_WEIGHT
 
     def consul_agents(self) -> set[str]:
         """Return the names of all Consul agents that have a running process."""

@@ -139,6 +139,11 @@ _TABLE = (
         ),
     ),
     *_group(
+        ["core_wait"],
+        [Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS],
+        Series("node_core_wait_ratio", Unit.SHARE, "Share of the time in which an app node waited for a core within its cap; needs PSI."),
+    ),
+    *_group(
         ["cpu_weights"],
         [Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS],
         Series("pods_cpu_weight", Unit.COUNT, "CPU weight of all pods of an app node, where the kubelet has 100."),

@@ -19,6 +19,7 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "node": ("node", "ready"),
     "pod": ("pod", "change"),
     "cpu_weight": ("node", "group", "change"),
+    "cpu_setting": ("message",),
     "kube_event": ("object", "reason", "message"),
     "member_change": ("member", "state"),
     "service_exit": ("service", "reason"),

@@ -46,7 +46,7 @@ class Event:
         seq: 0, 1, 2 ... in the order of writing.
         at_s: run clock in seconds; 0 is the opening of the history.
         kind: `run`, `phase`, `step`, `fault`, `action`, `recovery`, `sample`, `node`, `pod`, `kube_event`, `member_change`,
-            `probes`, `cpu_weight`, `locust`, `accounting`, `lab`, `requests`, `end`.
+            `probes`, `cpu_weight`, `cpu_setting`, `locust`, `accounting`, `lab`, `requests`, `end`.
         cause: `seq` of the event that caused this one, if known.
         fields: depend on the kind.
     """

@@ -135,7 +135,7 @@ def _part_to_build(name: str) -> Part:
             (nodes.DROP_RESOURCE_LIMITS, nodes.REMOVE_FUSE_SNAPSHOTTER),
         ),
         *(_node_part(part, 25, _recipe_files("node-core")) for part in ("node-core", "node-core-light")),
-        *(_node_part(part, 20) for part in ("node-app", "node-app-light")),
+        *(_node_part(part, 20, scripts=(nodes.MOVE_KUBELET_TO_OWN_SLICE,)) for part in ("node-app", "node-app-light")),
         *(_image_part(part, partial(_build_with_pip, part), 20, _recipe_files(part)) for part in ("workload", "locust", "receiver")),
         _dockerfile_part("kafka", 60, {"libs": cache() / "jars"}, "Dockerfile"),
         _dockerfile_part("opensearch", 5, {"opensearch": cache() / "opensearch" / f"opensearch-{versions.OPENSEARCH}"}, "Dockerfile"),
@@ -153,8 +153,8 @@ def _part_to_build(name: str) -> Part:
     return next(part for part in table if part.name == name)
 
 
-def _node_part(part: str, expect_s: float, files: tuple[Path, ...] = ()) -> Part:
-    return _image_part(part, partial(nodes.build_node_image, part), expect_s, files, NODE_IMAGE_SETTINGS)
+def _node_part(part: str, expect_s: float, files: tuple[Path, ...] = (), scripts: tuple[str, ...] = ()) -> Part:
+    return _image_part(part, partial(nodes.build_node_image, part, scripts), expect_s, files, (*NODE_IMAGE_SETTINGS, *scripts))
 
 
 def _dockerd_node_part() -> Part:

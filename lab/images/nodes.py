@@ -16,6 +16,7 @@ from lab.adapters import shell
 from lab.adapters.clock import SystemClock
 from lab.adapters.image_import import explain_missing_layer, require_complete
 from lab.core.errors import Unavailable
+from lab.core.nodes import KUBELET, PODS_SLICE
 from lab.core.paths import cache, project
 from lab.experiments.runtime import DOCKERD
 from lab.images import containers, golang, versions
@@ -72,6 +73,12 @@ for unit in kubelet containerd docker cri-dockerd; do
 done
 """
 """This script gives kubelet and runtime two Go processors. They start before their node is pinned, and would take one for each core."""
+
+MOVE_KUBELET_TO_OWN_SLICE = rf"""
+printf '[Unit]\nWants={PODS_SLICE}\nAfter={PODS_SLICE}\n[Service]\nSlice={KUBELET}\n' >/etc/systemd/system/kubelet.service.d/slice.conf
+"""
+"""This script leaves kind's `kubelet.slice` to the pods, so that it can have their weight. It must still be active before the kubelet
+starts, because it is the kubelet's cgroup root."""
 
 REMOVE_VOLUME_PROVISIONER = "rm -f /kind/manifests/default-storage.yaml"
 """This script removes kind's volume provisioner, which the lab does not need and which could run on a capped node."""
@@ -131,12 +138,14 @@ def adapt_published_node(source: str, tag: str) -> dict[str, Any]:
         return commit_node_image(container, tag)
 
 
-def build_node_image(part: str, context: BuildContext) -> dict[str, Any]:
-    """Build a node image with the images that it needs, without those of the control plane, and with the systemd units of images/NAME."""
+def build_node_image(part: str, scripts: Sequence[str], context: BuildContext) -> dict[str, Any]:
+    """Build a node image with the images that it needs, without those of the control plane, and with the systemd units of images/NAME.
+
+    The shell `scripts` make further changes.
+    """
     with containers.temporary_container(image_of_part("kindest-node").tag) as container:
-        containers.exec_in_container(container, ["sh", "-c", REMOVE_FUSE_SNAPSHOTTER])
-        containers.exec_in_container(container, ["sh", "-c", REMOVE_CONTAINER_HOOK])
-        containers.exec_in_container(container, ["sh", "-c", FIX_GO_PROCESSORS])
+        for script in (REMOVE_FUSE_SNAPSHOTTER, REMOVE_CONTAINER_HOOK, FIX_GO_PROCESSORS, *scripts):
+            containers.exec_in_container(container, ["sh", "-c", script])
         for unit in sorted((project() / "images" / (image_of_part(part).name or part)).glob("*.service")):
             shell.run(["docker", "cp", str(unit), f"{container}:/etc/systemd/system/{unit.name}"], timeout_s=60)
             containers.exec_in_container(container, ["systemctl", "enable", unit.name])

@@ -18,7 +18,7 @@ from lab.core.cluster import Cluster, ListedPod
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
 from lab.core.files import write_atomically
-from lab.core.nodes import CAP_PERIOD_S, CONSUL_CAP_PERIOD_S, KUBELET, PODS, Nodes, in_parallel
+from lab.core.nodes import CAP_PERIOD_S, CONSUL_CAP_PERIOD_S, Nodes, in_parallel, pods_weight_ratio
 from lab.core.paths import STATE, VAULT_KEYS
 from lab.core.progress import Progress
 from lab.experiments.experiment import Shape
@@ -185,7 +185,7 @@ class PlatformCluster(Cluster):
     def set_cpu_weights(self, pods_weight: float) -> None:
         """Set the CPU weights of a large host in the app nodes (`weights.cpu_weights`). They stay until `remove_cpu_limits`."""
         weights = cpu_weights(pods_weight)
-        commands = [f"systemctl set-property --runtime {group.split('/')[-1]} CPUWeight={weight}" for group, weight in weights.items()]
+        commands = [f"systemctl set-property --runtime {group} CPUWeight={weight}" for group, weight in weights.items()]
         in_parallel(self.app_nodes, lambda node: self.nodes.shell(node, "\n".join(commands), timeout_s=SYSTEMD_TIMEOUT_S))
 
     def cpu_weights(self) -> dict[str, float]:
@@ -195,7 +195,7 @@ class PlatformCluster(Cluster):
             Unavailable: a node is not running, or does not have one of the groups.
         """
         per_node = [self.nodes.cpu_weights(name, CPU_WEIGHTS) for name in self.app_nodes]
-        return min(per_node, key=lambda weights: weights[PODS] / weights[KUBELET])
+        return min(per_node, key=pods_weight_ratio)
 
     def spare_cpu_share(self, window_s: float) -> float:
         """Measure the share of the machine's CPU that the lab could use in addition, over `window_s`."""
@@ -296,8 +296,7 @@ class ManagedCluster(PlatformCluster, ABC):
         servers = self.nodes.consul_cgroups(self.core).values() if self.core in nodes else ()
         found = [*map(self.nodes.cpu_settings, nodes), *(self.nodes.cpu_settings(self.core, group) for group in servers)]
         by_node = self.nodes.cpu_weights_by_node([node for node in nodes if node in self.app_nodes], CPU_WEIGHTS)
-        # The kubelet sets the weight of PODS itself.
-        weights = (weight for of_node in by_node.values() for group, weight in of_node.items() if group != PODS)
+        weights = (weight for of_node in by_node.values() for weight in of_node.values())
         return any(one.cap_cores or one.cpus != one.machine_cpus for one in found) or any(weight != WEIGHT_DEFAULT for weight in weights)
 
     def _running_workers(self) -> list[str]:

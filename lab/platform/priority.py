@@ -10,9 +10,13 @@ from lab.adapters.local_processes import own_start_time_s
 from lab.agent.commands import Handlers
 from lab.core.errors import Unavailable
 from lab.core.nodes import CPU_PRIORITY, Nodes
+from lab.platform.cluster import ManagedCluster
 
 WEIGHT = 3200
 """A terminal or a user's session weighs 100. Beside two busy loops, half of this weight leaves a node a little short of its cap."""
+
+SMALL_MACHINE_CORES_MAX = 4
+"""Chosen: a larger machine has room for the lab beside other work."""
 
 DURATION_S_MAX = 24 * 3600.0
 """The priority ends after this time even if its process is still alive. No run or test takes as long."""
@@ -25,6 +29,11 @@ class Priority:
     weight: int
     includes_runner: bool
     refusal: str = ""
+
+
+def is_needed(cluster: ManagedCluster, *, is_capped: bool = False) -> bool:
+    """Return whether the lab comes before other work. Without caps, a runaway shipper would take all cores of a large machine."""
+    return is_capped or cluster.cores <= SMALL_MACHINE_CORES_MAX
 
 
 def raise_priority(nodes: Nodes) -> Priority:
@@ -40,12 +49,16 @@ def raise_priority(nodes: Nodes) -> Priority:
         includes_runner, refusal = nodes.send(Handlers.raise_priority, WEIGHT, os.getpid(), own_start_time_s()), ""
     except Unavailable as error:  # A run on an idle machine needs no priority.
         includes_runner, refusal = False, error.cause
-    return Priority(nodes.send(Handlers.priority_weight), includes_runner, refusal)
+    return Priority(nodes.priority_weight(), includes_runner, refusal)
 
 
 @contextmanager
-def prioritized(nodes: Nodes) -> Iterator[None]:
-    """Give the lab its priority within this block, for work before a run, such as the start of the cluster."""
+def prioritized(cluster: ManagedCluster) -> Iterator[None]:
+    """Give the lab its priority within this block if it needs one, for work without caps, such as the start of the cluster."""
+    if not is_needed(cluster):
+        yield
+        return
+    nodes = cluster.nodes
     raise_priority(nodes)
     try:
         yield

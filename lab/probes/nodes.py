@@ -12,12 +12,13 @@ from datetime import UTC, datetime
 from lab.adapters.kube import KubeCollection, Object
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
-from lab.core.nodes import CpuCounters
+from lab.core.nodes import CpuCounters, CpuStalls
 from lab.core.protocols import Emit, Probe, Reading
 from lab.probes.polling import FIRST_READING, SimpleProbe, measured, polling_probe, reason
 from lab.probes.reflector import Reflector
 
 SERIES = "host_idle_ratio"
+CORE_WAIT_SERIES = "node_core_wait_ratio"
 INTERVAL_S = 2.0
 """CPU time has steps of 10 ms, so the error for one core is 0.5 %."""
 
@@ -87,6 +88,36 @@ def _services_cpu_reading(node: str, elapsed_s: float, last: CpuCounters, now: C
     else:
         used_s = max(0.0, (now.used_s - last.used_s) - (now.pods_used_s - last.pods_used_s))
     return Reading(series, node, round(used_s / elapsed_s, 4))
+
+
+def core_wait_probe(nodes: Sequence[str], read: Callable[[str], CpuStalls], clock: Clock) -> Probe:
+    """Return a probe of the share of the time in which each node waited while its core ran something outside the node.
+
+    That is the time in which the node had work and ran none of it, less the time in which its cap or a container's limit throttled it.
+    Throttling that overlaps, on several cores or in several containers, makes the share too low. A kernel without PSI gives no samples.
+    """
+    previous: dict[str, tuple[float, float, Mapping[str, float]]] = {}
+
+    def readings(node: str) -> list[Reading]:
+        before = previous.pop(node, None)
+        try:
+            now = read(node)
+        except Unavailable as error:
+            return [Reading(CORE_WAIT_SERIES, node, None, reason(error))] if before else []
+        if now.stalled_s is None:
+            return []
+        now_s = clock.now_s()
+        previous[node] = (now_s, now.stalled_s, now.throttled_s)
+        if before is None:
+            return [Reading(CORE_WAIT_SERIES, node, None, FIRST_READING)]
+        before_s, stalled_before_s, throttled_before_s = before
+        if now_s <= before_s or now.stalled_s < stalled_before_s:
+            return [Reading(CORE_WAIT_SERIES, node, None, "its counters were reset")]
+        throttled_s = sum(seconds - throttled_before_s.get(group, 0.0) for group, seconds in now.throttled_s.items())
+        waited_s = max(0.0, now.stalled_s - stalled_before_s - throttled_s)
+        return [Reading(CORE_WAIT_SERIES, node, round(min(1.0, waited_s / (now_s - before_s)), 3))]
+
+    return SimpleProbe("core_wait", INTERVAL_S, timeout_s=5.0, sample=lambda: [reading for node in nodes for reading in readings(node)])
 
 
 class NodeWatch(Reflector):

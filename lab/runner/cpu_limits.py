@@ -30,12 +30,14 @@ def store_undo(cluster: ManagedCluster, experiment: Experiment) -> None:
     cluster.nodes.register_undo(CPU_LIMITS, commands, after_s)
 
 
-def raise_priority(cluster: ManagedCluster) -> priority.Priority:
-    """Write the undo to the ledger, and put the lab before other work until `remove`.
+def raise_priority(cluster: ManagedCluster, *, is_capped: bool = False) -> priority.Priority:
+    """Write the undo to the ledger, and put the lab before other work until `remove`, if `priority.is_needed`.
 
     Raises:
         LabError: the undo is not on disk, so nothing was changed.
     """
+    if not priority.is_needed(cluster, is_capped=is_capped):
+        return priority.Priority(cluster.nodes.priority_weight(), includes_runner=False)
     _open_ledger_entry(cluster, CPU_PRIORITY, priority.DURATION_S_MAX)
     return priority.raise_priority(cluster.nodes)
 

@@ -1,6 +1,5 @@
 """Sizes the nodes of one run, and keeps their caps until it ends."""
 
-import threading
 from collections.abc import Callable, Mapping
 from statistics import median
 
@@ -54,7 +53,6 @@ class NodeSizing:
         self.calibration = load_calibration(machine)
         self.speed_probe = SpeedProbe(cluster.nodes.fixed_work_cpu_s)
         self.burst_lines = 0
-        self.weights_are_set = threading.Event()
         self.record = SizingRecord()
 
     def settle(self, load: LoadGenerator, wait: Wait, record_event: Callable[..., object]) -> Experiment:
@@ -73,7 +71,6 @@ class NodeSizing:
         if self.uses_calibration:
             self._correct(values_for_line_cost(self._calibrate(use, load, wait, steady_from)))
         self._cluster.set_cpu_weights(self.experiment.shape.pods_weight)
-        self.weights_are_set.set()
         loop.experiment = self.experiment
         caps, use = loop.run(use, self._start.caps)
         if loop.multiple != self.experiment.shape.cap_multiple:
@@ -113,8 +110,18 @@ class NodeSizing:
         Raises:
             Aborted: a node does not have its cap afterwards.
         """
-        self._are_caps_lifted = False
         check.apply_caps(self._cluster, self._caps, self.experiment.shape)
+        self._are_caps_lifted = False
+
+    def is_settled(self) -> bool:
+        """Return whether the nodes have got their weights and their final caps."""
+        return self.record.caps is not None
+
+    def planned_caps(self) -> dict[str, float]:
+        """Return the cap in cores that each node should have now, or nothing before `settle` and while the caps are lifted."""
+        if self._are_caps_lifted or not self.is_settled():
+            return {}
+        return {self._cluster.core: self._caps.core_cap_cores, **dict.fromkeys(self._cluster.app_nodes, self._caps.app_cap_cores)}
 
     @property
     def _caps(self) -> CpuCaps:

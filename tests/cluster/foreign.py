@@ -17,7 +17,6 @@ from lab.clusters.kind import cluster, engine, host, network
 from lab.core.paths import cache
 from lab.images import golang
 from lab.images.table import image_of_part
-from lab.platform.weights import cpu_weights
 from tests.cluster.command import docker, wait_for
 from tests.support.fakes import FakeProgress
 from tests.support.stand_ins import install_registry
@@ -31,8 +30,9 @@ REGISTRY = f"{HOST}/team"
 LOGIN = {"auths": {HOST: {"auth": base64.b64encode(b"team:sesame").decode()}}}
 PASSWORDS = "team:$2b$04$abcdefghijklmnopqrstuuinwY/tkBVrn3xrxQI/TgnMHhkvl85RW\n"
 KWOK = "sigs.k8s.io/kwok@v0.8.0"
-PODS_WEIGHT = 6.24
-"""The pods have this CPU weight on a node with 16 cores and cgroup v2."""
+PODS_WEIGHT = 624
+"""The pods have this CPU weight on a node with 16 cores and cgroup v2, where the kubelet and the runtime have 100."""
+WEIGHTS = {"kubelet-kubepods.slice": PODS_WEIGHT, "kubelet.service": 100, "kubelet.slice": PODS_WEIGHT, "system.slice": 100}
 CORES = {CORE: 0.6, **dict.fromkeys(APPS, 0.3)}
 
 
@@ -90,8 +90,8 @@ class Foreign:
         for node, cores in CORES.items():
             docker("update", f"--cpus={cores}", node)
         for node in APPS:
-            for group, weight in cpu_weights(PODS_WEIGHT).items():
-                docker("exec", node, "systemctl", "set-property", "--runtime", group.split("/")[-1], f"CPUWeight={weight}")
+            for unit, weight in WEIGHTS.items():
+                docker("exec", node, "systemctl", "set-property", "--runtime", unit, f"CPUWeight={weight}")
 
     def reserve_nodes(self):
         self.kubectl("label", "node", CORE, "lab.role=core")

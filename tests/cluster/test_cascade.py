@@ -19,7 +19,7 @@ from lab.checkers.series import has_enough_samples, samples_after_steady, series
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import open_main
 from lab.core import paths
-from lab.core.nodes import PODS
+from lab.core.nodes import PODS_SLICE
 from lab.history.history import History
 from lab.report.fix_effect import FIX_FILE
 from tests.cluster.command import (
@@ -100,7 +100,7 @@ def test_the_cascade_measures_what_its_verdict_rests_on(cascade):
     assert has_enough_samples(samples_after_steady(history.samples(speed.SERIES), times))
     weights = samples_after_steady(history.samples("pods_cpu_weight"), times)
     assert has_enough_samples(weights)
-    assert series_percentile(weights, 0.5) == pytest.approx(CASCADE_WEIGHTS[PODS], rel=0.01)
+    assert series_percentile(weights, 0.5) == pytest.approx(CASCADE_WEIGHTS[PODS_SLICE], rel=0.01)
 
 
 def test_the_cascade_leaves_a_usable_lab(cascade):

@@ -84,7 +84,7 @@ def _start_cluster(console: LabConsole, runtime: NodeRuntime | None, first: Over
         clusters = open_clusters()
         clusters[0].nodes.acquire_client_lock()
         prepare.remove_temporary_clusters(console, clusters)  # A killed run may have left them.
-        with prioritized(clusters[0].nodes):
+        with prioritized(clusters[0]):
             return bring_up.up(console, clusters[0], runtime, first, light=light)
 
 

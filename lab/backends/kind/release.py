@@ -47,7 +47,7 @@ class Release:
     def __exit__(self, _kind: type[BaseException] | None, _error: BaseException | None, _trace: TracebackType | None) -> None:
         if self._released is not None and not Ledger(paths.FAULT_LEDGER_FILE).open_entries():
             # Another run may have the lab by now, or the nodes may be gone.
-            with contextlib.suppress(Refused, Unavailable), run_lock(paths.LOCK, SystemClock()), prioritized(self._released.nodes):
+            with contextlib.suppress(Refused, Unavailable), run_lock(paths.LOCK, SystemClock()), prioritized(self._released):
                 await_app(self._console, self._released)
 
     def observe(self, event: Event) -> None:

@@ -19,6 +19,8 @@ from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup
 from lab.core.errors import Refused
+from lab.core.ledger import Ledger
+from lab.core.paths import FAULT_LEDGER_FILE
 from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.experiments.experiment import Experiment
 from lab.experiments.vault import DEFAULT_STORAGE
@@ -29,14 +31,14 @@ from lab.images.table import image_of_part
 from lab.live.console import LabConsole
 from lab.logs.deployment import Deployment
 from lab.logs.table import OWN_SHIPPER
-from lab.platform import evictions, fidelity, priority
+from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
 from lab.platform.weights import cpu_weights
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.consul import applied_index, consul_cpu_probe
-from lab.probes.cpu_weights import CpuWeightWatch
+from lab.probes.cpu_limits import CpuSettingsWatch, CpuWeightWatch
 from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
-from lab.probes.nodes import idle_cpu_probe
+from lab.probes.nodes import core_wait_probe, idle_cpu_probe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner import cpu_limits
 from lab.sizing.node_sizing import NodeSizing
@@ -110,11 +112,11 @@ class KindWorld:
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
         """Put the lab before other work, and take the steps of the preparation."""
         experiment, overlay = self._experiment, Overlay.from_experiment(self._experiment)
-        cpu_limits.raise_priority(self.cluster)
+        cpu_limits.raise_priority(self.cluster, is_capped=experiment.shape.capped)
         prepare.reset_cluster(
             prepare.Preparation(self._console, self.cluster, experiment, overlay, self._neighbours, self._deployment, self._load)
         )
-        raised = priority.raise_priority(self.cluster.nodes)  # A new cluster has new proxies for its ports.
+        raised = cpu_limits.raise_priority(self.cluster, is_capped=experiment.shape.capped)  # A new cluster has new proxies for its ports.
         if raised.refusal:
             self._console.text(f"warning: the lab cannot come before other work here, so that work may spoil the run: {raised.refusal}")
         self._checked = {**evictions.read_kubernetes_settings(self.cluster, experiment), "priority": asdict(raised)}
@@ -125,6 +127,7 @@ class KindWorld:
         machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})]
         if self.sizing:
             machine.append(self.sizing.speed_probe)
+            machine.append(core_wait_probe(self.cluster.app_nodes, self.cluster.nodes.cpu_stalls, self.cluster.clock))
         if self._group:
             return [*group_probes([self._context, *self._further_contexts]), *machine]
         has_consul = self._experiment.workload.consul_and_vault
@@ -139,14 +142,17 @@ class KindWorld:
         ]
 
     def watches(self) -> Sequence[Watch]:
-        """Return the standard watches, that of the CPU weights, and those of the neighbours."""
-        shape = self._experiment.shape
-        wanted = cpu_weights(shape.pods_weight)
-        weights = [CpuWeightWatch(self.cluster.nodes, self.cluster.app_nodes, wanted, self.sizing.weights_are_set)] if self.sizing else []
+        """Return the standard watches, those of the CPU settings, and those of the neighbours."""
+        nodes = self.cluster.nodes
+        planned_caps = self.sizing.planned_caps if self.sizing else dict
+        cpu: list[Watch] = [CpuSettingsWatch(nodes, nodes.priority_weight(), planned_caps, Ledger(FAULT_LEDGER_FILE))]
+        if self.sizing:
+            wanted = cpu_weights(self._experiment.shape.pods_weight)
+            cpu.append(CpuWeightWatch(nodes, self.cluster.app_nodes, wanted, self.sizing.is_settled))
         if self._group:
-            return [*group_watches([self._context, *self._further_contexts]), *weights]
+            return [*group_watches([self._context, *self._further_contexts]), *cpu]
         neighbours = (watch for other in self._neighbour_contexts for watch in neighbour_watches(other))
-        return [*standard_watches(self._context), *weights, *neighbours]
+        return [*standard_watches(self._context), *cpu, *neighbours]
 
     def load_generator(self, folder: Path) -> LoadGenerator:
         """Return Locust, with its log in `folder`."""

@@ -6,7 +6,7 @@ from lab.checkers.doubts.run import Run
 from lab.checkers.links.metastable import first_failure_s
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost
 from lab.checkers.machine import describe_shortage, describe_stall, high_steal_share, measure_lab_cost
-from lab.core.nodes import CAP_MULTIPLE_LOWEST, KUBELET, PODS
+from lab.core.nodes import CAP_MULTIPLE_LOWEST, pods_weight_ratio
 
 LATE_SAMPLES_SHARE_MAX = 0.1
 """The nodes' caps leave enough CPU for the probes, so more late samples mean that the lab did not get its CPU."""
@@ -25,12 +25,12 @@ def wrong_weights(run: Run) -> Iterator[str]:
     """The pods did not have their CPU weight, without which a flood of logs starves the pods and not the node."""
     wanted = run.history.experiment.shape.pods_weight
     weights = run.history.prepared_settings.get("cpu_weights")
-    if weights and (ratio := weights[PODS] / weights[KUBELET]) < PODS_WEIGHT_SHARE_MIN * wanted:
+    if weights and (ratio := pods_weight_ratio(weights)) < PODS_WEIGHT_SHARE_MIN * wanted:
         problem = f"the CPU weight of an app node's pods is {ratio:.1f} times that of its kubelet instead of {wanted:g} times"
         yield f"{problem}: run `lab down`, then run again"
     latest = {(event["node"], event["group"]): event["change"] for event in run.history.events_of("cpu_weight")}
     if nodes := sorted({node for (node, _), change in latest.items() if change != "restored"}):
-        yield f"a CPU weight changed on {join_names(nodes)}, and the lab could not restore it: run `lab down`, then run again"
+        yield f"a CPU weight changed on {join_names(nodes)}: run `lab down`, then run again"
 
 
 def saturation(run: Run) -> Iterator[str]:

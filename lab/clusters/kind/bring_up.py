@@ -23,6 +23,7 @@ from lab.core.endpoints import HOST
 from lab.core.errors import Aborted, LabError
 from lab.core.files import write_atomically
 from lab.core.image_names import LIGHT_TAG_SUFFIX
+from lab.core.nodes import KUBELET
 from lab.core.progress import Progress
 from lab.experiments.load import load_experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
@@ -143,7 +144,7 @@ def why_unusable(cluster: KindCluster) -> str | None:
     return (
         None
         if stamp == _cluster_stamp(cluster)
-        else "its creation was interrupted, its nodes were restarted, or kind-config.yaml has changed"
+        else "its creation was interrupted, its nodes were restarted, or kind-config.yaml or the lab has changed"
     )
 
 
@@ -173,8 +174,8 @@ def recreate(
 
 
 def _cluster_stamp(cluster: KindCluster) -> str:
-    """Return a hash of configuration and cgroup, and the nodes' ids and start times. They identify a completely created cluster."""
-    config = hashlib.sha256(json.dumps([cluster.config.document, CGROUP_NAME]).encode()).hexdigest()
+    """Return a hash of configuration and cgroups, and the nodes' ids and start times. They identify a completely created cluster."""
+    config = hashlib.sha256(json.dumps([cluster.config.document, CGROUP_NAME, KUBELET]).encode()).hexdigest()
     started = (f"{node.id} {cluster.docker.inspect(node.name)['State']['StartedAt']}" for node in cluster.docker.nodes())
     return "\n".join([config, *started])
 

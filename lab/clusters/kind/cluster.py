@@ -62,7 +62,6 @@ class KindCluster(ManagedCluster):
 
     @property
     def cores(self) -> int:
-        """Return the number of cores of the nodes' machine."""
         return int(self.docker.info()["NCPU"])
 
     @property

@@ -50,7 +50,7 @@ class _KindLab:
             is_prepared = _is_prepared(kube, overlay)
         if not is_prepared:
             prepare.remove_temporary_clusters(self._console)
-            with priority.prioritized(cluster.nodes):
+            with priority.prioritized(cluster):
                 prepare.reset_cluster(prepare.Preparation(self._console, cluster, experiment, overlay))
         cluster.mark_dirty()
         kube = self._resources.enter_context(contextlib.closing(cluster.kube()))

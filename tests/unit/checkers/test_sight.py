@@ -119,15 +119,22 @@ def test_a_neighbour_that_is_out_of_sight_is_not_calm(series):
 
 
 @pytest.mark.parametrize(
-    ("changes", "answer", "words"),
-    [
-        (["restored", "restored"], "held", f"a CPU weight changed 2 times on {APP_NODES[0]}, and the lab restored it"),
-        (["restored", "not restored"], "unknown", "could not restore it"),
-    ],
+    ("changes", "answer"),
+    [(["changed"], "unknown"), (["restored", "restored"], "held"), (["restored", "not restored"], "unknown")],
+    ids=["today", "restored by an older version", "not restored by an older version"],
 )
-def test_the_verdict_tells_of_a_cpu_weight_that_changed(changes, answer, words):
+def test_the_verdict_tells_of_a_cpu_weight_that_changed(changes, answer):
     story = baseline()
     for number, change in enumerate(changes):
         story.add(100 + number, "cpu_weight", node=APP_NODES[0], group="pods", change=change)
     verdict = story.verdict()
-    assert (verdict.verdict, words in " ".join(verdict.warnings if answer == "held" else verdict.reasons)) == (answer, True)
+    assert verdict.verdict == answer
+    assert (f"a CPU weight changed on {APP_NODES[0]}" in " ".join(verdict.reasons)) == (answer == "unknown")
+
+
+def test_a_changed_cap_or_priority_is_a_warning():
+    story = baseline()
+    story.add(100, "cpu_setting", message="the lab's CPU weight changed from 3200 to 100")
+    verdict = story.verdict()
+    assert verdict.verdict == "held"
+    assert "the lab's CPU weight changed from 3200 to 100" in verdict.warnings

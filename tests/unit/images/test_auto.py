@@ -127,7 +127,7 @@ def test_the_light_core_node_holds_only_kafka_and_unpacks_it_while_it_boots(monk
     monkeypatch.setattr(shell, "run", lambda argv, **_: "")
     monkeypatch.setattr(nodes, "import_images", lambda _, __, tags, drop: imported.extend(tags))
     monkeypatch.setattr(nodes, "commit_node_image", lambda _, tag: {"tag": tag})
-    nodes.build_node_image("node-core-light", parts.BuildContext(FakeStep(), "log", {}))
+    nodes.build_node_image("node-core-light", (), parts.BuildContext(FakeStep(), "log", {}))
     assert imported == [image_of_part("kafka").tag]
     assert ["systemctl", "enable", "lab-unpack.service"] in ran
 

@@ -145,6 +145,14 @@ def test_the_priority_counts_as_removed_only_if_the_kernel_has_the_usual_weight(
     assert lab.is_free()
 
 
+@pytest.mark.parametrize(("cores", "is_capped", "is_raised"), [(4, False, True), (5, False, False), (64, True, True)])
+def test_a_large_machine_gives_the_priority_only_to_a_run_with_caps(lab, cores, is_capped, is_raised):
+    lab.docker.info = lambda: {"NCPU": cores}
+    cpu_limits.raise_priority(lab.cluster, is_capped=is_capped)
+    assert ("raise_priority" in dict(lab.agent.asked)) == is_raised
+    assert ("cpu-priority" in [entry.fault for entry in lab.ledger.open_entries()]) == is_raised
+
+
 def test_a_machine_that_refuses_the_priority_gives_its_reason_instead_of_an_error(lab):
     lab.agent.answers["raise_priority"] = Unavailable
     assert cpu_limits.raise_priority(lab.cluster).refusal == "timed out"
