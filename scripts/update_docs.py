@@ -118,9 +118,9 @@ def _needs(series: Series) -> str:
 
 
 def doubts_table() -> str:
-    """Return the doubts that can make a verdict unknown."""
-    rows = [(f"`{check.name}`", check.description, " and ".join(check.explains)) for check in DOUBTS]
-    return _markdown_table(("doubt", "it is raised if", "it rules out"), rows)
+    """Return the doubts, and the results that each could explain."""
+    rows = [(f"`{check.name}`", check.description, check.explains) for check in DOUBTS]
+    return _markdown_table(("doubt", "it is raised if", "it could explain"), rows)
 
 
 def tried_pairs_table() -> str:

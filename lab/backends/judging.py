@@ -152,8 +152,12 @@ class JudgedRun(StoredResult):
 
 def exit_code_of(*verdicts: Verdict) -> int:
     """Return the exit code for the first verdict that is not as expected, or 0."""
-    unexpected = (verdict.verdict for verdict in verdicts if not verdict.as_expected)
-    return next((UNKNOWN_VERDICT_EXIT_CODE if one == "unknown" else NOT_AS_EXPECTED_EXIT_CODE for one in unexpected), 0)
+    for verdict in verdicts:
+        if verdict.is_inconclusive:
+            return UNKNOWN_VERDICT_EXIT_CODE
+        if not verdict.as_expected:
+            return NOT_AS_EXPECTED_EXIT_CODE
+    return 0
 
 
 def judge_and_report(folder: Path) -> JudgedRun:

@@ -1,14 +1,16 @@
 """Judges a history: first every link, then the run as a whole."""
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 
 from lab.checkers import actions, blast_radius, limits, quota, sight, time_lapse
 from lab.checkers.claims import compute_claims
 from lab.checkers.crashes import Crashes, describe_crash
+from lab.checkers.doubts.apply import doubt_limits, doubt_links, raise_doubts
 from lab.checkers.doubts.completion import read_end_status
 from lab.checkers.doubts.run import Answer, Check, Run
-from lab.checkers.doubts.table import ANY, CRASHED_CHECK, DOUBTS, DOUBTS_BY_NAME
+from lab.checkers.doubts.table import CRASHED_CHECK
 from lab.checkers.links import log_flood, metastable
 from lab.checkers.links.table import LINKS
 from lab.checkers.machine import measure_lab_cost
@@ -24,7 +26,7 @@ from lab.checkers.series import latest_time_s
 from lab.checkers.shippers import read_log_accounting, shipper_results
 from lab.checkers.verdict import DoubtResult, Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.checkers.warnings import WARNINGS
-from lab.core.formatting import number
+from lab.core.formatting import format_links, number
 from lab.core.requests import LoadRequest
 from lab.history.experiment import StoredExperiment
 from lab.history.history import History
@@ -44,52 +46,61 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
         Refused: the history has no opening event.
     """
     expected = ExpectedVerdict.model_validate(history.experiment.expected.model_dump())
-    times, crashes = RunTimes.from_history(history), Crashes()
+    times = RunTimes.from_history(history)
+    crashes = Crashes()
     judged = events_until_early_end(history)
     links = check_all_links(judged, RunTimes.from_history(judged))
     logs = read_log_accounting(history)
     recovery = crashes.attempt(judge_recovery, history, links, requests, logs.lost if logs else None)
-    limited = crashes.attempt(limits.check_limits, history, times, requests) or []
-    hypothesis = hypothesis_links(links, history.experiment)
-    run = Run(
+    limit_results = crashes.attempt(limits.check_limits, history, times, requests) or []
+    measured = Run(
         history=history,
         times=times or RunTimes.without_steady_phase(history),
         requests=requests,
         links=links,
-        hypothesis=hypothesis,
-        limits=limited,
+        hypothesis=hypothesis_links(links, history.experiment),
+        limits=limit_results,
         actions=recovery.actions if recovery else [],
-        answer=_worst_answer(hypothesis, limited if expected.limits_only else []),
+        answer=_worst_answer(links, limit_results, history.experiment),
     )
+    found = raise_doubts(measured, crashes, has_steady_phase=times is not None)
+    run = _after_doubts(measured, found.raised, rules_out_held=found.rules_out_held)
     evidence = _collect_evidence(history, times, links, crashes)
     figures = {
-        "metastable": crashes.attempt(_metastable_verdict, history, links) or Metastable(verdict=None, reason="its check crashed"),
+        "metastable": crashes.attempt(_metastable_verdict, history, run.links) or Metastable(verdict=None, reason="its check crashed"),
         "backlog": crashes.attempt(time_lapse.measure_backlog, history),
         "quota": crashes.attempt(quota.measure_quota, history, times, links) if times else None,
         "shippers": crashes.attempt(shipper_results, history, times) or [],
         "requests": None if requests is None else crashes.attempt(summarize_requests, requests, history, times),
     }
     warnings = [warning for check in WARNINGS for warning in _run_check(check, run, crashes)]
-    broken = [f"the limit {limit.name} was broken: {limit.reason}" for limit in limited if limit.status == "broken"]
-    broken += _growing_backlog(links, expected)
-    findings = [*_link_reasons(links, expected), *_neighbour_reasons(evidence.neighbour, expected), *evidence.out_of_order]
-    findings += _run_check(explain_missed_links, run, crashes)
-    doubts = _find_doubts(run, crashes, has_steady_phase=times is not None)
-    is_explained = any(run.answer in (DOUBTS_BY_NAME[one.name].explains if one.name in DOUBTS_BY_NAME else ANY) for one in doubts)
-    answer = "unknown" if is_explained else run.answer
-    is_sound = not doubts and not broken and neighbour_as_expected(evidence.neighbour, expected)
+    missed = _run_check(explain_missed_links, run, crashes)
+    crashed = _crashed_checks(links, crashes)
+    doubts = [*crashed, *found.raised]
+    answer = run.answer
+    if crashed and answer == "held":
+        answer = "unknown"
+    broken = _broken_limits(run.limits) + _growing_backlog(run.links, expected)
+    reasons = [doubt.reason for doubt in doubts] + _doubted_limits(run.limits, doubts) + broken + actions.other_reasons(run.actions)
+    if times:
+        reasons += _link_reasons(run.links, expected)
+        reasons += _neighbour_reasons(evidence.neighbour, expected)
+        reasons += out_of_order_reasons(run.links)
+        reasons += missed
+    could_be_as_expected = answer == expected.verdict and not broken and not _contradicts(run.links, evidence.neighbour, expected)
     return Verdict.model_validate(
         {
             "experiment": history.experiment.name,
             "status": read_end_status(history)[0],
             "verdict": answer,
             "expected": expected,
-            "as_expected": is_sound and as_expected(answer, links, expected),
-            "reasons": [*(doubt.reason for doubt in doubts), *broken, *actions.other_reasons(run.actions), *(findings if times else ())],
+            "as_expected": could_be_as_expected and not doubts,
+            "expectation_unknown": could_be_as_expected and bool(doubts),
+            "reasons": reasons,
             "doubts": doubts,
             "warnings": warnings,
-            "links": links,
-            "limits": limited,
+            "links": run.links,
+            "limits": run.limits,
             "recovery": recovery,
             "logs": logs,
             "fidelity": history.header.get("fidelity"),
@@ -100,22 +111,38 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     )
 
 
-def _worst_answer(links: Sequence[LinkResult], deciding_limits: Sequence[limits.LimitResult]) -> Answer:
-    """Return deviated, or else unknown, or else held."""
-    statuses = {*(result.status for result in links), *(limit.status for limit in deciding_limits)}
-    return "deviated" if statuses & {"fired", "broken"} else "unknown" if "unknown" in statuses else "held"
+def _worst_answer(links: Sequence[LinkResult], limit_results: Sequence[limits.LimitResult], experiment: StoredExperiment) -> Answer:
+    """Merge the results that decide the verdict: a failure outweighs an unknown result, which outweighs a pass."""
+    statuses: set[str] = {result.status for result in hypothesis_links(links, experiment)}
+    if experiment.expected.limits_only:
+        statuses = {result.status for result in limit_results}
+    if "fired" in statuses or "broken" in statuses:
+        return "deviated"
+    if "unknown" in statuses:
+        return "unknown"
+    return "held"
+
+
+def _after_doubts(measured: Run, doubts: Sequence[DoubtResult], *, rules_out_held: bool) -> Run:
+    """Return the run with the results that the doubts leave."""
+    experiment = measured.history.experiment
+    links = doubt_links(measured.links, doubts)
+    limit_results = doubt_limits(measured.limits, doubts)
+    answer = _worst_answer(links, limit_results, experiment)
+    if rules_out_held and answer == "held":
+        answer = "unknown"
+    hypothesis = hypothesis_links(links, experiment)
+    names = {doubt.name for doubt in doubts}
+    return replace(measured, links=links, hypothesis=hypothesis, limits=limit_results, answer=answer, doubts=names)
 
 
 def _run_check(check: Check, run: Run, crashes: Crashes) -> list[str]:
     return crashes.attempt(lambda: list(check(run)), name=check.__name__) or []
 
 
-def _find_doubts(run: Run, crashes: Crashes, *, has_steady_phase: bool) -> list[DoubtResult]:
-    """Return the checks that have crashed so far, and the doubts of the table."""
-    checked = (doubt for doubt in DOUBTS if has_steady_phase or not doubt.needs_steady_phase)
-    found = [DoubtResult(name=doubt.name, reason=reason) for doubt in checked for reason in _run_check(doubt.find, run, crashes)]
-    crashed = [*crashes.reasons, *(f"link {link.link} is unknown: {link.reason}" for link in run.links if CRASHED in link.evidence)]
-    return [*(DoubtResult(name=CRASHED_CHECK, reason=reason) for reason in crashed), *found]
+def _crashed_checks(links: Sequence[LinkResult], crashes: Crashes) -> list[DoubtResult]:
+    crashed_links = [f"link {result.link} is unknown: {result.reason}" for result in links if CRASHED in result.evidence]
+    return [DoubtResult(name=CRASHED_CHECK, reason=reason) for reason in crashes.reasons + crashed_links]
 
 
 def _collect_evidence(history: History, times: RunTimes | None, links: Sequence[LinkResult], crashes: Crashes) -> Evidence:
@@ -163,11 +190,14 @@ def hypothesis_links(links: Sequence[LinkResult], experiment: StoredExperiment) 
     return [result for result in links if result.link in experiment.hypothesis_links or not experiment.hypothesis_links]
 
 
-def as_expected(answer: Answer, links: Sequence[LinkResult], expected: ExpectedVerdict) -> bool:
-    """Return whether the verdict is as expected and every expected link fired in order of cause."""
-    fired = {result.link for result in links if result.status == "fired"}
-    chain = [result for result in links if result.link in expected.links]
-    return answer == expected.verdict and set(expected.links) <= fired and not out_of_order_reasons(chain)
+def _contradicts(links: Sequence[LinkResult], neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> bool:
+    """Return whether the expected links, their order or the neighbour differ from the expectation in a way that no doubt explains."""
+    possible = {result.link for result in links if result.status == "fired" or result.is_doubted or CRASHED in result.evidence}
+    if not possible.issuperset(expected.links):
+        return True
+    if out_of_order_reasons([result for result in links if result.link in expected.links]):
+        return True
+    return not neighbour_as_expected(neighbour, expected)
 
 
 def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> bool:
@@ -175,8 +205,18 @@ def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: Expected
     return expected.neighbour == "unasked" or (neighbour is not None and neighbour.condition == expected.neighbour)
 
 
+def _broken_limits(results: Sequence[limits.LimitResult]) -> list[str]:
+    return [f"the limit {result.name} was broken: {result.reason}" for result in results if result.status == "broken"]
+
+
+def _doubted_limits(results: Sequence[limits.LimitResult], doubts: Sequence[DoubtResult]) -> list[str]:
+    doubted = {name for doubt in doubts for name in doubt.limits}
+    return [f"the limit {result.name} is unknown: {result.reason}" for result in results if result.name in doubted]
+
+
 def _growing_backlog(links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
-    if expected.backlog_may_grow or (growth := log_flood.growth_bytes_per_s(links) or 0) <= 0:
+    growth = log_flood.growth_bytes_per_s(links) or 0
+    if expected.backlog_may_grow or growth <= 0:
         return []
     return [f"the backlog of logs kept growing by {number(growth, 'B/s')}, so the shippers do not catch up"]
 
@@ -184,28 +224,47 @@ def _growing_backlog(links: Sequence[LinkResult], expected: ExpectedVerdict) -> 
 def _neighbour_reasons(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> list[str]:
     if neighbour is None:
         return []
-    missed = "" if neighbour_as_expected(neighbour, expected) else f", but was expected to be {expected.neighbour}"
-    word = "is unknown" if neighbour.condition == "unknown" else f"was {neighbour.condition}"
-    return [f"the neighbour {word}{missed}: {neighbour.reason}"]
+    state = "is unknown" if neighbour.condition == "unknown" else f"was {neighbour.condition}"
+    if neighbour_as_expected(neighbour, expected):
+        return [f"the neighbour {state}: {neighbour.reason}"]
+    return [f"the neighbour {state}, but was expected to be {expected.neighbour}: {neighbour.reason}"]
 
 
 def _link_reasons(links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
-    """Name the links that fired or are unknown. A run that its limits decide need not last until link 10 can be judged."""
-    words = {"fired": "fired", "unknown": "is unknown"}
-    told = (r for r in links if r.status in words and CRASHED not in r.evidence)
-    told = (r for r in told if not (expected.limits_only and (r.link, r.status) == (metastable.LINK_NUMBER, "unknown")))
-    return [f"link {r.link} ({r.title}) {words[r.status]}: {r.reason}" for r in told] or ["no link fired"]
+    """Name the links that fired or are unknown."""
+    reasons = []
+    for result in links:
+        if result.is_doubted or CRASHED in result.evidence:
+            continue
+        # A run that its limits decide need not last until link 10 can be judged.
+        may_be_unknown = expected.limits_only and result.link == metastable.LINK_NUMBER
+        if result.status == "fired":
+            reasons.append(f"link {result.link} ({result.title}) fired: {result.reason}")
+        elif result.status == "unknown" and not may_be_unknown:
+            reasons.append(f"link {result.link} ({result.title}) is unknown: {result.reason}")
+    doubted = [result.as_measured() for result in links if result.is_doubted]
+    for status, verb in (("fired", "fired"), ("quiet", "stayed quiet")):
+        numbers = [result.link for result in doubted if result.status == status]
+        if numbers:
+            reasons.append(f"{format_links(numbers)} {verb}, but a doubt could explain that")
+    return reasons or ["no link fired"]
 
 
 def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metastable:
     """Follow link 10, but deny a lasting failure only if the whole platform has recovered, and not just the links."""
     last = next(result for result in links if result.link == metastable.LINK_NUMBER)
-    out = [result for result in links if result.link in metastable.LINKS_THAT_MUST_RECOVER and result.status == "fired"]
-    recovery = measure_recovery(history, links) if out and last.status == "quiet" else None
-    doubt = f", but {recovery.reason}" if recovery and recovery.status != "recovered" else ""
+    measured = [result.as_measured() for result in links]
+    fired = [result for result in measured if result.link in metastable.LINKS_THAT_MUST_RECOVER and result.status == "fired"]
+    is_lasting = {"fired": True, "quiet": False}.get(last.status)
+    reason = last.reason
+    if fired and last.status == "quiet":
+        recovery = measure_recovery(history, measured)
+        if recovery and recovery.status != "recovered":
+            is_lasting = None
+            reason = f"{last.reason}, but {recovery.reason}"
     return Metastable(
-        verdict=None if last.status == "unknown" or doubt else last.status == "fired",
-        reason=f"{last.reason}{doubt}",
+        verdict=is_lasting,
+        reason=reason,
         judged_at_s=last.evidence.get("judged_at_s"),
-        recovered_at_s=latest_time_s([result.recovered_at_s for result in out]),
+        recovered_at_s=latest_time_s([result.recovered_at_s for result in fired]),
     )

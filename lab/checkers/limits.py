@@ -75,7 +75,7 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, source:
     read = {name: source.samples(name) for name in series.sources or [series.name]}
     if not present_values(points) or not any(samples_between(samples, *period_s) for samples in read.values()):
         return result("unknown", None, f"there is no value of {series.name} {limit.describe_period()}")
-    value, worst = _measure(limit, points)
+    value, worst = measure(limit, points)
     sentence = _describe_value(limit, value, worst.target if worst and len(source.targets(series.name)) > 1 else "")
     gaps = (describe_gaps(history, times, name, period_s, samples) for name, samples in read.items() if not series.is_sparse)
     unseen = next(filter(None, gaps), None)
@@ -89,7 +89,7 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, source:
     return result("unknown", value, unseen) if unseen else result("kept", value, sentence)
 
 
-def _measure(limit: Limit, points: Sequence[Sample]) -> tuple[float, Sample | None]:
+def measure(limit: Limit, points: Sequence[Sample]) -> tuple[float, Sample | None]:
     """Return the value that the limit judges, and its sample unless it is a statistic of several."""
     series, statistic = split_statistic(limit.series)
     numbers = present_values(points)

@@ -9,13 +9,16 @@ from lab.checkers.links import log_flood
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between, steady_values
+from lab.checkers.speed import UNPLANNED_FLOOD_S, planned_flood_s
 from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
 from lab.history.history import History
 
 SHORT_FLOOD_SHARE = 0.7
-"""A flood is too short below this share of `FLOOD_S`. The time counts until the last sidecar has caught up."""
+"""A flood is too short below this share of the length that the sizing aims for. The time counts until the last sidecar has caught up."""
 SAFE_SYSTEM_CPU_SHARE = 1 / 3
 """A node is rarely lost if its kubelet and runtime keep more than this share of their normal CPU."""
+LATE_LOSS_GRACE_PERIODS = 3
+"""A node that starves from the start of the flood is lost after one or two grace periods."""
 LINKS_OF_LOST_NODES = range(2, 11)
 LINKS_OF_RETURNING_NODES = range(5, 11)
 """These links fire when the lost nodes return and end their pods."""
@@ -34,12 +37,17 @@ ADVICE = {
 
 
 def explain_missed_links(run: Run) -> list[str]:
-    """Return a sentence for each expected link that did not fire. A reason that several links share is given once."""
+    """Return a sentence for each expected link that did not fire. A reason that several links share is given once.
+
+    A run without a verdict gets no advice here, because its doubt has to be removed first.
+    """
     sentences = []
     first_with_reason: dict[str, int] = {}
     for result in (result for result in run.links if result.link in run.history.experiment.expected.links):
         if result.status == "unmeasured":
             sentences.append(f"link {result.link} was expected to fire and was not measured")
+        elif result.status == "quiet" and run.answer == "unknown":
+            sentences.append(f"link {result.link} was expected to fire and did not: {result.reason}")
         elif result.status == "quiet":
             specific = next(filter(None, (explain(run, result.link) for explain in _EXPLANATIONS)), None)
             reason = specific or "; ".join(filter(None, (result.reason, ADVICE.get(result.link))))
@@ -74,14 +82,32 @@ def _flood_was_short(run: Run, link: int) -> str | None:
     return_s = log_flood.broker_release_s(run.history, run.times)
     if link not in LINKS_OF_LOST_NODES or flood.recovered_at_s is None or return_s is None:
         return None
-    if (flood_s := max(1.0, flood.recovered_at_s - return_s)) >= SHORT_FLOOD_SHARE * FLOOD_S:
+    flood_s = max(1.0, flood.recovered_at_s - return_s)
+    needed_s = FLOOD_S if planned_flood_s(run.history) else UNPLANNED_FLOOD_S
+    if flood_s >= SHORT_FLOOD_SHARE * needed_s:
         return None
-    finding, workload = f"the flood lasted only {flood_s:.0f} s, and the cascade needs about {FLOOD_S:g} s", run.history.experiment.workload
-    if workload.flood_lines_per_s:
+    finding = f"the flood lasted only {flood_s:.0f} s, and the cascade needs about {needed_s:g} s"
+    experiment = run.history.experiment
+    if experiment.workload.flood_lines_per_s:
         return f"{finding}; raise workload.flood_lines_per_s"
-    backlog_s = 10 * math.ceil((workload.backlog_s or run.history.experiment.outage_s) * FLOOD_S / flood_s / 10)
-    pause = f" --set outage_s={needed_s}" if (needed_s := shortest_pause_s(backlog_s)) > run.history.experiment.outage_s else ""
-    return f"{finding}; try --set workload.backlog_s={backlog_s}{pause}, or lab calibrate if the lab chose the backlog"
+    backlog_s = 10 * math.ceil((experiment.workload.backlog_s or experiment.outage_s) * needed_s / flood_s / 10)
+    settings = f"--set workload.backlog_s={backlog_s}"
+    if shortest_pause_s(backlog_s) > experiment.outage_s:
+        settings += f" --set outage_s={shortest_pause_s(backlog_s)}"
+    return f"{finding}; try {settings}, or lab calibrate if the lab chose the backlog"
+
+
+def _nodes_were_lost_late(run: Run, link: int) -> str | None:
+    """On a very fast core, a starved kubelet keeps enough CPU for most of the flood, so the lost nodes return too soon."""
+    losses_s = first_loss_times_s(run.history, run.times).values()
+    return_s = log_flood.broker_release_s(run.history, run.times)
+    if link not in LINKS_OF_RETURNING_NODES or not losses_s or return_s is None or not run.history.sizing.caps:
+        return None
+    after_s = min(losses_s) - return_s
+    if after_s <= LATE_LOSS_GRACE_PERIODS * run.history.experiment.shape.node_grace_period_s:
+        return None
+    finding = f"the first node was lost only {after_s:.0f} s after Kafka's return, as on a very fast core"
+    return f"{finding}; raise shape.cap_period_s, or workload.backlog_s"
 
 
 def _nodes_never_returned(run: Run, link: int) -> str | None:
@@ -100,5 +126,6 @@ _EXPLANATIONS: tuple[Callable[[Run, int], str | None], ...] = (
     _flood_left_kubelets_their_cpu,
     _nodes_never_returned,
     _earlier_link_was_quiet,
+    _nodes_were_lost_late,
 )
 """The first one that applies gives the reason."""

@@ -10,7 +10,9 @@ from lab.checkers.run_times import RunTimes
 from lab.history.history import Event, History, Sample
 
 Status = Literal["fired", "quiet", "unknown", "unmeasured"]
-"""A link is unknown if its measurement failed, and unmeasured if the run has no such measurement."""
+"""A link is unknown if its measurement failed or a doubt could explain it, and unmeasured if the run has no such measurement."""
+DOUBTED = "doubted"
+"""The evidence of a link has this key if a doubt made it unknown. The value has the fields that the doubt replaced."""
 
 
 class VerdictPart(BaseModel):
@@ -45,6 +47,23 @@ class LinkResult(VerdictPart):
     )
     reason: str = Field(description="reason for the status, in one sentence")
     evidence: dict[str, Any] = Field(default_factory=dict)
+
+    @property
+    def is_doubted(self) -> bool:
+        """Return whether the link is unknown because a doubt could explain its result."""
+        return DOUBTED in self.evidence
+
+    def as_doubted(self, reason: str) -> "LinkResult":
+        """Return an unknown result, which keeps what was measured in its evidence."""
+        changes = {"status": "unknown", "reason": reason, "fired_at_s": None, "after": None, "lag_s": None, "recovered_at_s": None}
+        measured = {name: getattr(self, name) for name in changes}
+        return self.model_copy(update={**changes, "evidence": {**self.evidence, DOUBTED: measured}})
+
+    def as_measured(self) -> "LinkResult":
+        """Return the result as it was before any doubt."""
+        evidence = dict(self.evidence)
+        measured = evidence.pop(DOUBTED, {})
+        return self.model_copy(update={**measured, "evidence": evidence})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

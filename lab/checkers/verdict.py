@@ -39,6 +39,14 @@ class DoubtResult(VerdictPart):
 
     name: str
     reason: str
+    failure_periods_s: list[tuple[float, float]] = Field(
+        default_factory=list, exclude_if=lambda found: not found, description="periods in which it could explain failures"
+    )
+    quiet_periods_s: list[tuple[float, float]] = Field(
+        default_factory=list, exclude_if=lambda found: not found, description="periods in which it could explain quiet links or kept limits"
+    )
+    links: list[int] = Field(default_factory=list, exclude_if=lambda found: not found, description="the links that it made unknown")
+    limits: list[str] = Field(default_factory=list, exclude_if=lambda found: not found, description="the limits that it made unknown")
 
 
 class Metastable(VerdictPart):
@@ -76,6 +84,11 @@ class Verdict(VerdictPart):
     as_expected: bool = Field(
         description="true if the run completed without doubts, verdict, links, their order and the neighbour are as expected, "
         "no limit was broken, and the backlog did not keep growing if that is forbidden"
+    )
+    expectation_unknown: bool = Field(
+        False,
+        exclude_if=lambda is_set: not is_set,
+        description="missing unless the verdict is the expected one, and only doubts keep the run from being as expected",
     )
     reasons: list[str]
     doubts: list[DoubtResult] = Field(
@@ -115,6 +128,17 @@ class Verdict(VerdictPart):
             pydantic.ValidationError: the text is not a verdict.
         """
         return cls.model_validate_json(text)
+
+    @property
+    def is_inconclusive(self) -> bool:
+        """Return whether the run cannot tell if the platform behaves as expected, so that it has to be repeated."""
+        if any(limit.status == "broken" for limit in self.limits):
+            return False
+        return self.verdict == "unknown" or self.expectation_unknown
+
+    def as_measured(self) -> "Verdict":
+        """Return a copy whose links are as they were before any doubt."""
+        return self.model_copy(update={"links": [result.as_measured() for result in self.links]})
 
     @property
     def has_missing_lines(self) -> bool:

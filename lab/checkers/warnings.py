@@ -1,9 +1,9 @@
-"""Lists the warnings, which may explain a verdict but never change it. They have the signature of a doubt."""
+"""Lists the warnings, which may explain a verdict but never change it."""
 
 from collections.abc import Iterator
 
 from lab.checkers import clock_jumps, services
-from lab.checkers.doubts import machine, speed
+from lab.checkers.doubts import machine
 from lab.checkers.doubts.run import Check, Run
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names
@@ -14,6 +14,8 @@ from lab.experiments.real_time import with_real_time_command
 
 CAP_MULTIPLE_MIN = 1.08
 """App nodes whose cap is a lower multiple of their use can fail without a fault."""
+MULTIPLE_TOLERANCE = 0.05
+"""The sizing aims for the asked multiple within this share of it, but accepts more if the nodes' use keeps swinging."""
 CORE_THROTTLED_SHARE_MAX = 0.2
 """If the core node is throttled in more of the steady phase's periods, Vault and Consul can fail before any app node is starved."""
 LATE_SAMPLES_SHARE_MAX = 0.01
@@ -22,26 +24,37 @@ LAB_CPU_CORES_MAX = 0.05
 """If samples were late and the lab's own processes used more cores than this, the lab may have delayed them itself."""
 
 
-def _tight_caps(run: Run) -> Iterator[str]:
-    sizing = run.history.prepared_settings.get("sizing", {})
-    if (multiple := sizing.get("achieved_multiple", CAP_MULTIPLE_MIN)) < CAP_MULTIPLE_MIN:
-        yield f"the app nodes' cap was only {multiple:.2f} times their use before the fault, so they may have failed without it"
-    if (share := sizing.get("core_throttled_share", 0.0)) > CORE_THROTTLED_SHARE_MAX:
+def _wrong_caps(run: Run) -> Iterator[str]:
+    figures = run.history.sizing.sizing
+    if figures is None:
+        return
+    achieved = figures.achieved_multiple
+    asked = figures.asked_multiple
+    if 0 < achieved < CAP_MULTIPLE_MIN:
+        yield f"the app nodes' cap was only {achieved:.2f} times their use before the fault, so they may have failed without it"
+    has_sized_itself = not figures.fixed and achieved > 0 and asked > 0
+    if has_sized_itself and abs(achieved - asked) > MULTIPLE_TOLERANCE * asked:
+        capacity = "more" if achieved > asked else "less"
+        yield f"the app nodes' cap was {achieved:.2f} times their use instead of {asked:g} times, so they had {capacity} capacity"
+    share = figures.core_throttled_share
+    if share > CORE_THROTTLED_SHARE_MAX:
         yield f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods, so Consul may have failed without it"
 
 
 def _busy_machine(run: Run) -> Iterator[str]:
-    losses, grace_s = first_loss_times_s(run.history, run.times), run.history.experiment.shape.node_grace_period_s
-    short = [node for node, at_s in losses.items() if describe_shortage(run.history, node, at_s, grace_s)]
-    if short and not any(machine.saturation(run)):
+    losses_s = first_loss_times_s(run.history, run.times)
+    grace_s = run.history.experiment.shape.node_grace_period_s
+    short = [node for node, at_s in losses_s.items() if describe_shortage(run.history, node, at_s, grace_s)]
+    if short and "saturation" not in run.doubts:
         yield f"the machine itself was saturated before it lost {join_names(short)}, so the number of lost nodes may be too high"
     cost = measure_lab_cost(run.history)
     if LATE_SAMPLES_SHARE_MAX < cost.late_share <= machine.LATE_SAMPLES_SHARE_MAX:
         yield cost.describe_late_samples()
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
             yield f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core"
-    if share := high_steal_share(run.history):
-        yield f"the hypervisor gave {share:.0%} of this machine's CPU to other machines: run again at a quieter time"
+    stolen_share = high_steal_share(run.history)
+    if stolen_share:
+        yield f"the hypervisor gave {stolen_share:.0%} of this machine's CPU to other machines: run again at a quieter time"
 
 
 def _changed_cpu_settings(run: Run) -> list[str]:
@@ -62,15 +75,18 @@ def _differences_from_real_time(run: Run) -> list[str]:
 
 
 def _changed_speed(run: Run) -> Iterator[str]:
-    if (faster := measure_speed_up(run.history, run.times)) and not any(speed.faster_machine(run)):
+    """Name a change of speed only if it works towards the verdict: a faster machine causes no failure, and a slower one prevents none."""
+    faster = measure_speed_up(run.history, run.times)
+    if faster and run.answer == "held":
         yield f"{faster.description}, so the nodes had more capacity than the experiment asks for"
-    if (slower := measure_slowdown(run.history, run.times, run.links)) and not any(speed.slower_machine(run)):
+    slower = measure_slowdown(run.history, run.times)
+    if slower and run.answer == "deviated" and "slower-machine" not in run.doubts:
         yield f"{slower.description}, so the nodes had less capacity than the experiment asks for"
 
 
 WARNINGS: tuple[Check, ...] = (
     services.service_warnings,
-    _tight_caps,
+    _wrong_caps,
     _busy_machine,
     _changed_cpu_settings,
     _clock_jumps,

@@ -65,6 +65,20 @@ def join_with_and(parts: Sequence[str]) -> str:
     return " and ".join([", ".join(parts[:-1]), parts[-1]]) if len(parts) > 1 else "".join(parts)
 
 
+def format_links(links: Sequence[int]) -> str:
+    """Format ascending numbers of links, as in `link 3` and `links 2 and 4 to 10`."""
+    rows: list[list[int]] = []
+    for link in links:
+        if rows and link == rows[-1][-1] + 1:
+            rows[-1].append(link)
+        else:
+            rows.append([link])
+    parts: list[str] = []
+    for row in rows:
+        parts += [f"{row[0]} to {row[-1]}"] if len(row) > 2 else map(str, row)
+    return f"{'link' if len(links) == 1 else 'links'} {join_with_and(parts)}"
+
+
 def pluralize(count: int, noun: str) -> str:
     """Format a count with its noun, as in `1 node` and `2 nodes`."""
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"

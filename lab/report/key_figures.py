@@ -39,8 +39,8 @@ class KeyFigures:
 
     @classmethod
     def from_verdict(cls, verdict: Verdict) -> "KeyFigures":
-        """Return the figures of a finished run."""
-        return cls.from_links(verdict.links, verdict.requests)
+        """Return the figures of a finished run. A doubt changes no figure."""
+        return cls.from_links(verdict.as_measured().links, verdict.requests)
 
     @classmethod
     def from_links(cls, links: Sequence[LinkResult], requests: RequestSummary | None = None) -> "KeyFigures":

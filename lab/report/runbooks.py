@@ -78,7 +78,7 @@ def summarize_for_comparison(runbook: str, href: str, history: History, verdict:
             if -BEFORE_S <= (since_s := at_s - recovery.counted_from_s) < recovery.watched_s:
                 buckets[math.floor(since_s / BUCKET_S)].append(value)
         curves[chart.title] = [((place + 0.5) * BUCKET_S, chart.summarize(values)) for place, values in sorted(buckets.items())]
-    return ComparedRun(runbook, href, recovery, verdict.verdict != "unknown", recovery_count.recovered_after_s(verdict), curves)
+    return ComparedRun(runbook, href, recovery, not verdict.is_inconclusive, recovery_count.recovered_after_s(verdict), curves)
 
 
 def conclusion(runs: Sequence[ComparedRun]) -> list[str]:

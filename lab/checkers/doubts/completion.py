@@ -1,11 +1,15 @@
 """Checks that the run finished, and that its history is whole."""
 
+from collections import defaultdict
 from collections.abc import Iterator
+from itertools import pairwise
 
+from lab.checkers.doubts.explained import ONSET_S
+from lab.checkers.doubts.finding import Finding, Scope, merge_periods, since
 from lab.checkers.doubts.run import Run
 from lab.checkers.shippers import read_log_accounting
 from lab.core.reasons import ReasonCode
-from lab.history.history import History
+from lab.history.history import Event, History
 
 
 def read_end_status(history: History) -> tuple[str, str]:
@@ -16,43 +20,59 @@ def read_end_status(history: History) -> tuple[str, str]:
     return str(event["status"]), str(event.get("reason") or "")
 
 
-def unfinished_run(run: Run) -> Iterator[str]:
+def unfinished_run(run: Run) -> Iterator[Finding]:
     """The run was aborted or interrupted."""
     status, reason = read_end_status(run.history)
-    if status != "completed":
-        yield f"the run was {status}{': ' + reason if reason else ''}"
+    if status == "completed":
+        return
+    yield Finding(f"the run was {status}: {reason}" if reason else f"the run was {status}")
 
 
-def missing_events(run: Run) -> Iterator[str]:
-    """Events are missing from the history."""
-    if missing := run.history.events_missing:
-        yield f"{missing:,} events are missing from the history: restore the file"
+def missing_events(run: Run) -> Iterator[Finding]:
+    """Events are missing from the history.
+
+    It could explain quiet results, and failures after the first gap.
+    """
+    for earlier, later in pairwise(run.history.events):
+        if later.seq > earlier.seq + 1:
+            reason = f"{run.history.events_missing:,} events are missing from the history: restore the file"
+            yield Finding(reason, failures=Scope(periods_s=since(earlier.at_s)), quiet=Scope())
+            return
 
 
-def crashed_probe(run: Run) -> Iterator[str]:
-    """A probe or a watch raised an error. A service that does not answer is a measurement, and no such error."""
-    failed = (event for event in run.history.events_of("sample") if event["value"] is None and event.at_s <= run.times.end_s)
-    causes = {event.get("probe", event["series"]): event.get("reason") for event in failed if event.reason_code == ReasonCode.PROBE_FAILED}
-    for probe, cause in causes.items():
-        yield f"the probe {probe} crashed: {cause}"
+def crashed_probe(run: Run) -> Iterator[Finding]:
+    """A probe or a watch raised an error.
+
+    It could explain results that read its series, at that time.
+    """
+    crashes: dict[str, list[Event]] = defaultdict(list)
+    for event in run.history.events_of("sample"):
+        if event["value"] is None and event.reason_code == ReasonCode.PROBE_FAILED and event.at_s <= run.times.end_s:
+            crashes[event.get("probe", event["series"])].append(event)
+    for probe, events in crashes.items():
+        periods_s = merge_periods([(event.at_s, event.at_s) for event in events], ONSET_S)
+        scope = Scope(periods_s=periods_s, series={event["series"] for event in events})
+        yield Finding(f"the probe {probe} crashed: {events[-1].get('reason')}", failures=scope, quiet=scope)
 
 
-def nothing_measured(run: Run) -> Iterator[str]:
+def nothing_measured(run: Run) -> Iterator[Finding]:
     """The steady phase never ended, or the history has no samples or no requests of users."""
     if run.history.first_event("phase", phase="steady", state="end") is None:
-        yield "the steady phase never ended, so there is nothing to compare with"
+        yield Finding("the steady phase never ended, so there is nothing to compare with")
     if run.history.first_event("sample") is None:
-        yield "no samples were taken"
+        yield Finding("no samples were taken")
     if run.requests is not None and not run.requests:
-        yield "no user requests were recorded"
+        yield Finding("no user requests were recorded")
 
 
-def unaccounted_lines(run: Run) -> Iterator[str]:
+def unaccounted_lines(run: Run) -> Iterator[Finding]:
     """The log lines were not counted, or the count does not add up."""
-    if (lines := read_log_accounting(run.history)) is None:
-        yield "the log lines were not accounted for"
+    lines = read_log_accounting(run.history)
+    if lines is None:
+        yield Finding("the log lines were not accounted for")
         return
     if lines.unaccounted:
-        yield f"{lines.unaccounted:,} log lines are unaccounted for"
-    if balance := lines.written - lines.delivered - lines.backlog - lines.lost - lines.filtered:
-        yield f"the log accounting does not add up by {balance:,} lines"
+        yield Finding(f"{lines.unaccounted:,} log lines are unaccounted for")
+    balance = lines.written - lines.delivered - lines.backlog - lines.lost - lines.filtered
+    if balance:
+        yield Finding(f"the log accounting does not add up by {balance:,} lines")

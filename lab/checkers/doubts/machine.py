@@ -2,58 +2,111 @@
 
 from collections.abc import Iterator
 
+from lab.checkers.doubts.explained import with_effects_of_lost_nodes
+from lab.checkers.doubts.finding import Finding, Scope, merge_periods
 from lab.checkers.doubts.run import Run
-from lab.checkers.links.metastable import first_failure_s
-from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost
-from lab.checkers.machine import describe_shortage, describe_stall, high_steal_share, measure_lab_cost
+from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost, ready_intervals
+from lab.checkers.machine import describe_shortage, find_stalls, high_steal_share, measure_lab_cost, shortage_end_s
 from lab.core.nodes import CAP_MULTIPLE_LOWEST, pods_weight_ratio
 
 LATE_SAMPLES_SHARE_MAX = 0.1
 """The nodes' caps leave enough CPU for the probes, so more late samples mean that the lab did not get its CPU."""
+LATE_GAP_S = 5.0
+"""Late samples that are at most this far apart belong to one period. Chosen: most probes take several samples in this time."""
 PODS_WEIGHT_SHARE_MIN = 0.5
 """The pods must have this share of their intended weight. With the kubelet's default for 2 cores, no node is lost."""
 
 
-def late_samples(run: Run) -> Iterator[str]:
-    """More than a tenth of the lab's samples came late."""
-    cost = measure_lab_cost(run.history)
-    if cost.late_share > LATE_SAMPLES_SHARE_MAX:
-        yield f"the probes did not get enough CPU: {cost.describe_late_samples()}; run again"
+def late_samples(run: Run) -> Iterator[Finding]:
+    """More than a tenth of the lab's samples came late.
 
-
-def wrong_weights(run: Run) -> Iterator[str]:
-    """The pods did not have their CPU weight, without which a flood of logs starves the pods and not the node."""
-    wanted = run.history.experiment.shape.pods_weight
-    weights = run.history.prepared_settings.get("cpu_weights")
-    if weights and (ratio := pods_weight_ratio(weights)) < PODS_WEIGHT_SHARE_MIN * wanted:
-        problem = f"the CPU weight of an app node's pods is {ratio:.1f} times that of its kubelet instead of {wanted:g} times"
-        yield f"{problem}: run `lab down`, then run again"
-    latest = {(event["node"], event["group"]): event["change"] for event in run.history.events_of("cpu_weight")}
-    if nodes := sorted({node for (node, _), change in latest.items() if change != "restored"}):
-        yield f"a CPU weight changed on {join_names(nodes)}: run `lab down`, then run again"
-
-
-def saturation(run: Run) -> Iterator[str]:
-    """In its grace period, the first lost node got under 90 % of its cap, and under 5 % of all cores or of its own core was idle. In a
-    run that lost none, this was so for most nodes while their runtimes stalled for at least 4 s at the first failure.
-
-    The verdict rests on that first loss. Later losses, and those of nodes without caps, only cause a warning.
+    It could explain links 2 and 6 to 9 and limits, while samples were late.
     """
-    grace_s, failed_s = run.history.experiment.shape.node_grace_period_s, first_failure_s(run.hypothesis)
-    if first := next(iter(first_loss_times_s(run.history, run.times).items()), None):
-        shortage = (got := describe_shortage(run.history, *first, grace_s)) and f"in the {grace_s:g} s before {first[0]} was lost, {got}"
-    else:
-        shortage = describe_stall(run.history, failed_s) if failed_s else None
-    if shortage and "caps" in run.history.prepared_settings:
-        can_shrink = run.history.experiment.shape.cap_multiple > CAP_MULTIPLE_LOWEST
-        advice = f"make the nodes smaller with --set shape.cap_multiple={CAP_MULTIPLE_LOWEST:g}" if can_shrink else "use fewer pods"
-        yield f"the machine itself was saturated, so this run proves nothing: {shortage}; run again, or {advice}"
+    cost = measure_lab_cost(run.history)
+    if cost.late_share <= LATE_SAMPLES_SHARE_MAX:
+        return
+    late_s = [(event.at_s, event.at_s) for event in run.history.events_of("sample") if event.get("late")]
+    # Kafka, Kubernetes and Consul keep the states behind the spared links, so a late probe reads the same.
+    scope = Scope(periods_s=merge_periods(late_s, LATE_GAP_S), spared_links=(0, 1, 3, 4, 5))
+    yield Finding(f"the probes did not get enough CPU: {cost.describe_late_samples()}; run again", failures=scope, quiet=scope)
 
 
-def steal_time(run: Run) -> Iterator[str]:
+def wrong_weights(run: Run) -> Iterator[Finding]:
+    """The pods did not have their CPU weight, so a flood starves them and not the node.
+
+    It could explain quiet results, and failures from link 5 on.
+    """
+    failures = Scope(spared_links=range(5))
+    quiet = Scope(spared_links=(0, 1))
+    for problem in _weight_problems(run):
+        yield Finding(f"{problem}: run `lab down`, then run again", failures=failures, quiet=quiet)
+
+
+def _weight_problems(run: Run) -> Iterator[str]:
+    wanted = run.history.experiment.shape.pods_weight
+    weights = run.history.sizing.cpu_weights
+    ratio = pods_weight_ratio(weights) if weights else wanted
+    if ratio < PODS_WEIGHT_SHARE_MIN * wanted:
+        yield f"the CPU weight of an app node's pods is {ratio:.1f} times that of its kubelet instead of {wanted:g} times"
+    latest = {(event["node"], event["group"]): event["change"] for event in run.history.events_of("cpu_weight")}
+    nodes = {node for (node, _), change in latest.items() if change != "restored"}  # Older versions restored a weight at once.
+    if nodes:
+        yield f"a CPU weight changed on {join_names(sorted(nodes))}"
+
+
+def saturation(run: Run) -> Iterator[Finding]:
+    """The first lost node in its grace period, or most nodes for 4 s, waited for a core for half of the time and got under 90 % of their
+    caps.
+
+    It could explain failures around that time.
+    """
+    if run.history.sizing.caps is None:
+        return
+    first_loss = _saturated_first_loss(run)
+    if first_loss:
+        yield first_loss
+    # A node that was lost although it got its CPU is a real failure, even during a stall of the others.
+    spared_links = () if first_loss else (3, 4)
+    clock = IncidentClock.from_history(run.history)
+    for stall in find_stalls(run.history):
+        if first_loss and first_loss.failures and first_loss.failures.covers(stall.period_s):
+            continue
+        scope = Scope(periods_s=[stall.period_s], spared_links=spared_links)
+        yield _saturation_finding(run, f"at {clock.describe(stall.period_s[0])}, {stall.description}", scope)
+
+
+def _saturated_first_loss(run: Run) -> Finding | None:
+    losses = first_loss_times_s(run.history, run.times)
+    if not losses:
+        return None
+    node, lost_s = next(iter(losses.items()))
+    grace_s = run.history.experiment.shape.node_grace_period_s
+    shortage = describe_shortage(run.history, node, lost_s, grace_s)
+    if shortage is None:
+        return None
+    states = ready_intervals(run.history, run.times.end_s)[node]
+    back_s = min((state.begin_s for state in states if state.ready == "True" and state.begin_s > lost_s), default=run.times.end_s)
+    end_s = shortage_end_s(run.history, node, (lost_s, back_s), grace_s)
+    scope = Scope(periods_s=[with_effects_of_lost_nodes((lost_s - grace_s, end_s), run)])
+    return _saturation_finding(run, f"in the {grace_s:g} s before {node} was lost, {shortage}", scope)
+
+
+def _saturation_finding(run: Run, evidence: str, scope: Scope) -> Finding:
+    advice = "use fewer pods"
+    if run.history.experiment.shape.cap_multiple > CAP_MULTIPLE_LOWEST:
+        advice = f"make the nodes smaller with --set shape.cap_multiple={CAP_MULTIPLE_LOWEST:g}"
+    return Finding(f"the machine itself was saturated: {evidence}; run again, or {advice}", failures=scope)
+
+
+def steal_time(run: Run) -> Iterator[Finding]:
     """The hypervisor took over a tenth of the CPU, a lost node never returned, and an expected link stayed quiet.
 
-    The later links fire when these nodes return and end their pods, so such a run does not show whether they would.
+    It could explain quiet results from link 5 on, which need the node's return.
     """
-    if run.misses_expected_link and high_steal_share(run.history) and (away := nodes_still_lost(run.history, run.times)):
-        yield f"steal time was high and {join_names(away)} never returned, so the quiet links prove nothing"
+    if not run.misses_expected_link or not high_steal_share(run.history):
+        return
+    away = nodes_still_lost(run.history, run.times)
+    if away:
+        reason = f"steal time was high and {join_names(away)} never returned, so the quiet links prove nothing: run again"
+        yield Finding(reason, quiet=Scope(spared_links=range(5)))

@@ -1,6 +1,6 @@
 """Defines what every doubt and every warning gets to see of a run."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -16,7 +16,10 @@ Answer = Literal["held", "deviated", "unknown"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
-    """Holds a history and what has been measured in it. `hypothesis` has the links that decide, and `answer` ignores all doubts."""
+    """Holds a history and what has been measured in it. `hypothesis` has the links that decide.
+
+    A doubt sees the results as they were measured. A warning sees them after the doubts, whose names are then in `doubts`.
+    """
 
     history: History
     times: RunTimes
@@ -26,6 +29,7 @@ class Run:
     limits: Sequence[LimitResult]
     actions: Sequence[ActionResult]
     answer: Answer
+    doubts: Collection[str] = ()
 
     @property
     def misses_expected_link(self) -> bool:
@@ -34,4 +38,4 @@ class Run:
 
 
 Check = Callable[[Run], Iterable[str]]
-"""A check yields one sentence for each thing that it finds. The first paragraph of a doubt's docstring appears in the reference."""
+"""A check yields one sentence for each thing that it finds."""

@@ -2,34 +2,48 @@
 
 from collections.abc import Iterator
 
+from lab.checkers.doubts.explained import TRIGGER_LINKS, with_effects_of_lost_nodes
+from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import Run
 from lab.checkers.sight import describe_gaps
-from lab.checkers.speed import SERIES, is_compared, measure_slowdown, measure_speed_up, reference_settings
+from lab.checkers.speed import SERIES, SPEED_FACTOR_MAX, find_slowdowns, is_compared, measure_speed_up, reference_settings
 
 
-def faster_machine(run: Run) -> Iterator[str]:
-    """The machine was over 1.3 times as fast as when the caps were set, and an expected link stayed quiet or a compared run held."""
-    could_explain = run.misses_expected_link or (run.answer == "held" and is_compared(run.history))
-    if could_explain and (change := measure_speed_up(run.history, run.times)):
-        yield f"{change.description}, so the quiet links prove nothing: run again"
+def faster_machine(run: Run) -> Iterator[Finding]:
+    """The machine was over 1.3 times as fast as when the caps were set, and an expected link stayed quiet or the run is compared.
+
+    It could explain quiet results from link 2 on.
+    """
+    could_pass = run.answer == "held" or run.history.experiment.expected.verdict == "held"
+    is_compared_pass = could_pass and is_compared(run.history)
+    if not run.misses_expected_link and not is_compared_pass:
+        return
+    change = measure_speed_up(run.history, run.times)
+    if change:
+        advice = "run again; if the CPU's clock rises with the load, select the performance governor or power mode first"
+        yield Finding(f"{change.description}, so the quiet links prove nothing: {advice}", quiet=Scope(spared_links=TRIGGER_LINKS))
 
 
-def slower_machine(run: Run) -> Iterator[str]:
-    """The machine was over 1.3 times as slow in the 30 seconds before the first failure. For an expected collapse with its own caps, the
-    factor is `shape.cap_multiple`.
+def slower_machine(run: Run) -> Iterator[Finding]:
+    """The machine was over 1.3 times as slow for 30 s. For an expected collapse that is not compared, the factor is `shape.cap_multiple`.
 
-    A flood can itself slow down cores that share a cache. So an expected collapse counts unless the normal load filled the nodes.
+    It could explain failures around that time.
     """
     experiment = run.history.experiment
-    if run.answer != "deviated" or not (change := measure_slowdown(run.history, run.times, run.links)):
-        return
-    if is_compared(run.history) or experiment.expected.verdict == "held" or change.factor >= experiment.shape.cap_multiple:
-        yield f"{change.description}, which could explain the failure: run again"
+    factor_min = SPEED_FACTOR_MAX
+    if experiment.expected.verdict == "deviated" and not is_compared(run.history):
+        # A flood can itself slow down cores that share a cache, so the collapse counts unless the normal load filled the nodes.
+        factor_min = max(factor_min, experiment.shape.cap_multiple)
+    for period_s, change in find_slowdowns(run.history, run.times, factor_min).items():
+        scope = Scope(periods_s=[with_effects_of_lost_nodes(period_s, run)])
+        yield Finding(f"{change.description}, which could explain the failure: run again", failures=scope)
 
 
-def unseen_speed(run: Run) -> Iterator[str]:
-    """The platform held, but the machine's speed was not measured for over 30 seconds."""
+def unseen_speed(run: Run) -> Iterator[Finding]:
+    """The platform held, but the machine's speed was not measured for over 30 s."""
     was_probed = "speed" in run.history.probes or reference_settings(run.history)
-    period_s = run.times.steady_end_s, run.times.end_s
-    if run.answer == "held" and was_probed and (gaps := describe_gaps(run.history, run.times, SERIES, period_s)):
-        yield f"the machine's speed is unknown, because {gaps}"
+    if run.answer != "held" or not was_probed:
+        return
+    gaps = describe_gaps(run.history, run.times, SERIES, (run.times.steady_end_s, run.times.end_s))
+    if gaps:
+        yield Finding(f"the machine's speed is unknown, because {gaps}")

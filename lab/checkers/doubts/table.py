@@ -1,14 +1,12 @@
-"""Lists every doubt. A doubt turns the verdicts that it could explain into unknown, and a run that has one is never as expected."""
+"""Lists every doubt. A doubt makes the links and limits that it could explain unknown, and a run that has one is never as expected."""
 
 import inspect
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from lab.checkers.doubts import completion, faults, gaps, machine, speed, time_lapse
-from lab.checkers.doubts.run import Answer, Check
-
-HELD: tuple[Answer, ...] = ("held",)
-"""Such a doubt could hide a failure. A link that fired still counts."""
-ANY: tuple[Answer, ...] = ("held", "deviated")
+from lab.checkers.doubts.finding import Finding
+from lab.checkers.doubts.run import Run
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,18 +14,17 @@ class Doubt:
     """Declares one doubt.
 
     Args:
-        find: the check, which also gives the doubt its name and its description.
-        explains: the verdicts that it turns into unknown.
+        find: the check, which gives the doubt its name. The reference shows the paragraphs of its docstring: when the doubt is raised,
+            and what it could explain.
+        is_conditional: it is raised only if it explains a result that matters. Any other doubt always rules out the verdict held.
         needs_steady_phase: it is not checked in a run whose steady phase never ended.
         is_about_machine: the calibration may be wrong too, so the next run measures again.
-        voids_links: the links that fired say nothing about the platform, so the summary does not tell them.
     """
 
-    find: Check
-    explains: tuple[Answer, ...]
+    find: Callable[[Run], Iterable[Finding]]
+    is_conditional: bool = False
     needs_steady_phase: bool = True
     is_about_machine: bool = False
-    voids_links: bool = False
 
     @property
     def name(self) -> str:
@@ -37,38 +34,48 @@ class Doubt:
     @property
     def description(self) -> str:
         """Return the sentence that says when the doubt is raised."""
-        return " ".join((inspect.getdoc(self.find) or "").partition("\n\n")[0].split())
+        return self._paragraphs()[0]
+
+    @property
+    def explains(self) -> str:
+        """Return the results that the doubt could explain, in words. It is empty if the doubt only rules out the verdict held."""
+        return " ".join(self._paragraphs()[1:]).removeprefix("It could explain ").removesuffix(".")
+
+    def findings(self, run: Run) -> list[Finding]:
+        """Run the check."""
+        return list(self.find(run))
+
+    def _paragraphs(self) -> list[str]:
+        docstring = inspect.getdoc(self.find) or ""
+        return [" ".join(paragraph.split()) for paragraph in docstring.split("\n\n")]
 
 
 DOUBTS = (
-    Doubt(completion.unfinished_run, HELD, needs_steady_phase=False),
-    Doubt(completion.missing_events, ANY, needs_steady_phase=False),
-    Doubt(completion.crashed_probe, ANY, needs_steady_phase=False),
-    Doubt(faults.no_effect, ANY, needs_steady_phase=False),
-    Doubt(faults.node_not_lost, ANY),
-    Doubt(faults.node_not_back, HELD),
-    Doubt(faults.runbook_without_effect, ANY),
-    Doubt(faults.changed_quota, ANY),
-    Doubt(machine.late_samples, ANY, needs_steady_phase=False, is_about_machine=True),
-    Doubt(machine.wrong_weights, ANY),
-    Doubt(machine.saturation, ANY, is_about_machine=True, voids_links=True),
-    Doubt(machine.steal_time, ANY, is_about_machine=True),
-    Doubt(speed.faster_machine, ANY, is_about_machine=True),
-    Doubt(speed.slower_machine, ANY, is_about_machine=True),
-    Doubt(time_lapse.harmful_time_lapse, ANY, voids_links=True),
-    Doubt(gaps.lost_consul_port, ANY, voids_links=True),
-    Doubt(gaps.lost_kubernetes, ANY),
-    Doubt(gaps.unseen_blast_radius, ANY),
-    Doubt(completion.nothing_measured, HELD, needs_steady_phase=False),
-    Doubt(completion.unaccounted_lines, HELD, needs_steady_phase=False),
-    Doubt(gaps.unknown_limit, HELD, needs_steady_phase=False),
-    Doubt(gaps.unmeasured_hypothesis, HELD),
-    Doubt(gaps.unseen_platform, HELD),
-    Doubt(gaps.unseen_backlog, HELD),
-    Doubt(speed.unseen_speed, HELD),
+    Doubt(completion.unfinished_run, needs_steady_phase=False),
+    Doubt(completion.missing_events, needs_steady_phase=False),
+    Doubt(completion.crashed_probe, needs_steady_phase=False),
+    Doubt(faults.no_effect, needs_steady_phase=False),
+    Doubt(faults.node_not_lost),
+    Doubt(faults.node_not_back),
+    Doubt(faults.runbook_without_effect),
+    Doubt(faults.changed_quota),
+    Doubt(machine.late_samples, needs_steady_phase=False, is_about_machine=True),
+    Doubt(machine.wrong_weights),
+    Doubt(machine.saturation, is_conditional=True, is_about_machine=True),
+    Doubt(machine.steal_time, is_conditional=True, is_about_machine=True),
+    Doubt(speed.faster_machine, is_conditional=True, is_about_machine=True),
+    Doubt(speed.slower_machine, is_conditional=True, is_about_machine=True),
+    Doubt(time_lapse.harmful_time_lapse),
+    Doubt(gaps.lost_consul_port),
+    Doubt(gaps.lost_kubernetes),
+    Doubt(gaps.unseen_blast_radius),
+    Doubt(completion.nothing_measured, needs_steady_phase=False),
+    Doubt(completion.unaccounted_lines, needs_steady_phase=False),
+    Doubt(gaps.unknown_limit, needs_steady_phase=False),
+    Doubt(gaps.unmeasured_hypothesis),
+    Doubt(gaps.unseen_platform),
+    Doubt(gaps.unseen_backlog),
+    Doubt(speed.unseen_speed),
 )
 CRASHED_CHECK = "crashed-check"
-"""A check that raises an error gives a doubt with this name, which rules out both verdicts."""
-
-
-DOUBTS_BY_NAME = {doubt.name: doubt for doubt in DOUBTS}
+"""A check that raises an error gives a doubt with this name, which rules out the verdict held."""

@@ -125,7 +125,7 @@ def _open_faults(run: StoredRun) -> list[str]:
 def _exit_code(run: StoredRun) -> int:
     if run.verdict.status != "completed":
         return 4
-    return 0 if run.verdict.as_expected else 3 if run.verdict.verdict == "unknown" else 1
+    return 0 if run.verdict.as_expected else 3 if run.verdict.is_inconclusive else 1
 
 
 def _json_bytes(value: object) -> bytes:

@@ -90,7 +90,7 @@ def build_test_cases(run: StoredRun) -> list[JunitCase]:
     """Return the test cases of the links, the limits and the run itself."""
     verdict = run.verdict
     reasons = "; ".join(verdict.reasons)
-    outcome: Outcome = "passed" if verdict.as_expected else "error" if verdict.verdict == "unknown" else "failure"
+    outcome: Outcome = "passed" if verdict.as_expected else "error" if verdict.is_inconclusive else "failure"
     answer = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}"
     quiet = (
         [result.link for result in hypothesis_links(verdict.links, run.history.experiment)] if verdict.expected.verdict == "held" else []

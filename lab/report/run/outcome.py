@@ -1,9 +1,10 @@
 """Says the verdict of a run in plain words, for the first line of the terminal's screen and of the report."""
 
 from lab.checkers.verdict import Verdict
-from lab.report.recovery_count import has_collapsed
+from lab.report.recovery_count import VAULT_LINK, has_collapsed
 
 LOST_NODES_LINK = 3
+EVICTIONS_LINK = 4
 
 
 def plain_outcome(verdict: Verdict) -> str:
@@ -15,15 +16,20 @@ def plain_outcome(verdict: Verdict) -> str:
         return f"broke {broken} of its {total} limits" if broken else f"kept its {total} limits"
     if verdict.verdict != "deviated":
         return "held" if verdict.verdict == "held" else "cannot be judged"
-    if has_collapsed(verdict):
+    is_eviction_doubted = verdict.link(EVICTIONS_LINK).is_doubted
+    if verdict.link(VAULT_LINK).status == "fired" or (has_collapsed(verdict) and not is_eviction_doubted):
         return "collapsed"
     return "lost a part of its nodes" if verdict.link(LOST_NODES_LINK).status == "fired" else "left its steady state"
 
 
 def headline(verdict: Verdict) -> str:
     """Return one sentence, such as `The platform collapsed, as expected.`"""
+    if verdict.verdict == "unknown" and not verdict.is_inconclusive:
+        return "The platform broke a limit. Its links have no verdict."
     if verdict.verdict == "unknown":
         return "This run has no verdict."
+    if verdict.expectation_unknown:
+        return f"The platform {plain_outcome(verdict)}, but a doubt leaves open whether the run was as expected."
     missing = " Log lines are missing." if verdict.has_missing_lines else ""
     if verdict.expected.limits_only and (verdict.as_expected or verdict.verdict == "deviated"):
         return f"The platform {plain_outcome(verdict)}.{missing}"

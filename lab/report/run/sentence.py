@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
-from lab.checkers.doubts.table import DOUBTS_BY_NAME
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.metastable import LINK_NUMBER, LINKS_THAT_MUST_RECOVER, first_failure_s, had_fault
 from lab.checkers.links.table import LINKS
@@ -14,7 +13,8 @@ from lab.checkers.recovery import measure_recovery, platform_conditions, was_sto
 from lab.checkers.run_times import RunTimes
 from lab.checkers.sight import UNSEEN_AT_END
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import NBSP, join_with_and, number, pluralize
+from lab.core.formatting import NBSP, format_links, join_with_and, number, pluralize
+from lab.experiments.links import FIRST_PLATFORM_LINK
 from lab.faults.effects import Effect
 from lab.faults.table import ACTIONS
 from lab.history.history import History
@@ -43,18 +43,57 @@ def summarize_run(history: History, verdict: Verdict) -> str:
 
     The shippers come first, unless nodes were lost or pods evicted.
     """
+    events = f"{_describe_events(history, verdict)} {describe_certainty(verdict)}".rstrip()
     if verdict.evidence.blast_radius and verdict.verdict != "unknown":
-        return f"{describe_blast_radius(verdict.evidence.blast_radius)} {_describe_events(history, verdict)}"
-    shippers, events = describe_missing_lines(verdict.shippers), _describe_events(history, verdict)
-    has_collapsed = any(verdict.link(link).status == "fired" for link in (3, 4))
-    return f"{'Simulated: ' if is_simulated(history) else ''}{f'{events} {shippers}'.rstrip() if has_collapsed else shippers + events}"
+        return f"{describe_blast_radius(verdict.evidence.blast_radius)} {events}"
+    shippers = describe_missing_lines(verdict.shippers)
+    label = "Simulated: " if is_simulated(history) else ""
+    if any(verdict.link(link).status == "fired" for link in (3, 4)):
+        return f"{label}{events} {shippers}".rstrip()
+    return f"{label}{shippers}{events}"
 
 
 def summary_below_headline(history: History, verdict: Verdict) -> str:
     """Return the summary without a reason for a missing verdict, because the headline and the list of reasons give that."""
     if reason_instead_of_summary(history, verdict) is None:
         return summarize_run(history, verdict)
-    return describe_missing_lines(verdict.shippers).strip()
+    return f"{describe_missing_lines(verdict.shippers)}{describe_certainty(verdict)}".strip()
+
+
+def describe_certainty(verdict: Verdict) -> str:
+    """Say which results the doubts made uncertain, and which stand. Return nothing if they changed no result, or all."""
+    doubted_limits = {name for doubt in verdict.doubts for name in doubt.limits}
+    doubted = [result.as_measured() for result in verdict.links if result.is_doubted]
+    if not doubted and not doubted_limits:
+        return ""
+    standing = _standing_results(verdict)
+    if not standing:
+        return ""
+    failed = [result.link for result in doubted if result.status == "fired"]
+    quiet = [result.link for result in doubted if result.status == "quiet"]
+    uncertain = []
+    if failed:
+        subject = "the lost nodes" if max(failed) == 3 else "the failures"
+        uncertain.append(f"{subject} ({format_links(failed)})")
+    if quiet:
+        uncertain.append(f"the quiet results ({format_links(quiet)})")
+    if doubted_limits:
+        uncertain.append(f"the results of {pluralize(len(doubted_limits), 'limit')}")
+    return f"{_as_sentence(uncertain, ' are uncertain')}{_as_sentence(standing)}".strip()
+
+
+def _standing_results(verdict: Verdict) -> list[str]:
+    """Return clauses on the platform's links and the limits that no doubt explains."""
+    clauses = []
+    for status, verb in (("fired", "fired regardless"), ("quiet", "stayed quiet")):
+        links = [result.link for result in verdict.links if result.status == status and result.link >= FIRST_PLATFORM_LINK]
+        if links:
+            clauses.append(f"{format_links(links)} {verb}")
+    clauses += [f"the limit {limit.name} was {limit.status}" for limit in verdict.limits if limit.status != "unknown"]
+    figures = KeyFigures.from_verdict(verdict)
+    if figures.requests_failed == 0 and verdict.link(8).status == "quiet":
+        clauses.append(f"none of {figures.requests:,} user requests failed")
+    return clauses
 
 
 def is_simulated(history: History) -> bool:
@@ -64,15 +103,24 @@ def is_simulated(history: History) -> bool:
 
 def reason_instead_of_summary(history: History, verdict: Verdict) -> str | None:
     """Return why the run has no verdict, if there is nothing else to tell or if that would mislead."""
-    voiding = (one.reason for one in verdict.doubts if one.name in DOUBTS_BY_NAME and DOUBTS_BY_NAME[one.name].voids_links)
-    has_no_story = verdict.verdict == "unknown" and ("injected_nodes" in verdict.link(3).evidence or not _any_link_fired(verdict))
-    return next(voiding, verdict.reasons[0] if has_no_story or RunTimes.from_history(history) is None else None)
+    if RunTimes.from_history(history) is None:
+        return verdict.reasons[0]
+    if verdict.verdict != "unknown":
+        return None
+    platform = [result for result in verdict.links if result.link >= FIRST_PLATFORM_LINK]
+    if not any(result.status in {"fired", "quiet"} for result in platform):
+        return verdict.reasons[0]
+    if "injected_nodes" in verdict.link(3).evidence or not _any_link_fired(verdict):
+        return verdict.reasons[0]
+    return None
 
 
 def _describe_events(history: History, verdict: Verdict) -> str:
+    """Tell what was measured, whether or not a doubt could explain it."""
     times, reason = RunTimes.from_history(history), reason_instead_of_summary(history, verdict)
     if times is None or reason:
         return f"This run cannot be judged: {_shorten_reason(reason or '')}."
+    verdict = verdict.as_measured()
     losses = find_node_losses(history) if "injected_nodes" in verdict.link(3).evidence else None
     changes = [
         change for change in find_pod_changes(history) if change.cause in ("update", "outside") and times.is_judged(change.event.at_s)

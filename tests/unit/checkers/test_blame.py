@@ -52,9 +52,12 @@ def test_without_a_collapse_the_shipper_comes_first():
 
 def test_a_closed_port_is_not_a_slow_consul():
     history, verdict = histories.baseline().during("consul_read_ms", "servers", (120, END + 9), None, 2.0, reason=REFUSED).judged()
-    assert (verdict.verdict, verdict.link(6).status) == ("unknown", "quiet")
+    assert (verdict.verdict, verdict.link(6).as_measured().status) == ("unknown", "quiet")
     assert "its port on this machine was closed at +25\u00a0s from the start of the flood phase" in verdict.reasons[0]
-    assert summarize_run(history, verdict) == "This run cannot be judged: the lab lost its connection to Consul."
+    assert summarize_run(history, verdict) == (
+        "This run cannot be judged: the lab lost its connection to Consul. "
+        "The quiet results (links 5, 6 and 10) are uncertain. Links 3 and 4 stayed quiet."
+    )
 
 
 @pytest.mark.parametrize(("until_s", "reason"), [(END + 9, "timed out after 10 s"), (END + 9, "Connection reset by peer"), (160, REFUSED)])

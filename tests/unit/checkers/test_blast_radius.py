@@ -83,7 +83,7 @@ def test_a_kafka_outage_hits_all_pods():
     ],
 )
 def test_a_run_whose_gaps_cannot_be_measured_is_unknown(run, reason):
-    verdict = lose_node(run(), APP_NODES[0], 60, 90).verdict()
+    verdict = run().verdict()
     assert (verdict.verdict, verdict.evidence.blast_radius) == ("unknown", None)
     assert reason in verdict.reasons[0]
 

@@ -6,10 +6,11 @@ from lab.checkers.doubts.run import Run
 from lab.checkers.missed_links import explain_missed_links
 from lab.checkers.run_times import RunTimes
 from lab.experiments.load import load_experiment
-from tests.support.histories import cascade, contained, with_link
+from tests.support.disturbances import lose_node, with_settings
+from tests.support.histories import FLOOD, cascade, contained, with_link
 
 
-def reasons(story, expected, flood_s, quiet=(), **experiment):
+def reasons(story, expected, flood_s, quiet=(), answer="deviated", **experiment):
     """Return the reasons if these links were quiet, and the backlog was shipped after this time."""
     history, verdict = story.asking(expected={"verdict": "deviated", "links": expected}, **experiment).judged()
     times = RunTimes.from_history(history)
@@ -17,13 +18,16 @@ def reasons(story, expected, flood_s, quiet=(), **experiment):
     for link in quiet:
         verdict = with_link(verdict, link, status="quiet", reason="all was well")
     return explain_missed_links(
-        Run(history=history, times=times, requests=None, links=verdict.links, hypothesis=[], limits=[], actions=[], answer="held")
+        Run(history=history, times=times, requests=None, links=verdict.links, hypothesis=[], limits=[], actions=[], answer=answer)
     )
 
 
-@pytest.mark.parametrize(("backlog_s", "flood_s", "wanted_s"), [(240, 36, 740), (600, 30, 2200)])
-def test_a_short_flood_is_named_once_with_settings_that_are_valid(backlog_s, flood_s, wanted_s):
-    first, second = reasons(contained(), [7, 8], flood_s, (7, 8), outage_s=60, workload={"backlog_s": backlog_s})
+@pytest.mark.parametrize(
+    ("backlog_s", "planned_s", "flood_s", "wanted_s"), [(240, 40, 36, 740), (600, 110, 30, 2200), (240, None, 36, 600)]
+)
+def test_a_short_flood_is_named_once_with_settings_that_are_valid(backlog_s, planned_s, flood_s, wanted_s):
+    story = with_settings(contained(), sizing={"planned_flood_s": planned_s})
+    first, second = reasons(story, [7, 8], flood_s, (7, 8), outage_s=60, workload={"backlog_s": backlog_s})
     assert f"link 7 was expected to fire and did not: the flood lasted only {flood_s} s" in first
     assert second.endswith("see link 7")
     settings = [word.rstrip(",") for word in first.split() if "=" in word]
@@ -46,3 +50,14 @@ def test_a_later_link_refers_to_the_first_quiet_one():
 
 def test_nodes_that_never_returned_need_a_longer_run():
     assert "returned; raise recovery_s" in reasons(cascade(), [7], 90, (7,))[0]
+
+
+def test_nodes_that_were_lost_late_do_not_need_more_load_on_consul():
+    story = lose_node(contained().drop_kind("node", ready="Unknown"), FLOOD + 79, FLOOD + 100)
+    [reason] = reasons(story, [7], 90, (7,))
+    assert "the first node was lost only 79 s after Kafka's return" in reason
+    assert "workload.watches" not in reason
+
+
+def test_an_unknown_verdict_gets_no_advice_on_its_links():
+    assert reasons(contained(), [7], 20, (7,), "unknown") == ["link 7 was expected to fire and did not: all was well"]

@@ -13,7 +13,7 @@ from lab.checkers.links.log_flood import flood_period_s
 from lab.checkers.links.table import LINKS
 from lab.checkers.missed_links import system_cpu_share_in_flood
 from lab.checkers.run_times import RunTimes
-from lab.checkers.speed import COMPARED_SETTING, FLOOD_SETTING, STEADY_SETTING, reference_settings
+from lab.checkers.speed import FLOOD_SETTING, STEADY_SETTING, reference_settings
 from lab.core.reasons import reason_fields
 from lab.history.history import History
 from lab.report.run.machine import describe_machine
@@ -115,7 +115,7 @@ def test_a_faster_machine_is_only_a_warning_in_a_run_that_sets_its_own_caps_and_
 
 @pytest.mark.parametrize("period_s", [(0, 999), (60, 130)], ids=["always", "in the flood"])
 def test_a_compared_run_is_unknown_on_a_faster_machine_but_passes_on_a_slower_one(period_s):
-    compared = with_settings(recorded("quota-fix"), {COMPARED_SETTING: True})
+    compared = with_settings(recorded("quota-fix"), {"is_compared": True})
     verdict = judge(at_speed(compared, 3, period_s), None)
     assert (verdict.verdict, "times as fast" in verdict.reasons[0]) == ("unknown", True)
     assert judge(at_speed(compared, 1 / 3, period_s), None).as_expected

@@ -33,7 +33,7 @@ def taken_away(effect, *losses):
         ([(NODE, OUTAGE + 15, HEALED_S + 50)], 1, HEALED_S + 30),
         ([(NODE, OUTAGE + 15, HEALED_S + 3), (NODE, 200, 220)], 1, 200),
         ([(NODE, OUTAGE + 15, HEALED_S + 3), (OTHER, OUTAGE + 20, HEALED_S)], 1, OUTAGE + 20),
-        ([(NODE, 200, 220)], 3, 200),
+        ([(NODE, 200, 220)], 1, 200),
     ],
     ids=["returns", "never returns", "returns late", "is lost again", "another node", "is lost only later"],
 )

@@ -10,7 +10,7 @@ from tests.support.histories import APP_NODES, END, contained
 
 def with_quota(drain_s, found=1700):
     """Return a run whose backlog would be gone `drain_s` after Kafka's return. As in Kafka, every fifth sample is not throttled."""
-    story = contained()
+    story = contained().asking(hypothesis_links=[3, 4, 6])
     history = story.history()
     back_s = flood_at_s(history, RunTimes.from_history(history)) or RunTimes.from_history(history).release_s
     story.drop("log_backlog_bytes")

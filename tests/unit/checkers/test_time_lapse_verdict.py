@@ -13,7 +13,7 @@ WORKLOAD = {"pods": 50, "requests_per_s": 25.0, "lines_per_request": 20, "flood_
 
 
 def time_lapse(written=240_000, rest_s=18.0):
-    story = histories.cascade().asking(workload=WORKLOAD).drop_kind("locust")
+    story = histories.cascade().asking(workload=WORKLOAD, hypothesis_links=[3, 4, 6]).drop_kind("locust")
     story.add(OUTAGE, "backlog", state="pause").add(FLOOD - rest_s, "backlog", state="rest")
     return story.add(FLOOD, "backlog", state="end", written=written)
 
@@ -42,18 +42,23 @@ def test_work_during_the_writing_is_no_harm():
 @pytest.mark.parametrize(
     ("story", "reason"),
     [
-        (lambda: time_lapse(written=200_000), "the logs of only 400 s instead of 480 s"),
         (lambda: time_lapse(rest_s=4), "caps back for less than 10 s"),
         (lambda: time_lapse().during("node_cpu_cores", APP_NODES[1], (OUTAGE, FLOOD), 0.21, 0.09, every_s=2), "worker3 still used"),
         (lambda: time_lapse().add(FLOOD - 20, "node", node=APP_NODES[4], ready="Unknown"), "worker6 before Kafka returned"),
     ],
-    ids=["too few lines", "caps late", "busy node", "lost node"],
+    ids=["caps late", "busy node", "lost node"],
 )
-def test_a_writing_that_fails_or_does_harm_makes_the_verdict_unknown(story, reason):
+def test_a_writing_that_does_harm_makes_the_verdict_unknown(story, reason):
     history, verdict = story().judged()
     assert (verdict.verdict, verdict.as_expected) == ("unknown", False)
     assert reason in verdict.reasons[0]
     assert summarize_run(history, verdict).startswith("This run cannot be judged")
+
+
+def test_a_collapse_after_too_few_lines_stands_but_is_not_as_expected():
+    verdict = time_lapse(written=200_000).verdict()
+    assert (verdict.verdict, verdict.is_inconclusive) == ("deviated", True)
+    assert "the logs of only 400 s instead of 480 s" in verdict.reasons[0]
 
 
 def test_a_shipper_that_drops_by_age_gets_the_command_for_real_time():

@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from lab.backends.judging import exit_code_of
-from lab.checkers.doubts.table import DOUBTS, HELD, Doubt
+from lab.checkers.doubts.table import DOUBTS, Doubt
 from lab.checkers.judge import judge
 from lab.checkers.links.table import LINKS
 from lab.core.paths import project
@@ -59,32 +59,34 @@ def test_a_probe_that_the_hypothesis_does_not_need_may_be_missing():
     assert judge(without_probes(history, ["vault"], recorded_as="started"), None).as_expected
 
 
-@pytest.mark.parametrize("story", [baseline, cascade])
-def test_a_probe_that_raised_an_error_gives_unknown_with_its_cause(story):
+@pytest.mark.parametrize(("story", "answer"), [(baseline, "unknown"), (cascade, "deviated")])
+def test_a_probe_that_raised_an_error_is_a_doubt_with_its_cause(story, answer):
     crash = reason_fields("the probe raised KeyError: 'Stats'", ReasonCode.PROBE_FAILED)
     verdict = story().add(100, "sample", series="mine", target="", value=None, probe="mine", **crash).verdict()
-    assert (verdict.verdict, verdict.reasons[0]) == ("unknown", "the probe mine crashed: the probe raised KeyError: 'Stats'")
+    assert (verdict.verdict, exit_code_of(verdict)) == (answer, 3)
+    assert verdict.reasons[0] == "the probe mine crashed: the probe raised KeyError: 'Stats'"
 
 
 def divide_by_zero(*_):
     return 1 / 0
 
 
-@pytest.mark.parametrize("story", [baseline, cascade])
+@pytest.mark.parametrize(("story", "answer"), [(baseline, "unknown"), (cascade, "deviated")])
 @pytest.mark.parametrize("part", ["link", "link 10", "doubt", "warning", "figure"])
-def test_crashes_of_checks_give_unknown_with_their_cause(story, part, monkeypatch):
+def test_crashes_of_checks_rule_out_a_pass_but_excuse_no_failure(story, answer, part, monkeypatch):
     if part == "link":
         monkeypatch.setitem(LINKS, 5, replace(LINKS[5], check=divide_by_zero))
     else:
         target, replacement = {
             "link 10": ("links.metastable.check", divide_by_zero),
-            "doubt": ("judge.DOUBTS", (*DOUBTS, Doubt(divide_by_zero, HELD))),
+            "doubt": ("doubts.apply.DOUBTS", (*DOUBTS, Doubt(divide_by_zero))),
             "warning": ("judge.WARNINGS", (divide_by_zero,)),
             "figure": ("judge.compute_claims", divide_by_zero),
         }[part]
         monkeypatch.setattr(f"lab.checkers.{target}", replacement)
     verdict = judge(story().history(), None)
-    assert (verdict.verdict, verdict.doubts[0].name) == ("unknown", "crashed-check")
+    assert (verdict.verdict, verdict.doubts[0].name) == (answer, "crashed-check")
+    assert exit_code_of(verdict) == 3
     assert "crashed: ZeroDivisionError: division by zero" in verdict.reasons[0]
     assert verdict.link(3).status in ("fired", "quiet")
 
