@@ -23,7 +23,7 @@ from lab.cli.on_demand import OLDER_NAMES
 from lab.core import screen
 from lab.core.formatting import NBSP
 from lab.core.paths import project
-from lab.core.series import SERIES
+from lab.core.series import SERIES, split_statistic
 from lab.core.series_types import Need, Series
 from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields
 from lab.experiments.limits import Limit
@@ -105,6 +105,9 @@ def series_table() -> str:
 
 
 def _what_a_limit_judges(series: Series) -> str:
+    other, statistic = split_statistic(series.name)
+    if statistic:
+        return f"not this series, but the {statistic} of `{other}`"
     if series.origin == "total":
         return "the worst shipper"
     if series.is_counter:

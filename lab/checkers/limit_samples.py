@@ -4,9 +4,20 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
+from lab.checkers.consul_reads import reads_at_servers
 from lab.checkers.links import consul_slow, deploys_failed, node_starved, nodes_not_ready, vault_down
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import attempted_samples, by_target, combined_samples, latencies_ms, samples_between
+from lab.checkers.series import (
+    attempted_samples,
+    by_target,
+    combined_samples,
+    latencies_ms,
+    present_values,
+    samples_between,
+    sliding_windows,
+    with_timeouts_as_values,
+)
+from lab.core.series import TIMED_OUT_MS
 from lab.core.series_types import Series
 from lab.history.history import History, Sample
 
@@ -18,8 +29,26 @@ def _vault_outages_s(history: History, times: RunTimes, period_s: Period) -> lis
     return [Sample(begin_s, end_s - begin_s) for begin_s, end_s in outages if begin_s < end_s]
 
 
+def _consul_p99_ms(history: History, _: RunTimes, period_s: Period) -> list[Sample]:
+    """Return at each read the higher sliding p99 of the agents and the servers. Only the period's reads count, also the failed ones."""
+    p99s = []
+    for place, all_reads in (("agents", consul_slow.agent_reads(history)), ("servers", reads_at_servers(history))):
+        reads = with_timeouts_as_values(samples_between(all_reads, *period_s), TIMED_OUT_MS["consul_p99_ms"], refused=True)
+        windows = list(sliding_windows(reads, consul_slow.READ_WINDOW_S))
+        windows = windows[consul_slow.SLOW_READS_MIN - 1 :] or windows[-1:]  # In the first ones, a single slow read would be the p99.
+        p99s += [Sample(window[-1].at_s, consul_slow.capped_p99(present_values(window)), target=place) for window in windows]
+    newest: dict[str, Sample] = {}
+    slowest = []
+    for point in sorted(p99s, key=lambda point: point.at_s):
+        newest[point.target] = point
+        recent = [other for other in newest.values() if point.at_s - other.at_s < consul_slow.READ_WINDOW_S]
+        slowest.append(Sample(point.at_s, max(present_values(recent))))
+    return slowest
+
+
 _COMPUTED: dict[str, Callable[[History, RunTimes, Period], Sequence[Sample]]] = {
-    "consul_p99_ms": lambda history, times, _: consul_slow.slowest_p99(history, times),
+    "consul_p99_ms": _consul_p99_ms,
+    "pod_log_backlog_bytes": lambda history, *_: attempted_samples(history, "log_backlog_bytes_max"),
     "lease_gap_s": lambda history, *_: node_starved.of_running_nodes(history, "lease_gap_s"),
     "nodes_lost": lambda history, times, period_s: [
         Sample(at_s, 1) for at_s in nodes_not_ready.first_loss_times_s(history, times, since_s=period_s[0]).values()

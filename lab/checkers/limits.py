@@ -19,7 +19,7 @@ from lab.checkers.series import (
     samples_between,
     sliding_windows,
 )
-from lab.checkers.sight import describe_gaps
+from lab.checkers.sight import describe_gaps, describe_unseen_target, expected_targets
 from lab.core.formatting import short_node
 from lab.core.requests import LoadRequest
 from lab.core.series import STATISTICS, split_statistic
@@ -44,12 +44,17 @@ class LimitResult(VerdictPart):
     reason: str = Field(description="reason for the status, in one sentence")
 
     @property
+    def figure(self) -> str | None:
+        """Return the value with its unit, such as `1.2 s`, or `>10 s` if there was no answer."""
+        if self.value is None:
+            return None
+        text = _format_measured(self.value, self)
+        return f">{text}" if self.value >= unanswered_ms(self.series) else text
+
+    @property
     def summary(self) -> str:
         """Return the status and value, such as `broken, 1.2 s`."""
-        if self.value is None:
-            return self.status
-        is_unanswered = self.value >= unanswered_ms(self.series)
-        return f"{self.status}, {'>' if is_unanswered else ''}{_format_measured(self.value, self)}"
+        return f"{self.status}, {self.figure}" if self.figure else self.status
 
 
 def check_limits(history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None) -> list[LimitResult]:
@@ -71,14 +76,14 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, source:
         return result("unknown", None, f"the {limit.during or 'steady'} phase never {'began' if limit.during else 'ended'}")
     if series.origin == "total":
         return result(*_judge_total(limit, shippers.worst_shipper_total(series.name, history, times)))
+    limit = _with_measured_period(limit, times)
     points = limited_samples(series, source, times, period_s)
-    read = {name: source.samples(name) for name in series.sources or [series.name]}
-    if not present_values(points) or not any(samples_between(samples, *period_s) for samples in read.values()):
+    read = series.sources or [series.name]
+    if not present_values(points) or not any(samples_between(source.samples(name), *period_s) for name in read):
         return result("unknown", None, f"there is no value of {series.name} {limit.describe_period()}")
     value, worst = measure(limit, points)
     sentence = _describe_value(limit, value, worst.target if worst and len(source.targets(series.name)) > 1 else "")
-    gaps = (describe_gaps(history, times, name, period_s, samples) for name, samples in read.items() if not series.is_sparse)
-    unseen = next(filter(None, gaps), None)
+    unseen = _first_gap(limit, history, times, period_s, source)
     if not has_enough_samples(points):
         unseen = (
             f"{len(points) - len(present_values(points))} of {len(points)} samples of {series.name} are missing {limit.describe_period()}"
@@ -87,6 +92,30 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, source:
     if limit.is_broken_by(value) and not could_reach_min:
         return result("broken", value, sentence + (_describe_first_breach(limit, points, history) if worst else ""))
     return result("unknown", value, unseen) if unseen else result("kept", value, sentence)
+
+
+def _with_measured_period(limit: Limit, times: RunTimes) -> Limit:
+    """Return the limit with the end of the run as its `to_s`, if the run ended before that."""
+    lasted_s = round(times.end_s - times.steady_end_s)
+    if limit.to_s is None or not (limit.from_s or 0) < lasted_s < limit.to_s:
+        return limit
+    return limit.model_copy(update={"to_s": lasted_s})
+
+
+def _first_gap(limit: Limit, history: History, times: RunTimes, period_s: tuple[float, float], source: History) -> str | None:
+    """Say which of the limit's series was not measured, as a whole or on one of its targets."""
+    series = limit.definition
+    if series.is_sparse:
+        return None
+    one_target_suffices = series.targets == "max" and limit.max is None
+    for name in series.sources or [series.name]:
+        gap = describe_gaps(history, times, name, period_s, source.samples(name))
+        targets = expected_targets(history, name)
+        if gap is None and len(targets) > 1 and not one_target_suffices:
+            gap = describe_unseen_target(history, times, name, period_s, targets)
+        if gap:
+            return gap
+    return None
 
 
 def measure(limit: Limit, points: Sequence[Sample]) -> tuple[float, Sample | None]:

@@ -1,6 +1,6 @@
 """Finds the periods in which the lab did not see a series. Without this check, a probe or a watch that was lost would look like calm."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import groupby, pairwise
 from operator import attrgetter
 from statistics import median
@@ -9,8 +9,9 @@ from lab.checkers.clock_jumps import lease_gaps
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import MISSING_SHARE_MAX, by_target, peak_value, present_values, samples_between, steady_samples
+from lab.core.formatting import short_node
 from lab.core.reasons import ReasonCode
-from lab.core.series import TIMED_OUT_MS, find_series
+from lab.core.series import APP_NODE_SERIES, TIMED_OUT_MS, find_series
 from lab.core.series_types import Need
 from lab.history.history import History, Sample
 
@@ -33,7 +34,9 @@ def require_sight(link: Link, result: LinkResult, history: History, times: RunTi
     changes: dict[str, object] = {}
     used = {link.sources[0]: link.used_samples(history)} if link.used_samples and result.status == "quiet" else {}
     if result.status == "quiet":
-        gaps = (describe_gaps(history, times, name, (times.steady_end_s, times.end_s), used.get(name)) for name in sources)
+        period_s = times.steady_end_s, times.end_s
+        gaps = [describe_gaps(history, times, name, period_s, used.get(name)) for name in sources]
+        gaps += [describe_unseen_target(history, times, name, period_s, _app_nodes_of(history, name)) for name in sources]
         if why := next(filter(None, gaps), None):
             changes = {"status": "unknown", "reason": why}
     if sources and (why := describe_gaps_at_end(history, times, sources[0], used.get(sources[0]))):
@@ -59,17 +62,58 @@ def describe_gaps(
 
     Absent samples count like those without a value. `samples` replace those of the history.
     """
-    begin_s, end_s = period_s
     seen = _seen_samples(history, series, history.samples(series) if samples is None else samples)
-    pause_s_max = GAP_INTERVALS_MIN * _interval_s(steady_samples(seen, times)) + TIMED_OUT_MS.get(series, 0) / 1000
+    pause_s_max = _pause_s_max(series, steady_samples(seen, times))
+    unseen = _describe_unseen_time(history, times, period_s, seen, pause_s_max)
+    return f"{series} was not measured {unseen}" if unseen else None
+
+
+def describe_unseen_target(
+    history: History, times: RunTimes, series: str, period_s: tuple[float, float], targets: Iterable[str]
+) -> str | None:
+    """Apply the rule of `describe_gaps` to each target, such as a node. The other targets' samples would hide its gaps."""
+    seen = _seen_samples(history, series, history.samples(series))
+    pause_s_max = _pause_s_max(series, seen)  # A probe that takes its targets in turn has too few samples in the steady phase.
+    seen_by_target = by_target(seen)
+    for target in sorted(targets):
+        if not seen_by_target[target]:
+            return f"{series} was never measured on {short_node(target)}"
+        unseen = _describe_unseen_time(history, times, period_s, seen_by_target[target], pause_s_max)
+        if unseen:
+            return f"{series} was not measured on {short_node(target)} {unseen}"
+    return None
+
+
+def expected_targets(history: History, series: str) -> set[str]:
+    """Return the targets that a series has or should have."""
+    return {*history.targets(series), *_app_nodes_of(history, series)}
+
+
+def _app_nodes_of(history: History, series: str) -> set[str]:
+    """Return all app nodes if the series is one of nodes, and otherwise none."""
+    app_nodes = {node for name in APP_NODE_SERIES for node in history.targets(name)}
+    if find_series(series).is_sparse or app_nodes.isdisjoint(history.targets(series)):
+        return set()
+    return app_nodes
+
+
+def _describe_unseen_time(
+    history: History, times: RunTimes, period_s: tuple[float, float], seen: Sequence[Sample], pause_s_max: float
+) -> str | None:
+    begin_s, end_s = period_s
     moments_s = [times.begin_s, *(point.at_s for point in samples_between(seen, times.begin_s, times.end_s)), times.end_s]
     gaps = [(max(last_s, begin_s), min(next_s, end_s)) for last_s, next_s in pairwise(moments_s) if next_s - last_s > pause_s_max]
-    if not (gaps := [(from_s, to_s) for from_s, to_s in gaps if from_s < to_s]):
+    gaps = [(from_s, to_s) for from_s, to_s in gaps if from_s < to_s]
+    if not gaps:
         return None
     lengths_s = [to_s - from_s for from_s, to_s in gaps]
     if max(lengths_s) <= UNSEEN_S_MAX and sum(lengths_s) <= MISSING_SHARE_MAX * (end_s - begin_s):
         return None
-    return f"{series} was not measured for {sum(lengths_s):.0f} of {end_s - begin_s:.0f} s, first at {gaps[0][0] - history.origin_s:.0f} s"
+    return f"for {sum(lengths_s):.0f} of {end_s - begin_s:.0f} s, first at {gaps[0][0] - history.origin_s:.0f} s"
+
+
+def _pause_s_max(series: str, usual: Sequence[Sample]) -> float:
+    return GAP_INTERVALS_MIN * _interval_s(usual) + TIMED_OUT_MS.get(series, 0) / 1000
 
 
 def _seen_samples(history: History, series: str, samples: Sequence[Sample]) -> list[Sample]:
@@ -91,6 +135,6 @@ def stale_periods(history: History) -> list[tuple[float, float]]:
     return [(row[0][0] - row[0][1], row[-1][0]) for row in stale]
 
 
-def _interval_s(steady: Sequence[Sample]) -> float:
-    pauses_s = [later.at_s - earlier.at_s for points in by_target(steady).values() for earlier, later in pairwise(points)]
+def _interval_s(usual: Sequence[Sample]) -> float:
+    pauses_s = [later.at_s - earlier.at_s for points in by_target(usual).values() for earlier, later in pairwise(points)]
     return max(median(pauses_s), INTERVAL_S_MIN) if pauses_s else INTERVAL_S_MIN

@@ -49,10 +49,21 @@ _TABLE = (
         Series(
             "consul_p99_ms",
             Unit.MS,
-            "Consul's p99 as in the summary: of the last 20 s, through the agents or at the servers, whichever is higher.",
+            "Consul's p99 of the last 20 s, through the agents or at the servers, whichever is higher; a failed read counts as 10 s.",
             origin="computed",
             timeout_ms=10_000,
             sources=("agent_read_ms", "consul_read_ms"),
+        ),
+    ),
+    *_group(
+        [],
+        [Need.LOGGING],
+        Series(
+            "pod_log_backlog_bytes",
+            Unit.BYTES,
+            "The largest log backlog of a single pod.",
+            origin="computed",
+            sources=("log_backlog_bytes_max",),
         ),
     ),
     *_group(
@@ -339,6 +350,8 @@ _TABLE = (
 )
 SERIES = {series.name: series for series in _TABLE}
 TIMED_OUT_MS = {series.name: series.timeout_ms for series in _TABLE if series.timeout_ms}
+APP_NODE_SERIES = ("cri_latency_ms", "log_backlog_bytes", "sidecar_cpu_cores", "gossip_handoff_dropped")
+"""The targets of these series are the app nodes."""
 _UNITS_BY_SUFFIX = {"_ms": Unit.MS, "_bytes": Unit.BYTES, "_per_s": Unit.PER_S, "_s": Unit.S, "_cores": Unit.CORES, "_ratio": Unit.SHARE}
 """The first match wins."""
 
@@ -352,6 +365,9 @@ def find_series(name: str) -> Series:
 
 
 def split_statistic(name: str) -> tuple[str, str | None]:
-    """Split a name such as `agent_read_ms_p99` into its series and one of `STATISTICS`. Without one, a limit applies to every sample."""
+    """Split a name such as `agent_read_ms_p99` into its series and one of `STATISTICS`. Without one, a limit applies to every sample.
+
+    A statistic wins over a series of the same name, so `log_backlog_bytes_max` is the maximum of `log_backlog_bytes`.
+    """
     series, _, statistic = name.rpartition("_")
-    return (series, statistic) if name not in SERIES and statistic in STATISTICS else (name, None)
+    return (series, statistic) if statistic in STATISTICS else (name, None)

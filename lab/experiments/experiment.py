@@ -538,6 +538,12 @@ class Experiment(Strict):
         for number, limit in enumerate(self.limits):
             for need in (need for need in limit.definition.needs if need in self.unmet_needs):
                 raise ValueError(f"limits.{number}.series ({limit.series}) is not measured in this experiment: it needs {need}")
+            end_s = self.outage_s + self.flood_s + self.recovery_s
+            if limit.to_s is not None and limit.to_s > end_s and not self.hold:
+                raise ValueError(
+                    f"limits.{number}.to_s ({limit.to_s:g}) must not be after the end of the recovery phase ({end_s:g}); "
+                    f"remove to_s, or add --set recovery_s={self.recovery_s + limit.to_s - end_s:g}"
+                )
         for link in sorted(self.unmeasured_links.intersection(self.hypothesis_links)):
             raise ValueError(f"hypothesis_links has link {link}, which is not measured in this experiment: it needs {Need.ONE_CLUSTER}")
         return self

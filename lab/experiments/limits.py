@@ -116,6 +116,7 @@ class Limit(Strict):
     @field_validator("series")
     @classmethod
     def _check_series(cls, name: str) -> str:
+        name = name.replace("log_backlog_bytes_max_", "pod_log_backlog_bytes_")  # This is the former name of one pod's statistics.
         series, _ = split_statistic(name)
         if find_series(series).origin == "total" and name != series:
             raise ValueError(f"there is no {name}: {series} has one value per run")

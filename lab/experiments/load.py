@@ -24,7 +24,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.explain import explain_errors
 from lab.experiments.fault_times import short_fault_warnings
 from lab.experiments.fields import Location, allowed_values_at, is_text_field
-from lab.experiments.hypothesis import with_default_hypothesis
+from lab.experiments.hypothesis import bypassed_fault_warnings, with_default_hypothesis
 from lab.experiments.links import LINK_MODULES
 from lab.experiments.time_lapse import real_time_notice
 from lab.experiments.yaml_source import (
@@ -90,6 +90,8 @@ def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = (
     if dropped_backlog_s:
         experiment = experiment.with_notice(real_time_notice(dropped_backlog_s, experiment.faults))
     for warning in short_fault_warnings(experiment.faults, experiment.outage_s, experiment.shape.node_grace_period_s):
+        experiment = experiment.with_notice(warning)
+    for warning in bypassed_fault_warnings(experiment):
         experiment = experiment.with_notice(warning)
     values = dict(_leaf_values(experiment.model_dump()))
     user_set = {path for path in values if any(path[: len(keys)] == keys[: len(path)] for keys in changed)}
