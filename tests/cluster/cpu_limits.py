@@ -1,10 +1,15 @@
 """Reads the caps, weights and pinning that the kernel applies to the lab's nodes."""
 
+import os
+
 from lab.experiments.load import load_experiment
+from lab.platform.priority import SMALL_MACHINE_CORES_MAX
 from lab.platform.weights import cpu_weights
 
 CASCADE_WEIGHTS = cpu_weights(load_experiment("cascade").shape.pods_weight)
 NO_LIMITS = {"app_caps": {0}, "core_cap": 0, "control_cap": 0, "consul_caps": [0, 0, 0], "weights": {100}, "pinned": {False}}
+UNCAPPED_RUN_ENTRIES = ["cpu-priority"] if (os.cpu_count() or 1) <= SMALL_MACHINE_CORES_MAX else []
+"""A run without caps has these entries in the ledger, besides its faults."""
 
 
 def cpu_limits(cluster):

@@ -11,6 +11,7 @@ from lab.clusters.kind import engine
 from lab.core import paths
 from tests.cluster import apart
 from tests.cluster.command import CLEAN, LAB, SMALL, assert_cascade_happened, docker, lab, status, wait_for
+from tests.cluster.cpu_limits import UNCAPPED_RUN_ENTRIES
 from tests.cluster.machine import machine
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -64,7 +65,7 @@ def test_a_runner_that_is_killed_in_the_outage_is_healed(caller, tmp_path):
     long_outage = ["--set", "outage_s=120", "--set", "faults.0.heal_at_s=120"]
     with subprocess.Popen([*caller, *LAB, "run", "cascade", "--out", tmp_path, *SMALL, *long_outage]) as run:
         wait_for(lambda: run.poll() is not None or '"witnessed"' in read(caller, tmp_path / "history.jsonl"), 400)
-        assert status(caller)["open_faults"] == ["cpu-priority", "pause-broker"]
+        assert status(caller)["open_faults"] == [*UNCAPPED_RUN_ENTRIES, "pause-broker"]
         subprocess.run([*caller, "sh", "-c", f"kill -KILL {json.loads(read(caller, paths.LOCK))['pid']}"], check=True)
     wait_for(lambda: status(caller) == CLEAN, 15)
     subprocess.run([*caller, LAB[0], "-c", KAFKA_ANSWERS], check=True)

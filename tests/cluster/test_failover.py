@@ -11,6 +11,7 @@ from lab.platform.reset import unready_nodes
 from lab.report.run.failover import find_failovers
 from tests.cluster.background import EVENT_TIMEOUT_S, running_small
 from tests.cluster.command import CLEAN, status, verdict, wait_for
+from tests.cluster.cpu_limits import UNCAPPED_RUN_ENTRIES
 
 pytestmark = pytest.mark.cluster
 
@@ -26,7 +27,7 @@ def test_a_run_that_is_killed_during_stop_node_is_healed_and_the_next_run_kills_
         run.await_event("node", node=node, ready="Unknown")
         wait_for(lambda: run.events("pod", change="running", reason=""))
         assert not cluster.nodes.running_pod_uids([node])
-        assert status()["open_faults"] == ["cpu-priority", "stop-node"]
+        assert status()["open_faults"] == [*UNCAPPED_RUN_ENTRIES, "stop-node"]
     assert "ran elsewhere after" in _failover(run).sentences
     wait_for(lambda: status() == CLEAN)
 

@@ -29,7 +29,7 @@ from tests.cluster.command import (
     status,
     wait_for,
 )
-from tests.cluster.cpu_limits import NO_LIMITS, cpu_limits
+from tests.cluster.cpu_limits import NO_LIMITS, UNCAPPED_RUN_ENTRIES, cpu_limits
 from tests.cluster.machine import cpu_weights, prioritized_programs
 
 pytestmark = pytest.mark.cluster
@@ -76,7 +76,7 @@ def test_a_stopped_broker_is_started_again_when_its_runner_is_killed(tmp_path, u
     up()
     with running_small(tmp_path, "outage_s=120", "faults=[{fault: stop-broker}]") as run:
         run.await_event("fault", change="witnessed")
-        assert status()["open_faults"] == ["cpu-priority", "stop-broker"]
+        assert status()["open_faults"] == [*UNCAPPED_RUN_ENTRIES, "stop-broker"]
         assert not kafka_answers()
     wait_for(lambda: not status()["open_faults"], HEALED_WITHIN_S)
     wait_for(kafka_answers, 120)
@@ -100,7 +100,7 @@ def test_a_neighbour_is_in_the_pool_and_what_a_killed_run_leaves_of_it_is_healed
     up()
     with running_small(tmp_path, "neighbour.pods=2", "steady_s=120") as run:
         run.await_event("phase", phase="steady")
-        assert status() == {"clusters": ["cascade-lab", "cascade-lab-neighbour"], "open_faults": ["cpu-priority"], "leftovers": []}
+        assert status() == {"clusters": ["cascade-lab", "cascade-lab-neighbour"], "open_faults": UNCAPPED_RUN_ENTRIES, "leftovers": []}
         alive = {name for name, state in Consul(open_clusters()[1].agents_port, keep=False).members().items() if state == "alive"}
         assert sum(is_neighbour(name) for name in alive) == 2
         assert len(alive) == 2 + 2 + 3  # the pods of the first cluster, and the servers

@@ -20,11 +20,13 @@ from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS
 from lab.core.errors import Unavailable
 from lab.core.ledger import Ledger
+from lab.core.nodes import KUBELET, PODS_SLICE
 from lab.experiments.load import load_experiment
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
 from lab.faults.table import ACTIONS
 from lab.platform import overlays
 from lab.platform.reset import pod_ready
+from lab.platform.weights import cpu_weights
 from lab.runner.heal import HEAL_TIMEOUT_S
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 from tests.cluster.command import (
@@ -67,6 +69,21 @@ def recovered(platform):
     with contextlib.closing(open_main().kube()) as kube:
         wait_for(lambda: [pod_ready(pod) for pod in kube.pods(label_selector("app"))] == [True] * PODS)
     wait_for(kafka_answers)
+
+
+def test_a_kubelet_that_restarts_leaves_the_pods_weight_alone():
+    cluster = open_main()
+    node = cluster.app_nodes[0]
+    wanted = cpu_weights(50)
+    try:
+        cluster.set_cpu_weights(50)
+        cluster.nodes.shell(node, "systemctl restart kubelet", timeout_s=60)
+        wait_for(lambda: cluster.nodes.run(node, ["curl", "--fail", "--silent", "http://127.0.0.1:10248/healthz"]).code == 0)
+        assert cluster.nodes.shell(node, "systemctl show --property=Slice --value kubelet").strip() == KUBELET
+        assert cluster.nodes.shell(node, f"systemctl is-active {PODS_SLICE}").strip() == "active"
+        assert cluster.nodes.cpu_weights(node, wanted) == pytest.approx(wanted, rel=0.01)
+    finally:
+        cluster.set_cpu_weights(1)
 
 
 def test_queries_from_outside_the_cluster_block_at_its_consul(tmp_path: Path) -> None:

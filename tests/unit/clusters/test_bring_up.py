@@ -1,9 +1,12 @@
 """These tests cover when a running cluster is reused and when it is recreated."""
 
+import hashlib
+import json
 from types import SimpleNamespace
 
 import pytest
 
+from lab.agent.priority import CGROUP_NAME
 from lab.clusters.kind import bring_up
 from lab.core import paths
 from lab.experiments.runtime import CONTAINERD, DOCKERD
@@ -30,6 +33,13 @@ def test_a_complete_cluster_is_used(cluster):
     assert "creation was interrupted" in bring_up.why_unusable(cluster)
     cluster.docker.clusters = {}
     assert bring_up.why_unusable(cluster) is None, "there is nothing to remove"
+
+
+def test_a_cluster_whose_kubelets_share_a_slice_with_the_pods_is_not_used(cluster):
+    _, *nodes = paths.CLUSTER_STAMP.read_text().splitlines()
+    older_hash = hashlib.sha256(json.dumps([cluster.config.document, CGROUP_NAME]).encode()).hexdigest()
+    paths.CLUSTER_STAMP.write_text("\n".join([older_hash, *nodes]))
+    assert "the lab has changed" in bring_up.why_unusable(cluster)
 
 
 def test_a_cluster_without_its_credentials_is_not_used(cluster):

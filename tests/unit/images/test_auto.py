@@ -120,14 +120,26 @@ def test_a_light_start_gets_no_consul_vault_or_balancer_and_a_full_start_adds_on
     assert state.missing_image_share() == 0
 
 
-def test_the_light_core_node_holds_only_kafka_and_unpacks_it_while_it_boots(monkeypatch):
+def build_node(monkeypatch, part):
+    """Build a node image without an engine, and return the commands that ran in it and the images that it got."""
     ran, imported = [], []
     monkeypatch.setattr(containers, "temporary_container", lambda tag: contextlib.nullcontext("node"))
     monkeypatch.setattr(containers, "exec_in_container", lambda _, argv: ran.append(argv))
     monkeypatch.setattr(shell, "run", lambda argv, **_: "")
     monkeypatch.setattr(nodes, "import_images", lambda _, __, tags, drop: imported.extend(tags))
     monkeypatch.setattr(nodes, "commit_node_image", lambda _, tag: {"tag": tag})
-    nodes.build_node_image("node-core-light", (), parts.BuildContext(FakeStep(), "log", {}))
+    build._part_to_build(part).make(parts.BuildContext(FakeStep(), "log", {}))
+    return ran, imported
+
+
+@pytest.mark.parametrize(("part", "has_own_slice"), [("node-app", True), ("node-app-light", True), ("node-core", False)])
+def test_the_kubelet_of_an_app_node_gets_a_slice_of_its_own(monkeypatch, part, has_own_slice):
+    ran, _ = build_node(monkeypatch, part)
+    assert any("Slice=kubeletd.slice" in argv[-1] for argv in ran) == has_own_slice
+
+
+def test_the_light_core_node_holds_only_kafka_and_unpacks_it_while_it_boots(monkeypatch):
+    ran, imported = build_node(monkeypatch, "node-core-light")
     assert imported == [image_of_part("kafka").tag]
     assert ["systemctl", "enable", "lab-unpack.service"] in ran
 

@@ -132,6 +132,17 @@ def test_the_caps_are_lifted_for_the_backlog_and_come_back_exactly(start):
     assert machine.limits == before
 
 
+def test_the_planned_caps_are_those_of_the_nodes_except_while_they_are_lifted(start):
+    machine = Machine()
+    sizing = start(machine).sizing
+    sizing.lift()
+    assert sizing.planned_caps() == {}
+    sizing.restore()
+    planned = sizing.planned_caps()
+    assert {APP, CORE} <= planned.keys()
+    assert planned == pytest.approx({node: machine.limits[node][0] for node in planned}, rel=0.01)
+
+
 def test_a_core_node_with_large_bursts_is_not_throttled(start):
     sizing = start(Machine(core_bursts=3, cores=ROOMY)).settings["sizing"]
     assert (sizing["core_cap_cores"], sizing["core_throttled_share"]) == (0.8, 0)
