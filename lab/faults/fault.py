@@ -9,11 +9,13 @@ from pydantic import Field, PrivateAttr, model_validator
 from lab.core.cluster import Cluster
 from lab.core.durations import Seconds
 from lab.core.strict import Strict
+from lab.core.units import BYTES, MILLISECONDS, SECONDS, SHARE, unit_of_name
 from lab.faults.effects import NODE_LOSSES, Effect
-from lab.faults.reach import ClusterSize
+from lab.faults.reach import ClusterSize, format_percent
 
 Period = Annotated[float, Field(ge=1, le=600)]
 """A period is at least a second, because finding the processes can take that long."""
+_UNIT_SYMBOLS = {SECONDS: "s", MILLISECONDS: "ms", BYTES: "B"}
 
 
 class Action(Strict, ABC):
@@ -66,6 +68,17 @@ class Action(Strict, ABC):
     def blast_radius_on(self, size: ClusterSize) -> str:
         """Describe the most that the action can affect on a cluster of this size, for the plan."""
         return self.blast_radius
+
+    def describe_amounts(self) -> str:
+        """Return the action's own times and shares with their units, such as `delay_ms: 80 ms, loss_ratio: 1 %`, for the plan."""
+        amounts = []
+        for name, value in self.model_dump(exclude={"inject_at_s", "heal_at_s"}, exclude_none=True).items():
+            unit = unit_of_name(name)
+            if unit is SHARE:
+                amounts.append(f"{name}: {format_percent(value)}")
+            elif unit is not None:
+                amounts.append(f"{name}: {value:g} {_UNIT_SYMBOLS[unit]}")
+        return ", ".join(amounts)
 
     @property
     def resources(self) -> set[str]:

@@ -11,6 +11,7 @@ from lab.core.cluster import Cluster
 from lab.core.formatting import pluralize
 from lab.faults.effects import Effect
 from lab.faults.fault import Fault, Period
+from lab.faults.reach import ClusterSize
 
 KILLED_FILE = "/run/lab-kill-pod.uids"
 """While the fault is active, this file on the core node has the uids of the pods that were killed last, or `NOBODY`."""
@@ -30,9 +31,16 @@ class KillPod(Fault):
 
     @property
     def blast_radius(self) -> str:
-        return (
-            f"{pluralize(self.pods, 'pod')} of the app{f' every {self.every_s:g} s' if self.every_s else ''}, with their unsent log lines"
-        )
+        return self._describe_reach(f"{pluralize(self.pods, 'pod')} of the app")
+
+    def blast_radius_on(self, size: ClusterSize) -> str:
+        if self.pods < size.pods:
+            return self.blast_radius
+        return self._describe_reach("the app's only pod" if size.pods == 1 else f"all {size.pods} pods of the app")
+
+    def _describe_reach(self, pods: str) -> str:
+        interval = f" every {self.every_s:g} s" if self.every_s else ""
+        return f"{pods}{interval}, with their unsent log lines"
 
     @property
     def hit_times_s(self) -> Sequence[float]:

@@ -105,6 +105,8 @@ def describe_plan(plan: Plan, experiments: Sequence[Experiment], runs: int) -> I
         for action in experiment.actions:
             duration = f"for {action.heal_at_s - action.inject_at_s:g} s, at most {WATCHDOG_GRACE_S:g} s longer"
             yield f"  fault     {action.name} {'once' if action.is_single_act else duration}: {action.blast_radius_on(size)}"
+            if amounts := action.describe_amounts():
+                yield f"            with {amounts}"
         yield from (f"  verdict   {line}" for line in limit_plan_lines(experiment))
     if any(map(runs_users_shipper, experiments)):
         yield "  egress    two of the lab's pods test the NetworkPolicy first; if your shipper could reach real brokers, the lab asks again"

@@ -165,6 +165,8 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
 def _injection_lines(at: str, experiment: Experiment, action: Action, cluster: PlatformCluster) -> Iterator[str]:
     size = ClusterSize(len(cluster.app_nodes), experiment.workload.pods, experiment.workload.agents_per_pod)
     yield f"{at} inject {action.name}{' once' if action.is_single_act else ''}, which affects at most {action.blast_radius_on(size)}"
+    if amounts := action.describe_amounts():
+        yield f"    with {amounts}"
     if isinstance(action, Fault):
         deadline_s = experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S
         yield _undo_line(f"    undone by the node agent at {deadline_s:g} s at the latest", action)

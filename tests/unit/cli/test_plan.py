@@ -40,8 +40,8 @@ def test_the_plan_does_not_read_the_keys_of_a_running_lab(tmp_path: Path, monkey
 def test_every_fault_says_how_it_is_undone(fault: str) -> None:
     needed = {"churn-pods": {"pods_low": 5, "pods_high": 10}, "slow-network": {"path": "clients-to-kafka", "delay_ms": 100}}.get(fault, {})
     lines = planned("log-burst", f"faults={json.dumps([{'fault': fault, 'heal_at_s': 40, **needed}])}")
-    (number,) = [number for number, line in enumerate(lines) if f"inject {fault}" in line]
-    assert json.loads(lines[number + 2])["order"] in {"send_signal", "end_loop", "run", "write"}
+    (number,) = [number for number, line in enumerate(lines) if "undone by the node agent" in line]
+    assert json.loads(lines[number + 1])["order"] in {"send_signal", "end_loop", "run", "write"}
 
 
 @pytest.mark.slow
@@ -78,6 +78,8 @@ def test_the_steps_that_the_experiment_needs_are_printed_in_order() -> None:
         ("kill-agents, share: 0.001", [], "5 of the workload's 10 Consul agents"),
         ("kill-agents, share: 0.5", ["workload.pods=3"], "3 of the workload's 3 Consul agents"),
         ("pause-agents, share: 0.5", ["workload.pods=12", "workload.agents_per_pod=3"], "19 of the workload's 36 Consul agents"),
+        ("kill-pod, pods: 30", [], "all 10 pods of the app,"),
+        ("kill-pod, pods: 9, every_s: 20", [], "9 pods of the app every 20 s,"),
         ("stress-node, nodes: 9", [], "all 5 app nodes"),
         ("stress-node, nodes: 2", [], "the first 2 app nodes"),
         ("stress-node", [], "the first app node,"),
@@ -99,3 +101,15 @@ def test_the_plan_and_the_validation_warn_of_a_stop_within_the_grace_period(lab:
     file.write_text("{name: reboot, title: t, hypothesis: h, outage_s: 9, faults: [{fault: stop-node}], expected: {verdict: held}}")
     for answer in (lab("run", str(file), "--dry-run"), lab("experiments", "validate", str(file))):
         assert (answer.code, "shape.node_grace_period_s" in answer.text) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("fault", "amounts"),
+    [
+        ("slow-network, path: clients-to-consul, delay_ms: 80, loss_ratio: 1", "delay_ms: 80 ms, jitter_ms: 0 ms, loss_ratio: 100 %"),
+        ("slow-network, path: clients-to-kafka, delay_ms: 2s, jitter_ms: 5", "delay_ms: 2000 ms, jitter_ms: 5 ms, loss_ratio: 0 %"),
+        ("pause-agents, share: 0.005, away_s: 7", "share: 0.5 %, away_s: 7 s, back_s: 4 s"),
+    ],
+)
+def test_the_plan_gives_the_times_and_shares_of_a_fault_with_units(fault: str, amounts: str) -> None:
+    assert f"    with {amounts}" in planned("log-burst", f"faults=[{{fault: {fault}}}]")
