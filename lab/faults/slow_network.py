@@ -18,7 +18,7 @@ from lab.faults.partition_broker import BROKER_PORTS
 from lab.faults.reach import format_percent
 
 NetworkPath = Literal["clients-to-kafka", "clients-to-consul", "between-consul-servers", "balancer-to-app"]
-_WORDS = {
+PATH_WORDS = {
     "clients-to-kafka": "between Kafka and its clients",
     "clients-to-consul": "between Consul's servers and their clients",
     "between-consul-servers": "between Consul's servers",
@@ -70,7 +70,7 @@ class SlowNetwork(Fault):
 
     @property
     def blast_radius(self) -> str:
-        return f"the packets {_WORDS[self.path]}"
+        return f"the packets {PATH_WORDS[self.path]}"
 
     @property
     def _queue(self) -> int:
@@ -142,12 +142,17 @@ class SlowNetwork(Fault):
     @classmethod
     def describe_measured(cls, figures: Mapping[str, float | str]) -> str:
         held, dropped, not_held = (int(figures[name]) for name in ("held", "dropped", "not_held"))
-        total, where = held + dropped + not_held, _WORDS[str(figures["path"])]
-        delay = f" added {number(float(figures['delay_ms']), 'ms')} to each round trip, and" if held and figures["delay_ms"] else ""
-        done = f"dropped {dropped:,} of them ({format_percent(round(dropped / total, 3))})" if dropped else "held all of them"
+        total = held + dropped + not_held
+        deeds = []
+        if held and figures["delay_ms"]:
+            deeds.append(f"added {number(float(figures['delay_ms']), 'ms')} to each round trip")
+        if dropped:
+            deeds.append(f"dropped {dropped:,} of them ({format_percent(round(dropped / total, 3))})")
         if not_held:
-            done = f"{f'{done}, but ' if dropped else ''}could not hold {not_held:,} of them"
-        return f"On {pluralize(total, 'packet')} {where}, the lab{delay} {done}."
+            deeds.append(f"could not hold {not_held:,} of them")
+        if not dropped and not not_held:
+            deeds.append("held all of them")
+        return f"On {pluralize(total, 'packet')} {PATH_WORDS[str(figures['path'])]}, the lab {', and '.join(deeds)}."
 
 
 def _addresses(cluster: Cluster, component: str) -> list[str]:

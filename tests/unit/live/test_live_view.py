@@ -11,8 +11,9 @@ from stories import LINK_STATUSES, STORY, event, sample
 
 from lab.history.history import Event
 from lab.live.console import VERBOSE
+from lab.live.story import tell_event
 from lab.live.view import PlainLineOutput, live_view
-from lab.report.run.state import RunTracker
+from lab.report.run.state import RunState, RunTracker
 
 
 def console(*, terminal: bool, **more: object) -> Console:
@@ -153,3 +154,22 @@ def test_broken_pipe_stops_the_view_but_not_the_run(monkeypatch: pytest.MonkeyPa
         for each in STORY:
             view.observe(each)
         view.update_links(LINK_STATUSES)
+
+
+def test_each_slow_path_is_named_and_the_heal_of_a_kill_is_not_told() -> None:
+    faults = [
+        {"fault": "slow-network", "path": "clients-to-kafka", "delay_ms": 100, "loss_ratio": 0},
+        {"fault": "slow-network", "path": "between-consul-servers", "delay_ms": 0, "loss_ratio": 1},
+        {"fault": "slow-network", "path": "balancer-to-app", "delay_ms": 0, "loss_ratio": 0.1},
+        {"fault": "kill-pod"},
+    ]
+    state = RunState(experiment={"faults": faults})
+    changes = [(0, "injected"), (1, "injected"), (2, "injected"), (0, "healed"), (3, "healed")]
+    events = [event(70, "fault", fault=faults[number]["fault"], target="any", change=change, number=number) for number, change in changes]
+    assert [tell_event(each, state) for each in events] == [
+        "the network between Kafka and its clients is slow",
+        "the network between Consul's servers is partitioned",
+        "the network between the load balancer and the app loses packets",
+        "the network between Kafka and its clients is normal again",
+        None,
+    ]
