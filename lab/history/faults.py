@@ -15,9 +15,11 @@ class InjectedFault:
         effects: its values of `lab.faults.effects.Effect`.
         nodes: the nodes that it hit, or none if it is not aimed at nodes.
         is_remedy: it helps the platform, and is no damage.
+        number: its place in the experiment's faults and remedies, unless the history is older or simulated.
         changes: the time of each change, such as `injected`.
         heal_seq: the number of the event that records its heal.
         pods: when it hit each of its pods.
+        hits: how many of its hits found a pod.
         measured: its own figures on what it did.
         problem: why it has none, if it should have.
     """
@@ -26,9 +28,11 @@ class InjectedFault:
     effects: frozenset[str]
     nodes: list[str]
     is_remedy: bool
+    number: int | None = None
     changes: dict[str, float] = field(default_factory=dict)
     heal_seq: int | None = None
     pods: dict[str, float] = field(default_factory=dict)
+    hits: int = 0
     measured: Mapping[str, Any] = field(default_factory=dict)
     problem: str = ""
 
@@ -66,14 +70,17 @@ def join_fault_events(
     latest: dict[tuple[str, object], InjectedFault] = {}
     for seq, at_s, fields in events:
         name, change = fields["fault"], fields["change"]
-        key = name, fields.get("number")
+        number = fields.get("number")
+        key = name, number
         if key not in latest or (change in ("open", "injected") and latest[key].changes.keys() & {change, "injected"}):
             hit = fields if "effects" in fields else fill_in(name, sum(fault.name == name for fault in faults))
-            latest[key] = InjectedFault(name, frozenset(hit["effects"]), list(hit.get("nodes", ())), bool(hit.get("is_remedy")))
+            latest[key] = InjectedFault(name, frozenset(hit["effects"]), list(hit.get("nodes", ())), bool(hit.get("is_remedy")), number)
             faults.append(latest[key])
         fault = latest[key]
         fault.changes.setdefault(change, at_s)
         fault.pods |= dict.fromkeys(fields.get("pods", ()), at_s)
+        if change == "hit" and fields.get("pods"):
+            fault.hits += 1
         if change == "healed":
             fault.heal_seq, fault.measured, fault.problem = seq, fields.get("measured") or {}, str(fields.get("problem") or "")
     return faults

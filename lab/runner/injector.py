@@ -272,8 +272,7 @@ class FaultInjector:
         if isinstance(fault, Fault):
             self._register_undo(opened.entry, fault)
         self._injected[opened.number] = opened.entry
-        declared = fault.history_fields(self._cluster.app_nodes)
-        self._record_fault_change(opened, "open", blast_radius=fault.blast_radius, planned_hits=len(fault.hit_times_s), **declared)
+        self._record_fault_change(opened, "open", blast_radius=fault.blast_radius, **fault.history_fields(self._cluster.app_nodes))
         fault.inject(self._cluster)
         if problem := self._await_condition(fault.is_active, ACTIVE_TIMEOUT_S):
             raise Aborted(

@@ -56,13 +56,12 @@ def test_the_runner_kills_once_or_at_the_interval_and_records_the_pods(tmp_path,
     assert [(event.at_s, len(event["pods"])) for event in events if event["change"] == "hit"] == [(at_s, 1) for at_s in times_s]
 
 
-def test_the_history_has_the_planned_number_of_hits_and_a_hit_that_found_no_pod(tmp_path):
+def test_the_history_has_a_hit_that_found_no_pod(tmp_path):
     (cluster, _), events = with_pods(), []
     cluster.list_pods = lambda _: []
     with closing(HistoryWriter(tmp_path / "history.jsonl", cluster.clock, [events.append])) as history:
         injector = FaultInjector("run", cluster, Ledger(tmp_path / "ledger.jsonl"), Recorder(history), FakeWatchdog())
         injector.inject(0, KillPod(fault="kill-pod", every_s=20, heal_at_s=45), cluster.clock.now_s() + 45, 0)
-    assert events[0]["planned_hits"] == 3
     assert [event["pods"] for event in events if event["change"] == "hit"] == [[]]
 
 
