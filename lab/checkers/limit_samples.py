@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import pairwise
 
 from lab.checkers.consul_reads import reads_at_servers
+from lab.checkers.failover import failover_samples
 from lab.checkers.links import consul_slow, deploys_failed, node_starved, nodes_not_ready, vault_down
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -71,6 +72,8 @@ def limited_samples(series: Series, history: History, times: RunTimes, period_s:
 def _all_samples(series: Series, history: History, times: RunTimes, period_s: Period) -> Sequence[Sample]:
     if series.name in _COMPUTED:
         return _COMPUTED[series.name](history, times, period_s)
+    if series.origin == "failover":
+        return failover_samples(series.name, history, times.end_s)
     if series.is_counter:
         return _increases(history.samples(series.name))
     if series.targets != "each":

@@ -78,6 +78,8 @@ def _check_limit(limit: Limit, history: History, times: RunTimes | None, source:
         return result(*_judge_total(limit, shippers.worst_shipper_total(series.name, history, times)))
     limit = _with_measured_period(limit, times)
     points = limited_samples(series, source, times, period_s)
+    if series.origin == "failover" and points:
+        return result(*_judge_failovers(limit, points))
     read = series.sources or [series.name]
     if not present_values(points) or not any(samples_between(source.samples(name), *period_s) for name in read):
         return result("unknown", None, f"there is no value of {series.name} {limit.describe_period()}")
@@ -157,6 +159,19 @@ def _judge_total(limit: Limit, total: tuple[float, bool] | None) -> tuple[Litera
     if limit.is_broken_by(value):
         return "broken", value, sentence
     return ("kept", value, sentence) if is_final else ("unknown", value, f"{sentence}, but a shipper had not caught up")
+
+
+def _judge_failovers(limit: Limit, points: Sequence[Sample]) -> tuple[Literal["kept", "broken", "unknown"], float, str]:
+    """Judge the times of failovers. One that was not over at the end of the run takes longer than its sample says."""
+    value, _ = _measure(limit, points)
+    sentence = _describe_value(limit, value, "")
+    unfinished = sum(point.reason is not None for point in points)
+    if not unfinished:
+        return "broken" if limit.is_broken_by(value) else "kept", value, sentence
+    sentence += f"; {unfinished} of {len(points)} failovers had not finished by the end of the run"
+    if limit.max is not None and value > limit.max:
+        return "broken", value, sentence
+    return "unknown", value, sentence
 
 
 def checked_period_s(limit: Limit, history: History, times: RunTimes | None) -> tuple[float, float] | None:

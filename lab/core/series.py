@@ -86,6 +86,23 @@ _TABLE = (
         Series("shipper_catch_up_s", Unit.S, "Time from Kafka's return until a shipper's backlog had arrived.", origin="total"),
     ),
     *_group(
+        [],
+        [Need.POD_KILLS],
+        Series("pod_replacement_s", Unit.S, "Time from the kill of a pod until its replacement was Ready.", origin="failover"),
+    ),
+    *_group(
+        [],
+        [Need.NODE_STOPS],
+        Series("node_detection_s", Unit.S, "Time from the stop of nodes until they were NotReady.", origin="failover"),
+        Series("pod_move_s", Unit.S, "Time from the stop of a pod's node until its replacement was Ready elsewhere.", origin="failover"),
+        Series("node_return_s", Unit.S, "Time from the restart of stopped nodes until they were Ready.", origin="failover"),
+    ),
+    *_group(
+        [],
+        [Need.LEADER_KILLS],
+        Series("consul_leaderless_s", Unit.S, "Time from the kill of Consul's leader until a leader answered.", origin="failover"),
+    ),
+    *_group(
         ["kafka"],
         [Need.LOGGING],
         Series("kafka_answer_ms", Unit.MS, "Duration of a metadata request to the Kafka broker.", timeout_ms=1_800),

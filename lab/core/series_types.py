@@ -29,6 +29,9 @@ class Need(StrEnum):
     LOG_FILES = "log files, which workload.shipper docker-fluentd does not write"
     CAPS = "shape.capped"
     ONE_CLUSTER = "clusters.count 1"
+    POD_KILLS = "the fault kill-pod"
+    NODE_STOPS = "the fault stop-node"
+    LEADER_KILLS = "the fault kill-consul-leader"
     OWN_CLUSTER = "the lab's own cluster"
     CONTAINERS = "a run on containers"
 
@@ -44,7 +47,7 @@ class Series:
         is_counter: it counts up, so a limit judges its increase within the period.
         targets: says how a limit combines targets such as nodes. It judges `each` by itself, their `sum`, or their `max`.
         origin: a `probe` writes it into the history, or it is `computed` from other series, or it comes from the users' `requests`, or
-            it is a `total` with one value for each shipper and run.
+            it is a `total` with one value for each shipper and run, or it has one value for each `failover`.
         sources: the series that a limit on it reads, if it is not read itself.
         timeout_ms: a sample without an answer counts as this, because it took at least as long.
         is_request: a sample without a value shows that a service did not answer. A time-out implies this.
@@ -58,7 +61,7 @@ class Series:
     help: str
     is_counter: bool = False
     targets: Literal["each", "sum", "max"] = "each"
-    origin: Literal["probe", "computed", "requests", "total"] = "probe"
+    origin: Literal["probe", "computed", "requests", "total", "failover"] = "probe"
     sources: tuple[str, ...] = ()
     timeout_ms: float | None = None
     is_request: bool = False

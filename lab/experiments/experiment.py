@@ -25,6 +25,7 @@ from lab.experiments.shipper import DEFAULT_SHIPPER, ComparedShipper, Shipper, S
 from lab.experiments.time_lapse import TimeLapse, check_backlog, only_outage
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits, iter_settings
 from lab.experiments.vault import Vault
+from lab.faults.effects import Effect
 from lab.faults.fault import Action
 from lab.faults.table import AnyFault, AnyRemedy
 from lab.logs import table as shipper_table
@@ -552,6 +553,7 @@ class Experiment(Strict):
     def unmet_needs(self) -> frozenset[Need]:
         """Return the needs of series that these settings do not meet."""
         workload, runtime = self.workload, self.shape.runtime
+        effects = {effect for fault in self.faults for effect in fault.effects}
         is_met = {
             Need.LOGGING: workload.logging,
             Need.SHIPPERS: workload.logging,
@@ -561,6 +563,9 @@ class Experiment(Strict):
             Need.LOG_FILES: runtime_for(runtime, workload.shipper).logs_to_files,
             Need.CAPS: self.shape.capped,
             Need.ONE_CLUSTER: self.clusters.count == 1,
+            Need.POD_KILLS: Effect.PODS_KILLED in effects,
+            Need.NODE_STOPS: Effect.NODES_STOPPED in effects,
+            Need.LEADER_KILLS: Effect.LEADER_KILLED in effects,
         }
         return frozenset(need for need, met in is_met.items() if not met)
 

@@ -1,4 +1,4 @@
-"""Measures and describes the failover after a fault has stopped nodes, or killed pods or Consul's leader, for the summary and the overview.
+"""Describes the failover after a fault has stopped nodes, or killed pods or Consul's leader, for the summary and the overview.
 
 Times are on the run clock. The time of something that did not happen is infinite.
 """
@@ -6,18 +6,15 @@ Times are on the run clock. The time of something that did not happen is infinit
 import math
 from dataclasses import dataclass
 
+from lab.checkers.failover import count_stopped_pods, first_answer_s, leader_kills_s, moved_at_s, replacement_spans_s
 from lab.core.formatting import NBSP, format_range, join_with_and, pluralize, short_node
 from lab.faults.effects import Effect
 from lab.history.faults import InjectedFault
 from lab.history.history import History
 from lab.history.planned_losses import PlannedLoss, find_node_stops
-from lab.history.pod_changes import find_pod_changes
-from lab.report.run.pod_moves import find_node_losses
 from lab.report.run.strips import Period
 
 FAILOVER_EFFECTS = frozenset({Effect.NODES_STOPPED, Effect.PODS_KILLED, Effect.LEADER_KILLED})
-LEADER_SERIES = ("consul_read_ms", "consul_write_ms", "agent_read_ms")
-"""Only a leader can answer these requests. The probes send four a second, at most half a second apart."""
 _SERVING = ("up", "serving")
 
 
@@ -45,11 +42,7 @@ class Failover:
 def find_failovers(history: History, until_s: float) -> list[Failover]:
     """Return the failovers in order of time. `until_s` is the end of the run, or the present time of a run in progress."""
     stops = [_node_failover(history, stop, until_s) for stop in find_node_stops(history)]
-    kills = [
-        _leader_failover(history, kill.injected_s, until_s)
-        for kill in history.faults_with(Effect.LEADER_KILLED)
-        if "witnessed" in kill.changes
-    ]
+    kills = [_leader_failover(history, at_s, until_s) for at_s in leader_kills_s(history)]
     pods = [_pod_failover(history, fault, until_s) for fault in history.faults_with(Effect.PODS_KILLED) if fault.pods]
     return sorted([*stops, *kills, *pods], key=lambda failover: failover.at_s)
 
@@ -58,7 +51,7 @@ def _node_failover(history: History, stop: PlannedLoss, until_s: float) -> Failo
     names = join_with_and([short_node(node) for node in stop.nodes])
     subject, was, it, its = ("Node", "was", "it", "its") if len(stop.nodes) == 1 else ("Nodes", "were", "them", "their")
     lost = f"NotReady after {_seconds(stop.not_ready_s - stop.fault.injected_s)}" if stop.not_ready_s <= until_s else ""
-    pods, moved_s = _count_pods(history, stop), [at_s for at_s in _moved_at_s(history, stop) if at_s <= until_s]
+    pods, moved_s = count_stopped_pods(history, stop), [at_s for at_s in moved_at_s(history, stop) if at_s <= until_s]
     is_complete = len(moved_s) >= pods
     if not pods:
         figure, moved, back_s = "no pods", f"no pod of the app had run on {it}", stop.fault.injected_s
@@ -79,20 +72,6 @@ def _node_failover(history: History, stop: PlannedLoss, until_s: float) -> Failo
     return Failover(stop.fault.injected_s, text, f"Pods of {names}", figure, lost and f"{subject.lower()} {lost}", periods, is_complete)
 
 
-def _count_pods(history: History, stop: PlannedLoss) -> int:
-    """Count the pods that ran on the nodes when they were stopped."""
-    latest = {event["pod"]: event for event in history.events_of("pod") if event.at_s <= stop.fault.injected_s}
-    return sum(event["change"] == "running" and event.get("node") in stop.nodes for event in latest.values())
-
-
-def _moved_at_s(history: History, stop: PlannedLoss) -> list[float]:
-    """Return when each replacement of the nodes' pods became Ready on another node."""
-    losses = (
-        loss for loss in find_node_losses(history) if loss.node in stop.nodes and stop.fault.injected_s <= loss.at_s <= stop.not_ready_s
-    )
-    return [pod.ready_at_s for loss in losses for pod in loss.replacements if pod.node not in stop.nodes]
-
-
 def _all_pods_running_s(history: History, stop: PlannedLoss) -> float:
     """Return when the app had all its pods again after the nodes' return."""
     wanted = history.experiment.workload.pods
@@ -103,8 +82,7 @@ def _all_pods_running_s(history: History, stop: PlannedLoss) -> float:
 
 
 def _pod_failover(history: History, fault: InjectedFault, until_s: float) -> Failover:
-    ready_s = _replaced_at_s(history)
-    spans_s = [(killed_s, ready_s.get(pod, math.inf)) for pod, killed_s in fault.pods.items()]
+    spans_s = replacement_spans_s(history, fault)
     took_s = sorted(back_s - killed_s for killed_s, back_s in spans_s if back_s <= until_s)
     count, is_complete = len(spans_s), len(took_s) == len(spans_s)
     figure = f"{len(took_s)} of {count} replaced"
@@ -117,29 +95,14 @@ def _pod_failover(history: History, fault: InjectedFault, until_s: float) -> Fai
     return Failover(fault.injected_s, sentence, "Killed pods", figure, f"{pluralize(count, 'pod')} killed", periods, is_complete)
 
 
-def _replaced_at_s(history: History) -> dict[str, float]:
-    """Return when the replacement of each killed pod became Ready. They are paired in order of time."""
-    changes = [change for change in find_pod_changes(history) if change.cause == "kill"]
-    killed, created = ([change.event["pod"] for change in changes if change.is_end == is_end] for is_end in (True, False))
-    running = {pod: history.first_event("pod", pod=new, change="running") for pod, new in zip(killed, created, strict=False)}
-    return {pod: event.at_s for pod, event in running.items() if event}
-
-
 def _leader_failover(history: History, at_s: float, until_s: float) -> Failover:
-    answered_s = _first_answer_s(history, at_s)
+    answered_s = first_answer_s(history, at_s)
     is_complete, end_s = answered_s <= until_s, min(answered_s, until_s)
     gap = f"{end_s - at_s:.1f}{NBSP}s"
     outcome = f"Consul had no leader for {gap}" if is_complete else f"Consul did not answer in the remaining {gap}"
     note = "from the kill to the next answer" if is_complete else "no answer since the kill"
     periods = [(0.0, until_s, _SERVING), (at_s, end_s, ("down", "no leader"))]
     return Failover(at_s, f"After its leader was killed, {outcome}.", "Consul's leader", f"none for {gap}", note, periods, is_complete)
-
-
-def _first_answer_s(history: History, since_s: float) -> float:
-    """Return when a leader first answered a request that was sent after `since_s`."""
-    requests = (request for series in LEADER_SERIES for request in history.samples(series))
-    answered = ((request.started_s or request.at_s, request.value) for request in requests if request.value is not None)
-    return min((sent_s + took_ms / 1000 for sent_s, took_ms in answered if sent_s >= since_s), default=math.inf)
 
 
 def _seconds(duration_s: float) -> str:

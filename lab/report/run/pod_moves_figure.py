@@ -3,10 +3,11 @@
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from lab.checkers.node_losses import NodeLoss, find_node_losses
 from lab.core.formatting import offset, pluralize, short_node
 from lab.history.history import History
 from lab.report.run.chain import NODE_STRIPS_MAX, TimeAxis, node_strips
-from lab.report.run.pod_moves import NodeLoss, describe_losses, find_node_losses
+from lab.report.run.pod_moves import describe_losses
 
 PENDING_ROW = "Pending"
 ROW_HEIGHT_PX = 40

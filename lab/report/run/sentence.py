@@ -8,6 +8,7 @@ from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.metastable import LINK_NUMBER, LINKS_THAT_MUST_RECOVER, first_failure_s, had_fault
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
+from lab.checkers.node_losses import find_node_losses
 from lab.checkers.pool import Pool
 from lab.checkers.recovery import measure_recovery, platform_conditions, was_stopped_early
 from lab.checkers.run_times import RunTimes
@@ -23,7 +24,7 @@ from lab.report.key_figures import KeyFigures
 from lab.report.run.clusters import describe_blast_radius
 from lab.report.run.failover import FAILOVER_EFFECTS, find_failovers
 from lab.report.run.opening import describe_trigger, first_trigger_s
-from lab.report.run.pod_moves import find_node_losses, summarize_injected_loss
+from lab.report.run.pod_moves import summarize_injected_loss
 from lab.report.run.quota import describe_quota
 from lab.report.run.response import describe_outcome, describe_recovery
 from lab.report.run.shippers import describe_missing_lines, missing_line_hints

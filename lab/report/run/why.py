@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.log_flood import BACKLOG_BYTES_MIN, broker_heal_events
 from lab.checkers.links.table import LINKS
+from lab.checkers.node_losses import find_node_losses
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
@@ -21,7 +22,7 @@ from lab.core.screen import shorten
 from lab.history.history import Event, History
 from lab.report.events import describe_event
 from lab.report.run.chain import name_preceding_link
-from lab.report.run.pod_moves import describe_losses, find_node_losses
+from lab.report.run.pod_moves import describe_losses
 
 EVENT_DELAY_S_MAX = 1.0
 """A change and the Kubernetes event about it arrive within this time of each other, in any order."""

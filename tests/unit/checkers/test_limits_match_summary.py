@@ -130,6 +130,9 @@ WITHOUT = {
     Need.ONE_CLUSTER: {"clusters": {"count": 2, "app_nodes": 4}},
     Need.QUOTA: {},
     Need.RUNTIME_PROBES: {},
+    Need.POD_KILLS: {},
+    Need.NODE_STOPS: {},
+    Need.LEADER_KILLS: {},
 }
 
 

@@ -4,10 +4,11 @@ import re
 
 import pytest
 
+from lab.checkers.node_losses import find_node_losses
 from lab.core.formatting import NBSP
 from lab.report.chain_figures import OTHER_NODES_FIGURE
 from lab.report.run.page import render_report
-from lab.report.run.pod_moves import describe_losses, find_node_losses
+from lab.report.run.pod_moves import describe_losses
 from lab.report.run.sentence import summarize_run
 from lab.studies.edge.answer import describe_result
 from lab.studies.edge.estimate import SearchAxis

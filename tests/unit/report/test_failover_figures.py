@@ -4,10 +4,12 @@ import re
 
 import pytest
 
+from lab.checkers.failover import LEADER_SERIES
 from lab.core.errors import LabError
 from lab.core.paths import project
 from lab.experiments.load import load_experiment
-from lab.report.run.failover import LEADER_SERIES, find_failovers
+from lab.report.run.failover import find_failovers
+from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from tests.support.histories import APP_NODES, END, OUTAGE, baseline
 
@@ -100,3 +102,63 @@ def test_the_first_experiments_of_the_manual_have_ten_valid_lines(tmp_path):
 def test_killing_the_leader_needs_consul():
     with pytest.raises(LabError, match="consul_and_vault"):
         load_experiment("log-loss", ["workload.consul_and_vault=false", "faults=[{fault: kill-consul-leader}]"])
+
+
+def limit_on(story, series, **settings):
+    (result,) = story.asking(limits=[{"name": "mine", "series": series, **settings}]).verdict().limits
+    return result
+
+
+@pytest.mark.parametrize(("series", "took_s"), [("node_detection_s", 12), ("pod_move_s", 34), ("node_return_s", 3)])
+def test_a_limit_judges_each_time_that_the_summary_gives_for_a_stopped_node(series, took_s):
+    kept = limit_on(stopped_node(), series, max=took_s)
+    assert (kept.status, kept.value) == ("kept", took_s)
+    assert limit_on(stopped_node(), series, max=took_s - 1).status == "broken"
+
+
+@pytest.mark.parametrize(("max_s", "status"), [(100, "broken"), (1000, "unknown")])
+def test_a_failover_that_never_finishes_keeps_no_limit(max_s, status):
+    result = limit_on(stopped_node(moved=7), "pod_move_s", max=max_s)
+    assert result.status == status
+    assert "3 of 10 failovers had not finished" in result.reason
+
+
+def test_a_limit_judges_the_time_without_a_leader():
+    story = with_fault("kill-consul-leader")
+    for series in LEADER_SERIES:
+        story.drop(series)
+    story.series("consul_read_ms", "servers", lambda at_s: None if OUTAGE <= at_s < OUTAGE + 4 else 100)
+    result = limit_on(story, "consul_leaderless_s", max=3)
+    assert (result.status, result.value) == ("broken", 4.1)
+
+
+def repeated_kills(*replaced_after_s):
+    story = with_fault("kill-pod")
+    for place, after_s in enumerate(replaced_after_s):
+        at_s = OUTAGE + 20 * place
+        story.add(at_s, "fault", fault="kill-pod", target="pods", change="hit", pods=[f"app-0{place}"])
+        story.add(at_s + 0.1, "pod", pod=f"app-0{place}", node=STOPPED, change="deleted", reason="")
+        story.add(at_s + 0.2, "pod", pod=f"new-{place}", node=OTHER, change="created", reason="")
+        story.add(at_s + after_s, "pod", pod=f"new-{place}", node=OTHER, change="running", reason="")
+    return story
+
+
+@pytest.mark.parametrize(
+    ("series", "period", "status", "value"),
+    [
+        ("pod_replacement_s", {}, "broken", 18),
+        ("pod_replacement_s_mean", {}, "kept", 9),
+        ("pod_replacement_s", {"from_s": 30}, "kept", 5),
+        ("pod_replacement_s", {"during": "recovery"}, "unknown", None),
+    ],
+)
+def test_a_limit_judges_the_replacement_of_each_pod_that_was_killed_in_its_period(series, period, status, value):
+    story = repeated_kills(4, 18, 5)
+    result = limit_on(story, series, max=15, **period)
+    assert (result.status, result.value) == (status, value)
+    assert series in render_report(*story.judged())
+
+
+def test_a_limit_on_the_replacement_of_pods_is_valid_with_the_fault_that_kills_them():
+    changes = ["faults=[{fault: kill-pod, every_s: 20}]", "limits=[{name: replaced, series: pod_replacement_s, max: 15 s}]"]
+    assert load_experiment("log-burst", changes).limits[0].max == 15
