@@ -40,6 +40,7 @@ from lab.shippers.scorecard.terminal import MARKS
 from lab.shippers.scorecard.wording import short_result
 
 GENERATED_PART_PATTERN = re.compile(r"^(<!-- lab:(\w+) ?([^\n]*?) -->)\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
+UNIT_EXAMPLES_PATTERN = re.compile(r", or a (?:time|share|size) such as [^,]+")
 BLOCK_COLUMNS = 80
 """Help texts and scorecards of this width fit into a page without scrolling."""
 SWEEP_COLUMNS = ("nodes_not_ready_after_release", "requests_failed_share")
@@ -83,9 +84,13 @@ def command_pages() -> str:
 def field_tables() -> str:
     """Return the tables of all fields, then of each fault, each remedy, each action and limits."""
     parts = [_field_table(all_fields())]
+    times = [field for field in fault_fields("pause-broker") if field.path.endswith("_at_s")]
+    parts.append(f"## Times of faults\n\nEvery fault has these fields.\n\n{_field_table(times)}")
     for fault, spec in FAULTS.items():
-        described = [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
-        parts.append(f"## `fault: {fault}`\n\n{spec.__doc__}\n\n{_field_table(described)}")
+        described = [field for field in fault_fields(fault) if field.path != "faults.N.fault" and field not in times]
+        parts.append(f"## `fault: {fault}`\n\n{spec.__doc__}")
+        if described:
+            parts.append(_field_table(described))
     for remedy, model in REMEDIES.items():
         described = [field for field in remedy_fields() if field.path != "remedies.N.remedy"]
         parts.append(f"## `remedy: {remedy}`\n\n{model.__doc__}\n\n{_field_table(described)}")
@@ -240,9 +245,11 @@ def _help_text(path: str, command: Any) -> str:
 
 
 def _field_table(described: Iterable[FieldDoc]) -> str:
-    rows = [
-        (f"`{field.path}`", field.allowed, f"`{field.default}`" if field.default else "required", field.description) for field in described
-    ]
+    """Leave out the examples of each unit, because the page has them once."""
+    rows = []
+    for field in described:
+        default = f"`{field.default}`" if field.default else "required"
+        rows.append((f"`{field.path}`", UNIT_EXAMPLES_PATTERN.sub("", field.allowed), default, field.description))
     return _markdown_table(("field", "allowed", "default", "description"), rows)
 
 
