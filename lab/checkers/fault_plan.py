@@ -37,7 +37,7 @@ class Shortfall:
 
 def find_shortfalls(history: History, times: RunTimes) -> list[Shortfall]:
     """Return the shortfalls of all injected faults, in the order of their injection."""
-    shortfalls = []
+    shortfalls: list[Shortfall] = []
     for fault in history.faults:
         if fault.is_remedy or "injected" not in fault.changes:
             continue

@@ -163,7 +163,7 @@ def _judge_total(limit: Limit, total: tuple[float, bool] | None) -> tuple[Litera
 
 def _judge_failovers(limit: Limit, points: Sequence[Sample]) -> tuple[Literal["kept", "broken", "unknown"], float, str]:
     """Judge the times of failovers. One that was not over at the end of the run takes longer than its sample says."""
-    value, _ = _measure(limit, points)
+    value, _ = measure(limit, points)
     sentence = _describe_value(limit, value, "")
     unfinished = sum(point.reason is not None for point in points)
     if not unfinished:

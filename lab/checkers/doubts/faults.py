@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from lab.checkers import actions
 from lab.checkers.doubts.finding import Finding, Scope, since
 from lab.checkers.doubts.run import Run
+from lab.checkers.fault_plan import find_shortfalls
 from lab.checkers.links.nodes_not_ready import join_names, ready_intervals
 from lab.faults.effects import Effect
 from lab.history.planned_losses import find_planned_losses
@@ -30,6 +31,15 @@ def no_effect(run: Run) -> Iterator[Finding]:
     for fault in run.history.faults:
         if fault.problem:
             yield Finding(f"fault {fault.name} could not measure what it did: {fault.problem}", quiet=Scope())
+
+
+def fault_fell_short(run: Run) -> Iterator[Finding]:
+    """A fault began over 5 s late, had under 80 % of its planned length or hits, or missed over 10 % of its packets.
+
+    It could explain quiet results after its planned start.
+    """
+    for shortfall in find_shortfalls(run.history, run.times):
+        yield Finding(f"{shortfall.reason}, so the run was milder than its plan", quiet=Scope(periods_s=since(shortfall.since_s)))
 
 
 def node_not_lost(run: Run) -> Iterator[Finding]:

@@ -55,6 +55,7 @@ DOUBTS = (
     Doubt(completion.missing_events, needs_steady_phase=False),
     Doubt(completion.crashed_probe, needs_steady_phase=False),
     Doubt(faults.no_effect, needs_steady_phase=False),
+    Doubt(faults.fault_fell_short),
     Doubt(faults.node_not_lost),
     Doubt(faults.node_not_back),
     Doubt(faults.runbook_without_effect),

@@ -149,7 +149,8 @@ def _describe_measured_faults(history: History) -> str:
 
 def _describe_side_effects(history: History, times: RunTimes, verdict: Verdict) -> str:
     """Return the sentences that follow those on a failover: other faults, the requests, and the links that are not the failover itself."""
-    others = sorted({fault.name for fault in history.faults if fault.effects.isdisjoint({*FAILOVER_EFFECTS, Effect.PODS_UPDATED})})
+    unmeasured = [fault for fault in history.faults if not fault.measured]  # The summary opens with what the others have measured.
+    others = sorted({fault.name for fault in unmeasured if fault.effects.isdisjoint({*FAILOVER_EFFECTS, Effect.PODS_UPDATED})})
     text = f" The run also injected {join_with_and(others)}." if others else ""
     told = (4, 5) if history.faults_with(Effect.NODES_STOPPED) and verdict.link(3).status != "fired" else ()
     fired = (result for result in verdict.links if result.status == "fired" and result.link not in (*told, *SERVICE_LINKS))

@@ -47,6 +47,12 @@ def with_fault(story, effect, healed_s, **fields):
     return story.asking(faults=[{"fault": "mine"}])
 
 
+def with_short_fault(story):
+    for at_s, change in ((OUTAGE, "injected"), (OUTAGE + 1, "witnessed"), (OUTAGE + 5, "healed")):
+        story.add(at_s, "fault", fault="rolling-update", target="pods", change=change, number=0)
+    return story.asking(faults=[{"fault": "rolling-update", "inject_at_s": 0, "heal_at_s": 45}])
+
+
 def without_late_events(story):
     return History([replace(event, cause=None) for event in story.history().events if not 250 < event.at_s < 252])
 
@@ -105,6 +111,7 @@ CASES = {
     "missing-events": Case(without_late_events),
     "crashed-probe": Case(with_crashed_probe, "a late outage of Vault"),
     "no-effect": Case(lambda story: story.asking(faults=[{"fault": "pause-broker"}])),
+    "fault-fell-short": Case(with_short_fault),
     "node-not-lost": Case(lambda story: with_fault(story, "nodes-stopped", FLOOD, nodes=[APP_NODES[0]])),
     "node-not-back": Case(with_node_that_stays_away, "a late outage of Vault"),
     "runbook-without-effect": Case(with_failed_action),

@@ -2,8 +2,10 @@
 
 import pytest
 
+from lab.backends.judging import exit_code_of
 from lab.checkers.fault_plan import find_shortfalls
 from lab.checkers.run_times import RunTimes
+from tests.support.disturbances import lose_node
 from tests.support.histories import END, OUTAGE, baseline
 
 PAUSE = {"fault": "pause-broker", "inject_at_s": 0, "heal_at_s": 45}
@@ -78,3 +80,33 @@ def test_each_of_two_faults_of_one_kind_is_compared_with_its_own_plan(first, sec
     inject(story, "pause-broker", 0, 5, **first)
     inject(story, "pause-broker", 20, 25, **second)
     assert reasons(story) == ["fault pause-broker lasted 5.0 s instead of 25 s"]
+
+
+def with_limits(story):
+    limits = [{"name": name, "series": "nodes_not_ready", "max": 0, **period} for name, period in (("early", {"to_s": 10}), ("all", {}))]
+    return story.asking(limits=limits, expected={"verdict": "held", "limits_only": True})
+
+
+def delayed_from_20_s(not_held):
+    return with_limits(run_of(DELAY | {"inject_at_s": 20}, 20, measured=packets(1000, 0, not_held)))
+
+
+def test_a_fault_that_followed_its_plan_passes():
+    verdict = delayed_from_20_s(not_held=10).verdict()
+    assert verdict.doubts == []
+    assert exit_code_of(verdict) == 0
+
+
+def test_a_shortfall_rules_out_held_and_leaves_the_time_before_the_fault_alone():
+    verdict = delayed_from_20_s(not_held=9000).verdict()
+    assert [doubt.name for doubt in verdict.doubts] == ["fault-fell-short"]
+    assert [limit.status for limit in verdict.limits] == ["kept", "unknown"]
+    assert exit_code_of(verdict) == 3
+
+
+def test_a_shortfall_does_not_excuse_a_failure_during_the_fault():
+    story = lose_node(delayed_from_20_s(not_held=9000), OUTAGE + 25, OUTAGE + 40)
+    verdict = story.series("nodes_not_ready", "cluster", lambda at_s: int(OUTAGE + 25 <= at_s < OUTAGE + 40)).verdict()
+    assert verdict.link(3).status == "fired"
+    assert verdict.limits[1].status == "broken"
+    assert exit_code_of(verdict) == 1

@@ -97,3 +97,14 @@ def test_the_summary_gives_the_time_to_replace_the_pods_and_the_failed_requests(
 def test_only_the_agents_of_the_killed_pods_are_excused(recorded, status):
     pods = [f"app-0{number}" for number in range(8)]
     assert killed(pods, pods[:recorded]).link(5).status == status
+
+
+def test_the_summary_names_only_the_other_faults_that_it_has_not_described():
+    measured = {"path": "clients-to-kafka", "delay_ms": 100, "held": 10, "dropped": 0, "not_held": 0}
+    story = killed(["app-00"], ["app-00"])
+    for name, at_heal in (("slow-network", {"measured": measured}), ("stress-node", {})):
+        story.add(OUTAGE, "fault", fault=name, target="any", change="injected", effects=[])
+        story.add(OUTAGE + 45, "fault", fault=name, target="any", change="healed", **at_heal)
+    summary = summarize_run(*story.judged())
+    assert "between Kafka and its clients" in summary
+    assert "The run also injected stress-node." in summary
