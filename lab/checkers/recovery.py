@@ -169,7 +169,7 @@ def _ended_early(history: History) -> bool:
 
 
 def was_stopped_early(history: History) -> bool:
-    """Return whether `stop_early` ended the run during the failure, so that it says nothing about a recovery."""
+    """Return whether `stop_early` ended the run. If that was during the failure, the run says nothing about a recovery."""
     return any(event.reason_code == ReasonCode.STOPPED_EARLY for event in history.events_of("recovery"))
 
 

@@ -91,7 +91,7 @@ WorldOption = Annotated[
 @register_command(
     "lab run cascade",
     "lab run cascade --stop-early --open",
-    "lab run cascade --fix broker-quota",
+    "lab run cascade --fix broker-quota --stop-early",
     "lab run baseline --out calm",
     "lab run cascade --set workload.pods=50 --set faults.0.heal_at_s=30",
     "lab run log-loss",
@@ -130,7 +130,12 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     runbook: RunbookOption = None,
     hold: Annotated[bool, typer.Option("--hold", help="keep the incident going while you act with lab act, until lab act end")] = False,
     stop_early: Annotated[
-        bool, typer.Option("--stop-early", help="end a minute after the last expected link, once link 10 is decided")
+        bool,
+        typer.Option(
+            "--stop-early",
+            help="end a minute after the last expected link, once link 10 is decided; with --fix, once the run "
+            "has outlasted the one without it and has been calm for a minute",
+        ),
     ] = False,
     target: OptionalRemoteTarget,
 ) -> None:

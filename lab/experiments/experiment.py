@@ -281,6 +281,12 @@ class Experiment(Strict):
         default=False,
         description="end the recovery phase once link 10 is decided and the last expected link fired a minute ago; not simulated",
     )
+    recovery_s_min: Annotated[Seconds | None, NOT_SIMULATED] = Field(
+        None,
+        exclude_if=lambda seconds: seconds is None,
+        description="with stop_early and no expected.links: end the recovery phase once it has lasted this long, and the platform "
+        "has been calm for a minute; --fix raises it to the length in the run without the fix; not simulated",
+    )
     hold: Annotated[bool, _ACTS_ON_KIND] = Field(
         default=False, description="allow `lab act`, and stay in the recovery phase until `lab act end`, for at most an hour"
     )
@@ -412,10 +418,12 @@ class Experiment(Strict):
 
     @model_validator(mode="after")
     def _check_stop_early(self) -> "Experiment":
+        if not self.stop_early and self.recovery_s_min is not None:
+            raise ValueError("recovery_s_min needs stop_early")
         if not self.stop_early:
             return self
-        if not self.expected.links:
-            raise ValueError("stop_early needs expected.links: only a whole run can show that the platform holds")
+        if not self.expected.links and self.recovery_s_min is None:
+            raise ValueError("stop_early needs expected.links, or else recovery_s_min: how long the platform must hold")
         conflicts = {name: getattr(self, name) for name in ("hold", "runbook", "remedies", "limits", "recovery_ends_early")}
         for path in (path for path, value in {**conflicts, "neighbour.pods": self.neighbour.pods}.items() if value):
             raise ValueError(f"stop_early cannot be used with {path}, which needs the recovery phase")

@@ -119,6 +119,7 @@ def expect_to_hold(unfixed: Experiment) -> list[str]:
         *([f"hypothesis_links={json.dumps(links, separators=(',', ':'))}"] if (links := whole_platform_links(unfixed)) else []),
         "expected.verdict=held",
         "expected.links=[]",
+        *(["recovery_s_min=0"] if unfixed.stop_early and unfixed.recovery_s_min is None else []),
         *(["expected.limits_only=true"] if unfixed.expected.limits_only else []),
         *(["expected.neighbour=calm"] if unfixed.expected.neighbour == "poisoned" else []),
     ]

@@ -1,4 +1,4 @@
-"""Judges a run in progress for the runner: which of the awaited links have fired, and whether the platform has recovered.
+"""Judges a run in progress for the runner: which of the awaited links have fired, and whether the platform has recovered or is calm.
 
 It is a child process, because computing between the probes' threads would distort the latencies that they measure. The monitor of the
 live page cannot do this job, because it runs at the lowest priority and may fall a minute behind.
@@ -15,7 +15,7 @@ from pathlib import Path
 from select import select
 
 from lab.adapters.child_process import ChildProcess
-from lab.checkers import recovery
+from lab.checkers import calm, recovery
 from lab.checkers.judge import check_all_links, check_link
 from lab.checkers.links import metastable
 from lab.checkers.links.table import LINKS
@@ -42,6 +42,7 @@ class Judgement:
         fired: the number and the time of each awaited link that has fired.
         recovered_at_s: the time since which the platform has been steady, or None if it has not recovered.
         metastable_decided_at_s: the time until which the run must last to decide link 10, or None if that is not known yet.
+        is_calm: the platform is calm enough for a run that is expected to hold to stop early.
     """
 
     last_seq: int
@@ -49,18 +50,20 @@ class Judgement:
     fired: list[tuple[int, float]]
     recovered_at_s: float | None
     metastable_decided_at_s: float | None = None
+    is_calm: bool = False
 
 
-def judge_so_far(history: History, awaited: Collection[int], *, judge_recovery: bool) -> Judgement:
+def judge_so_far(history: History, awaited: Collection[int], *, judge_recovery: bool, judge_calm: bool = False) -> Judgement:
     """Judge only what is asked for, with the checkers that also make the verdict."""
     last_seq, times = history.events[-1].seq, RunTimes.from_history(history)
     if times is None:
         return Judgement(last_seq, history.end_s, [], None)
-    needs_all = any(LINKS[number].check is None for number in awaited)
+    needs_all = judge_calm or any(LINKS[number].check is None for number in awaited)
     links = check_all_links(history, times) if needs_all else [check_link(LINKS[number], history, times) for number in awaited]
     fired = [(link.link, link.fired_at_s) for link in links if link.link in awaited and link.fired_at_s is not None]
     recovered_at_s = _recovered_at_s(history, times) if judge_recovery else None
-    return Judgement(last_seq, history.end_s, fired, recovered_at_s, metastable.decided_at_s(history, times))
+    is_calm = judge_calm and calm.is_calm(history, times, links)
+    return Judgement(last_seq, history.end_s, fired, recovered_at_s, metastable.decided_at_s(history, times), is_calm)
 
 
 def _recovered_at_s(history: History, times: RunTimes) -> float | None:
@@ -87,7 +90,7 @@ class LinkJudge:
             self._child = ChildProcess([sys.executable, "-m", "lab.runner.link_judge", str(self._folder.absolute())])
         return self._child
 
-    def poll(self, awaited: Collection[int], *, judge_recovery: bool) -> Judgement | None:
+    def poll(self, awaited: Collection[int], *, judge_recovery: bool, judge_calm: bool = False) -> Judgement | None:
         """Return a judgement if a new one is ready, and otherwise ask for one if that is due.
 
         Raises:
@@ -95,7 +98,9 @@ class LinkJudge:
         """
         child = self.start()
         if not self._is_asked and self._clock.now_s() >= self._ask_at_s:
-            child.send(json.dumps({"awaited": sorted(awaited), "judge_recovery": judge_recovery}).encode() + b"\n")
+            child.send(
+                json.dumps({"awaited": sorted(awaited), "judge_recovery": judge_recovery, "judge_calm": judge_calm}).encode() + b"\n"
+            )
             self._is_asked = True
         if not self._is_asked or not select([child.output], [], [], 0)[0]:
             return None

@@ -82,7 +82,7 @@ class Response:
     judge: LinkJudge
     control: ControlServer
     is_over: bool = False
-    """The user has ended the run, or it may end early because it has recovered or its links have fired."""
+    """The user has ended the run, or it may end early because it has recovered, is calm, or its links have fired."""
     _progress: RunbookProgress | None = None
     _undo_by_s: float = 0.0
     _failed_attempts: int = 0
@@ -138,13 +138,27 @@ class Response:
         return self.experiment.recovery_ends_early or self.experiment.hold
 
     def _stop_early_if_due(self, progress: RunbookProgress) -> None:
-        """End the run once link 10 is decided and the last expected link fired `WATCH_AFTER_LAST_LINK_S` ago."""
+        if self.experiment.expected.links:
+            self.is_over, reason = self._has_watched_expected_links(progress), "the expected links have fired"
+        else:
+            self.is_over, reason = self._is_calm_after_minimum(progress), "the platform is calm"
+        if self.is_over:
+            state = f"stopped early, because {reason}"
+            self.recorder.record("recovery", sync=True, state=state, reason_code=ReasonCode.STOPPED_EARLY.value)
+
+    def _is_calm_after_minimum(self, progress: RunbookProgress) -> bool:
+        """Return whether the recovery phase has lasted `recovery_s_min`, and a new judgement finds the platform calm."""
+        recovery_begin_s = progress.origin_s + self.experiment.outage_s + self.experiment.flood_s
+        if self.recorder.now_s() < recovery_begin_s + (self.experiment.recovery_s_min or 0):
+            return False
+        judgement = self.judge.poll((), judge_recovery=False, judge_calm=True)
+        return judgement is not None and judgement.is_calm
+
+    def _has_watched_expected_links(self, progress: RunbookProgress) -> bool:
+        """Return whether link 10 is decided and the last expected link fired `WATCH_AFTER_LAST_LINK_S` ago."""
         if self._stop_at_s is None:
             self._stop_at_s = self._judge_stop_time_s(progress)
-        if self._stop_at_s is not None and self.recorder.now_s() >= self._stop_at_s:
-            state = "stopped early, because the expected links have fired"
-            self.recorder.record("recovery", sync=True, state=state, reason_code=ReasonCode.STOPPED_EARLY.value)
-            self.is_over = True
+        return self._stop_at_s is not None and self.recorder.now_s() >= self._stop_at_s
 
     def _judge_stop_time_s(self, progress: RunbookProgress) -> float | None:
         """Return when the run may stop, if that is known. A link is judged only until it fires, because that takes CPU from the nodes."""

@@ -1,8 +1,9 @@
 """Tests fixes against a run of the same experiment without them, which shows the collapse and gives the nodes their size."""
 
 import json
+import math
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -18,7 +19,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.fixes import expect_to_hold, find_fix, fix_settings
 from lab.experiments.inputs import user_file_digests
 from lab.experiments.load import ExperimentSource, load_experiment
-from lab.history.history import HISTORY_FILE
+from lab.history.history import HISTORY_FILE, History
 from lab.history.sizing import SizingRecord, read_sizing
 from lab.live.console import LabConsole
 from lab.report.common_time import CommonTime
@@ -58,7 +59,8 @@ class FixTest:
         unfixed = load_experiment(source, changes)
         expectations = [*expect_to_hold(unfixed), "expected.backlog_may_grow=false"]
         fixed = load_experiment(source, [*expectations, *changes, *fix_settings(unfixed, names)])
-        if fixed.model_dump(exclude={"expected", "hypothesis_links"}) == unfixed.model_dump(exclude={"expected", "hypothesis_links"}):
+        ignored = {"expected", "hypothesis_links", "recovery_s_min"}
+        if fixed.model_dump(exclude=ignored) == unfixed.model_dump(exclude=ignored):
             raise Refused(f"test {join_with_and(names)}", f"{unfixed.name} already has this fix", "remove the option --fix")
         return cls(tuple(names), fixed, unfixed)
 
@@ -135,6 +137,15 @@ class FixTest:
             setting = f"Each sidecar used {1000 * limit['use_cores']:.1f} millicores, and got a limit of {1000 * limit['limit_cores']:.0f}."
         common = CommonTime.of(fixed.history, unfixed.history)
         return self.effect([unfixed.verdict]).model_copy(update={"common_time": common, "setting": setting})
+
+
+def outlasting(experiment: Experiment, other_runs: Iterable[Path]) -> Experiment:
+    """Return the experiment such that it does not stop early before the longest of these runs ended. Without any, it runs in full."""
+    if experiment.recovery_s_min is None:
+        return experiment
+    spans_s = (History.read(folder / HISTORY_FILE).phase_span_s("recovery") for folder in other_runs)
+    longest_s = max((math.ceil(end_s - begin_s) for begin_s, end_s in filter(None, spans_s)), default=experiment.recovery_s)
+    return experiment.model_copy(update={"recovery_s_min": max(experiment.recovery_s_min, min(float(longest_s), experiment.recovery_s))})
 
 
 def arms_with_fixes(source: ExperimentSource, changes: Sequence[str], arms: Sequence[str], names: Sequence[str]) -> tuple[str, ...]:

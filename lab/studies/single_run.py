@@ -13,7 +13,7 @@ from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole
 from lab.report.fix_effect import conclusion_lines
 from lab.studies.duration import describe_minutes
-from lab.studies.fix import FixTest
+from lab.studies.fix import FixTest, outlasting
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
@@ -75,7 +75,8 @@ class RunRequest:
         elif self.world == "kind":
             console.text(f"This run of {self.experiment.name} takes {describe_minutes([self.experiment])}.")
         first = self.fix.record_to_follow(unfixed.folder) if self.fix and unfixed else None
-        run = dispatch.run_experiment(self.experiment, self.world, out, self.command, console, self.target, first=first)
+        experiment = outlasting(self.experiment, [unfixed.folder] if unfixed else []) if self.fix else self.experiment
+        run = dispatch.run_experiment(experiment, self.world, out, self.command, console, self.target, first=first)
         if self.fix and unfixed:
             run.add_fix_effect(self.fix.effect_on_kind(run, unfixed))
         elif self.fix:

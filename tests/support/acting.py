@@ -64,14 +64,15 @@ class FakeQueries:
 
 
 class FakeJudge:
-    """Reports the links in `fired`, the recovery in `recovered_at_s`, and the time that link 10 needs in `decided_at_s`."""
+    """Reports the links in `fired`, the recovery in `recovered_at_s`, the time that link 10 needs in `decided_at_s`, and `is_calm`."""
 
     def __init__(self, recorder):
         self._recorder = recorder
-        self.fired, self.recovered_at_s, self.decided_at_s = {}, None, 0.0
+        self.fired, self.recovered_at_s, self.decided_at_s, self.is_calm = {}, None, 0.0, False
 
-    def poll(self, awaited, *, judge_recovery):
-        return Judgement(0, self._recorder.now_s(), list(self.fired.items()), self.recovered_at_s, self.decided_at_s)
+    def poll(self, awaited, *, judge_recovery, judge_calm=False):
+        is_calm = judge_calm and self.is_calm
+        return Judgement(0, self._recorder.now_s(), list(self.fired.items()), self.recovered_at_s, self.decided_at_s, is_calm)
 
     def end(self): ...
 

@@ -34,6 +34,8 @@ from lab.sizing.corrections import needs_calibration
 from lab.workload.locust import LoadSettings, locust_argv, locust_environment
 
 EXAMPLE_RUN_FOLDER = Path("runs/UTC-NAME")
+_AFTER_LAST_LINK = "a minute after the last expected link, once link 10 is decided"
+_WHEN_CALM = "once it is as long as in the run that it is compared with, and the platform has been calm for a minute"
 
 
 class _Detail(str):
@@ -156,7 +158,7 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
             else:
                 yield _undo_line(f"{at} heal {action.name}", action)
     if experiment.stop_early:
-        yield "end the recovery phase a minute after the last expected link, once link 10 is decided"
+        yield f"end the recovery phase {_AFTER_LAST_LINK if experiment.expected.links else _WHEN_CALM}"
     for place, planned in enumerate(experiment.runbook):
         lasting = "at the end of the run" if planned.for_s is None else f"from {planned.for_s:g} s later"
         yield f"{planned.wait_s:g} s after {describe_trigger(planned, place)}: {planned.action}, which is undone {lasting}"

@@ -4,6 +4,7 @@ import json
 import re
 import shlex
 import shutil
+import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from types import SimpleNamespace
@@ -18,7 +19,7 @@ from lab.history.history import History
 from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment
 from lab.sizing.corrections import Corrections
-from lab.studies.fix import FixTest, arms_with_fixes
+from lab.studies.fix import FixTest, arms_with_fixes, outlasting
 from tests.support import histories
 from tests.support.command_line import SET_SHORT
 from tests.unit.cli.fake_backends import HELD, LOST, unknown
@@ -42,7 +43,7 @@ def runs(monkeypatch):
 
     def run(experiment, _world, out, *_, first=None, has_next_run=False):
         caps_of = first and first.folder
-        assert has_next_run == (caps_of is None and not experiment.stop_early), "only a comparison made for a fix has a next run"
+        assert has_next_run == (caps_of is None and "--fix" in sys.argv), "only a comparison made for a fix has a next run"
         story = histories.baseline() if experiment.expected.verdict == "held" else histories.cascade()
         folder = out or Path("runs", str(len(made)))
         store_run(folder, experiment, story.verdict())
@@ -100,6 +101,20 @@ def test_the_run_of_make_cascade_is_the_comparison_and_the_time_is_said_first(la
     answer = lab("run", "cascade", "--fix", "broker-quota")
     assert [caps_of for _, caps_of in runs] == [None, Path("runs/0")]
     assert re.match(r"This takes about 1\d minutes. The fix is compared with runs/0", answer.text.splitlines()[1])
+
+
+@pytest.mark.parametrize(("settings", "recovery_s_min"), [((), 120), (("--set", "recovery_s_min=200"), 200)])
+def test_a_fix_that_stops_early_must_outlast_the_run_without_it(lab, runs, monkeypatch, settings, recovery_s_min):
+    monkeypatch.setattr("lab.studies.fix.History.read", lambda _: histories.cascade().history())  # Its recovery phase lasts 120 s.
+    answer = lab("run", "cascade", "--fix", "broker-quota", "--stop-early", *settings)
+    unfixed, fixed = (json.loads(Path(f"runs/{number}/experiment.json").read_bytes()) for number in (0, 1))
+    assert answer.code == 0
+    assert (unfixed["stop_early"], fixed["stop_early"], fixed["recovery_s_min"]) == (True, True, recovery_s_min)
+
+
+def test_a_fix_without_a_run_to_outlast_runs_in_full():
+    fixed = FixTest.load(read_source("cascade"), ["stop_early=true"], ["no-eviction"]).fixed
+    assert outlasting(fixed, []).recovery_s_min == fixed.recovery_s
 
 
 def test_a_taken_folder_is_refused_before_any_run(lab, runs):

@@ -146,6 +146,21 @@ def test_a_run_does_not_stop_early_before_link_10_is_decided(tmp_path):
     assert run.response.is_over
 
 
+@pytest.mark.parametrize(("calm_from_s", "end_s"), [(0, 200), (230, 230)])
+def test_a_run_that_is_expected_to_hold_stops_once_it_is_long_enough_and_calm(tmp_path, calm_from_s, end_s):
+    run = ActingRun(tmp_path, "stop_early=true", "expected.verdict=held", "expected.links=[]", "recovery_s_min=80")
+    run.run_until(calm_from_s)
+    run.judge.is_calm = True
+    run.run_until(300)
+    assert [event.at_s for event in run.history.events_of("recovery")] == [end_s]
+    assert run.response.is_over
+
+
+def test_a_minimum_of_the_recovery_phase_is_refused_without_stop_early():
+    with pytest.raises(Refused, match="recovery_s_min needs stop_early"):
+        load_experiment("baseline", ["recovery_s_min=60"])
+
+
 def test_a_run_whose_links_have_all_fired_goes_on_without_stop_early(tmp_path):
     run = ActingRun(tmp_path)
     run.judge.fired = dict.fromkeys(range(11), 100.0)
