@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from lab.checkers import clock_jumps, services
-from lab.checkers.doubts import machine
+from lab.checkers.doubts import load, machine
 from lab.checkers.doubts.run import Check, Run
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names
@@ -84,6 +84,12 @@ def _changed_speed(run: Run) -> Iterator[str]:
         yield f"{slower.description}, so the nodes had less capacity than the experiment asks for"
 
 
+def _short_load(run: Run) -> list[str]:
+    if "short-load" in run.doubts:
+        return []
+    return [finding.reason for finding in load.short_load(run)]
+
+
 WARNINGS: tuple[Check, ...] = (
     services.service_warnings,
     _wrong_caps,
@@ -92,4 +98,5 @@ WARNINGS: tuple[Check, ...] = (
     _clock_jumps,
     _differences_from_real_time,
     _changed_speed,
+    _short_load,
 )

@@ -26,6 +26,12 @@ def with_settings(story, **settings):
     return story.add(STEADY - 1, "phase", phase="prepare", state="end", settings=settings)
 
 
+def with_load(story, rate_per_s):
+    """Record that the users began to send at this rate."""
+    story.add(STEADY, "locust", change="start", profile="steady")
+    return story.asking(workload={**story.history().header["experiment"]["workload"], "requests_per_s": rate_per_s})
+
+
 def with_caps(story):
     """Give each app node a cap, of which it uses 45 %, and pin it to core 1."""
     limits = {node: {"cpus": [1], "cap_cores": CAP_CORES} for node in APP_NODES}

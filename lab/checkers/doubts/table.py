@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from lab.checkers.doubts import completion, faults, gaps, machine, speed, time_lapse
+from lab.checkers.doubts import completion, faults, gaps, load, machine, speed, time_lapse
 from lab.checkers.doubts.finding import Finding
 from lab.checkers.doubts.run import Run
 
@@ -66,6 +66,7 @@ DOUBTS = (
     Doubt(machine.steal_time, is_conditional=True, is_about_machine=True),
     Doubt(speed.faster_machine, is_conditional=True, is_about_machine=True),
     Doubt(speed.slower_machine, is_conditional=True, is_about_machine=True),
+    Doubt(load.short_load, is_conditional=True),
     Doubt(time_lapse.harmful_time_lapse),
     Doubt(gaps.lost_consul_port),
     Doubt(gaps.lost_kubernetes),

@@ -10,7 +10,7 @@ from lab.checkers.judge import judge
 from lab.core.reasons import ReasonCode, reason_fields
 from lab.history.history import History
 from tests.support import histories
-from tests.support.disturbances import at_speed, lose_node, slow_consul, stop_vault, wait_for_core, with_caps, with_settings
+from tests.support.disturbances import at_speed, lose_node, slow_consul, stop_vault, wait_for_core, with_caps, with_load, with_settings
 from tests.support.histories import APP_NODES, END, FLOOD, NODES, OUTAGE, Story, constant, platform
 
 FAILURES = {
@@ -122,6 +122,7 @@ CASES = {
     "steal-time": Case(with_stolen_time, "a late outage of Vault"),
     "faster-machine": Case(lambda story: at_speed(with_settings(story, is_compared=True), 2)),
     "slower-machine": Case(lambda story: at_speed(slow_consul(story, (100, 115)), 0.5, (80, 130)), "a late outage of Vault"),
+    "short-load": Case(lambda story: with_load(story, 25)),
     "harmful-time-lapse": Case(with_short_backlog),
     "lost-consul-port": Case(lambda story: story.during("consul_read_ms", "servers", (120, END), None, 2.0, reason="Connection refused")),
     "lost-kubernetes": Case(without_leases, "a late outage of Vault"),
