@@ -24,6 +24,7 @@ from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.fix_effect import FIX_FILE, FixEffect, conclusion_lines
 from lab.report.folder import read_and_judge, read_header
 from lab.report.run.control import find_control_run
+from lab.report.run.limit_lines import limit_lines
 from lab.report.run.outcome import headline
 from lab.report.run.page import render_report
 from lab.report.run.response import RUNBOOK_FILE, runbook_yaml
@@ -110,11 +111,16 @@ class JudgedRun(StoredResult):
         opening = conclusion_lines(effect, [self.verdict], simulated=is_simulated(self.history), columns=columns) if effect else []
         console.line("", *opening, *([""] if opening else []))
         console.styled_line([(headline(self.verdict), "bold")])
+        for line in limit_lines(self.verdict.limits, columns):
+            console.styled_line(line)
         if console.verbose:
             console.text(*result_lines(self.history, self.verdict))
             return
         room = screen.LINES - LINES_KEPT_FREE - len(opening) - len(self._closing_lines(columns))
-        console.line(*screen_lines(self.history, self.verdict, room, columns))
+        is_piped = not console.rich.is_interactive
+        if not is_piped:
+            room -= len(self.verdict.limits)
+        console.line(*screen_lines(self.history, self.verdict, room, columns, with_limits=is_piped))
 
     def print_paths(self, console: LabConsole) -> None:
         console.line(*self._closing_lines(console.columns))

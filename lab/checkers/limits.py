@@ -52,6 +52,11 @@ class LimitResult(VerdictPart):
         return f">{text}" if self.value >= unanswered_ms(self.series) else text
 
     @property
+    def bounds(self) -> str:
+        """Return the bounds with their unit, such as `at most 1 %`."""
+        return Limit(name=self.name, series=self.series, max=self.max, min=self.min).describe_bounds()
+
+    @property
     def summary(self) -> str:
         """Return the status and value, such as `broken, 1.2 s`."""
         return f"{self.status}, {self.figure}" if self.figure else self.status

@@ -31,8 +31,8 @@ def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
     yield from _reason_lines(verdict)
 
 
-def screen_lines(history: History, verdict: Verdict, room: int, columns: int = screen.COLUMNS) -> list[str]:
-    """Return the summary, the evidence and the verdict in at most `room` lines."""
+def screen_lines(history: History, verdict: Verdict, room: int, columns: int = screen.COLUMNS, *, with_limits: bool = True) -> list[str]:
+    """Return the summary, the evidence and the verdict in at most `room` lines. `with_limits` adds the limits' lines for scripts."""
 
     def wrapped(*texts: str, hang: int = 2) -> list[str]:
         return [line for text in texts for line in screen.wrap(text, hang, columns)]
@@ -45,7 +45,7 @@ def screen_lines(history: History, verdict: Verdict, room: int, columns: int = s
         *wrapped(*extra_sentences(verdict), hang=0),
         *([""] if shippers or not has_fired else []),
         *([*shippers, ""] if shippers else []),
-        *wrapped(*_limit_lines(verdict)),
+        *(wrapped(*_limit_lines(verdict)) if with_limits else []),
         *_short_link_lines(verdict, IncidentClock.from_history(history), columns),
         *(screen.shorten(line, columns) for line in action_lines(verdict.recovery)),
         *wrapped(*_recovered_links_lines(verdict.recovery)),
