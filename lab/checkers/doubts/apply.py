@@ -35,9 +35,17 @@ def raise_doubts(run: Run, crashes: Crashes, *, has_steady_phase: bool) -> Doubt
         explained = crashes.attempt(find_explained, finding, all_findings, run) or Explained([], [])
         if not doubt.is_conditional:
             doubts.rules_out_held = True
-        if not doubt.is_conditional or _matters(explained, run):
-            doubts.raised.append(_result(doubt, finding, explained, run))
+        elif not _matters(explained, run) or _is_repeated(doubt, explained, doubts.raised):
+            continue
+        doubts.raised.append(_result(doubt, finding, explained, run))
     return doubts
+
+
+def _is_repeated(doubt: Doubt, explained: Explained, raised: Sequence[DoubtResult]) -> bool:
+    """Return whether an earlier finding of this doubt explains the same links. A limit can need the periods of several findings."""
+    if explained.limits:
+        return False
+    return any(earlier.name == doubt.name and set(explained.links) <= set(earlier.links) for earlier in raised)
 
 
 def _matters(explained: Explained, run: Run) -> bool:

@@ -132,40 +132,45 @@ def _selects_limit(scope: Scope, limit: Limit, run: Run) -> bool:
 
 
 def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: Run) -> bool:
-    """Return whether the limit is also broken without the samples that the scopes could explain."""
+    """Return whether the limit is also broken without the periods that the scopes could explain."""
     excused_s = []
     for scope in scopes:
         if _selects_limit(scope, limit, run):
             excused_s += [(begin_s - ORDER_TOLERANCE_S, end_s + ONSET_S) for begin_s, end_s in scope.periods_s]
-    excused_s = merge_periods(excused_s)
     checked_s = checked_period_s(limit, run.history, run.times) or (run.times.steady_end_s, run.times.end_s)
-    if Scope(periods_s=excused_s).covers(checked_s):
+    remaining_s = _without(checked_s, excused_s)
+    if not remaining_s:
         return False
     if limit.definition.origin == "total":  # A total has no samples, so a part of the run cannot explain it.
         return True
-    source = run.history
-    if limit.definition.origin == "requests":
-        source = History(list(requests_as_samples(run.requests or ())))
-    points = limited_samples(limit.definition, source, run.times, checked_s)
-    if limit.definition.is_counter:
-        points = _totals_outside(points, excused_s)
-    else:
-        points = [point for point in points if not _overlaps(excused_s, (point.at_s, point.at_s))]
+    points = _samples_in(limit, remaining_s, run)
     if not present_values(points):
         return False
     value, _ = measure(limit, points)
     return limit.is_broken_by(value)
 
 
-def _totals_outside(totals: Sequence[Sample], excused_s: Sequence[Period]) -> list[Sample]:
-    """Return the running totals of a counter without its increases in these periods."""
-    remaining = []
-    excused_count = 0.0
-    previous_total = 0.0
-    for point in totals:
-        total = point.value or 0.0
-        if _overlaps(excused_s, (point.at_s, point.at_s)):
-            excused_count += total - previous_total
-        previous_total = total
-        remaining.append(replace(point, value=total - excused_count))
-    return remaining
+def _without(period_s: Period, holes_s: Collection[Period]) -> list[Period]:
+    """Return the parts of the period that lie in none of the holes."""
+    begin_s, end_s = period_s
+    parts_s = []
+    for hole_begin_s, hole_end_s in sorted(holes_s):
+        parts_s.append((begin_s, min(hole_begin_s, end_s)))
+        begin_s = max(begin_s, hole_end_s)
+    parts_s.append((begin_s, end_s))
+    return [(first_s, last_s) for first_s, last_s in parts_s if first_s < last_s]
+
+
+def _samples_in(limit: Limit, periods_s: Sequence[Period], run: Run) -> list[Sample]:
+    """Return the limit's samples in these periods. A counter goes on from its total at the end of the previous period."""
+    source = run.history
+    if limit.definition.origin == "requests":
+        source = History(list(requests_as_samples(run.requests or ())))
+    points: list[Sample] = []
+    for period_s in periods_s:
+        found = limited_samples(limit.definition, source, run.times, period_s)
+        if limit.definition.is_counter and points:
+            total = points[-1].value or 0.0
+            found = [replace(point, value=total + (point.value or 0.0)) for point in found]
+        points += found
+    return points

@@ -22,10 +22,6 @@ class Scope:
     spared_links: Collection[int] = ()
     series: Collection[str] | None = None
 
-    def covers(self, period_s: Period) -> bool:
-        """Return whether this period lies within one of the scope's."""
-        return any(begin_s <= period_s[0] and period_s[1] <= end_s for begin_s, end_s in self.periods_s)
-
 
 @dataclass(frozen=True, slots=True)
 class Finding:

@@ -2,15 +2,16 @@
 
 from collections.abc import Iterator
 
-from lab.checkers.doubts.explained import TRIGGER_LINKS, with_effects_of_lost_nodes
-from lab.checkers.doubts.finding import Finding, Scope
+from lab.checkers.doubts.explained import ONSET_S, TRIGGER_LINKS, with_effects_of_lost_nodes
+from lab.checkers.doubts.finding import Finding, Period, Scope
 from lab.checkers.doubts.run import Run
+from lab.checkers.links import nodes_not_ready
 from lab.checkers.sight import describe_gaps
 from lab.checkers.speed import SERIES, SPEED_FACTOR_MAX, find_slowdowns, is_compared, measure_speed_up, reference_settings
 
 
 def faster_machine(run: Run) -> Iterator[Finding]:
-    """The machine was over 1.3 times as fast as when the caps were set, and an expected link stayed quiet or the run is compared.
+    """The machine was over 1.3 times as fast, and an expected link stayed quiet or the run is compared.
 
     It could explain quiet results from link 2 on.
     """
@@ -25,9 +26,9 @@ def faster_machine(run: Run) -> Iterator[Finding]:
 
 
 def slower_machine(run: Run) -> Iterator[Finding]:
-    """The machine was over 1.3 times as slow for 30 s. For an expected collapse that is not compared, the factor is `shape.cap_multiple`.
+    """The machine was over 1.3 times as slow for 30 s, or `shape.cap_multiple` times in an expected collapse that is not compared.
 
-    It could explain failures around that time.
+    It could explain failures at that time.
     """
     experiment = run.history.experiment
     factor_min = SPEED_FACTOR_MAX
@@ -35,12 +36,25 @@ def slower_machine(run: Run) -> Iterator[Finding]:
         # A flood can itself slow down cores that share a cache, so the collapse counts unless the normal load filled the nodes.
         factor_min = max(factor_min, experiment.shape.cap_multiple)
     for period_s, change in find_slowdowns(run.history, run.times, factor_min).items():
-        scope = Scope(periods_s=[with_effects_of_lost_nodes(period_s, run)])
+        cause_s = _until_lost_nodes_returned(period_s, run)
+        scope = Scope(periods_s=[with_effects_of_lost_nodes(cause_s, run)])
         yield Finding(f"{change.description}, which could explain the failure: run again", failures=scope)
 
 
+def _until_lost_nodes_returned(slow_s: Period, run: Run) -> Period:
+    """Extend the period until the nodes returned, if all were lost in it. A slower machine also lengthens the flood that starves them."""
+    begin_s, end_s = slow_s
+    lost = next(result for result in run.links if result.link == nodes_not_ready.LINK.number)
+    losses_s = nodes_not_ready.first_loss_times_s(run.history, run.times).values()
+    if lost.recovered_at_s is None or not losses_s:
+        return slow_s
+    if min(losses_s) < begin_s or max(losses_s) > end_s + ONSET_S:
+        return slow_s
+    return begin_s, max(end_s, lost.recovered_at_s)
+
+
 def unseen_speed(run: Run) -> Iterator[Finding]:
-    """The platform held, but the machine's speed was not measured for over 30 s."""
+    """The platform held, but the machine's speed has a gap."""
     was_probed = "speed" in run.history.probes or reference_settings(run.history)
     if run.answer != "held" or not was_probed:
         return

@@ -3,6 +3,7 @@
 import pytest
 
 from lab.backends.judging import exit_code_of
+from lab.checkers.judge import judge
 from lab.report.run.outcome import headline
 from lab.report.run.sentence import summarize_run
 from tests.support.disturbances import (
@@ -17,6 +18,7 @@ from tests.support.disturbances import (
     with_settings,
 )
 from tests.support.histories import APP_NODES, END, constant, platform
+from tests.support.recordings import recorded, recorded_requests
 
 pytestmark = pytest.mark.slow
 
@@ -44,6 +46,10 @@ def test_a_node_that_waited_for_a_core_is_uncertain_and_the_rest_stands():
     assert (verdict.verdict, verdict.doubts[0].name, verdict.doubts[0].links) == ("unknown", "saturation", [3])
     assert "it waited for a core for 90% of the time" in verdict.reasons[0]
     assert "The lost nodes (link 3) are uncertain. Links 4 to 10 stayed quiet." in summarize_run(history, verdict)
+
+
+def test_a_stall_that_takes_the_nodes_down_is_named_once():
+    assert doubts_of(wait_for_core(lost_node(), BEFORE_LOSS_S)) == ["saturation"]
 
 
 def test_a_node_that_dies_on_a_busy_machine_without_waiting_is_a_real_failure():
@@ -160,6 +166,19 @@ def test_a_stall_takes_only_its_own_increases_from_a_counter(lost_s, answer):
     assert story.verdict().verdict == answer
 
 
+@pytest.mark.parametrize(("until_s", "answer"), [(125, "unknown"), (270, "deviated")])
+def test_a_stall_does_not_excuse_a_long_outage_that_began_in_it(until_s, answer):
+    limits = [{"name": "vault", "series": "vault_outage_s", "max": 10}]
+    story = wait_for_core(capped().asking(**QUICK_READS | {"limits": limits}), STALL_S)
+    assert stop_vault(story, (102, until_s)).verdict().verdict == answer
+
+
+def test_a_stall_does_not_excuse_a_limit_on_a_node_that_got_its_cpu():
+    limits = [{"name": "nodes", "series": "nodes_lost", "max": 0}]
+    story = wait_for_core(lost_node().asking(**QUICK_READS | {"limits": limits}), BEFORE_LOSS_S, APP_NODES[:4])
+    assert story.verdict().verdict == "deviated"
+
+
 def test_a_broken_limit_fails_a_run_whose_links_are_uncertain():
     story = wait_for_core(lost_node().asking(limits=QUICK_READS["limits"]), BEFORE_LOSS_S, [NODE])
     verdict = story.during("consul_read_ms", "servers", (220, 222), 200, 5).verdict()
@@ -200,6 +219,18 @@ def test_a_slower_machine_leaves_the_quiet_links():
     assert at_speed(platform(), 0.5).verdict().as_expected
 
 
+@pytest.mark.parametrize(
+    ("ready_s", "later_loss_s", "answer"),
+    [(230, None, "unknown"), (None, None, "deviated"), (230, 200, "deviated")],
+    ids=["returns long after it", "never returns", "another node is lost later"],
+)
+def test_a_slowdown_explains_only_the_nodes_that_were_lost_in_it_and_returned(ready_s, later_loss_s, answer):
+    story = lose_node(capped(), LOST_S, ready_s)
+    if later_loss_s:
+        lose_node(story, later_loss_s, ready_s, APP_NODES[0])
+    assert at_speed(story, 0.5, (60, 120)).verdict().verdict == answer
+
+
 @pytest.mark.parametrize(("planned_s", "doubts"), [(None, ["faster-machine"]), (160, [])])
 def test_the_speed_counts_in_the_planned_flood(planned_s, doubts):
     story = with_settings(platform(), is_compared=True, sizing={"planned_flood_s": planned_s})
@@ -215,3 +246,12 @@ def test_a_run_that_sized_its_own_nodes_warns_of_a_wrong_multiple(achieved, is_f
     assert verdict.as_expected
     assert len(verdict.warnings) == bool(warning)
     assert warning in "".join(verdict.warnings)
+
+
+def test_a_recorded_fix_on_a_slower_machine_keeps_its_quiet_links():
+    history = recorded("no-eviction")
+    verdict = judge(history, recorded_requests("no-eviction"))
+    assert (verdict.verdict, verdict.doubts[0].name) == ("unknown", "slower-machine")
+    assert summarize_run(history, verdict).endswith(
+        "The lost nodes (links 2 and 3) are uncertain. Links 4 to 10 stayed quiet and none of 2,160 user requests failed."
+    )
