@@ -66,28 +66,29 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     found = raise_doubts(measured, crashes, has_steady_phase=times is not None)
     run = _after_doubts(measured, found.raised, rules_out_held=found.rules_out_held)
     evidence = _collect_evidence(history, times, links, crashes)
-    figures = {
-        "metastable": crashes.attempt(_metastable_verdict, history, run.links) or Metastable(verdict=None, reason="its check crashed"),
-        "backlog": crashes.attempt(time_lapse.measure_backlog, history),
-        "quota": crashes.attempt(quota.measure_quota, history, times, links) if times else None,
-        "shippers": crashes.attempt(shipper_results, history, times) or [],
-        "requests": None if requests is None else crashes.attempt(summarize_requests, requests, history, times),
-    }
-    warnings = [warning for check in WARNINGS for warning in _run_check(check, run, crashes)]
+    figures = _collect_figures(run, times, crashes)
+    warnings = []
+    for check in WARNINGS:
+        warnings += _run_check(check, run, crashes)
     missed = _run_check(explain_missed_links, run, crashes)
     crashed = _crashed_checks(links, crashes)
-    doubts = [*crashed, *found.raised]
+    doubts = crashed + found.raised
     answer = run.answer
     if crashed and answer == "held":
         answer = "unknown"
+
     broken = _broken_limits(run.limits) + _growing_backlog(run.links, expected)
-    reasons = [doubt.reason for doubt in doubts] + _doubted_limits(run.limits, doubts) + broken + actions.other_reasons(run.actions)
+    reasons = [doubt.reason for doubt in doubts]
+    reasons += _doubted_limits(run.limits, doubts)
+    reasons += broken
+    reasons += actions.other_reasons(run.actions)
     if times:
         reasons += _link_reasons(run.links, expected)
         reasons += _neighbour_reasons(evidence.neighbour, expected)
         reasons += out_of_order_reasons(run.links)
         reasons += missed
-    could_be_as_expected = answer == expected.verdict and not broken and not _contradicts(run.links, evidence.neighbour, expected)
+    is_contradicted = bool(broken) or _contradicts(run.links, evidence.neighbour, expected)
+    could_be_as_expected = answer == expected.verdict and not is_contradicted
     return Verdict.model_validate(
         {
             "experiment": history.experiment.name,
@@ -145,15 +146,39 @@ def _crashed_checks(links: Sequence[LinkResult], crashes: Crashes) -> list[Doubt
     return [DoubtResult(name=CRASHED_CHECK, reason=reason) for reason in crashes.reasons + crashed_links]
 
 
+def _collect_figures(run: Run, times: RunTimes | None, crashes: Crashes) -> dict[str, object]:
+    """Return the fields of the verdict that only describe the run."""
+    history = run.history
+    lasting = crashes.attempt(_metastable_verdict, history, run.links)
+    figures: dict[str, object] = {
+        "metastable": lasting or Metastable(verdict=None, reason="its check crashed"),
+        "backlog": crashes.attempt(time_lapse.measure_backlog, history),
+        "shippers": crashes.attempt(shipper_results, history, times) or [],
+        "requests": None,
+    }
+    if times:
+        measured = [result.as_measured() for result in run.links]
+        figures["quota"] = crashes.attempt(quota.measure_quota, history, times, measured)
+    if run.requests is not None:
+        figures["requests"] = crashes.attempt(summarize_requests, run.requests, history, times)
+    return figures
+
+
 def _collect_evidence(history: History, times: RunTimes | None, links: Sequence[LinkResult], crashes: Crashes) -> Evidence:
-    has_consul = history.experiment.workload.consul_and_vault
+    strict_order = fired_in_number_order(links)
+    out_of_order = out_of_order_reasons(links)
+    if times is None:
+        return Evidence(claims=None, strict_order=strict_order, out_of_order=out_of_order)
+    claims = None
+    if history.experiment.workload.consul_and_vault:
+        claims = crashes.attempt(compute_claims, history, times)
     return Evidence(
-        claims=crashes.attempt(compute_claims, history, times) if times and has_consul else None,
-        strict_order=fired_in_number_order(links),
-        out_of_order=out_of_order_reasons(links),
-        pool=crashes.attempt(measure_pool_recovery, history, times) if times else None,
-        neighbour=crashes.attempt(judge_neighbour, history, times) if times else None,
-        blast_radius=crashes.attempt(blast_radius.measure_blast_radius, history, times) if times else None,
+        claims=claims,
+        strict_order=strict_order,
+        out_of_order=out_of_order,
+        pool=crashes.attempt(measure_pool_recovery, history, times),
+        neighbour=crashes.attempt(judge_neighbour, history, times),
+        blast_radius=crashes.attempt(blast_radius.measure_blast_radius, history, times),
     )
 
 
@@ -168,12 +193,18 @@ def check_all_links(history: History, times: RunTimes | None) -> list[LinkResult
 
 def check_link(link: Link, history: History, times: RunTimes) -> LinkResult:
     """Judge one link that has a check of its own, without its cause and lag."""
-    has_probe = link.number not in history.experiment.unmeasured_links and (not link.series or history.should_have(link.series))
-    if not (has_probe and (check := link.check)):
+    check = link.check
+    if check is None or not _has_probe(link, history):
         return link.result("unmeasured", "the run has no probe for it")
     if link.series and not history.targets(link.series):
         return link.result("unknown", f"its probe ran, but left no samples of {link.series}")
     return _unless_crashed(link, lambda: sight.require_sight(link, check(history, times), history, times))
+
+
+def _has_probe(link: Link, history: History) -> bool:
+    if link.number in history.experiment.unmeasured_links:
+        return False
+    return not link.series or history.should_have(link.series)
 
 
 def _unless_crashed(link: Link, check: Callable[[], LinkResult]) -> LinkResult:
@@ -187,7 +218,9 @@ def hypothesis_links(links: Sequence[LinkResult], experiment: StoredExperiment) 
     """Return the links that the hypothesis names, or all if it names none. No link counts if the limits alone decide."""
     if experiment.expected.limits_only:
         return []
-    return [result for result in links if result.link in experiment.hypothesis_links or not experiment.hypothesis_links]
+    if not experiment.hypothesis_links:
+        return list(links)
+    return [result for result in links if result.link in experiment.hypothesis_links]
 
 
 def _contradicts(links: Sequence[LinkResult], neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> bool:
@@ -202,7 +235,9 @@ def _contradicts(links: Sequence[LinkResult], neighbour: NeighbourVerdict | None
 
 def neighbour_as_expected(neighbour: NeighbourVerdict | None, expected: ExpectedVerdict) -> bool:
     """Return whether the neighbour's verdict is as expected, or True if none was expected."""
-    return expected.neighbour == "unasked" or (neighbour is not None and neighbour.condition == expected.neighbour)
+    if expected.neighbour == "unasked":
+        return True
+    return neighbour is not None and neighbour.condition == expected.neighbour
 
 
 def _broken_limits(results: Sequence[limits.LimitResult]) -> list[str]:

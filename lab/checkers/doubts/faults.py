@@ -54,7 +54,7 @@ def node_not_lost(run: Run) -> Iterator[Finding]:
 
 
 def node_not_back(run: Run) -> Iterator[Finding]:
-    """A node that a fault took away was still not Ready at the end, at least 10 s after the heal."""
+    """A node that a fault took away was not Ready at the end, at least 10 s after the heal."""
     if run.answer != "held":
         return
     healed_at_s = {node: loss.fault.healed_s for loss in find_planned_losses(run.history) for node in loss.nodes}
@@ -69,7 +69,7 @@ def node_not_back(run: Run) -> Iterator[Finding]:
 def runbook_without_effect(run: Run) -> Iterator[Finding]:
     """The runbook never started, or one of its actions had no visible effect.
 
-    It could explain failures after the start of that action.
+    It could explain failures after that action.
     """
     failed = [action for action in run.actions if action.step is not None and action.status in {"no effect", "failed"}]
     starts_s = [action.started_at_s for action in failed if action.started_at_s is not None]

@@ -18,7 +18,7 @@ SUPPORTING_SERIES = ("pods_running", "pods_pending", "pods_terminating", "member
 
 
 def lost_consul_port(run: Run) -> Iterator[Finding]:
-    """The port of Consul's servers on this machine refused all connections until the end, so the load did not reach them.
+    """The local port of Consul's servers refused all connections until the end.
 
     It could explain results from link 5 on, after that time.
     """
@@ -33,7 +33,7 @@ def lost_consul_port(run: Run) -> Iterator[Finding]:
 
 
 def lost_kubernetes(run: Run) -> Iterator[Finding]:
-    """For 30 s the lab saw no node renew its lease, not even the control plane.
+    """No node, not even the control plane, renewed its lease for 30 s.
 
     It could explain failures that read the leases, at that time.
     """
@@ -46,7 +46,7 @@ def lost_kubernetes(run: Run) -> Iterator[Finding]:
 
 
 def unseen_blast_radius(run: Run) -> Iterator[Finding]:
-    """In a run with several clusters, the pods' answers were not observed, or the pods got too few requests."""
+    """With several clusters, the pods' answers were not observed or were too few."""
     for reason in blast_radius.unknown_reasons(run.history, run.times):
         yield Finding(reason)
 
@@ -71,7 +71,7 @@ def unmeasured_hypothesis(run: Run) -> Iterator[Finding]:
 
 
 def unseen_platform(run: Run) -> Iterator[Finding]:
-    """Links 3 to 10 held as the hypothesis says, but a series on Kafka or the platform had no value for over 30 s outside the faults."""
+    """Links 3 to 10 held, but a series on Kafka or the platform has a gap outside the faults."""
     if run.answer != "held":
         return
     platform = [result for result in run.links if result.link >= FIRST_PLATFORM_LINK and result.status != "unmeasured"]
@@ -109,7 +109,7 @@ def _periods_without_fault(run: Run) -> Iterator[Period]:
 
 
 def unseen_backlog(run: Run) -> Iterator[Finding]:
-    """The backlog of logs must not keep growing, but was large and was watched for less than 15 s."""
+    """A large backlog that must not keep growing was watched for under 15 s."""
     experiment = run.history.experiment
     is_needed = experiment.workload.logging and not experiment.expected.backlog_may_grow
     if is_needed and log_flood.growth_bytes_per_s(run.links) is None:

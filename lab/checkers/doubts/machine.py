@@ -19,9 +19,9 @@ PODS_WEIGHT_SHARE_MIN = 0.5
 
 
 def late_samples(run: Run) -> Iterator[Finding]:
-    """More than a tenth of the lab's samples came late.
+    """Over a tenth of the samples came late.
 
-    It could explain links 2 and 6 to 9 and limits, while samples were late.
+    It could explain links 2 and 6 to 9 and limits, at that time.
     """
     cost = measure_lab_cost(run.history)
     if cost.late_share <= LATE_SAMPLES_SHARE_MAX:
@@ -33,7 +33,7 @@ def late_samples(run: Run) -> Iterator[Finding]:
 
 
 def wrong_weights(run: Run) -> Iterator[Finding]:
-    """The pods did not have their CPU weight, so a flood starves them and not the node.
+    """The pods lacked their CPU weight, so a flood starves them and not the node.
 
     It could explain quiet results, and failures from link 5 on.
     """
@@ -56,10 +56,9 @@ def _weight_problems(run: Run) -> Iterator[str]:
 
 
 def saturation(run: Run) -> Iterator[Finding]:
-    """The first lost node in its grace period, or most nodes for 4 s, waited for a core for half of the time and got under 90 % of their
-    caps.
+    """The first lost node in its grace period, or most nodes for 4 s, were starved by other work.
 
-    It could explain failures around that time.
+    It could explain failures at that time.
     """
     if run.history.sizing.caps is None:
         return
@@ -70,8 +69,6 @@ def saturation(run: Run) -> Iterator[Finding]:
     spared_links = () if first_loss else (3, 4)
     clock = IncidentClock.from_history(run.history)
     for stall in find_stalls(run.history):
-        if first_loss and first_loss.failures and first_loss.failures.covers(stall.period_s):
-            continue
         scope = Scope(periods_s=[stall.period_s], spared_links=spared_links)
         yield _saturation_finding(run, f"at {clock.describe(stall.period_s[0])}, {stall.description}", scope)
 
@@ -102,11 +99,11 @@ def _saturation_finding(run: Run, evidence: str, scope: Scope) -> Finding:
 def steal_time(run: Run) -> Iterator[Finding]:
     """The hypervisor took over a tenth of the CPU, a lost node never returned, and an expected link stayed quiet.
 
-    It could explain quiet results from link 5 on, which need the node's return.
+    It could explain quiet results from link 5 on.
     """
     if not run.misses_expected_link or not high_steal_share(run.history):
         return
     away = nodes_still_lost(run.history, run.times)
     if away:
         reason = f"steal time was high and {join_names(away)} never returned, so the quiet links prove nothing: run again"
-        yield Finding(reason, quiet=Scope(spared_links=range(5)))
+        yield Finding(reason, quiet=Scope(spared_links=range(5)))  # The later links fire when the lost nodes return.

@@ -21,7 +21,7 @@ BUSY_CAP_SHARE, BUSY_STEADY_FACTOR = 0.8, 1.25
 def harmful_time_lapse(run: Run) -> Iterator[Finding]:
     """A time-lapse did not write its backlog, or the nodes were not at rest when Kafka returned.
 
-    It could explain quiet results if lines are missing, and failures after the writing began if the nodes were not at rest.
+    It could explain quiet results if lines are missing, failures if the nodes were not at rest.
     """
     backlog = measure_backlog(run.history)
     began = run.history.first_event("backlog")
