@@ -179,7 +179,7 @@ def stored_sweep(name: str) -> dict[str, list[StoredRun]]:
 def sweep_table(argument: str) -> str:
     """Return every run's value of the `SWEEP_COLUMNS` in a stored sweep. The argument is the sweep's name, and any further CSV columns.
 
-    A page can add rows, but cannot leave one out. Runs whose verdict is unknown are only counted.
+    A page can add rows, but cannot hide one in which the variants differ. Runs whose verdict is unknown are only counted.
     """
     name, *added = argument.split()
     variants = stored_sweep(name)
@@ -204,14 +204,15 @@ def sweep_table(argument: str) -> str:
         rows.append(["recovered", *map(recovery_count.format_recoveries, times_s.values())])
         rows.append(row("recovered after", _format_recovery))
     rows += [quantity(column) for column in dict.fromkeys([*SWEEP_COLUMNS, *added]) if any(run[column] for run in every)]
+    if len(variants) > 1:
+        rows = [cells for cells in rows if len(set(cells[1:])) > 1]
     left_out = len(_sweep_rows(name)) - len(every)
     notes = [
         recovery_count.undecided_sentence(times_s) if has_recoveries else None,
         f"Runs with an unknown verdict, which are left out: {left_out}." if left_out else None,
-        f"[{name}.csv](../sweeps/{name}.csv) has all columns.",
     ]
-    table = _markdown_table((f"`{next(iter(every[0]))}`", *variants), rows)
-    return f"{table}\n\n{' '.join(filter(None, notes))}".replace(NBSP, " ")
+    table = _markdown_table((f"variant ([all figures](../sweeps/{name}.csv))", *variants), rows)
+    return f"{table}\n\n{' '.join(filter(None, notes))}".rstrip().replace(NBSP, " ")
 
 
 def _sweep_rows(name: str) -> list[StoredRun]:

@@ -32,3 +32,12 @@ def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(tmp_pa
     ]
     assert notes.startswith("Not decided")
     assert "left out: 1." in notes
+
+
+def test_a_lesson_has_only_the_rows_in_which_its_variants_differ(tmp_path, monkeypatch) -> None:
+    head = ",".join(["arm,verdict,link_7,pods_evicted_share,recovered_after_s", *SWEEP_COLUMNS])
+    runs = ["old,deviated,fired,1,,5,0.57", "new,deviated,fired,1,,5,0.57", "newer,deviated,fired,1,,5,0"]
+    (tmp_path / "docs" / "sweeps").mkdir(parents=True)
+    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *runs]))
+    monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
+    assert generate_part("sweep", "made-up").splitlines()[2:] == ["| failed requests | 57 % | 57 % | 0 % |"]
