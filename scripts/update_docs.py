@@ -127,7 +127,10 @@ def _needs(series: Series) -> str:
 
 def doubts_table() -> str:
     """Return the doubts, and the results that each could explain."""
-    rows = [(f"`{check.name}`", check.description, check.explains) for check in DOUBTS]
+    rows = []
+    for doubt in DOUBTS:
+        star = " \\*" if doubt.is_conditional else ""
+        rows.append((f"`{doubt.name}`{star}", doubt.description, doubt.explains))
     return _markdown_table(("doubt", "it is raised if", "it could explain"), rows)
 
 

@@ -31,7 +31,7 @@ def unfinished_run(run: Run) -> Iterator[Finding]:
 def missing_events(run: Run) -> Iterator[Finding]:
     """Events are missing from the history.
 
-    It could explain quiet results, and failures after the first gap.
+    It could explain quiet results, and later failures.
     """
     for earlier, later in pairwise(run.history.events):
         if later.seq > earlier.seq + 1:
@@ -56,7 +56,7 @@ def crashed_probe(run: Run) -> Iterator[Finding]:
 
 
 def nothing_measured(run: Run) -> Iterator[Finding]:
-    """The steady phase never ended, or the history has no samples or no requests of users."""
+    """The steady phase never ended, or there are no samples or requests."""
     if run.history.first_event("phase", phase="steady", state="end") is None:
         yield Finding("the steady phase never ended, so there is nothing to compare with")
     if run.history.first_event("sample") is None:
@@ -66,7 +66,7 @@ def nothing_measured(run: Run) -> Iterator[Finding]:
 
 
 def unaccounted_lines(run: Run) -> Iterator[Finding]:
-    """The log lines were not counted, or the count does not add up."""
+    """The count of log lines is missing or does not add up."""
     lines = read_log_accounting(run.history)
     if lines is None:
         yield Finding("the log lines were not accounted for")

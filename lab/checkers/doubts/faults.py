@@ -16,9 +16,9 @@ RETURN_WATCHED_S_MIN = 10.0
 
 
 def no_effect(run: Run) -> Iterator[Finding]:
-    """A fault or a remedy had no visible effect, or could not measure what it did.
+    """A fault or a remedy had no measured effect.
 
-    It could explain quiet results, or for a remedy the failures after its start.
+    It could explain quiet results, or failures after the remedy.
     """
     experiment = run.history.experiment
     seen = Counter(fault.name for fault in run.history.faults if "witnessed" in fault.changes)
@@ -43,7 +43,7 @@ def fault_fell_short(run: Run) -> Iterator[Finding]:
 
 
 def node_not_lost(run: Run) -> Iterator[Finding]:
-    """A node that a fault was to take away stayed Ready.
+    """A node stayed Ready despite its fault.
 
     It could explain quiet results.
     """
@@ -54,7 +54,7 @@ def node_not_lost(run: Run) -> Iterator[Finding]:
 
 
 def node_not_back(run: Run) -> Iterator[Finding]:
-    """A node that a fault took away was not Ready at the end, at least 10 s after the heal."""
+    """A fault's node was not Ready at the end, 10 s or more after the heal."""
     if run.answer != "held":
         return
     healed_at_s = {node: loss.fault.healed_s for loss in find_planned_losses(run.history) for node in loss.nodes}
@@ -67,7 +67,7 @@ def node_not_back(run: Run) -> Iterator[Finding]:
 
 
 def runbook_without_effect(run: Run) -> Iterator[Finding]:
-    """The runbook never started, or one of its actions had no visible effect.
+    """The runbook never started, or an action had no effect.
 
     It could explain failures after that action.
     """

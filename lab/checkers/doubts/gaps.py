@@ -59,7 +59,7 @@ def unknown_limit(run: Run) -> Iterator[Finding]:
 
 
 def unmeasured_hypothesis(run: Run) -> Iterator[Finding]:
-    """The hypothesis names a link whose probe did not run, or none of its links was measured."""
+    """A link of the hypothesis was not measured."""
     if run.answer != "held":
         return
     experiment = run.history.experiment

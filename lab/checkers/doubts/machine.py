@@ -33,10 +33,11 @@ def late_samples(run: Run) -> Iterator[Finding]:
 
 
 def wrong_weights(run: Run) -> Iterator[Finding]:
-    """The pods lacked their CPU weight, so a flood starves them and not the node.
+    """The pods lacked their CPU weight.
 
     It could explain quiet results, and failures from link 5 on.
     """
+    # Without the weight, a flood starves the pods with their agents, and not the node.
     failures = Scope(spared_links=range(5))
     quiet = Scope(spared_links=(0, 1))
     for problem in _weight_problems(run):
@@ -56,7 +57,7 @@ def _weight_problems(run: Run) -> Iterator[str]:
 
 
 def saturation(run: Run) -> Iterator[Finding]:
-    """The first lost node in its grace period, or most nodes for 4 s, were starved by other work.
+    """Other work starved the first lost node in its grace period, or most nodes for 4 s.
 
     It could explain failures at that time.
     """
