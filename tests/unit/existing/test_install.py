@@ -184,6 +184,14 @@ def test_a_windows_node_is_refused_in_the_plan(api, console):
         remote.print_plan(TARGET, [CASCADE], console)
 
 
+def test_the_plan_gives_the_reach_and_the_amounts_of_each_fault(api, console, monkeypatch):
+    monkeypatch.setattr(plan.engine, "find_running_engine", lambda: None)
+    experiment = load_experiment("log-burst", ["faults=[{fault: kill-pod, pods: 30}, {fault: flap-broker}]"])
+    remote.print_plan(TARGET, [experiment], console)
+    assert "kill-pod once: all 10 pods of the app" in console.printed
+    assert "with away_s: 15 s, back_s: 5 s" in console.printed
+
+
 def test_the_advice_for_a_taken_port_does_not_point_at_the_existing_cluster(console, monkeypatch):
     monkeypatch.setattr(remote.forwarder, "is_port_free", lambda _: False)
     with pytest.raises(Refused, match=r"kind cluster: lab down \(without --context\)$"):

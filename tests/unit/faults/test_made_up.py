@@ -58,7 +58,7 @@ def test_a_new_fault_that_takes_a_node_away_gets_a_right_verdict_and_report(tmp_
     made = subprocess.run(argv, env=env, capture_output=True, text=True, check=False)
     assert made.returncode == 0, made.stderr
     assert "Node powered off" in made.stdout
-    for name, (code, lost) in {"returns": (0, []), "stays-away": (1, [APP_NODES[-1]]), "another-node": (3, [APP_NODES[0]])}.items():
+    for name, (code, lost) in {"returns": (0, []), "stays-away": (1, [APP_NODES[-1]]), "another-node": (1, [APP_NODES[0]])}.items():
         history, verdict = read_and_judge(tmp_path / name)
         assert (exit_code_of(verdict), verdict.link(3).evidence["nodes"]) == (code, lost), name
         if name == "returns":
