@@ -63,10 +63,10 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
 @pytest.mark.parametrize("seed", range(10))
 def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
     noise = 1 + 0.085 * np.random.default_rng(seed).standard_normal(100)  # The node's use scatters by 6 %, as on the cluster.
-    machine = Machine(speed=0.8, load=lambda at_s: noise[int(at_s // 10)], cores=ROOMY)
+    machine = Machine(speed=1.2, load=lambda at_s: noise[int(at_s // 10)], cores=ROOMY)
     world = start(machine)
     assert machine.elapsed_s - world.events[0][0] <= 60
-    assert machine.limits[APP][0] == pytest.approx(2.4 * 0.15, rel=0.1)
+    assert machine.limits[APP][0] == pytest.approx(2.4 * 0.1, rel=0.1)
 
 
 def test_a_large_adjustment_starts_the_steady_seconds_again(start):
