@@ -183,12 +183,15 @@ def _conclusive_runs(console: LabConsole, folders: list[Path]) -> dict[Path, wor
     """
     runs = {}
     for folder in folders:
-        if (run := _read_container_run(folder)).verdict.verdict == "unknown":
+        run = _read_container_run(folder)
+        if run.verdict.verdict == "unknown":
             console.text(f"left out {folder}, because its verdict is unknown: {run.verdict.reasons[0]}")
+        elif run.verdict.doubts:
+            console.text(f"left out {folder}, because it has a doubt: {run.verdict.reasons[0]}")
         else:
             runs[folder] = run
     if not runs:
-        raise Refused("use the runs", "the verdict of every run is unknown", "repeat the runs: lab run cascade")
+        raise Refused("use the runs", "the verdict of every run is unknown or has a doubt", "repeat the runs: lab run cascade")
     return runs
 
 

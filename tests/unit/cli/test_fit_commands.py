@@ -9,6 +9,7 @@ from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.experiments.load import load_experiment
 from lab.sim.fit import store
 from tests.sim.test_fit import as_real
+from tests.support import histories
 from tests.support.command_line import Lab
 
 pytestmark = pytest.mark.slow
@@ -42,6 +43,12 @@ def test_runs_with_an_unknown_verdict_are_left_out(lab: Lab) -> None:
     assert "left out doubtful" in compared
     assert "Lab: 1 runs on containers (good)" in compared
     assert "the verdict of every run is unknown" in lab("calibrate", "--sim", "doubtful").text
+
+
+def test_a_run_that_deviated_with_a_doubt_is_left_out(lab: Lab) -> None:
+    histories.store(histories.cascade().add(295, "lab", samples=1000, samples_late=300).history(), Path("late"))
+    Path("late/experiment.json").write_text(load_experiment("cascade").model_dump_json())
+    assert "left out late, because it has a doubt" in lab("calibrate", "--sim", "late").text
 
 
 def test_what_cannot_be_fitted_or_compared_is_refused(lab: Lab) -> None:
