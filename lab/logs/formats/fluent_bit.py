@@ -149,7 +149,8 @@ def _filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
     for variable in re.findall(r"os\.getenv\(\s*[\"'](\w+)[\"']\s*\)(?!\s*or\b)", code):
         reader.variables.get(Text(variable, name.where), "", None)
     if name.lower() in _DROPPING_FILTERS or _LUA_DROP.search(code):
-        samples, keeps = name.lower() not in ("grep", "throttle", "throttle_size"), _grep(reader, settings)
+        samples = name.lower() not in ("grep", "throttle", "throttle_size")
+        keeps = _grep(reader, settings) if name.lower() == "grep" else None
         reader.drops_lines(f"filter {name}", name, [settings, code], samples=samples, keeps=keeps)
     if name.lower() == "throttle":
         intervals = reader.number(settings.get("window"), 5.0)

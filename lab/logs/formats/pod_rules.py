@@ -85,6 +85,14 @@ def pod_field(path: str) -> PodField | None:
     return next((PodField(kind, "".join(match.groups())) for kind, match in matches if match), None)
 
 
+def unknown_test(rule: str) -> PodTest:
+    """Return the test of a script or setting that the lab cannot interpret. If it names the container, it has the fields that it names."""
+    if not re.search(r"(?i)container\W*_?name", rule):
+        return PodTest()
+    named = [PodField(kind) for kind in _PATHS if kind in rule.lower()]
+    return PodTest(fields=tuple(named))
+
+
 def compiled(pattern: str) -> re.Pattern[str] | None:
     """Return a regular expression of another language, or None if Python rejects it or may read it differently."""
     with warnings.catch_warnings(action="error"):

@@ -9,7 +9,7 @@ from typing import Any, Literal, Protocol, get_args
 
 from lab.core.units import parse_duration_s
 from lab.logs.deployment import RateLimit
-from lab.logs.formats.pod_rules import PodRule, PodTest
+from lab.logs.formats.pod_rules import PodRule, PodTest, unknown_test
 from lab.logs.formats.settings import InputFilters, LogPath, Settings
 from lab.logs.formats.text import Text, TextFile, listed, mistake, where
 
@@ -195,8 +195,9 @@ class Reader:
         """
         self.settings.filters.append(f"The {what} ({where(place)}) can drop lines on purpose.")
         self.settings.samples |= samples
-        if (keeps and keeps.fields) or re.search(r"(?i)namespace|label|annotation", str(rule)):
-            self.settings.pod_rules.append(PodRule(Text(what, where(place)), keeps or PodTest()))
+        keeps = keeps or unknown_test(str(rule))
+        if keeps.fields or re.search(r"(?i)namespace|label|annotation", str(rule)):
+            self.settings.pod_rules.append(PodRule(Text(what, where(place)), keeps))
 
     def limits_rate(self, lines: float, window_s: float) -> None:
         """Record a filter that lets this many lines pass in each window."""

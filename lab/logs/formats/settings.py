@@ -86,7 +86,7 @@ class Settings:
         flush_s: the longest time for which it holds a line back.
         discovery_s: the longest time until it notices a new file.
         filters: a sentence for each setting that drops lines on purpose.
-        pod_rules: those of these settings that look at a pod's namespace, labels or annotations.
+        pod_rules: those of these settings that look at a pod's namespace, labels, annotations or container.
         samples: whether one of them may drop lines by chance or by a count.
         rate_limits: the limits of those that drop the lines above a rate.
         untested: a sentence for each risk in the config that no scenario can show.

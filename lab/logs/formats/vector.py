@@ -18,6 +18,7 @@ from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import InputFilters
 from lab.logs.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
 from lab.logs.formats.tls import tls_settings
+from lab.logs.formats.vrl_aborts import script_keeps
 from lab.logs.topics import lines_of_files
 
 _SUFFIXES = (".toml", ".yaml", ".yml", ".json")
@@ -159,7 +160,13 @@ def _transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     if kind in _DROPPING_TRANSFORMS or aborts:
         rule = [*code, settings.get("condition")]
         condition = reader.value(section(settings, "condition").get("source") or settings.get("condition"))
-        samples, keeps = kind in ("sample", "remap") or "random_" in str(rule), expression_test(condition) if kind == "filter" else None
+        samples = kind in ("sample", "remap") or "random_" in str(rule)
+        keeps = None
+        if kind == "filter":
+            keeps = expression_test(condition)
+        elif kind == "remap":
+            drops_on_abort = reader.flag(settings.get("drop_on_abort"), default=True)
+            keeps = script_keeps("\n".join(code) if drops_on_abort else "")
         reader.drops_lines(f"transform {kind}", kind, rule, samples=samples, keeps=keeps)
     if kind == "throttle":
         reader.limits_rate(reader.number(settings.get("threshold"), 0.0), reader.seconds(settings.get("window_secs"), 0.0))

@@ -46,7 +46,7 @@ def select_writers(routes: Sequence[Sequence[PodRule]], writers: WriterPods) -> 
         if rule.keeps.holds(writers):
             selection.untested.append(f"{start}. It keeps the writers, and is not tested with other pods.")
         else:
-            selection.untested.append(f"{start}. The lab cannot tell whether it keeps the writers; if no line arrives, use {OPTIONS}.")
+            selection.untested.append(f"{start}. The lab cannot tell whether it keeps the writers{_advice_if_unknown(rule)}")
     return selection
 
 
@@ -66,9 +66,29 @@ def _advice_for_one(rule: PodRule, writers: WriterPods) -> str:
     """Advise on a rule that no writers pass together with the others, as when each is on its own branch of a pipeline."""
     if solved := _solve([rule], writers):
         return f"This rule alone keeps them with {' '.join(_options(writers, solved))}"
-    if any(one.kind == "namespace" or one.kind in _ATTRIBUTES for one in rule.keeps.fields):
-        return f"Give them matching values with {OPTIONS}, or remove the rule for the test."
-    return "No option changes that, so remove the rule for the test."
+    fixed = _fixed_fields(rule)
+    if len(fixed) == len(rule.keeps.fields):
+        return "No option changes that, so remove the rule for the test."
+    if fixed:
+        return f"No option changes the {join_with_and(fixed)}, so remove that condition for the test."
+    return f"Give them matching values with {OPTIONS}, or remove the rule for the test."
+
+
+def _advice_if_unknown(rule: PodRule) -> str:
+    fixed = _fixed_fields(rule)
+    if not fixed:
+        return f"; if no line arrives, use {OPTIONS}."
+    advice = f". No option changes the {join_with_and(fixed)}, so remove that condition if no line arrives."
+    return advice if len(fixed) == len(rule.keeps.fields) else f"{advice} Options named --writer-* set the rest."
+
+
+def _has_option(one: PodField) -> bool:
+    return one.kind == "namespace" or one.kind in _ATTRIBUTES
+
+
+def _fixed_fields(rule: PodRule) -> list[str]:
+    """Return what the rule looks at, and no option of the writers sets."""
+    return [str(one) for one in rule.keeps.fields if not _has_option(one)]
 
 
 def _solve(route: Sequence[PodRule], writers: WriterPods) -> WriterPods | None:
@@ -91,7 +111,7 @@ def words_in(texts: Sequence[str]) -> list[str]:
 def _variants(test: PodTest, writers: WriterPods) -> Iterator[WriterPods]:
     """Yield the writers with words of the test as the values of its fields, beginning with the fewest changes."""
     values = list(dict.fromkeys([*words_in(test.texts)[:30], "test", "true"]))
-    fields = [one for one in test.fields if one.kind == "namespace" or one.kind in _ATTRIBUTES]
+    fields = [one for one in test.fields if _has_option(one)]
     for chosen in (chosen for count in (1, 2, 3) for chosen in itertools.combinations(fields[:6], count)):
         for assigned in itertools.islice(itertools.product(values, repeat=len(chosen)), _TRIES_MAX):
             with suppress(Refused):

@@ -11,6 +11,7 @@ from lab.logs.deployment import ShipperInput
 from lab.logs.formats.pod_expressions import expression_test
 from lab.logs.formats.relabeling import relabeling_routes
 from lab.logs.formats.text import TextFile
+from lab.logs.formats.vrl_aborts import script_keeps
 from lab.logs.inputs.writer_selection import select_writers
 from lab.logs.load import load_deployment
 from lab.logs.writer_pods import WriterPods, parse_pairs
@@ -104,6 +105,15 @@ def vector(condition):
     )
 
 
+def remap(script, **settings):
+    config = vector("CONDITION").replace('"filter"', '"remap"')
+    return config.replace('"condition": "CONDITION"', json.dumps({"source": script, **settings})[1:-1])
+
+
+def lua(code):
+    return fluent_bit("call keep", f"code function keep(tag, time, record) {code} return 0, 0, 0 end").replace("Name grep", "Name lua")
+
+
 def fluent_bit(*rules):
     grep = "[FILTER]\n  Name grep\n" + "".join(f"  {one}\n" for one in rules)
     return f"[INPUT]\n  Name tail\n  Path /var/log/containers/*.log\n{grep}[OUTPUT]\n  Name kafka\n  Brokers b.example\n"
@@ -139,6 +149,13 @@ KEEPS, UNKNOWN = "It keeps the writers", "cannot tell"
         (vector('.kubernetes.pod_labels.logs != "off"'), KEEPS),
         (vector('.kubernetes.pod_namespace == "shop" || .level == "error"'), UNKNOWN),
         (vector('name = .kubernetes.pod_namespace\nname == "shop"'), UNKNOWN),
+        (remap('if .kubernetes.pod_namespace != "shop" { abort }'), "--writer-namespace shop"),
+        (remap('if .kubernetes.pod_labels."a/b" == "on" {\n  .x = {"a": 1}\n}\nelse {\n  abort\n}'), "--writer-label a/b=on"),
+        (remap('if .kubernetes.container_name == "istio-proxy" { abort }'), KEEPS),
+        (remap('if .kubernetes.pod_namespace == "lab" { if .level == "debug" { abort } }'), UNKNOWN),
+        (remap('if .level == "error" { return . }\nif .kubernetes.pod_namespace != "shop" { abort }'), UNKNOWN),
+        (remap('.kubernetes.pod_namespace = .team\nif .kubernetes.pod_namespace != "shop" { abort }'), UNKNOWN),
+        (remap('n = .kubernetes.pod_namespace\nif .a { n = "shop" }\nif n != "shop" { abort }'), UNKNOWN),
         (fluent_bit("Regex $kubernetes['labels']['logs'] ^enabled$"), "--writer-label logs=enabled"),
         (fluent_bit("Regex $kubernetes['labels']['app'] .+"), KEEPS),
         (fluent_bit("Exclude $kubernetes['namespace_name'] ^lab$", "Exclude log debug"), "--writer-namespace test"),
@@ -164,7 +181,61 @@ def test_filter_keeps_the_writers_or_the_advised_options_make_it(tmp_path, confi
         assert "drops the writers" not in "".join(load_deployment(source, writers=writers_with(deployment.needed_options)).warnings)
 
 
+CONTAINER = ".kubernetes.container_name"
+
+
+def planned(folder, config):
+    name = "agent.conf" if config.startswith(("[", "<")) else "agent.yaml"
+    write(folder, {name: config})
+    deployment = load_deployment(ShipperInput(path=str(folder / name)))
+    return [sentence for sentence in (*deployment.warnings, *deployment.untested) if " by the " in sentence and "container" in sentence]
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        remap(f'if {CONTAINER} != "checkout" {{\n  abort\n}}'),
+        remap(f'if .kubernetes.pod_namespace != "shop" ||\n  {CONTAINER} != "checkout" {{ abort }}'),
+        remap(f'if .kubernetes.pod_namespace != "shop" {{ abort }}; if {CONTAINER} != "checkout" {{ abort "not {{ours}}" }}'),
+        remap(
+            f'# abort\nname = string!({CONTAINER})\nif name == "a" {{ .a=1 }} else if starts_with(name, "b") {{ .b = 1 }} else {{ abort }}'
+        ),
+        vector(f'.kubernetes.pod_namespace == "shop" && {CONTAINER} == "checkout"'),
+    ],
+)
+def test_rule_that_drops_the_writers_container_gets_no_advice_that_cannot_help(tmp_path, config):
+    (sentence,) = planned(tmp_path, config)
+    assert "drops the writers by the" in sentence
+    assert "No option changes" in sentence
+    assert "--writer" not in sentence
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        remap(f'if downcase!({CONTAINER}) != "checkout" {{ abort }}'),
+        lua('if record["kubernetes"]["container_name"] ~= "checkout" then return -1, 0, 0 end'),
+    ],
+)
+def test_script_that_the_lab_cannot_interpret_is_said_to_select_by_the_container(tmp_path, config):
+    (sentence,) = planned(tmp_path, config)
+    assert "selects pods by the container. The lab cannot tell" in sentence
+    assert "No option changes the container" in sentence
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        remap(f'.service = {CONTAINER}\nif .level == "debug" {{ abort }}'),
+        remap(f'if {CONTAINER} != "checkout" {{ abort }}', drop_on_abort=False),
+    ],
+)
+def test_script_that_drops_no_container_is_not_said_to(tmp_path, config):
+    assert planned(tmp_path, config) == []
+
+
 WORDS = (
+    *("if", "else", "abort", "name", ";"),
     *'{}[](),=!"\n',
     "&&",
     "==",
@@ -185,6 +256,7 @@ WORDS = (
 def test_parsers_never_crash_on_random_input(text):
     selected(alloy(by_service(f"{POD}_label_a")).replace("rule {", f"rule {{ {text}", 1))
     assert expression_test(text).holds(WriterPods()) in (True, False, None)
+    assert script_keeps(text).holds(WriterPods()) in (True, False, None)
 
 
 def with_include(name):
