@@ -39,7 +39,7 @@ def bypassed_fault_warnings(experiment: Experiment) -> Iterator[str]:
         if routing_faults and has_balancer and limit.definition.origin == "requests" and experiment.workload.through == "pods":
             yield (
                 f"{untested} {join_with_and(list(routing_faults))}, because the users' requests bypass the load balancer and Consul. "
-                "To send them through the balancer, add --set workload.through=balancer"
+                "To send them through the balancer, set workload.through=balancer."
             )
         if balancer_faults and "deploy_ms" in (limit.definition.name, *limit.definition.sources):
             yield f"{untested} {join_with_and(list(balancer_faults))}, because the canaries of the deploys are not on that path."

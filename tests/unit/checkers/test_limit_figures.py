@@ -110,9 +110,9 @@ CUT_OFF = {"fault": "slow-network", "path": "balancer-to-app", "loss_ratio": 1}
 @pytest.mark.parametrize(
     ("fault", "series", "through", "said"),
     [
-        (CUT_OFF, "requests_failed", "pods", "--set workload.through=balancer"),
-        ({"fault": "kill-consul-leader"}, "request_latency_ms_p99", "pods", "--set workload.through=balancer"),
-        ({**CUT_OFF, "path": "clients-to-consul"}, "requests_failed_ratio", "pods", "--set workload.through=balancer"),
+        (CUT_OFF, "requests_failed", "pods", "workload.through=balancer"),
+        ({"fault": "kill-consul-leader"}, "request_latency_ms_p99", "pods", "workload.through=balancer"),
+        ({**CUT_OFF, "path": "clients-to-consul"}, "requests_failed_ratio", "pods", "workload.through=balancer"),
         (CUT_OFF, "deploys_failed", "balancer", "the canaries"),
         (CUT_OFF, "requests_failed", "balancer", None),
         (CUT_OFF, "lb_answer_ms", "pods", None),
