@@ -92,6 +92,7 @@ def expected_targets(history: History, series: str) -> set[str]:
 def _app_nodes_of(history: History, series: str) -> set[str]:
     """Return all app nodes if the series is one of nodes, and otherwise none."""
     app_nodes = {node for name in APP_NODE_SERIES for node in history.targets(name)}
+    app_nodes &= {event["node"] for event in history.events_of("node")}  # A large simulated run has one more target for all other nodes.
     if find_series(series).is_sparse or app_nodes.isdisjoint(history.targets(series)):
         return set()
     return app_nodes

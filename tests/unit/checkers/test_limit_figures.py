@@ -163,3 +163,8 @@ def test_one_instance_can_prove_that_vault_has_a_leader_but_not_that_none_is_sea
 def test_a_link_is_not_quiet_if_one_node_was_not_measured():
     link = without_samples(baseline(), "lease_gap_s", APP_NODES[1]).link(2)
     assert (link.status, link.reason) == ("unknown", "lease_gap_s was never measured on worker3")
+
+
+def test_the_simulators_sum_of_its_other_nodes_is_no_node():
+    story = baseline().series("log_backlog_bytes", "other-nodes", constant(400))
+    assert (checked(story, series="lease_gap_s", max=10).status, story.link(2).status) == ("kept", "quiet")
