@@ -18,6 +18,7 @@ from lab.cli.help import register_command
 from lab.cli.output import path_option
 from lab.cli.run_commands import ArmOption, FixArmOption, WorldOption
 from lab.cli.sweep_commands import container_runner
+from lab.core import screen
 from lab.core.files import write_atomically
 from lab.experiments.load import read_source
 from lab.live.console import LabConsole, terminal
@@ -91,11 +92,11 @@ def edge(  # noqa: PLR0913  # Typer reads one option from each parameter
     short pause.
 
     `--vary` finds the threshold of any other numeric field. The search is a bisection that tolerates noisy results, and on kind it starts
-    at the simulator's estimate. It writes edge.html, edge.json and junit.xml after each run. The same command continues an interrupted
-    search, unless the experiment, a component or an image has changed.
+    at the simulator's estimate. It writes edge.html, edge.json and junit.xml after each run, and they show every attempt. The same
+    command continues an interrupted search, unless the experiment, a component or an image has changed.
 
-    If the limits of your file decide its verdict, the search names the limit that breaks first, and edge.html plots its figure against the
-    setting. It starts in the middle of the range and takes up to 7 runs. If a limit breaks as the setting falls, put the larger end first.
+    If your file has limits, the search also names the limit that breaks first, in up to 7 more runs, and edge.html plots its figure. If the
+    limits decide the verdict, it looks for nothing else. If a limit breaks as the setting falls, put the larger end first.
     """
     where = target.context.server if target else world
     suffix = re.sub(r"\W+", "-", f"-{target.context.name}") if target else "-sim" if world == "sim" else ""
@@ -147,6 +148,7 @@ def _print_plan(spec: SearchSpec, study: Study, runner: "ContainerRunner | None"
 def _print_search_results(spec: SearchSpec, searches: Sequence[SearchResult], folder: Path, console: LabConsole, *, as_json: bool) -> None:
     for result in searches:
         console.text(f"{result.arm}: {answer.describe_result(result)}" if result.arm else answer.describe_result(result))
+        console.line(*screen.table(answer.attempt_rows(result), "  ", console.columns))
         if hint := answer.describe_hint(result):
             console.details(f"  {hint}")
     console.line(f"page: {folder / 'edge.html'}")
@@ -157,6 +159,7 @@ def _print_search_results(spec: SearchSpec, searches: Sequence[SearchResult], fo
 
 def _next_steps(spec: SearchSpec, result: SearchResult, folder: Path) -> list[tuple[str, str]]:
     """Suggest a closer look at the mildest harmful run, or else at the last run. A simulated search stores no reports."""
+    result = next((view for view in result.views if view.first_harm), result)
     harmful = [run for run in result.runs if run.value == result.first_harm and result.is_harmful(run)]
     harm = "broke a limit" if result.by_limits else "lost nodes"
     run, which = (harmful[0], f"the mildest run that {harm}") if harmful else (result.runs[-1], "the last run")

@@ -97,10 +97,10 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
 ) -> None:
     """Run an experiment with several settings and compare them.
 
-    Writes sweep.html, table.md and runs.csv, and names a winner only if the runs support it. On containers the runs follow each other in
-    alternating order, with equal caps in each round, and the files are updated after each run. A run whose verdict is unknown, or whose
-    nodes could not be sized, does not count and is repeated. A failed run is reported; run the command again to retry. Ctrl-C heals all
-    faults, then stops. `--world sim` uses all cores, or a Dask cluster.
+    Writes sweep.html, table.md, runs.csv and junit.xml, which show every attempt, and names a winner only if the runs support it. On
+    containers the runs follow each other in alternating order, with equal caps or an equal multiple in each round. A run whose verdict is
+    unknown, or whose nodes could not be sized, does not count and is repeated. A failed run is reported; run the command again to retry.
+    Ctrl-C heals all faults, then stops. `--world sim` uses all cores, or a Dask cluster.
     """
     if runbooks:
         if varied or arms or fixes or stop_early or scheduler or target or world == "sim" or seed != DEFAULT_SEED:

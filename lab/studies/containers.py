@@ -1,6 +1,5 @@
 """Executes the runs of a study on kind or on an existing cluster, with the same files and images for all of them."""
 
-import itertools
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
@@ -25,11 +24,12 @@ from lab.platform import components
 from lab.platform.overlays import Overlay
 from lab.sizing.caps import SizingMissed
 from lab.sizing.corrections import STEADY_PHASE_ONLY
+from lab.studies.attempts import read_attempts, rename_earlier_attempt
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.inputs import deployment_digests
 from lab.studies.shared_caps import record_to_follow
 from lab.studies.study import Study, completed_verdict
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant
 
 SIZING_FOLDER = "sizing"
 
@@ -86,7 +86,7 @@ class ContainerRunner:
         self._experiments = experiments
 
     def run(self, planned: PlannedRun, experiment: Experiment, caps_of: Iterable[Path] | None, *, keep_caps: bool = True) -> Verdict:
-        """Execute one run and return its verdict. An earlier attempt in its folder is renamed.
+        """Execute one run and return its verdict. Each attempt is printed as it ends, and earlier ones are renamed.
 
         Args:
             planned: names the run and its folder.
@@ -102,25 +102,22 @@ class ContainerRunner:
         if caps_of is not None and not self._target:
             kept = record_to_follow(filter(has_conclusive_run, caps_of), experiment, keep_caps=keep_caps)
             kept = kept or record_to_follow([self._sizing_run()], experiment, keep_caps=keep_caps)
-        verdict = self._execute(experiment, planned.variant.settings, self._study.folder / planned.folder, kept)
-        if verdict.verdict == "unknown":
-            self._console.text(f"This run does not count, because its verdict is unknown: {verdict.reasons[0]}")
-        return verdict
+        return self._execute(experiment, planned, self._study.folder / planned.folder, kept)
 
     def _sizing_run(self) -> Path:
         """Return the folder of a run that has only the steady phase of the first variant. It is made once."""
         folder, settings = self._study.folder / SIZING_FOLDER, (*next(iter(self._study.experiments)).settings, *STEADY_PHASE_ONLY)
         if not (completed_verdict(folder) and self._study.has_runs()):  # A study without runs may have been changed.
             self._console.text("The nodes are first sized for the unchanged load, in a run without faults.")
-            self._execute(self._loader.load(settings), settings, folder, None)
+            self._execute(self._loader.load(settings), PlannedRun(0, Variant((), changes=settings)), folder, None)
         return folder
 
-    def _execute(self, experiment: Experiment, settings: Sequence[str], folder: Path, kept: SizingRecord | None) -> Verdict:
+    def _execute(self, experiment: Experiment, planned: PlannedRun, folder: Path, kept: SizingRecord | None) -> Verdict:
         """Execute a run, and repeat it up to `RUN_ATTEMPTS_MAX` times while its nodes cannot be sized."""
-        command = run_command(self._study.plan.experiment, [*self._study.plan.changes, *settings])
+        command = run_command(self._study.plan.experiment, [*self._study.plan.changes, *planned.variant.settings])
         for attempt in range(1, RUN_ATTEMPTS_MAX + 1):
             self._verify_inputs()  # Each run reads the components and the images again.
-            _rename_earlier_attempt(folder)
+            rename_earlier_attempt(folder)
             try:
                 if self._cluster:
                     existing_runner.run(self._cluster, experiment, folder, f"{command} {self._cluster.context.options}", self._console)
@@ -132,6 +129,9 @@ class ContainerRunner:
                 if attempt == RUN_ATTEMPTS_MAX:
                     raise
                 self._console.text(f"This run is repeated, because its nodes could not be sized: {error.cause}")
+            finally:
+                if folder.is_dir() and folder.name != SIZING_FOLDER:
+                    self._console.text(read_attempts(folder, planned.title, planned.round)[-1].terminal_line())
         if (verdict := completed_verdict(folder)) is None:
             raise Aborted(f"finish the {self._study.kind}", f"{folder} has no complete verdict", "run the same command again to retry")
         return verdict
@@ -145,13 +145,6 @@ class ContainerRunner:
         sources = {"the image": local, "the pushed image": pushed}
         images = {f"{kind} {tag}": ids[tag] for kind, ids in sources.items() for tag in sorted(tags) if tag in ids}
         self._study.verify_and_record_inputs(images | deployment_digests(self._study.experiments.values(), self._console))
-
-
-def _rename_earlier_attempt(folder: Path) -> None:
-    if folder.exists():
-        prefix = "unknown" if completed_verdict(folder) else "broken"
-        names = (folder.with_name(f"{prefix}-{number}-{folder.name}") for number in itertools.count(1))
-        folder.rename(next(name for name in names if not name.exists()))
 
 
 def has_conclusive_run(folder: Path) -> bool:

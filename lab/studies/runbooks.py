@@ -19,6 +19,7 @@ from lab.faults.operator_action import OperatorAction
 from lab.live.console import LabConsole
 from lab.report.folder import read_and_judge
 from lab.report.runbooks import ComparedRun, markdown_table, render_comparison, screen_lines, summarize_for_comparison
+from lab.studies.attempts import attempt_folders
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, parse_variants
@@ -68,8 +69,12 @@ class RunbookComparison:
     def _write_results(self, rounds: int, console: LabConsole) -> None:
         folder = self.study.folder
         planned = [PlannedRun(number, variant) for variant in self.study.experiments for number in range(1, rounds + 1)]
-        finished = [run for run in planned if (verdict := completed_verdict(folder / run.folder)) and verdict.recovery]
-        runs = [_read_run(folder / run.folder, run.variant.title, f"{quote(run.folder)}/report.html") for run in finished]
+        runs = []
+        for run in planned:
+            for place in attempt_folders(folder / run.folder):
+                verdict = completed_verdict(place)
+                if verdict and verdict.recovery:
+                    runs.append(_read_run(place, run.variant.title, f"{quote(place.name)}/report.html"))
         runs = sorted([*runs, *self.stored], key=lambda run: not run.is_control)
         if not runs:
             return

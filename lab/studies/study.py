@@ -106,13 +106,18 @@ def has_finished_run(folder: Path) -> bool:
     return any((path.suffix == ".json" and path.is_file()) or completed_verdict(path) for path in folder.glob("[0-9]*"))
 
 
-def completed_verdict(folder: Path) -> Verdict | None:
-    """Return the verdict of the run in this folder, or None if the run is missing, damaged or was not completed."""
+def stored_verdict(folder: Path) -> Verdict | None:
+    """Return the verdict of the run in this folder, or None if it is missing or damaged."""
     try:
-        verdict = Verdict.from_json((folder / "verdict.json").read_text(encoding="utf-8"))
+        return Verdict.from_json((folder / "verdict.json").read_text(encoding="utf-8"))
     except (FileNotFoundError, NotADirectoryError, ValueError):
         return None
-    return verdict if verdict.status == "completed" else None
+
+
+def completed_verdict(folder: Path) -> Verdict | None:
+    """Return the verdict of the run in this folder, or None if the run is missing, damaged or was not completed."""
+    verdict = stored_verdict(folder)
+    return verdict if verdict and verdict.status == "completed" else None
 
 
 def _add_field_defaults(experiment: dict[str, Any]) -> dict[str, Any]:

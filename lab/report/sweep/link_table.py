@@ -6,12 +6,14 @@ from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.report.chain_figures import FIGURES, Figure, format_median
 from lab.report.markdown import table_lines
+from lab.report.sweep.attempts import has_broken_limit
 from lab.report.sweep.order_statistics import median_with_interval
 from lab.report.sweep.proportions import format_count
 
 VerdictsByVariant = Mapping[tuple[str, ...], Sequence[Verdict]]
 CAPTION = (
-    "Runs whose verdict is unknown count in no column but their own. Held: runs in which the hypothesis held. As expected: runs with the "
+    "Runs whose verdict is unknown count only in their own column, and for the limits if they broke one. "
+    "Held: runs in which the hypothesis held. As expected: runs with the "
     "result that the experiment expects; a variant made by `--fix` expects to hold. The range after a count contains the true share with a "
     "probability of at least 95 % (Clopper-Pearson). Each link: runs in which it fired, of those that can tell, and "
     "when, in seconds after the steady phase ended. "
@@ -59,10 +61,10 @@ def markdown_table(fields: Sequence[str], runs: VerdictsByVariant) -> list[str]:
             "runs": str(len(verdicts)),
             **({"unknown, not counted": str(len(finished) - len(verdicts))} if len(counted) < len(every) else {}),
             "held": format_held_count(verdicts),
-            "as expected": format_count(sum(verdict.as_expected for verdict in verdicts), len(verdicts)),
+            "as expected": format_count(*count_runs_as_expected(verdicts)),
             **{f"{link} {title}": _format_link([verdict.link(link) for verdict in verdicts]) for link, title in links.items()},
             **{figure.title: format_figure_median(figure, verdicts) for figure in known_figures},
-            **{f"limit {name}: broken": format_count(*count_runs_breaking_limit(name, verdicts)) for name in limits},
+            **{f"limit {name}: broken": format_count(*count_runs_breaking_limit(name, finished)) for name in limits},
         }
 
     return table_lines([[*fields, *cells([])], *([*values, *cells(verdicts).values()] for values, verdicts in runs.items())])
@@ -74,12 +76,19 @@ def csv_columns(verdict: Verdict) -> dict[str, str]:
     times = {f"link_{link.link}_at_s": format_csv_number(link.fired_at_s) for link in verdict.links}
     numbers = {figure.name: format_csv_number(figure.of(verdict)) for figure in FIGURES}
     limits = {f"limit {limit.name}": limit.status for limit in verdict.limits}
-    return {"verdict": verdict.verdict, "as_expected": str(verdict.as_expected).lower(), **links, **times, **numbers, **limits}
+    as_expected = "" if verdict.is_inconclusive else str(verdict.as_expected).lower()
+    return {"verdict": verdict.verdict, "as_expected": as_expected, **links, **times, **numbers, **limits}
 
 
 def format_held_count(verdicts: Sequence[Verdict]) -> str:
     """Say in how many of these conclusive runs the hypothesis held."""
     return format_count(sum(verdict.verdict == "held" for verdict in verdicts), len(verdicts))
+
+
+def count_runs_as_expected(verdicts: Iterable[Verdict]) -> tuple[int, int]:
+    """Return the number of runs that were as expected, and the number of runs that can tell."""
+    clear = [verdict for verdict in verdicts if not verdict.is_inconclusive]
+    return sum(verdict.as_expected for verdict in clear), len(clear)
 
 
 def link_titles(verdicts: Iterable[Verdict]) -> dict[int, str]:
@@ -98,8 +107,9 @@ def limit_names(verdicts: Iterable[Verdict]) -> list[str]:
 
 
 def count_runs_breaking_limit(name: str, verdicts: Iterable[Verdict]) -> tuple[int, int]:
-    """Return the number of runs that broke the limit, and the number of runs that can tell."""
-    statuses = [limit.status for verdict in verdicts for limit in verdict.limits if limit.name == name and limit.status != "unknown"]
+    """Return the number of runs that broke the limit, and the number that can tell. A breach counts even if the links are unknown."""
+    clear = [verdict for verdict in verdicts if verdict.verdict != "unknown" or has_broken_limit(verdict)]
+    statuses = [limit.status for verdict in clear for limit in verdict.limits if limit.name == name and limit.status != "unknown"]
     return statuses.count("broken"), len(statuses)
 
 

@@ -2,17 +2,18 @@
 
 import functools
 import math
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number, pluralize
 from lab.report.chain_figures import FIGURES, Figure, format_figure, format_median
 from lab.report.sweep import range_table, sizing_table
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant, completed_verdicts, labelled_attempts
 from lab.report.sweep.cluster_table import BLAST_RADIUS_FIGURES
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.link_table import (
+    conclusive_verdicts,
     count_runs_breaking_limit,
     count_runs_firing_link,
     format_held_count,
@@ -26,38 +27,27 @@ from lab.report.sweep.shipper_table import shipper_figures
 from lab.report.template import render_template
 
 
-@dataclass(frozen=True, slots=True)
-class PlottedRun:
-    """Holds one run for the page: the label of its dot, its verdict, the relative URL of its report if it has one, and its sizing."""
-
-    name: str
-    verdict: Verdict
-    href: str | None = None
-    sizing: sizing_table.RunSizing = field(default_factory=dict)
-
-
-PlottedRunsByVariant = Mapping[tuple[str, ...], Sequence[PlottedRun]]
-
-
 def render_page(
-    experiment: str, changes: Sequence[str], fields: Sequence[str], runs: PlottedRunsByVariant, *, simulated: bool = False
+    experiment: str, changes: Sequence[str], fields: Sequence[str], attempts: AttemptsByVariant, *, simulated: bool = False
 ) -> str:
-    """Return the page as HTML. The same input gives the same bytes. Runs whose verdict is unknown are only counted.
+    """Return the page as HTML. The same input gives the same bytes.
 
     Args:
         experiment: the name of the experiment.
         changes: `FIELD=VALUE` for all runs.
         fields: names of the varied fields.
-        runs: the runs of each variant, keyed by its values.
+        attempts: the attempts of each variant.
         simulated: marks the page as simulated.
     """
-    finished = sum(map(len, runs.values()))
-    runs = {values: [run for run in arm_runs if run.verdict.verdict != "unknown"] for values, arm_runs in runs.items()}
-    by_variant = {values: [run.verdict for run in arm_runs] for values, arm_runs in runs.items()}
-    verdicts = [(", ".join(values) or "all runs", arm_runs) for values, arm_runs in by_variant.items()]
-    every = [verdict for _, arm_runs in verdicts for verdict in arm_runs]
-    links, limits = link_titles(every), limit_names(every)
-    plots = [drawn for figure in (*all_figures(), *shipper_figures(every).values()) if (drawn := lay_out_plot(figure, runs)) is not None]
+    completed = completed_verdicts(attempts)
+    by_variant = {values: conclusive_verdicts(arm) for values, arm in completed.items()}
+    every = [verdict for arm in by_variant.values() for verdict in arm]
+    links, limits = link_titles(every), limit_names(verdict for arm in completed.values() for verdict in arm)
+    chain = [
+        (", ".join(values) or "all runs", len(arm), format_held_count(arm), _link_and_limit_cells(completed[values], links, limits))
+        for values, arm in by_variant.items()
+    ]
+    plots = [lay_out_plot(figure, attempts) for figure in (*all_figures(), *shipper_figures(every).values())]
     return render_template(
         "sweep.html.j2",
         None,
@@ -66,18 +56,19 @@ def render_page(
         fields=", ".join(fields),
         links=links,
         limits=limits,
-        chain=[(arm, len(results), format_held_count(results), _link_and_limit_cells(results, links, limits)) for arm, results in verdicts],
-        plots=plots,
-        conclusion=Conclusion.from_runs(by_variant).describe(),
+        chain=chain,
+        plots=list(filter(None, plots)),
+        attempts=labelled_attempts(attempts),
+        uncounted=[sum(not run.counted for run in arm) for arm in attempts.values()],
+        conclusion=Conclusion.from_attempts(attempts).describe(),
         ranges=range_table.table_cells(by_variant),
         ranges_title=range_table.TITLE,
         ranges_caption=range_table.caption(by_variant),
-        sizing=sizing_table.table_cells(fields, {values: [run.sizing for run in arm_runs] for values, arm_runs in runs.items()}),
+        sizing=sizing_table.table_cells(fields, attempts),
         sizing_caption=sizing_table.CAPTION,
         total=len(every),
-        unknown=finished - len(every),
         simulated=simulated,
-        title=f"{experiment}, {pluralize(len(runs), 'variant')} compared",
+        title=f"{experiment}, {pluralize(len(attempts), 'variant')} compared",
     )
 
 
@@ -87,9 +78,9 @@ def all_figures() -> list[Figure]:
     return [*BLAST_RADIUS_FIGURES, *FIGURES, *pool_figures]
 
 
-def lay_out_plot(figure: Figure, runs: PlottedRunsByVariant) -> dict[str, Any] | None:
+def lay_out_plot(figure: Figure, attempts: AttemptsByVariant) -> dict[str, Any] | None:
     """Lay out the plot of a figure, or return None if the figure is unknown or 0 in all runs."""
-    values = {arm: [(run, value) for run in arm_runs if (value := figure.of(run.verdict)) is not None] for arm, arm_runs in runs.items()}
+    values = {arm: _plotted_values(figure, arm_runs) for arm, arm_runs in attempts.items()}
     finite = [value for arm_runs in values.values() for _, value in arm_runs if not math.isinf(value)]
     censored = any(math.isinf(value) for arm_runs in values.values() for _, value in arm_runs)
     if not censored and not any(finite):
@@ -99,7 +90,12 @@ def lay_out_plot(figure: Figure, runs: PlottedRunsByVariant) -> dict[str, Any] |
     return {"title": figure.title, "maximum": number(maximum, figure.unit), "rows": rows}
 
 
-def _variant_plot_row(arm: str, runs: Sequence[tuple[PlottedRun, float]], maximum: float, unit: str) -> dict[str, Any]:
+def _plotted_values(figure: Figure, arm: Sequence[Attempt]) -> list[tuple[Attempt, float]]:
+    values = [(run, figure.of(run.counted)) for run in arm if run.counted]
+    return [(run, value) for run, value in values if value is not None]
+
+
+def _variant_plot_row(arm: str, runs: Sequence[tuple[Attempt, float]], maximum: float, unit: str) -> dict[str, Any]:
     """Lay out one variant in a plot: a dot for each run, the median, and its interval as start and width."""
     dots = [
         {"x": _x_percent(value, maximum), "open": math.isinf(value), "label": f"{run.name}: {format_figure(value, unit)}", "href": run.href}
@@ -112,7 +108,7 @@ def _variant_plot_row(arm: str, runs: Sequence[tuple[PlottedRun, float]], maximu
 
 def _link_and_limit_cells(verdicts: Sequence[Verdict], links: Iterable[int], limits: Iterable[str]) -> list[dict[str, Any]]:
     """Count how often each link fired and each limit was broken. `share` is None if no run can tell."""
-    counts = [count_runs_firing_link([verdict.link(link) for verdict in verdicts]) for link in links]
+    counts = [count_runs_firing_link([verdict.link(link) for verdict in conclusive_verdicts(verdicts)]) for link in links]
     counts += [count_runs_breaking_limit(name, verdicts) for name in limits]
     return [{"label": format_count(count, clear), "share": count / clear if clear else None} for count, clear in counts]
 

@@ -8,7 +8,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.formatting import join_with_and, number, pluralize
 from lab.report.chain_figures import INCIDENT_FIGURES, OUTAGE_FIGURES
 from lab.report.run.outcome import plain_outcome
-from lab.report.sweep.link_table import conclusive_verdicts, count_runs_firing_link
+from lab.report.sweep.link_table import conclusive_verdicts, count_runs_as_expected, count_runs_firing_link
 from lab.report.sweep.proportions import format_count
 
 
@@ -39,4 +39,4 @@ def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
     for index, limit in enumerate(verdicts[0].limits):
         counts = Counter(verdict.limits[index].status for verdict in verdicts)
         yield f"  limit {limit.name}: {', '.join(f'{status} in {format_count(count, total)}' for status, count in counts.items())}"
-    yield f"runs as expected: {format_count(sum(verdict.as_expected for verdict in verdicts), total)}"
+    yield f"runs as expected: {format_count(*count_runs_as_expected(verdicts))}"

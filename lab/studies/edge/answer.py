@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
 from lab.core.formatting import join_with_and, long_duration, pluralize
@@ -14,12 +15,51 @@ from lab.studies.edge.shipper import lines_lost, shipper_sentences
 
 
 def describe_result(search: SearchResult) -> str:
-    """Say what the variant's nodes survive, what breaks beyond that, whether the platform recovers, and which runs disagree."""
-    if search.by_limits:
-        return " ".join([*limit_sentences(search), *_unknown_run_sentences(search)])
-    return " ".join(
-        [*_survival_sentences(search), *_recovery_sentences(search), *_unknown_run_sentences(search), *shipper_sentences(search)]
-    )
+    """Say what the variant's nodes survive, what breaks beyond that, whether the platform recovers, and where a limit breaks."""
+    return " ".join(map(_describe_view, search.views))
+
+
+def _describe_view(search: SearchResult) -> str:
+    if search.doubted_harm:
+        sentences = [*_doubted_harm_sentences(search, search.doubted_harm), *_unknown_run_sentences(search)]
+    elif search.by_limits:
+        sentences = [*limit_sentences(search), *_unknown_run_sentences(search)]
+    else:
+        sentences = [
+            *_survival_sentences(search),
+            *_recovery_sentences(search),
+            *_unknown_run_sentences(search),
+            *shipper_sentences(search),
+        ]
+    return " ".join(sentences)
+
+
+def _doubted_harm_sentences(search: SearchResult, value: float) -> Iterator[str]:
+    harm = _harm_phrase(search)
+    yield f"The edge is not known: with {search.field} = {search.format_value(value)}, an attempt {harm} but does not count."
+    if search.survived:
+        yield f"Up to {search.format_value(search.survived)}, no attempt {harm}."
+    if search.first_harm:
+        yield f"The first run that counts and {harm} had {search.format_value(search.first_harm)}."
+    yield "Remove the cause of that attempt's doubt, and search again in another folder with --out."
+
+
+def _harm_phrase(search: SearchResult) -> str:
+    return "broke a limit" if search.by_limits else f"lost {search.node_noun}s"
+
+
+def attempt_rows(search: SearchResult) -> list[list[str]]:
+    """Return a row for each kind of result, with the values of all attempts that had it."""
+    rows = []
+    for view in search.views:
+        titles = {False: f"lost no {view.node_noun}", True: _harm_phrase(view), None: "not counted"}
+        if view.by_limits:
+            titles |= {False: "kept every limit", None: "not counted for limits"}
+        for outcome, title in titles.items():
+            values = sorted((value for value, _, harmful in view.attempts if harmful is outcome), key=view.axis.step_of_value)
+            if values:
+                rows.append([title, ", ".join(f"{value:g}" for value in values)])
+    return rows
 
 
 def describe_hint(search: SearchResult) -> str | None:
@@ -101,10 +141,10 @@ def _recovery_exceptions(search: SearchResult, threshold: Threshold) -> Iterator
 
 
 def _unknown_run_sentences(search: SearchResult) -> Iterator[str]:
-    if unknown := [run for run in search.runs if search.is_harmful(run) is None]:
+    if unknown := [attempt for _, attempt, harmful in search.attempts if harmful is None]:
         yield f"Not counted: {pluralize(len(unknown), 'run')} without a clear result."
         if search.inconclusive:
-            yield f"The search is not finished: {unknown[-1].verdict.reasons[0]}."
+            yield f"The search is not finished: its last attempt was {unknown[-1].describe()}."
 
 
 def _list_values(search: SearchResult, values: Iterable[float]) -> str:
@@ -125,20 +165,55 @@ def _describe_value(search: SearchResult, value: float) -> str:
 
 def check_result(search: SearchResult, at_least: float | None) -> Outcome:
     """Return "failure" if a run was harmful up to `at_least`, "error" if the runs cannot tell, and otherwise "passed"."""
+    outcomes = {_check_view(view, at_least) for view in search.views}
+    if "failure" in outcomes:
+        return "failure"
+    return "error" if "error" in outcomes else "passed"
+
+
+def _check_view(search: SearchResult, at_least: float | None) -> Outcome:
     if at_least is None:
-        return "error" if search.inconclusive else "passed"
-    survives = search.is_harmless_up_to(at_least)
-    return "failure" if survives is False else "passed" if survives and not search.inconclusive else "error"
+        return "error" if search.inconclusive or search.doubted_harm else "passed"
+    is_harmless = search.is_harmless_up_to(at_least)
+    if is_harmless is False:
+        return "failure"
+    return "passed" if is_harmless and not search.inconclusive else "error"
 
 
 def as_junit(experiment: str, world: str, searches: Sequence[SearchResult], at_least: float | None) -> bytes:
-    """Return `junit.xml` with one test case for each variant."""
+    """Return `junit.xml`. For each variant it has the test cases of the answer, and then one for each attempt."""
     cases = []
     for search in searches:
-        claim = "limits are kept with" if search.by_limits else "nodes survive"
-        name = "the edge is found" if at_least is None else f"{claim} {search.field}={at_least:g}"
-        cases.append(JunitCase(f"{search.arm}: {name}" if search.arm else name, check_result(search, at_least), describe_result(search)))
-    return render_junit_xml(f"{experiment}.edge", cases, {"world": world}, "\n".join(case.message for case in cases), {"time": "0.000"})
+        prefix = f"{search.arm}: " if search.arm else ""
+        answers = [_edge_case(search)] if at_least is None else [_required_value_case(view, at_least) for view in search.views]
+        cases += [replace(case, name=prefix + case.name) for case in (*answers, *_attempt_cases(search, at_least))]
+    return render_junit_xml(f"{experiment}.edge", cases, {"world": world}, "\n".join(map(describe_result, searches)), {"time": "0.000"})
+
+
+def _edge_case(search: SearchResult) -> JunitCase:
+    """Pass only if a harmless run lies before the first harmful one."""
+    outcome = check_result(search, None)
+    has_both_sides = all(view.survived for view in search.views) and any(view.first_harm for view in search.views)
+    if outcome == "passed" and not has_both_sides:
+        outcome = "failure"
+    return JunitCase("the edge is found", outcome, describe_result(search))
+
+
+def _required_value_case(search: SearchResult, at_least: float) -> JunitCase:
+    claim = "limits are kept with" if search.by_limits else "nodes survive"
+    return JunitCase(f"{claim} {search.field}={at_least:g}", _check_view(search, at_least), _describe_view(search))
+
+
+def _attempt_cases(search: SearchResult, at_least: float | None) -> Iterator[JunitCase]:
+    """Fail a harmful attempt only up to `at_least`, because a search has to go beyond the edge."""
+    step = search.axis.step_of_value
+    for entries in zip(*(view.attempts for view in search.views), strict=True):
+        value, attempt, _ = entries[0]
+        harms = [harmful for _, _, harmful in entries]
+        outcome: Outcome = "skipped" if None in harms else "passed"
+        if any(harms) and at_least is not None and step(value) <= step(at_least):
+            outcome = "failure"
+        yield JunitCase(f"{attempt.name} with {search.field}={value:g}", outcome, attempt.describe())
 
 
 def as_json(experiment: str, world: str, searches: Sequence[SearchResult]) -> dict[str, Any]:
@@ -148,7 +223,8 @@ def as_json(experiment: str, world: str, searches: Sequence[SearchResult]) -> di
 
 def _arm_as_json(search: SearchResult) -> dict[str, Any]:
     links = {"nodes_lost": NODES_LOST_LINK, "stays_down": NO_RECOVERY_LINK}
-    limit_edge = {"first": search.first_broken_limits, "kept": search.survived, "broken": search.first_harm}
+    limits = search.views[-1]
+    limit_edge = {"first": limits.first_broken_limits, "kept": limits.survived, "broken": limits.first_harm}
     return {
         "arm": search.arm,
         "field": search.field,
@@ -156,7 +232,7 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
         "to": search.axis.harmful,
         "answer": describe_result(search),
         "edges": {name: _threshold_as_json(search, link) for name, link in links.items()},
-        **({"limit_edge": limit_edge} if search.by_limits else {}),
+        **({"limit_edge": limit_edge} if limits.by_limits else {}),
         "losses": [
             {
                 "value": value,
@@ -172,10 +248,14 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
                 "value": run.value,
                 **{name: run.link_fired(link) for name, link in links.items()},
                 **({"lines_lost": lines_lost(run)} if run.verdict.shippers else {}),
-                **({"limit_broken": search.is_harmful(run), **run.verdict.model_dump(include={"limits"})} if search.by_limits else {}),
+                **({"limit_broken": run.broke_limit, **run.verdict.model_dump(include={"limits"})} if limits.by_limits else {}),
                 "report": run.href,
             }
             for run in search.runs
+        ],
+        "attempts": [
+            {"run": attempt.round, "value": value, "outcome": attempt.outcome, "result": attempt.describe(), "report": attempt.href}
+            for value, attempt, _ in search.attempts
         ],
         "runs_saved": search.runs_saved(),
     }

@@ -33,8 +33,15 @@ def _describe_edge(search: SearchResult) -> str:
     if kept is None:
         mildest = "least" if search.axis.is_rising else "most"
         return f"{subject} already with {search.field} = {search.format_value(broken)}, the {mildest} that was tried"
+    between = f"between {search.field} = {search.format_value(kept)} and {search.format_value(broken)}"
+    if not all(_is_judged_at(search, name, broken) for name in search.limit_names):
+        return f"{subject} {between}, and it is unknown which limit breaks first"
     order = "" if len(first) == 1 else ", in an unknown order"
-    return f"{subject} first{order}, between {search.field} = {search.format_value(kept)} and {search.format_value(broken)}"
+    return f"{subject} first{order}, {between}"
+
+
+def _is_judged_at(search: SearchResult, name: str, value: float) -> bool:
+    return any(run.value == value and limit.status != "unknown" for run, limit in search.limit_results(name))
 
 
 def _describe_limit(search: SearchResult, name: str, first_harm: float) -> str:
@@ -44,7 +51,7 @@ def _describe_limit(search: SearchResult, name: str, first_harm: float) -> str:
     statuses = [limit.status for limit in at_edge]
     status = next(status for status in ("broken", "kept", "unknown") if status in statuses)
     count = f"{statuses.count(status)} of {pluralize(len(statuses), 'run')}"
-    figures = join_with_and([limit.summary.partition(", ")[2] or "no value" for limit in at_edge])
+    figures = join_with_and([limit.figure or "no value" for limit in at_edge])
     measured = f"{at_edge[0].series}: {figures}; allowed: {describe_bounds(at_edge[0])}"
     sentence = f'With {search.format_value(first_harm)}, "{name}" was {status} in {count} ({measured})'
     if broken_at is not None:

@@ -29,18 +29,19 @@ def render_edge_page(experiment: str, changes: Sequence[str], searches: Sequence
         total=pluralize(sum(len(search.runs) for search in searches), "run"),
         simulated=searches[0].simulated,
         by_limits=searches[0].by_limits,
+        has_limits=any(search.views[-1].by_limits for search in searches),
         node=searches[0].node_noun,
     )
 
 
 def _variant_context(search: SearchResult) -> dict[str, Any]:
     """Lay out one variant: a dot for each run, stacked in lanes, and a line for each threshold."""
-    axis = search.axis
+    axis, limits = search.axis, search.views[-1]
     dots: list[dict[str, Any]] = []
-    for ordinal, run in enumerate(search.runs, 1):
+    for run in search.runs:
         x, (kind, outcome) = _x_percent(axis, run.value), _dot_class_and_label(run, search.node_noun)
         lane = sum(abs(dot["x"] - x) < 1 for dot in dots)
-        label = f"run {ordinal}, {search.field}={run.value:g}: {outcome}"
+        label = f"run {run.number}, {search.field}={run.value:g}: {outcome}"
         dots.append({"x": x, "lane": lane, "kind": kind, "label": label, "href": run.href})
     marks = [
         {"x": _x_percent(axis, threshold.value), "kind": kind, "label": label}
@@ -59,8 +60,9 @@ def _variant_context(search: SearchResult) -> dict[str, Any]:
         "dots": dots,
         "marks": marks,
         "ticks": ticks,
-        "plots": [_limit_plot(search, name) for name in search.limit_names if search.by_limits],
-        "edge": sorted(_x_percent(axis, value) for value in (search.survived, search.first_harm) if value),
+        "plots": [_limit_plot(limits, name) for name in limits.limit_names if limits.by_limits],
+        "edge": sorted(_x_percent(axis, value) for value in (limits.survived, limits.first_harm) if value),
+        "attempts": [(f"{attempt.name}, {search.field}={value:g}", attempt) for value, attempt, _ in search.attempts],
     }
 
 

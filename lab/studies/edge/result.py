@@ -1,13 +1,14 @@
-"""Derives the thresholds of one variant from its runs. A run whose verdict is unknown counts for nothing."""
+"""Derives the thresholds of one variant from its runs. No threshold depends on an attempt that does not count."""
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from lab.checkers.limits import LimitResult
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP, long_duration
+from lab.report.sweep.attempts import Attempt, has_broken_limit
 from lab.studies.edge.estimate import SearchAxis, ThresholdEstimate, estimate_threshold, runs_needed
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX
 
@@ -18,11 +19,25 @@ NODES_LOST_LINK, NO_RECOVERY_LINK = 3, 10
 
 @dataclass(frozen=True, slots=True)
 class Trial:
-    """Holds one run: the value of the varied field, the verdict, and the relative URL of the report, if there is one."""
+    """Holds one completed run: the value of the varied field, the verdict, the relative URL of the report if any, and its number."""
 
     value: float
     verdict: Verdict
     href: str | None = None
+    number: int = 0
+
+    @property
+    def attempt(self) -> Attempt:
+        """Return the run as the tables show it."""
+        return Attempt(f"run {self.number}", self.verdict, self.href, round=self.number)
+
+    @property
+    def broke_limit(self) -> bool | None:
+        """Return whether a limit was broken, or None if the run cannot tell."""
+        if has_broken_limit(self.verdict):
+            return True
+        statuses = {self.verdict.verdict, *(limit.status for limit in self.verdict.limits)}
+        return None if "unknown" in statuses else False
 
     def link_fired(self, link: int) -> bool | None:
         """Return whether the link fired, or None if the run cannot tell."""
@@ -59,6 +74,7 @@ class SearchResult:
         simulated: whether the runs themselves are simulated.
         on_kind: whether they ran on the lab's own nodes.
         by_limits: whether a broken limit makes a run harmful. Otherwise a lost node does.
+        unfinished: the attempts that did not run to their end, each with its value.
     """
 
     arm: str
@@ -69,12 +85,25 @@ class SearchResult:
     simulated: bool = False
     on_kind: bool = False
     by_limits: bool = False
+    unfinished: Sequence[tuple[float, Attempt]] = ()
+
+    @property
+    def views(self) -> list["SearchResult"]:
+        """Return the runs once for each kind of harm that is searched. Limits count even if they do not decide the verdict."""
+        if not self.by_limits and any(run.verdict.limits for run in self.runs):
+            return [self, replace(self, by_limits=True)]
+        return [self]
+
+    @property
+    def attempts(self) -> list[tuple[float, Attempt, bool | None]]:
+        """Return the value of every attempt, the attempt, and whether it was harmful, in the order in which they ran."""
+        attempts: list[tuple[float, Attempt, bool | None]] = [(value, attempt, None) for value, attempt in self.unfinished]
+        attempts += [(run.value, run.attempt, self.is_harmful(run)) for run in self.runs]
+        return sorted(attempts, key=lambda entry: entry[1].round)
 
     def is_harmful(self, run: Trial) -> bool | None:
         """Return whether the run is beyond the edge, or None if it cannot tell."""
-        if self.by_limits and run.verdict.verdict != "unknown":
-            return any(limit.status == "broken" for limit in run.verdict.limits)
-        return run.link_fired(NODES_LOST_LINK)
+        return run.broke_limit if self.by_limits else run.link_fired(NODES_LOST_LINK)
 
     def harm_outcomes(self) -> list[tuple[float, bool]]:
         """Return the value of each conclusive run and whether it was harmful, from harmless to harmful."""
@@ -108,14 +137,34 @@ class SearchResult:
         return next((value for value, harmed in self.harm_outcomes() if harmed), None)
 
     @property
+    def last_harmless(self) -> float | None:
+        """Return the most harmful value that was tried and up to which no run that counts was harmful, if there is one."""
+        return self._harmless_before(self.first_harm)
+
+    @property
+    def doubted_harm(self) -> float | None:
+        """Return the mildest value up to `last_harmless` at which an attempt that does not count saw harm. The edge then depends on it.
+
+        Some doubts are raised only for harmful runs, so repeating such a run until it is harmless would hide the harm.
+        """
+        step, last_harmless = self.axis.step_of_value, self.last_harmless
+        if last_harmless is None:
+            return None
+        values = [value for value, attempt, harmful in self.attempts if harmful is None and self._saw_harm(attempt)]
+        return min((value for value in values if step(value) <= step(last_harmless)), key=step, default=None)
+
+    @property
     def survived(self) -> float | None:
-        """Return the most harmful value that was tried and up to which no run was harmful, if there is one."""
-        survived = None
-        for value, harmed in self.harm_outcomes():  # at equal values, a harmful run sorts first
-            if harmed:
-                break
-            survived = value
-        return survived
+        """Return the most harmful value that a run survived and up to which no attempt saw harm, if there is one."""
+        return self._harmless_before(self.doubted_harm or self.first_harm)
+
+    def _saw_harm(self, attempt: Attempt) -> bool:
+        return bool(attempt.limits_seen_broken) if self.by_limits else attempt.saw_lost_nodes
+
+    def _harmless_before(self, harmful: float | None) -> float | None:
+        step = self.axis.step_of_value
+        values = [value for value, _ in self.harm_outcomes() if harmful is None or step(value) < step(harmful)]
+        return values[-1] if values else None
 
     @property
     def inconclusive(self) -> bool:
@@ -129,12 +178,12 @@ class SearchResult:
         return True if self.survived is not None and self.axis.step_of_value(value) <= self.axis.step_of_value(self.survived) else None
 
     def threshold(self, link: int) -> Threshold | None:
-        """Return the link's threshold, or None without a conclusive run.
+        """Return the link's threshold, or None if it has no conclusive run or depends on an attempt that does not count.
 
         For lost nodes it is `survived`, so that no loss lies before it. For recovery it is the estimate, rounded to two digits.
         """
         outcomes, step = self.outcomes(link), self.axis.step_of_value
-        if not outcomes:
+        if not outcomes or (link == NODES_LOST_LINK and self.doubted_harm):
             return None
         if len({fired for _, fired in outcomes}) == 1:
             return Threshold("all" if outcomes[0][1] else "none", None, ())
@@ -165,7 +214,9 @@ class SearchResult:
 
     @property
     def first_broken_limits(self) -> list[str]:
-        """Return the names of the limits that broke at `first_harm`."""
+        """Return the names of the limits that broke at `first_harm`, or none if a doubted attempt broke one earlier."""
+        if self.doubted_harm:
+            return []
         return [name for name in self.limit_names if self.first_harm and self.limit_broken_at(name) == self.first_harm]
 
     def format_value(self, value: float) -> str:

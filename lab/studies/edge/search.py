@@ -6,8 +6,9 @@ Each value follows from the results so far, so an interrupted search continues f
 import json
 import math
 import shutil
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 from urllib.parse import quote
@@ -18,7 +19,9 @@ from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
+from lab.report.sweep.attempts import Attempt
 from lab.runner.folder import EXPERIMENT_FILE
+from lab.studies.attempts import read_attempts, run_name
 from lab.studies.duration import estimate_run_s
 from lab.studies.edge.estimate import LIMIT_PRECISION_FACTOR, LIMIT_RUNS_MAX, LIMIT_RUNS_PER_SIDE, PRECISION_FACTOR, RUNS_MAX, RUNS_MIN
 from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial
@@ -38,37 +41,51 @@ PublishResults = Callable[[Sequence[SearchResult]], None]
 
 @dataclass(slots=True)
 class _Bisection:
-    """Chooses the next value for one arm. Unless limits decide, it searches each of `links` in turn, with `RUNS_MAX` runs for each."""
+    """Chooses the next value for one arm. It searches each of `links` in turn with `RUNS_MAX` runs for each, and then the limits."""
 
     spec: SearchSpec
     links: Sequence[int]
     search: SearchResult
-    last_number: int = 0
-    budget_used: int = 0
-    unknown_in_a_row: int = 0
+    stored_runs: int = 0
+    budget_used: Counter[bool] = field(default_factory=Counter)
+    """This counts the runs that were chosen for the links (False) and for the limits (True)."""
 
-    def add(self, number: int, trial: Trial) -> None:
+    @property
+    def next_number(self) -> int:
+        """Return the number of the next run."""
+        return max((run.number for run in self.search.runs), default=0) + 1
+
+    def add(self, trial: Trial) -> None:
         """Add a run. An unknown run, and a stored run that was chosen for another range, use none of the budget."""
-        conclusive = self.search.is_harmful(trial) is not None
-        if conclusive and trial.value == self._bisect():
-            self.budget_used += 1
-        self.unknown_in_a_row = 0 if conclusive else self.unknown_in_a_row + 1
-        self.last_number = max(self.last_number, number)
+        for view in self.search.views:
+            if view.is_harmful(trial) is not None and trial.value == self._bisect(view):
+                self.budget_used[view.by_limits] += 1
         self.search = replace(self.search, runs=(*self.search.runs, trial))
 
     def next_value(self) -> float | None:
-        """Return the value of the next run, or None if the search is over. The required value is tried if no run decides it."""
-        if self.unknown_in_a_row >= RUN_ATTEMPTS_MAX:
-            return None
-        required = self.spec.at_least
-        return self._bisect() or (required if required and self.search.is_harmless_up_to(required) is None else None)
+        """Return the value of the next run, or None if the search is over."""
+        has_had_attempts = len(self.search.runs) - self.stored_runs >= RUN_ATTEMPTS_MAX  # The user may have removed an earlier cause.
+        for view in self.search.views:
+            if has_had_attempts and view.inconclusive:
+                continue
+            if value := self._bisect(view) or self._required_value(view):
+                return value
+        return None
 
-    def _bisect(self) -> float | None:
-        if self.spec.by_limits:
-            return self._value_for_limits() if self.budget_used < LIMIT_RUNS_MAX else None
+    def _required_value(self, view: SearchResult) -> float | None:
+        """Return the value of `--at-least` if no run decides it and it has not been tried."""
+        required = self.spec.at_least
+        if required is None or view.is_harmless_up_to(required) is not None:
+            return None
+        return None if required in dict(view.harm_outcomes()) else required
+
+    def _bisect(self, view: SearchResult) -> float | None:
+        budget_used = self.budget_used[view.by_limits]
+        if view.by_limits:
+            return self._value_for_limits(view) if budget_used < LIMIT_RUNS_MAX else None
         for position, link in enumerate(self.links, 1):
             never_judged = link != NODES_LOST_LINK and not self.search.outcomes(link)  # An experiment may have no recovery phase.
-            if never_judged or self.budget_used >= position * RUNS_MAX:
+            if never_judged or budget_used >= position * RUNS_MAX:
                 continue
             if not (estimated := self.search.estimate(link)).converged:
                 return self.spec.rounded(estimated.next)
@@ -76,14 +93,14 @@ class _Bisection:
                 return value
         return None
 
-    def _value_for_limits(self) -> float | None:
+    def _value_for_limits(self, view: SearchResult) -> float | None:
         """Halve the gap around the edge until it is narrow, try both ends if one side has no run, and then repeat each side."""
-        axis, kept, broken = self.spec.axis, self.search.survived, self.search.first_harm
+        axis, kept, broken = self.spec.axis, view.last_harmless, view.first_harm
         low, high = axis.clamp(kept or axis.harmless), axis.clamp(broken or axis.harmful)
         middle = self.spec.rounded(math.sqrt(low * high))
         if max(low / high, high / low) > LIMIT_PRECISION_FACTOR and middle not in (low, high):
             return middle
-        tried = [value for value, _ in self.search.harm_outcomes()]
+        tried = [value for value, _ in view.harm_outcomes()]
         ends = () if kept and broken else (axis.harmless, axis.harmful)
         untried = [value for value in (low, high, *ends) if value not in tried]
         unconfirmed = [side for side in (kept, broken) if side and axis.contains(side) and tried.count(side) < LIMIT_RUNS_PER_SIDE]
@@ -91,7 +108,7 @@ class _Bisection:
 
     def _value_below_first_loss(self) -> float | None:
         """Return a value that narrows the gap below the first loss, if it is wide. An outlier can leave such a gap."""
-        axis, survived, first_harm = self.spec.axis, self.search.survived, self.search.first_harm
+        axis, survived, first_harm = self.spec.axis, self.search.last_harmless, self.search.first_harm
         if first_harm is None or axis.step_of_value(first_harm) <= 0:
             return None
         if survived is None:
@@ -111,25 +128,34 @@ def _continue_search(
         hints: where each arm starts.
         stored: the finished runs of all arms, by the name of their folder.
         execute: executes one run with the given value.
-        publish: is called with the results so far after each run, and at the end.
+        publish: is called with the results so far after each run, and at the end, also after an error.
     """
     simulated = spec.plan.world == "sim"
     links = (NODES_LOST_LINK, NO_RECOVERY_LINK) if simulated else (NODES_LOST_LINK,)
     empty = SearchResult("", spec.field, spec.axis, (), {}, simulated, on_kind=spec.plan.world == "kind", by_limits=spec.by_limits)
     arms = {arm: _Bisection(spec, links, replace(empty, arm=arm.title, hints=hints.get(arm, {}))) for arm in spec.arms}
     for arm, bisection in arms.items():
-        for number, name in sorted((int(name.partition("-")[0]), name) for name in stored):
-            if spec.planned_run(arm, number, stored[name].value).folder == name:
-                bisection.add(number, stored[name])
-        bisection.unknown_in_a_row = 0  # the user may have removed the cause since
-    while pending := {arm: value for arm, bisection in arms.items() if (value := bisection.next_value())}:
-        for arm, value in pending.items():
-            number = arms[arm].last_number + 1
-            arms[arm].add(number, execute(spec.planned_run(arm, number, value), value))
-            publish([bisection.search for bisection in arms.values()])
-    searches = [bisection.search for bisection in arms.values()]
-    publish(searches)
+        for name in sorted(stored, key=_run_number):
+            if _is_run_of(spec, arm, name, stored[name].value):
+                bisection.add(replace(stored[name], number=_run_number(name)))
+        bisection.stored_runs = len(bisection.search.runs)
+    try:
+        while pending := {arm: value for arm, bisection in arms.items() if (value := bisection.next_value())}:
+            for arm, value in pending.items():
+                arms[arm].add(execute(spec.planned_run(arm, arms[arm].next_number, value), value))
+                publish([bisection.search for bisection in arms.values()])
+    finally:
+        searches = [bisection.search for bisection in arms.values()]
+        publish(searches)
     return searches
+
+
+def _run_number(name: str) -> int:
+    return int(name.partition("-")[0])
+
+
+def _is_run_of(spec: SearchSpec, arm: Variant, name: str, value: float) -> bool:
+    return spec.planned_run(arm, _run_number(name), value).folder == name
 
 
 def search_in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConsole, publish: PublishResults) -> list[SearchResult]:
@@ -152,7 +178,10 @@ def search_in_simulator(spec: SearchSpec, study: Study, folder: Path, console: L
         def execute(run: PlannedRun, value: float) -> Trial:
             step.set_detail(run.variant.title)
             study.verify_and_record_inputs()
-            return Trial(value, simulate_and_store(spec.plan, folder, run, spec.experiment(run.variant, run.round)))
+            trial = Trial(value, simulate_and_store(spec.plan, folder, run, spec.experiment(run.variant, run.round)), number=run.round)
+            if study.plan.world == "sim":  # The hints of a search on kind are not its attempts.
+                console.text(Attempt(run.title, trial.verdict).terminal_line())
+            return trial
 
         return _continue_search(spec, {}, stored, execute, publish)
 
@@ -189,10 +218,29 @@ def search_on_containers(
         console.line(f"run {run.round}: {' '.join(run.variant.settings)}")
         experiment = spec.experiment(run.variant, run.round)
         verdict = runner.run(run, experiment, _folders_with_caps(spec, study, experiment))
-        return Trial(value, verdict, f"{quote(run.folder)}/report.html")
+        return Trial(value, verdict, f"{quote(run.folder)}/report.html", run.round)
+
+    def with_unfinished(searches: Sequence[SearchResult]) -> list[SearchResult]:
+        pairs = zip(spec.arms, searches, strict=True)
+        return [replace(search, unfinished=_unfinished_attempts(spec, study, arm)) for arm, search in pairs]
 
     hints = _simulate_hints(spec, study, console) if spec.plan.world == "kind" and not spec.by_limits else {}
-    return _continue_search(spec, hints, stored, execute, publish)
+    return with_unfinished(_continue_search(spec, hints, stored, execute, lambda searches: publish(with_unfinished(searches))))
+
+
+def _unfinished_attempts(spec: SearchSpec, study: Study, arm: Variant) -> list[tuple[float, Attempt]]:
+    """Return the arm's attempts that were aborted or interrupted, each with its value."""
+    values = {}
+    for file in sorted(study.folder.glob(f"*/{EXPERIMENT_FILE}")):
+        name = run_name(file.parent)
+        if name[0].isdigit() and file.stat().st_size:  # The file is empty if the run was killed as it began.
+            values[name] = _stored_value(file.parent, spec.field)
+    unfinished = []
+    for name, value in values.items():
+        if _is_run_of(spec, arm, name, value):
+            attempts = read_attempts(study.folder / name, f"run {_run_number(name)}", _run_number(name))
+            unfinished += [(value, attempt) for attempt in attempts if not attempt.completed]
+    return unfinished
 
 
 def _folders_with_caps(spec: SearchSpec, study: Study, experiment: Experiment) -> list[Path] | None:
@@ -215,12 +263,9 @@ def _runs_of_first_arm(spec: SearchSpec, study: Study) -> list[Path]:
     """Return the folders of the first arm's conclusive runs, newest first."""
     from lab.studies.containers import has_conclusive_run  # noqa: PLC0415  # A simulated search needs no clients for containers.
 
-    numbered = [(int(folder.name.partition("-")[0]), folder) for folder in study.folder.glob("[0-9]*-*") if has_conclusive_run(folder)]
-    return [
-        folder
-        for number, folder in sorted(numbered, reverse=True)
-        if spec.planned_run(spec.arms[0], number, _stored_value(folder, spec.field)).folder == folder.name
-    ]
+    conclusive = filter(has_conclusive_run, study.folder.glob("[0-9]*-*"))
+    folders = sorted(conclusive, key=lambda folder: _run_number(folder.name), reverse=True)
+    return [folder for folder in folders if _is_run_of(spec, spec.arms[0], folder.name, _stored_value(folder, spec.field))]
 
 
 def _stored_value(folder: Path, field: str) -> float:
@@ -246,7 +291,7 @@ def describe_duration(spec: SearchSpec) -> str:
     experiments = spec.experiments_at(spec.rounded(spec.axis.middle))
     round_s = sum(map(estimate_run_s, experiments))
     variants = f" for each of {pluralize(len(experiments), 'variant')}" if len(experiments) > 1 else ""
-    if spec.by_limits:
+    if spec.has_limits:
         longest_s = max(sum(map(estimate_run_s, spec.experiments_at(end))) for end in (spec.axis.harmless, spec.axis.harmful))
         total = f"At most {spec.runs_max} runs{variants}, together up to {longest_s * spec.runs_max / 60:.0f} min."
         return f"{total} A run with an unknown verdict is repeated, and stored runs are not."

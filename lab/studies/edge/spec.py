@@ -25,7 +25,8 @@ class SearchSpec:
         axis: the range of values.
         is_integer: whether the field takes only whole numbers.
         at_least: the value that must be harmless, if the user gave one.
-        by_limits: whether the limits alone decide the verdict in every arm, so that the search looks for a broken limit.
+        by_limits: whether the limits alone decide the verdict in every arm, so that the search looks only for a broken limit.
+        has_limits: whether any arm has limits.
     """
 
     plan: StudyPlan
@@ -34,6 +35,7 @@ class SearchSpec:
     is_integer: bool = False
     at_least: float | None = None
     by_limits: bool = False
+    has_limits: bool = False
 
     @classmethod
     def parse(cls, plan: StudyPlan, loader: ExperimentLoader, at_least: str | None) -> "SearchSpec":
@@ -57,6 +59,7 @@ class SearchSpec:
         experiments = [experiment for end in (ends[0], ends[1]) for experiment in spec.experiments_at(end)]
         spec = replace(spec, is_integer=isinstance(field_value(experiments[0].model_dump(), field), int))
         spec = replace(spec, by_limits=all(experiment.expected.limits_only for experiment in experiments))
+        spec = replace(spec, has_limits=any(experiment.limits for experiment in experiments))
         if at_least is None:
             return spec
         required = _parse_positive_number(at_least, field)
@@ -80,7 +83,9 @@ class SearchSpec:
     @property
     def runs_max(self) -> int:
         """Return the most conclusive runs that an arm is planned to take on containers. `at_least` may need a run of its own."""
-        return LIMIT_RUNS_MAX + (self.at_least is not None) if self.by_limits else RUNS_MAX
+        for_nodes = 0 if self.by_limits else RUNS_MAX
+        for_limits = LIMIT_RUNS_MAX + (self.at_least is not None) if self.has_limits else 0
+        return for_nodes + for_limits
 
     def rounded(self, value: float) -> float:
         """Round a value to a whole number or to three significant digits. The ends of the range are not rounded."""
@@ -90,7 +95,8 @@ class SearchSpec:
     def planned_run(self, arm: Variant, number: int, value: float) -> PlannedRun:
         """Return the run with this number and this value of the varied field."""
         settings = (*arm.settings, *self._pause_settings(arm, value), f"{self.field}={value:g}")
-        return PlannedRun(number, Variant((), f"{arm.title} {value:g}".strip(), settings))
+        name = ", ".join(filter(None, [arm.title, settings[-1], f"run {number}"]))
+        return PlannedRun(number, Variant((), f"{arm.title} {value:g}".strip(), settings), name)
 
     def _pause_settings(self, arm: Variant, backlog_s: float) -> list[str]:
         """Return the setting that makes Kafka's pause fit a varied backlog, unless the user has chosen the pause."""

@@ -1,6 +1,6 @@
 """Simulates the runs of a sweep on all cores or on a Dask cluster, and writes the sweep's tables and page.
 
-Each run is stored as a small file with its verdict and the digest of its history. `lab run --world sim` with the same settings and seed
+Each attempt is stored as a small file with its verdict and the digest of its history. `lab run --world sim` with the same settings and seed
 creates the complete run.
 """
 
@@ -18,10 +18,9 @@ from lab.core.files import write_atomically
 from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.conclusion import Conclusion
-from lab.report.sweep.link_table import shift_link_times
-from lab.report.sweep.page import PlottedRun
-from lab.report.sweep.tables import SimulatedRun, simulated_runs_csv, simulated_runs_markdown
+from lab.report.sweep.tables import SimulatedRun
 from lab.sim.chain.plan import Scenario
 from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, StudyPlan
@@ -59,21 +58,19 @@ def run_sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | N
             _simulate_missing(study, [run for run in runs if run.round <= last_round], failures, console, scheduler)
             if last_round >= rounds:
                 break
-            if Conclusion.from_runs(_read_verdicts(study, runs)).is_decided:
+            if Conclusion.from_attempts(_stored_attempts(study, runs, failures)).is_decided:
                 console.text(describe_early_stop(last_round, rounds))
                 break
             last_round *= 2
     finally:
-        finished = _write_results(study, runs)
+        attempts = _stored_attempts(study, runs, failures)
+        write_results(study, attempts)
     console.text(*failures.values())
-    print_results(study, _read_verdicts(study, runs), console)
+    print_results(study, attempts, console)
     if failures:
         raise Aborted("finish the sweep", f"{len(failures)} of {pluralize(len(runs), 'run')} failed", "remove their settings")
-    return sum(run.verdict.verdict == "unknown" for run in finished)
-
-
-def _read_verdicts(study: Study, runs: Sequence[PlannedRun]) -> dict[tuple[str, ...], list[Verdict]]:
-    return {values: [run.verdict for run in row] for values, row in _read_runs(study, runs).items()}
+    latest = {(values, attempt.round): attempt for values, arm in attempts.items() for attempt in arm}
+    return sum(attempt.outcome == "unknown" for attempt in latest.values())
 
 
 def _simulate_missing(
@@ -90,7 +87,8 @@ def _simulate_missing(
                 if isinstance(result, LabError):
                     failures[run] = f"{', '.join((*run.variant.settings, f'seed={pending[run].seed}'))}: {result}"
                 else:
-                    _store_simulated_run(study.folder, run, result)
+                    _store_attempt(study, run, result)
+                console.text(_read_attempts(study, run, failures)[-1].terminal_line(run.variant.title))
                 step.set_detail(f"{done} of {len(pending)}")
 
 
@@ -117,7 +115,7 @@ def read_simulated_run(file: Path) -> SimulatedRun | None:
 
 def _experiment_for_next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
     """Return the experiment with the seed of the run's next attempt, or None if the run is conclusive or out of attempts."""
-    seed = study.plan.seed + run.round - 1
+    seed = _first_seed(study, run)
     if stored := read_simulated_run(study.folder / f"{run.folder}.json"):
         if stored.verdict.verdict != "unknown" or stored.seed >= seed + (RUN_ATTEMPTS_MAX - 1) * RETRY_SEED_OFFSET:
             return None
@@ -143,27 +141,40 @@ def _store_simulated_run(folder: Path, run: PlannedRun, result: SimulatedRun) ->
     write_atomically(folder / f"{run.folder}.json", result.model_dump_json(indent=1) + "\n")
 
 
-def _read_runs(study: Study, runs: Sequence[PlannedRun]) -> dict[tuple[str, ...], list[SimulatedRun]]:
-    finished: dict[tuple[str, ...], list[SimulatedRun]] = {variant.values: [] for variant in study.experiments}
+def _store_attempt(study: Study, run: PlannedRun, result: SimulatedRun) -> None:
+    """Store the latest attempt of a run, after a copy of the unknown attempt that it replaces."""
+    if earlier := read_simulated_run(study.folder / f"{run.folder}.json"):
+        write_atomically(_earlier_attempt_file(study, run, earlier.seed), earlier.model_dump_json(indent=1) + "\n")
+    _store_simulated_run(study.folder, run, result)
+
+
+def _earlier_attempt_file(study: Study, run: PlannedRun, seed: int) -> Path:
+    number = (seed - _first_seed(study, run)) // RETRY_SEED_OFFSET + 1
+    return study.folder / f"unknown-{number}-{run.folder}.json"
+
+
+def _first_seed(study: Study, run: PlannedRun) -> int:
+    return study.plan.seed + run.round - 1
+
+
+def _read_attempts(study: Study, run: PlannedRun, failures: Mapping[PlannedRun, str]) -> list[Attempt]:
+    """Return the attempts of a run, oldest first. Older versions stored only the latest, whose seed tells how many there were."""
+    attempts = []
+    if latest := read_simulated_run(study.folder / f"{run.folder}.json"):
+        seeds = range(_first_seed(study, run), latest.seed, RETRY_SEED_OFFSET)
+        results = {seed: read_simulated_run(_earlier_attempt_file(study, run, seed)) for seed in seeds} | {latest.seed: latest}
+        sizing = {"steady_end_s": Scenario(study.experiments[run.variant]).outage}
+        for seed, result in results.items():
+            simulation = {"seed": str(seed), "history_sha256": result.history_sha256 if result else ""}
+            attempts.append(Attempt(f"seed {seed}", result.verdict if result else None, None, sizing, run.round, simulation=simulation))
+    if run in failures:
+        simulation = {"seed": "", "history_sha256": ""}
+        attempts.append(Attempt(f"round {run.round}", None, round=run.round, problem=failures[run], simulation=simulation))
+    return attempts
+
+
+def _stored_attempts(study: Study, runs: Sequence[PlannedRun], failures: Mapping[PlannedRun, str]) -> AttemptsByVariant:
+    attempts: dict[tuple[str, ...], list[Attempt]] = {variant.values: [] for variant in study.experiments}
     for run in runs:
-        if result := read_simulated_run(study.folder / f"{run.folder}.json"):
-            finished[run.variant.values].append(result)
-    return finished
-
-
-def _write_results(study: Study, runs: Sequence[PlannedRun]) -> list[SimulatedRun]:
-    """Write the tables and the page, and return the finished runs."""
-    finished = _read_runs(study, runs)
-    plotted = {values: [PlottedRun(f"seed {run.seed}", run.verdict) for run in row] for values, row in finished.items()}
-    steady_end_s = {variant.values: Scenario(experiment).outage for variant, experiment in study.experiments.items()}
-    shifted = {
-        values: [run.model_copy(update={"verdict": shift_link_times(run.verdict, steady_end_s[values])}) for run in row]
-        for values, row in finished.items()
-    }
-    write_results(
-        study,
-        simulated_runs_markdown(study.plan.variant_columns, shifted),
-        simulated_runs_csv(study.plan.variant_columns, finished),
-        plotted,
-    )
-    return [run for row in finished.values() for run in row]
+        attempts[run.variant.values] += _read_attempts(study, run, failures)
+    return attempts

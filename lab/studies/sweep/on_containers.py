@@ -1,26 +1,20 @@
-"""Runs a sweep on containers: every missing run, one after another, with new tables and a new page after each."""
+"""Runs a sweep on containers: every missing run, one after another, with new tables and a new page after each attempt."""
 
 from collections.abc import Sequence
 from pathlib import Path
-from urllib.parse import quote
 
 from lab.adapters.clock import SystemClock
-from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError, NotHealed, Refused
 from lab.core.formatting import pluralize
-from lab.history.history import HISTORY_FILE
-from lab.history.sizing import read_sizing
 from lab.live.console import LabConsole
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.conclusion import Conclusion
-from lab.report.sweep.link_table import shift_link_times
-from lab.report.sweep.page import PlottedRun
-from lab.report.sweep.sizing_table import RunSizing
-from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
 from lab.runner.interrupts import Interrupted
+from lab.studies.attempts import read_attempts
 from lab.studies.containers import ContainerRunner, has_conclusive_run
 from lab.studies.duration import describe_minutes
 from lab.studies.shared_caps import follows_first_run, keeps_caps, varies_backlog
-from lab.studies.study import Study, completed_verdict
+from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
 from lab.studies.sweep.results import describe_early_stop, print_results, write_results
 
@@ -53,24 +47,34 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
             break
         remaining = f", about {(clock.now_s() - started_s) / done * (len(pending) - done) / 60:.0f} min left" if done else ""
         console.text(f"run {len(runs) - len(pending) + done + 1} of {len(runs)}: {run.variant.title}{remaining}")
-        caps_of = _runs_with_caps_for(run, study, with_first_caps)
         try:
-            for _ in range(RUN_ATTEMPTS_MAX):
-                if runner.run(run, study.experiments[run.variant], caps_of, keep_caps=_keeps_caps(run.variant, study)).verdict != "unknown":
-                    break
+            _attempt_until_known(run, study, runner, _runs_with_caps_for(run, study, with_first_caps), runs)
         except LabError as error:
             if isinstance(error, NotHealed | Refused) or isinstance(error.__cause__, Interrupted):
                 raise
             console.error(error)
             failed += 1
-        _write_results(study, runs)
-    _write_results(study, runs)
-    print_results(study, {values: list(row.values()) for values, row in _stored_verdicts(study, runs).items()}, console)
+    attempts = _stored_attempts(study, runs)
+    write_results(study, attempts)
+    print_results(study, attempts, console)
     if failed:
         raise Aborted(
             "finish the sweep", f"{failed} of {pluralize(len(pending), 'run')} failed", "run the same command again to retry them"
         )
     return sum(not has_conclusive_run(study.folder / run.folder) for run in pending)
+
+
+def _attempt_until_known(
+    run: PlannedRun, study: Study, runner: ContainerRunner, caps_of: list[Path] | None, runs: Sequence[PlannedRun]
+) -> None:
+    """Repeat a run while its verdict is unknown. A deviated run is never repeated, whatever doubts it has."""
+    for _ in range(RUN_ATTEMPTS_MAX):
+        try:
+            verdict = runner.run(run, study.experiments[run.variant], caps_of, keep_caps=_keeps_caps(run.variant, study))
+        finally:
+            write_results(study, _stored_attempts(study, runs))
+        if verdict.verdict != "unknown":
+            return
 
 
 def _runs_with_caps_for(run: PlannedRun, study: Study, with_first_caps: Sequence[Variant]) -> list[Path] | None:
@@ -106,35 +110,12 @@ def _warn_of_larger_pools(study: Study, console: LabConsole) -> None:
         )
 
 
-def _stored_verdicts(study: Study, runs: Sequence[PlannedRun]) -> dict[tuple[str, ...], dict[PlannedRun, Verdict]]:
-    """Return the completed runs of each variant, in the order of the rounds."""
-    stored: dict[tuple[str, ...], dict[PlannedRun, Verdict]] = {variant.values: {} for variant in study.experiments}
+def _stored_attempts(study: Study, runs: Sequence[PlannedRun]) -> AttemptsByVariant:
+    attempts: dict[tuple[str, ...], list[Attempt]] = {variant.values: [] for variant in study.experiments}
     for run in runs:
-        if verdict := completed_verdict(study.folder / run.folder):
-            stored[run.variant.values][run] = verdict
-    return stored
+        attempts[run.variant.values] += read_attempts(study.folder / run.folder, f"round {run.round}", run.round)
+    return attempts
 
 
 def _is_decided(study: Study, runs: Sequence[PlannedRun]) -> bool:
-    return Conclusion.from_runs({values: list(row.values()) for values, row in _stored_verdicts(study, runs).items()}).is_decided
-
-
-def _write_results(study: Study, runs: Sequence[PlannedRun]) -> None:
-    stored, columns = _stored_verdicts(study, runs), study.plan.variant_columns
-    plotted = {values: [_plotted_run(study, run, verdict) for run, verdict in row.items()] for values, row in stored.items()}
-    sizings = {values: [run.sizing for run in row] for values, row in plotted.items()}
-    table = container_runs_markdown(columns, {values: [run.verdict for run in row] for values, row in plotted.items()}, sizings)
-    write_results(
-        study, table, container_runs_csv(columns, {values: list(row.values()) for values, row in stored.items()}, sizings), plotted
-    )
-
-
-def _plotted_run(study: Study, run: PlannedRun, verdict: Verdict) -> PlottedRun:
-    sizing = _read_sizing(study.folder / run.folder)
-    return PlottedRun(f"round {run.round}", shift_link_times(verdict, sizing["steady_end_s"]), f"{quote(run.folder)}/report.html", sizing)
-
-
-def _read_sizing(folder: Path) -> RunSizing:
-    record, steady_end_s = read_sizing(folder / HISTORY_FILE)
-    stored = record.to_settings()
-    return {**stored.get("sizing", stored.get("caps", {})), "steady_end_s": steady_end_s}
+    return Conclusion.from_attempts(_stored_attempts(study, runs)).is_decided

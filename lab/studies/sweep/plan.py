@@ -85,10 +85,16 @@ class Variant:
 
 @dataclass(frozen=True, slots=True)
 class PlannedRun:
-    """Identifies the run of one variant in one round. Rounds are counted from 1."""
+    """Identifies the run of one variant in one round. Rounds are counted from 1. A search gives each run a `name` of its own."""
 
     round: int
     variant: Variant
+    name: str = ""
+
+    @property
+    def title(self) -> str:
+        """Return the name of the run for the terminal."""
+        return self.name or ", ".join(filter(None, [self.variant.title, f"round {self.round}"]))
 
     @property
     def folder(self) -> str:

@@ -1,41 +1,60 @@
-"""Writes the table, the CSV file and the page of a sweep into its folder."""
-
-from collections.abc import Mapping, Sequence
+"""Writes the tables, the page and the JUnit file of a sweep into its folder, and prints its result."""
 
 from lab.core import screen
 from lab.core.files import write_atomically
 from lab.live.console import LabConsole
+from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.conclusion import Conclusion
-from lab.report.sweep.link_table import VerdictsByVariant
-from lab.report.sweep.page import PlottedRun, render_page
-from lab.report.sweep.tables import SIMULATED_NOTICE
+from lab.report.sweep.page import render_page
+from lab.report.sweep.tables import SIMULATED_NOTICE, render_csv, render_markdown
 from lab.report.sweep.terminal import screen_lines
 from lab.studies.study import Study
 
-TABLE_FILE, CSV_FILE, PAGE_FILE = "table.md", "runs.csv", "sweep.html"
+TABLE_FILE, CSV_FILE, PAGE_FILE, JUNIT_FILE = "table.md", "runs.csv", "sweep.html", "junit.xml"
 LINES_BESIDE_RESULT = 8
 """The paths, the next step and notes on failed runs need this much of the screen."""
 
 
-def write_results(study: Study, table: str, csv: str, runs: Mapping[tuple[str, ...], Sequence[PlottedRun]]) -> None:
-    """Write the table and the CSV text as given, and render the page from the runs of each variant."""
-    plan = study.plan
-    write_atomically(study.folder / TABLE_FILE, table)
-    write_atomically(study.folder / CSV_FILE, csv)
-    write_atomically(
-        study.folder / PAGE_FILE, render_page(plan.experiment, plan.changes, plan.variant_columns, runs, simulated=plan.world == "sim")
-    )
+def write_results(study: Study, attempts: AttemptsByVariant) -> None:
+    """Write all files of the result."""
+    plan, folder = study.plan, study.folder
+    simulated = plan.world == "sim"
+    write_atomically(folder / TABLE_FILE, render_markdown(plan.variant_columns, attempts, simulated=simulated))
+    write_atomically(folder / CSV_FILE, render_csv(plan.variant_columns, attempts, simulated=simulated))
+    write_atomically(folder / PAGE_FILE, render_page(plan.experiment, plan.changes, plan.variant_columns, attempts, simulated=simulated))
+    write_atomically(folder / JUNIT_FILE, _render_junit(study, attempts))
 
 
-def print_results(study: Study, runs: VerdictsByVariant, console: LabConsole) -> None:
+def _render_junit(study: Study, attempts: AttemptsByVariant) -> bytes:
+    cases = []
+    for values, arm in attempts.items():
+        latest = {attempt.round: attempt for attempt in arm}
+        for attempt in arm:
+            outcome = _junit_outcome(attempt, is_repeated=attempt is not latest[attempt.round])
+            cases.append(JunitCase(f"{attempt.label(', '.join(values))}: the run is as expected", outcome, attempt.describe()))
+    name = next(iter(study.experiments.values())).name
+    summary = Conclusion.from_attempts(attempts).describe()
+    return render_junit_xml(f"{name}.sweep", cases, {"world": study.plan.world}, summary, {"time": "0.000"})
+
+
+def _junit_outcome(attempt: Attempt, *, is_repeated: bool) -> Outcome:
+    verdict = attempt.completed
+    if verdict is None or verdict.is_inconclusive:
+        return "skipped" if is_repeated else "error"
+    return "passed" if verdict.as_expected else "failure"
+
+
+def print_results(study: Study, attempts: AttemptsByVariant, console: LabConsole) -> None:
     """Print the conclusion and the main figures, or with `--verbose` the whole table, and then the paths of the files."""
     folder, notice = study.folder, [SIMULATED_NOTICE] if study.plan.world == "sim" else []
     if console.verbose:
         console.line((folder / TABLE_FILE).read_text(encoding="utf-8"))
     else:
-        console.line("", *screen_lines(runs, screen.LINES - LINES_BESIDE_RESULT, console.columns), *notice)
+        console.line("", *screen_lines(attempts, screen.LINES - LINES_BESIDE_RESULT, console.columns), *notice)
     console.text(f"page: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}, runs: {folder / CSV_FILE}")
-    if Conclusion.from_runs(runs).against_first and not Conclusion.from_runs(runs).is_decided:
+    conclusion = Conclusion.from_attempts(attempts)
+    if conclusion.against_first and not conclusion.is_decided:
         console.text("Next: run the same command with a higher --repeat. It keeps the finished runs.")
 
 

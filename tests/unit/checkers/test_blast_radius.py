@@ -6,8 +6,9 @@ from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
-from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
+from lab.report.sweep.tables import render_csv, render_markdown
 from tests.support import histories
+from tests.support.attempts import one_per_round
 from tests.support.histories import APP_NODES, END, OUTAGE
 
 LAYOUT = [list(APP_NODES[:2]), list(APP_NODES[2:4]), []]
@@ -110,5 +111,7 @@ def test_report_exports_and_sweep_show_each_cluster():
     assert b'name="pods_down_share" value="0.5"' in EXPORTERS_BY_FORMAT["junit"](run)["junit.xml"]
     assert b'cascade_lab_cluster_pods_down{cluster="2"' in EXPORTERS_BY_FORMAT["openmetrics"](run)["summary.txt"]
     runs = {("small",): [verdict]}
-    assert "| small | 1 | 50 % | 33 % | 1 | not seen | 0 | 0 s |" in container_runs_markdown(["arm"], runs).replace("\xa0", " ")
-    assert container_runs_csv(["arm"], runs).endswith(",0.5,0.333333,1,inf,0,0,,,," + "," * 6 + "\n")  # The run has no sizing.
+    assert "| small | 1 | 50 % | 33 % | 1 | not seen | 0 | 0 s |" in render_markdown(["arm"], one_per_round(runs)).replace("\xa0", " ")
+    assert (
+        render_csv(["arm"], one_per_round(runs)).splitlines()[1].count(",0.5,0.333333,1,inf,0,0,,,," + "," * 7 + ",round 1,") == 1
+    )  # The run has no sizing.

@@ -14,7 +14,8 @@ from lab.report.exports.junit import build_test_cases
 from lab.report.exports.stored import StoredRun
 from lab.report.run.page import render_report
 from lab.report.sweep.repeats import summarize_repeats
-from lab.report.sweep.tables import container_runs_csv
+from lab.report.sweep.tables import render_csv
+from tests.support.attempts import one_per_round
 from tests.support.histories import FLOOD, RECOVERY, Story, baseline, between, constant
 
 P95 = {"name": "users' p95", "series": "request_latency_ms_p95", "max": 8.0, "during": "recovery"}
@@ -80,7 +81,7 @@ def test_several_runs_say_how_often_each_limit_was_broken() -> None:
     _, bad = judged(baseline(), P95)
     _, good = judged(baseline(), {**P95, "max": 11})
     assert "  limit users' p95: broken in 2 of 3 (9 to 100 %), kept in 1 of 3 (0 to 91 %)" in list(summarize_repeats([bad, good, bad]))
-    row = next(csv.DictReader(io.StringIO(container_runs_csv(["arm"], {("old",): [bad]}))))
+    row = next(csv.DictReader(io.StringIO(render_csv(["arm"], one_per_round({("old",): [bad]})))))
     assert row["limit users' p95"] == "broken"
 
 

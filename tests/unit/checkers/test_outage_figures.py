@@ -8,9 +8,11 @@ import pytest
 
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP
-from lab.report.sweep.page import PlottedRun, render_page
-from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
+from lab.report.sweep.attempts import Attempt
+from lab.report.sweep.page import render_page
+from lab.report.sweep.tables import render_csv, render_markdown
 from tests.support import histories
+from tests.support.attempts import one_per_round
 from tests.support.histories import APP_NODES, END, OUTAGE, RECOVERY
 
 MUST_NOT_GROW = {"verdict": "held", "links": [], "backlog_may_grow": False}
@@ -106,10 +108,10 @@ def test_a_sweep_prints_the_range_and_says_if_stored_runs_lack_a_quantity() -> N
     held = histories.baseline().verdict()
     lost = [histories.with_link(held, 3, evidence={"not_ready_node_s": node_s}) for node_s in (10, 20, 30, 40, 50, 60, 70, 80, 900)]
     runs = {("many",): lost, ("older",): [held, histories.with_link(held, 3, evidence={})], ("slow",): [with_backlog(growing)]}
-    table = container_runs_markdown(["arm"], runs)
+    table = render_markdown(["arm"], one_per_round(runs))
     assert "| node-seconds NotReady | 50 (10 to 900) | 0, from 1 of 2 runs | 0 |" in table
     assert 'With "slow", the backlog of logs kept growing' in table
-    plotted = {values: [PlottedRun("run", verdict) for verdict in arm] for values, arm in runs.items()}
+    plotted = {values: [Attempt("run", verdict) for verdict in arm] for values, arm in runs.items()}
     assert "<td>50 (10 to 900)</td>" in render_page("cascade", [], ["arm"], plotted)
-    rows = list(csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs))))
+    rows = list(csv.DictReader(io.StringIO(render_csv(["arm"], one_per_round(runs)))))
     assert [row["not_ready_node_s"] for row in rows[-4:]] == ["900", "0", "", "0"]

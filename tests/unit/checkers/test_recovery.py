@@ -156,7 +156,7 @@ def test_stored_runs_are_compared_with_their_control(tmp_path):
 def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued(tmp_path, monkeypatch):
     ran = []
 
-    def run(_runner, planned, experiment, *_):
+    def run(_runner, planned, experiment, *_, keep_caps):
         ran.append(action := experiment.runbook[0].action)
         story = acted(histories.cascade() if action == "do-nothing" else brief_collapse(), action, 130, 140)
         return judge_and_report(histories.store(story.history(), tmp_path / planned.folder)).verdict
@@ -176,7 +176,7 @@ def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued
 @pytest.mark.slow
 @pytest.mark.parametrize(("collapses", "is_decided"), [(2, False), (3, True)])
 def test_a_run_that_never_collapsed_is_no_recovery(tmp_path, monkeypatch, collapses, is_decided):
-    def run(_runner, planned, experiment, *_):
+    def run(_runner, planned, experiment, *_, keep_caps):
         action = experiment.runbook[0].action
         story = histories.cascade() if action == "do-nothing" else next(with_action)
         return judge_and_report(histories.store(acted(story, action, 130, 140).history(), tmp_path / planned.folder)).verdict

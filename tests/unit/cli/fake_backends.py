@@ -85,13 +85,13 @@ class FakeBackends:
         self.events.append("run")
         self.runs.append(SimpleNamespace(folder=folder.name, experiment=experiment, command=command, sizing=sizing))
         folder.mkdir(parents=True)
+        (folder / "experiment.json").write_text(experiment.model_dump_json())
         caps = {"app_cap_cores": (sizing or 0) / 10, "core_cap_cores": 0.5}
         settings = {"caps": caps, "sizing": {**caps, "fixed": fixed}} if sizing else {}
         steady = {"seq": 0, "cause": None, "kind": "phase", "phase": "steady", "state": "end", "at_s": 10.0, "settings": settings}
-        (folder / "history.jsonl").write_text(f"{json.dumps(steady)}\n")
         if len(self.runs) <= self.misses:
             raise SizingMissed("size the nodes", "the use keeps changing", "run it again")
+        (folder / "history.jsonl").write_text(f"{json.dumps(steady)}\n")
         if len(self.runs) == self.fails_at:
             raise self.error
-        (folder / "experiment.json").write_text(experiment.model_dump_json())
         (folder / "verdict.json").write_text(self.outcome("kind", experiment).to_json())

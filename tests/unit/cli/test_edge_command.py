@@ -111,7 +111,7 @@ def test_a_wider_range_keeps_the_runs_of_each_arm(backends: FakeBackends, lab: L
 def test_at_least_sets_the_exit_code_and_the_junit_result(backends: FakeBackends, lab: Lab, at_least: str, seconds: int, code: int) -> None:
     assert lab(*SIMULATED, "--vary", "outage_s=5s..5m", "--at-least", at_least).code == code
     assert (arms()[0]["edges"]["nodes_lost"]["value"] < seconds) == bool(code)
-    (case,) = ET.parse("here/junit.xml").iter("testcase")
+    case, *_ = ET.parse("here/junit.xml").iter("testcase")
     assert case.get("name") == f"nodes survive outage_s={seconds}"
     assert (case.find("failure") is not None) == bool(code)
     assert "The simulated nodes survive" in Path("here/junit.xml").read_text(encoding="utf-8")

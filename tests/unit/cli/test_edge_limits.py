@@ -36,7 +36,8 @@ def verdict(deploys, leader=False):
         LimitResult(name=name, status="broken" if broken else "kept", series=series, value=3 * broken, max=0, min=None, reason="r")
         for name, series, broken in (("leader", "leader_changes", leader), (DEPLOYS, "deploys_failed", deploys))
     ]
-    return LOST.model_copy(update={"limits": limits, "verdict": "deviated" if deploys or leader else "held"})
+    expected = LOST.expected.model_copy(update={"verdict": "held", "links": [], "limits_only": True})
+    return LOST.model_copy(update={"limits": limits, "expected": expected, "verdict": "deviated" if deploys or leader else "held"})
 
 
 class Search:
@@ -117,6 +118,7 @@ def test_both_ends_are_tried_if_the_runs_show_no_edge(search, outcome, said):
     assert search() == 0
     assert {25, 1000} <= set(search.values)
     assert said in search.text
+    assert ET.parse("here/junit.xml").find(".//testcase[@name='the edge is found']/failure") is not None
 
 
 def test_limits_that_break_at_the_same_value_are_named_together(search):
@@ -133,14 +135,30 @@ def test_a_repeat_that_disagrees_moves_the_edge_and_is_reported(search):
     assert "The edge is not sharp: every limit was kept in 1 run with 199." in search.text
 
 
-def test_unknown_runs_are_on_neither_side(search):
-    usual, search.outcome = search.outcome, lambda _: unknown(verdict(True, True))
+@pytest.mark.parametrize(
+    ("was_broken", "code", "edge"),
+    [(False, 0, {"first": [DEPLOYS], "kept": 315, "broken": 397}), (True, 3, {"first": [], "kept": None, "broken": 397})],
+)
+def test_unknown_runs_are_on_neither_side_and_no_edge_is_named_above_their_harm(search, was_broken, code, edge):
+    usual, search.outcome = search.outcome, lambda _: unknown(verdict(was_broken, was_broken))
     assert (search(), search.values) == (3, [158] * 3)
     assert search.arm["limit_edge"] == {"first": [], "kept": None, "broken": None}
     search.outcome = usual
-    assert search() == 0
-    assert search.arm["limit_edge"] == {"first": [DEPLOYS], "kept": 315, "broken": 397}
+    assert search() == code
+    assert search.arm["limit_edge"] == edge
     assert "Not counted: 3 runs" in search.text
+
+
+def test_no_limit_is_called_the_first_if_another_is_unknown_at_the_edge(search):
+    def outcome(value):
+        leader, deploys = verdict(value > 200).limits
+        if value > 200:
+            leader = leader.model_copy(update={"status": "unknown"})
+        return verdict(value > 200).model_copy(update={"limits": [leader, deploys]})
+
+    search.outcome = outcome
+    assert search() == 0
+    assert f"breaks between {FIELD} = 199 and 250, and it is unknown which limit breaks first." in search.text
 
 
 def test_an_interrupted_search_continues_also_with_another_range(search):
@@ -156,7 +174,7 @@ def test_an_interrupted_search_continues_also_with_another_range(search):
 def test_at_least_asks_whether_the_limits_are_kept(search, at_least, code):
     assert search("--at-least", str(at_least)) == code
     assert "At most 8 runs" in search.text
-    (case,) = ET.parse("here/junit.xml").iter("testcase")
+    case, *_ = ET.parse("here/junit.xml").iter("testcase")
     assert case.get("name") == f"limits are kept with {FIELD}={at_least}"
 
 

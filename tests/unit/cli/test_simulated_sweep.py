@@ -26,7 +26,7 @@ pytestmark = pytest.mark.slow
 
 SWEEP = ("sweep", "cascade", "--world", "sim", "--seed", "7", "--repeat", "2", *SET_SHORT)
 VARIED = ("--vary", "workload.pods=10,20")
-FILES = ["01-10.json", "01-20.json", "runs.csv", "sweep.html", "sweep.json", "table.md"]
+FILES = ["01-10.json", "01-20.json", "junit.xml", "runs.csv", "sweep.html", "sweep.json", "table.md"]
 
 
 def rows(folder: Path) -> list[dict[str, str]]:
@@ -104,7 +104,11 @@ def test_an_unknown_run_is_repeated_with_another_seed(
 ) -> None:
     executor.unknown_below_seed = below_seed
     assert [lab(*SWEEP, "--repeat", "1", "--out", "here").code for _ in range(2)] == [code, code]
-    assert [seed for _, seed in executor.simulated] == seeds
+    assert [seed for _, seed in executor.simulated] == [int(row["seed"]) for row in rows(Path("here"))] == seeds
+    assert rows(Path("here"))[0]["result"] == "unknown; this machine was busy"
+    Path("here/unknown-1-01.json").unlink()  # Older versions kept only the last attempt.
+    lab(*SWEEP, "--repeat", "1", "--out", "here")
+    assert rows(Path("here"))[0]["result"] == "unfinished; no verdict was stored"
 
 
 def test_new_parameters_of_the_simulator_are_refused(executor: FakeExecutor, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -128,7 +132,7 @@ def test_a_failed_run_is_reported_and_the_others_finish(executor: FakeExecutor, 
     answer = lab(*SWEEP, *VARIED, "--out", "here")
     assert answer.code == Aborted.exit_code
     assert "workload.pods=20, seed=8: could not simulate it" in answer.text
-    assert [row["workload.pods"] for row in rows(Path("here"))] == ["10", "10"]
+    assert [(row["workload.pods"], row["verdict"]) for row in rows(Path("here"))] == [("10", "held")] * 2 + [("20", "unknown")] * 2
 
 
 def test_a_simulated_sweep_stops_early_only_if_its_variants_differ(executor: FakeExecutor, lab: Lab) -> None:

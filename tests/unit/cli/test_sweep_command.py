@@ -157,10 +157,10 @@ def test_an_unknown_run_is_tried_three_times_and_again_by_the_next_command(backe
     backends.outcome = lambda *_: unknown(LOST) if len(backends.runs) < 5 else HELD
     answer = lab(*CASCADE)
     assert (answer.code, len(backends.runs)) == (3, 3)
-    assert "| 0 | 1 | - | - | - |" in answer.text
+    assert "| 0 | 3 | - | - | - |" in answer.text
     answer = lab(*CASCADE)
     assert (answer.code, len(backends.runs)) == (0, 5)
-    assert "| 1 | 1 of 1 (2 to 100 %) | 1 of 1 (2 to 100 %) | 0 of 1 (0 to 98 %) |" in answer.text
+    assert "| 1 | 4 | 1 of 1 (2 to 100 %) | 1 of 1 (2 to 100 %) | 0 of 1 (0 to 98 %) |" in answer.text
     assert len(list(Path("here").glob("unknown-*-01"))) == 4
 
 

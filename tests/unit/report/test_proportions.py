@@ -4,8 +4,10 @@ import itertools
 
 import pytest
 
+from lab.report.sweep.attempts import Attempt
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes, exact_interval, format_count
+from tests.support.attempts import one_per_round
 from tests.unit.cli.fake_backends import HELD, LOST, unknown
 
 
@@ -38,7 +40,7 @@ def test_looking_after_every_round_finds_a_false_difference_less_often_than_the_
 
 
 def conclusion(**arms):
-    return Conclusion.from_runs({(name,): runs for name, runs in arms.items()})
+    return Conclusion.from_attempts(one_per_round({(name,): runs for name, runs in arms.items()}))
 
 
 def test_three_runs_name_no_winner_and_four_do():
@@ -49,6 +51,16 @@ def test_three_runs_name_no_winner_and_four_do():
 
 def test_unknown_runs_are_no_evidence():
     assert not conclusion(plain=[unknown(LOST)] * 9, fixed=[HELD] * 9).is_decided
+
+
+@pytest.mark.parametrize("arm", ["plain", "fixed"])
+def test_an_unknown_attempt_in_either_variant_delays_the_winner(arm):
+    def winner(rounds):
+        attempts = one_per_round({("plain",): [LOST] * rounds, ("fixed",): [HELD] * rounds})
+        attempts[(arm,)].insert(1, Attempt("round 2", unknown(LOST), round=2))
+        return Conclusion.from_attempts(attempts).winner
+
+    assert (winner(4), winner(8)) == (None, "fixed")
 
 
 def test_more_variants_need_more_runs_and_two_good_ones_have_no_winner():

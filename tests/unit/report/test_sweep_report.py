@@ -12,9 +12,11 @@ from lab.checkers.pool import MemberTime
 from lab.checkers.shippers import ShipperResult
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP
-from lab.report.sweep.page import PlottedRun, all_figures, lay_out_plot, render_page
+from lab.report.sweep.attempts import Attempt
+from lab.report.sweep.page import all_figures, lay_out_plot, render_page
 from lab.report.sweep.repeats import summarize_repeats
-from lab.report.sweep.tables import SimulatedRun, container_runs_csv, container_runs_markdown, simulated_runs_csv, simulated_runs_markdown
+from lab.report.sweep.tables import render_csv, render_markdown
+from tests.support.attempts import one_per_round
 from tests.support.histories import baseline, cascade, with_link
 from tests.support.pools import pool
 
@@ -35,10 +37,10 @@ def calm(after_s: float | None, neighbour: NeighbourVerdict | None = None, **fie
 def columns(*arms: list[Verdict]) -> dict[str, list[str]]:
     """Return the columns of the last table by title, and those of the CSV file by name."""
     runs = {(str(number),): verdicts for number, verdicts in enumerate(arms)}
-    table = container_runs_markdown(["arm"], runs).replace(NBSP, " ").split("\n\n")
-    table = [part for part in table if part.startswith("|")][-1]
+    table = render_markdown(["arm"], one_per_round(runs)).replace(NBSP, " ").split("\n\n")
+    table = [part for part in table if part.startswith("| arm")][-1]
     rows = [line[2:-2].split(" | ") for line in table.splitlines() if "---" not in line]
-    lines = list(csv.reader(io.StringIO(container_runs_csv(["arm"], runs))))
+    lines = list(csv.reader(io.StringIO(render_csv(["arm"], one_per_round(runs)))))
     return {title: cells for part in (rows, lines) for title, *cells in zip(*part, strict=True)}
 
 
@@ -55,8 +57,8 @@ def test_each_row_says_how_often_a_link_fired_and_when_of_the_runs_with_a_clear_
 def test_an_unknown_run_is_in_no_pool_table_plot_or_summary() -> None:
     runs = [calm(10), with_link(calm(99), 3, status="fired", fired_at_s=5.0).model_copy(update={"verdict": "unknown"})]
     assert columns(runs)["calm after the last kill, s"] == ["10 (10 to 10)"]
-    page = render_page("poison", [], [], {(): [PlottedRun(f"round {number}", run) for number, run in enumerate(runs, 1)]})
-    assert ("round 1" in page, "round 2" in page, "1 not counted" in page) == (True, False, True)
+    page = render_page("poison", [], [], {(): [Attempt(f"round {number}", run) for number, run in enumerate(runs, 1)]})
+    assert ('title="round 1' in page, 'title="round 2' in page, "1 not counted" in page) == (True, False, True)
     assert all(line.endswith("fired in 0 of 1 (0 to 98 %)") for line in summarize_repeats(runs) if "link 3" in line)
 
 
@@ -93,33 +95,38 @@ def test_neighbours_have_a_table_of_their_own() -> None:
 
 
 def test_simulated_runs_are_labelled_and_have_a_digest() -> None:
-    runs = {("30",): [SimulatedRun(settings=(), seed=7, history_sha256="abc", verdict=BASELINE)]}
-    assert "SIMULATED" in simulated_runs_markdown(["pods"], runs)
-    assert re.match("pods,seed,history_sha256,verdict,.*\n30,7,abc,held,", simulated_runs_csv(["pods"], runs))
+    runs = {("30",): [Attempt("seed 7", BASELINE, simulation={"seed": "7", "history_sha256": "abc"})]}
+    assert "SIMULATED" in render_markdown(["pods"], runs, simulated=True)
+    assert re.match("pods,seed,history_sha256,verdict,.*\n30,7,abc,held,", render_csv(["pods"], runs, simulated=True))
 
 
 def test_no_name_of_an_arm_breaks_a_table_or_becomes_a_formula() -> None:
     arms = {(name,): [BASELINE] for name in ("a | b", "+1 pod", "=1+1\nx", "-1")}
-    assert all(row in container_runs_markdown(["arm"], arms) for row in (r"| a \| b | 1 |", "| =1+1 x | 1 |"))
-    assert [row["arm"] for row in csv.DictReader(io.StringIO(container_runs_csv(["arm"], arms)))] == ["a | b", "'+1 pod", "'=1+1\nx", "-1"]
+    assert all(row in render_markdown(["arm"], one_per_round(arms)) for row in (r"| a \| b | 1 |", "| =1+1 x | 1 |"))
+    assert [row["arm"] for row in csv.DictReader(io.StringIO(render_csv(["arm"], one_per_round(arms))))] == [
+        "a | b",
+        "'+1 pod",
+        "'=1+1\nx",
+        "-1",
+    ]
 
 
 def test_a_run_is_drawn_at_its_value_and_a_censored_run_at_the_right_edge() -> None:
     arms = {("old",): (50, 10, 20, 30, 40), ("restless",): (10, None), ("new",): ()}
-    old, restless, new = lay_out_plot(CALM, {arm: [PlottedRun("run", calm(after_s)) for after_s in times] for arm, times in arms.items()})[
+    old, restless, new = lay_out_plot(CALM, {arm: [Attempt("run", calm(after_s)) for after_s in times] for arm, times in arms.items()})[
         "rows"
     ]
     assert (old["middle"], old["band"], old["label"]) == (56.4, (18.8, 75.2), "30 (10 to 50)")
     assert [(dot["x"], dot["open"]) for dot in restless["dots"]] == [(18.8, False), (100, True)]
     assert (new["dots"], new["band"], new["label"]) == ([], None, "-")
-    assert lay_out_plot(CALM, {(): [PlottedRun("run", calm(0)), PlottedRun("run", BASELINE)]}) is None
+    assert lay_out_plot(CALM, {(): [Attempt("run", calm(0)), Attempt("run", BASELINE)]}) is None
 
 
 @pytest.mark.parametrize("is_simulated", [False, True])
 def test_the_page_names_arms_and_links_to_their_reports(is_simulated: bool) -> None:
     runs = {
-        ("old",): [PlottedRun("round 1", with_link(lost(70), 4, status="unknown"))],
-        ("<new>",): [PlottedRun("round 1", calm(None), "a.html")],
+        ("old",): [Attempt("round 1", with_link(lost(70), 4, status="unknown"))],
+        ("<new>",): [Attempt("round 1", calm(None), "a.html")],
     }
     page = render_page("poison", ["steady_s=20"], ["arm"], runs, simulated=is_simulated)
     assert all(part in page for part in ("poison, 2 variants compared", "steady_s=20", "&lt;new&gt;", '"a.html" title="round 1: not seen"'))
@@ -133,19 +140,19 @@ def test_each_shipper_has_its_own_loss() -> None:
         return ShipperResult.model_construct(shipper=name, written=100, delivered=delivered, lost=100 - delivered)
 
     runs = {("a",): [BASELINE.model_copy(update={"shippers": [result("own", 60), result("filebeat", 100)]})]}
-    assert "| own | 40 % |\n| filebeat | 0 % |" in container_runs_markdown(["arm"], runs).replace(NBSP, " ")
-    (row,) = csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs)))
+    assert "| own | 40 % |\n| filebeat | 0 % |" in render_markdown(["arm"], one_per_round(runs)).replace(NBSP, " ")
+    (row,) = csv.DictReader(io.StringIO(render_csv(["arm"], one_per_round(runs))))
     assert (row["lines_undelivered_share own"], row["lines_undelivered_share filebeat"]) == ("0.4", "0")
 
 
 def test_the_achieved_multiple_and_the_throttling_are_in_the_table_unless_the_run_is_unknown() -> None:
-    runs = {("a",): [BASELINE, BASELINE, BASELINE.model_copy(update={"verdict": "unknown"})]}
+    verdicts = {1.27: BASELINE, 1.22: BASELINE, 3: BASELINE.model_copy(update={"verdict": "unknown"})}
     common = {"app_cap_cores": 0.1, "asked_multiple": 1.25, "core_throttled_share": 0.07, "fixed": False}
-    sizings = {("a",): [common | {"achieved_multiple": multiple} for multiple in (1.27, 1.22, 3)]}
-    assert "| a | adjusted | 0.1 | 1.25 | 1.22 to 1.27 | 7 % |" in container_runs_markdown(["arm"], runs, sizings).replace(NBSP, " ")
-    rows = csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs, sizings)))
+    runs = {("a",): [Attempt("run", verdict, sizing=common | {"achieved_multiple": multiple}) for multiple, verdict in verdicts.items()]}
+    assert "| a | adjusted | 0.1 | 1.25 | 1.22 to 1.27 | 7 % |" in render_markdown(["arm"], runs).replace(NBSP, " ")
+    rows = csv.DictReader(io.StringIO(render_csv(["arm"], runs)))
     assert [(row["achieved_multiple"], row["core_throttled_share"]) for row in rows] == [("1.27", "0.07"), ("1.22", "0.07"), ("", "")]
 
 
 def test_the_name_of_a_variant_cannot_add_html_to_the_table() -> None:
-    assert "| &lt;img src=x> <5 |" in container_runs_markdown(["arm"], {("<img src=x> <5",): []})
+    assert "| &lt;img src=x> <5 |" in render_markdown(["arm"], {("<img src=x> <5",): []})

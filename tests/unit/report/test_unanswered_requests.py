@@ -16,9 +16,11 @@ from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import StoredRun
 from lab.report.folder import read_and_judge
 from lab.report.run.page import render_report
-from lab.report.sweep.page import PlottedRun, lay_out_plot, render_page
-from lab.report.sweep.tables import container_runs_csv, container_runs_markdown
+from lab.report.sweep.attempts import Attempt
+from lab.report.sweep.page import lay_out_plot, render_page
+from lab.report.sweep.tables import render_csv, render_markdown
 from tests.support import histories
+from tests.support.attempts import one_per_round
 from tests.support.histories import END, OUTAGE, baseline
 
 LIMIT = {"name": "users wait", "series": "request_latency_ms_p90", "max": 900.0}
@@ -49,18 +51,18 @@ def p99_of(numbers: list[float]) -> float:
 
 def test_the_tables_of_a_sweep(judged: dict[str, StoredRun]) -> None:
     runs = {(arm,): [run.verdict] for arm, run in judged.items()}
-    chain = container_runs_markdown(["arm"], runs).partition("**The chain**")[2]
+    chain = render_markdown(["arm"], one_per_round(runs)).partition("**The chain**")[2]
     titles, _, *rows = [line.strip("| ").split(" | ") for line in chain.splitlines()[2:7]]
     table = [dict(zip(titles, row, strict=True)) for row in rows]
     assert [row["users' requests after the steady phase: p99"] for row in table] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
     assert [row["users' requests after the steady phase: failed"] for row in table] == ["0\u00a0%", "0\u00a0%", "50\u00a0%"]
     assert [row["limit users wait: broken"] for row in table] == ["0 of 1 (0 to 98 %)", "0 of 1 (0 to 98 %)", "1 of 1 (2 to 100 %)"]
-    lines = list(csv.DictReader(io.StringIO(container_runs_csv(["arm"], runs))))
+    lines = list(csv.DictReader(io.StringIO(render_csv(["arm"], one_per_round(runs)))))
     assert [float(line["requests_ms_p99"]) for line in lines] == [5, 800, 10_000]
 
 
 def test_the_page_of_a_sweep(judged: dict[str, StoredRun]) -> None:
-    runs = {(arm,): [PlottedRun("round 1", run.verdict)] for arm, run in judged.items()}
+    runs = {(arm,): [Attempt("round 1", run.verdict)] for arm, run in judged.items()}
     found = lay_out_plot(P99, runs)
     assert [row["label"] for row in found["rows"]] == ["5\u00a0ms", "800\u00a0ms", ">10\u00a0s"]
     assert [row["dots"][0]["x"] for row in found["rows"]] == sorted(row["dots"][0]["x"] for row in found["rows"])

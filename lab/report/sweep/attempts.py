@@ -1,0 +1,124 @@
+"""Describes the attempts of a sweep or an edge search. Every attempt is shown, whether or not it counts."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.checkers.limits import LimitResult
+from lab.checkers.verdict import Verdict
+
+NODES_LOST_LINK = 3
+
+RunSizing = Mapping[str, Any]
+"""These are the figures of `settings.sizing` in a run's history, and `steady_end_s`. A run of an older version has only its caps."""
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """Holds one execution of a run.
+
+    Args:
+        name: the label of the attempt within its variant.
+        verdict: the verdict, if one was stored. An aborted run can have one too.
+        href: the relative URL of the report, if there is one.
+        sizing: the conditions under which the attempt met its fault.
+        round: the round of a sweep, or the number of a search's run.
+        problem: the reason why there is no verdict.
+        simulation: the seed and the digest of a simulated run, by CSV column.
+    """
+
+    name: str
+    verdict: Verdict | None
+    href: str | None = None
+    sizing: RunSizing = field(default_factory=dict)
+    round: int = 0
+    problem: str = "no verdict was stored"
+    simulation: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def completed(self) -> Verdict | None:
+        """Return the verdict if the attempt ran to its end."""
+        return self.verdict if self.verdict and self.verdict.status == "completed" else None
+
+    @property
+    def counted(self) -> Verdict | None:
+        """Return the verdict if it counts in a sweep. A failure that no doubt explains counts, even if other results are in doubt."""
+        return self.completed if self.outcome in ("held", "deviated") else None
+
+    @property
+    def outcome(self) -> str:
+        """Return held, deviated, unknown or unfinished."""
+        return self.completed.verdict if self.completed else "unfinished"
+
+    @property
+    def is_left_out(self) -> bool:
+        """Return whether the attempt met its fault and does not count. An attempt that ended earlier cannot hide a result."""
+        if self.outcome == "unfinished":
+            return bool(self.sizing.get("steady_end_s"))
+        return self.outcome == "unknown"
+
+    @property
+    def saw_lost_nodes(self) -> bool:
+        """Return whether nodes were lost, even if a doubt could explain that."""
+        return self.verdict is not None and self.verdict.link(NODES_LOST_LINK).as_measured().status == "fired"
+
+    @property
+    def limits_seen_broken(self) -> list[LimitResult]:
+        """Return the limits that were broken, even if a doubt could explain that."""
+        if self.verdict is None:
+            return []
+        doubted = {name for doubt in self.verdict.doubts for name in doubt.limits}
+        return [limit for limit in self.verdict.limits if limit.status == "broken" or (limit.name in doubted and _is_out_of_bounds(limit))]
+
+    def describe(self) -> str:
+        """Return the outcome, the harm that was seen, and the doubts or the reason why the attempt does not count."""
+        if self.verdict is None:
+            return f"{self.outcome}; {self.problem}"
+        parts = [self.outcome]
+        if self.saw_lost_nodes:
+            parts.append(_mark_doubted("nodes were lost", self.verdict.link(NODES_LOST_LINK).status))
+        parts += [_mark_doubted(f'the limit "{limit.name}" was broken', limit.status) for limit in self.limits_seen_broken]
+        if self.verdict.doubts or not self.counted:
+            parts += self.verdict.reasons[:1]
+        return "; ".join(parts)
+
+    def terminal_line(self, title: str = "") -> str:
+        """Return the line that is printed when the attempt of the variant with this title ends."""
+        return f"{'✓' if self.counted else '✗'} {self.label(title)}: {self.describe()}"
+
+    def label(self, title: str) -> str:
+        """Return the name of the attempt, after the title of its variant if that has one."""
+        return f"{title}, {self.name}" if title else self.name
+
+
+AttemptsByVariant = Mapping[tuple[str, ...], Sequence[Attempt]]
+"""The attempts of each variant are in the order in which they ran, and are keyed by the variant's values."""
+
+
+def completed_verdicts(attempts: AttemptsByVariant) -> dict[tuple[str, ...], list[Verdict]]:
+    """Return the verdicts of each variant's completed attempts, including the unknown ones."""
+    return {values: [attempt.completed for attempt in arm if attempt.completed] for values, arm in attempts.items()}
+
+
+def labelled_attempts(attempts: AttemptsByVariant) -> list[tuple[str, Attempt]]:
+    """Return every attempt with a label that names its variant."""
+    return [(attempt.label(", ".join(values)), attempt) for values, arm in attempts.items() for attempt in arm]
+
+
+def has_broken_limit(verdict: Verdict) -> bool:
+    """Return whether a limit was broken and no doubt explains that."""
+    if verdict.verdict == "unknown" and verdict.expected.limits_only:  # Older versions left the limits of a doubted run as measured.
+        return False
+    return any(limit.status == "broken" for limit in verdict.limits)
+
+
+def _is_out_of_bounds(limit: LimitResult) -> bool:
+    if limit.value is None:
+        return False
+    is_too_high = limit.max is not None and limit.value > limit.max
+    is_too_low = limit.min is not None and limit.value < limit.min
+    return is_too_high or is_too_low
+
+
+def _mark_doubted(harm: str, status: str) -> str:
+    return f"{harm} (in doubt)" if status == "unknown" else harm
