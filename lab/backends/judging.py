@@ -28,7 +28,6 @@ from lab.report.run.limit_lines import limit_lines
 from lab.report.run.outcome import headline
 from lab.report.run.page import render_report
 from lab.report.run.response import RUNBOOK_FILE, runbook_yaml
-from lab.report.run.sentence import is_simulated
 from lab.report.run.terminal import result_lines, screen_lines
 
 NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE = 1, 3
@@ -107,20 +106,18 @@ class JudgedRun(StoredResult):
         return diff_screen_lines(*self._sides(second), room, columns)
 
     def print_result(self, console: LabConsole) -> None:
-        columns, effect = console.columns, self.fix_effect()
-        opening = conclusion_lines(effect, [self.verdict], simulated=is_simulated(self.history), columns=columns) if effect else []
+        columns, effect, on_terminal = console.columns, self.fix_effect(), console.rich.is_interactive
+        opening = conclusion_lines(effect, [self.verdict], simulated=self.history.is_simulated, columns=columns) if effect else []
         console.line("", *opening, *([""] if opening else []))
         console.styled_line([(headline(self.verdict), "bold")])
         for line in limit_lines(self.verdict.limits, columns):
             console.styled_line(line)
         if console.verbose:
-            console.text(*result_lines(self.history, self.verdict))
+            console.text(*result_lines(self.history, self.verdict, on_terminal=on_terminal))
             return
         room = screen.LINES - LINES_KEPT_FREE - len(opening) - len(self._closing_lines(columns))
-        is_piped = not console.rich.is_interactive
-        if not is_piped:
-            room -= len(self.verdict.limits)
-        console.line(*screen_lines(self.history, self.verdict, room, columns, with_limits=is_piped))
+        room -= len(self.verdict.limits) if on_terminal else 0
+        console.line(*screen_lines(self.history, self.verdict, room, columns, on_terminal=on_terminal))
 
     def print_paths(self, console: LabConsole) -> None:
         console.line(*self._closing_lines(console.columns))

@@ -33,18 +33,12 @@ def _vault_outages_s(history: History, times: RunTimes, period_s: Period) -> lis
 def _consul_p99_ms(history: History, _: RunTimes, period_s: Period) -> list[Sample]:
     """Return at each read the higher sliding p99 of the agents and the servers. Only the period's reads count, also the failed ones."""
     p99s = []
-    for place, all_reads in (("agents", consul_slow.agent_reads(history)), ("servers", reads_at_servers(history))):
+    for all_reads in (consul_slow.agent_reads(history), reads_at_servers(history)):
         reads = with_timeouts_as_values(samples_between(all_reads, *period_s), TIMED_OUT_MS["consul_p99_ms"], refused=True)
         windows = list(sliding_windows(reads, consul_slow.READ_WINDOW_S))
         windows = windows[consul_slow.SLOW_READS_MIN - 1 :] or windows[-1:]  # In the first ones, a single slow read would be the p99.
-        p99s += [Sample(window[-1].at_s, consul_slow.capped_p99(present_values(window)), target=place) for window in windows]
-    newest: dict[str, Sample] = {}
-    slowest = []
-    for point in sorted(p99s, key=lambda point: point.at_s):
-        newest[point.target] = point
-        recent = [other for other in newest.values() if point.at_s - other.at_s < consul_slow.READ_WINDOW_S]
-        slowest.append(Sample(point.at_s, max(present_values(recent))))
-    return slowest
+        p99s.append([Sample(window[-1].at_s, consul_slow.capped_p99(present_values(window))) for window in windows])
+    return consul_slow.highest_recent_values(p99s)
 
 
 _COMPUTED: dict[str, Callable[[History, RunTimes, Period], Sequence[Sample]]] = {

@@ -75,9 +75,7 @@ class Link:
         title: in verdicts and reports.
         short: in the live view, at most 10 characters.
         measure, unit: of the steady range and the peak.
-        causes: numbers of the links that can cause it.
-        main_cause: the cause that is named whenever it fired earlier, even if another one fired after it.
-        ruled_out: returns those of the causes that the evidence of a result excludes.
+        causes: numbers of the links that can cause it. The evidence `explained_by` of a result can narrow them down.
         series: without any sample of it, the run did not measure the link, which does not affect the verdict; "" if every run measures it.
         sources: series that must have no gaps for the link to be quiet. The first is that of its measure; a run may lack the others.
         used_samples: returns the samples of the first source that the link uses, if it leaves some out.
@@ -93,8 +91,6 @@ class Link:
     measure: str
     unit: str
     causes: Collection[int]
-    main_cause: int | None = None
-    ruled_out: Callable[[LinkResult], Collection[int]] = lambda _: ()
     series: str = ""
     sources: Sequence[str] = ()
     used_samples: Callable[[History], Sequence[Sample]] | None = None

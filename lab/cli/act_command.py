@@ -29,7 +29,7 @@ END = "end"
     "lab act --open",
     "lab act end",
     exits=ABORT_EXIT_CODES,
-    see=("lab run", "lab compare-runbooks", "lab experiments fields"),
+    see=("lab run", "lab sweep", "lab experiments fields"),
 )
 def act(
     name: Annotated[

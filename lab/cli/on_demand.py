@@ -35,25 +35,26 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, Command]] = {
     "Start and stop the lab": {
         "up": Command("cluster_commands", "Start the lab: engine, images, cluster, platform.", is_main=True),
         "down": Command("cluster_commands", "Heal all faults, then remove the lab.", is_main=True),
-        "status": Command("status_command", "Show what the lab has on this machine."),
-        "heal": Command("cluster_commands", "Heal the faults that a killed run left, and confirm it."),
+        "status": Command("status_command", "Show what the lab has on this machine.", is_main=True),
+        "heal": Command("cluster_commands", "Heal the faults that a killed run left, and confirm it.", is_main=True),
         "calibrate": Command("calibrate_commands", "Measure this machine, to adapt the experiments to it."),
         "images": Command("image_commands", "Get and list the lab's images."),
     },
-    "Reproduce the cascade": {
+    "Reproduce the cascade, or run your own experiment": {
         "run": Command("run_commands", "Run an experiment, judge it, and write its report.", is_main=True),
         "experiments": Command("experiment_commands", "List, show, create and check experiments.", is_main=True),
         "sweep": Command("sweep_commands", "Run an experiment with several settings and compare them.", is_main=True),
+        "edge": Command("edge_commands", "Find where nodes are lost, or where a limit breaks.", is_main=True),
         "watch": Command("watch_command", "Show a run live, or replay a stored one."),
         "act": Command("act_command", "Take an operator's action in a run that is held."),
         "sim": Command("sim_commands", "Check the simulator, or simulate a large gossip pool."),
     },
     "Test your log shipper": {
         "shipper": Command("shipper_commands", "Find out when a log shipper loses lines, and fix it.", is_main=True),
-        "edge": Command("edge_commands", "Find where nodes are lost, or where a limit breaks.", is_main=True),
     },
     "Read the results": {
         "report": Command("run_commands", "Show the result of a stored run, and write its report.", is_main=True),
+        "judge": Command("run_commands", "Judge a stored run again and write verdict.json."),
         "serve": Command("reading_commands", "Show stored, live or replayed runs in the browser.", is_main=True),
         "why": Command("reading_commands", "Explain what caused an event of a stored run.", is_main=True),
         "diff": Command("reading_commands", "Compare two stored runs.", is_main=True),
@@ -62,7 +63,6 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, Command]] = {
 }
 """This table has the commands, grouped and ordered as in the help. To add a command, add a line here."""
 OLDER_NAMES = {
-    "judge": ("run_commands", "report"),
     "compare-runbooks": ("runbook_commands", "sweep --runbook"),
     "pool": ("sim_commands", "sim pool"),
     "compare-worlds": ("sim_commands", "sim compare"),
@@ -114,7 +114,6 @@ class LazyCommandGroup(TyperGroup):
 
     def format_epilog(self, ctx: Any, formatter: Any) -> None:  # noqa: ARG002  # signature of the base class
         """Write the examples and the exit codes without empty lines, so that the help fits on one screen."""
-        formatter.write_paragraph()
         for paragraph in (self.epilog or "").split("\n\n"):
             formatter.write_text(paragraph)
 

@@ -24,7 +24,6 @@ from lab.live.console import terminal
 from lab.report.exports.table import ExportFormat
 from lab.report.folder import read_and_judge, read_header
 from lab.report.run import why as causes
-from lab.report.run.sentence import is_simulated
 from lab.results.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
 from lab.results.run_index import ListedRun, RunIndex
 from lab.results.table import kind_of, open_pair, open_result, require_run
@@ -63,7 +62,7 @@ def why(
     history, verdict = read_and_judge(run)
     console = terminal()
     fired = [result.link for result in verdict.links if result.status == "fired"]
-    notice = ["simulated: figures from a model"] if is_simulated(history) else []
+    notice = ["simulated: figures from a model"] if history.is_simulated else []
     if event is None and fired and not console.verbose:
         console.line(*notice, *screen.first_lines(list(causes.overview_lines(history, verdict, console.columns)), screen.LINES - 5))
         console.next_steps((f"lab why {quote(str(run))} link{fired[len(fired) // 2]}", "follow one link back to its first cause"))

@@ -141,14 +141,15 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
 ) -> None:
     """Run an experiment, judge it, and write its report.
 
-    Uses the lab's cluster, and starts it if needed. Phases: steady state, faults, flood, recovery. The first line has the address of a live
+    Uses the lab's cluster, and starts it if needed. Phases: steady, outage, flood, observation. The first line has the address of a live
     page, and a terminal shows the run too (keys: `lab watch --help`). The run's folder has experiment.json, history.jsonl, the users'
     requests, verdict.json and report.html. Ctrl-C heals all faults, then stops.
     `--world sim` simulates the run without containers. With `--context` the lab checks that cluster, shows its plan, runs there, and
     leaves again, unless `lab up` has put it there.
 
-    `cascade` reproduces the collapse. `log-loss` counts the lines that the stock log shippers lose in one long outage, and does not fail
-    on a loss; for a verdict on your own shipper, use `lab shipper test`.
+    `cascade` reproduces the collapse. Its steps are the links, from 0 (Kafka is away) to 10 (the failure outlasts its cause), and a link
+    fires when its measurement passes a threshold. `log-loss` counts the lines that the stock log shippers lose in one long outage, and
+    does not fail on a loss; for a verdict on your own shipper, use `lab shipper test`.
     """
     changes = [*(changes or []), *([f"seed={seed}"] if seed is not None else [])]
     changes = [*([] if runbook is None else [runbook_override(load_runbook(runbook))]), *changes]
@@ -166,6 +167,8 @@ def run(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
         verdicts = request.simulate_seeds(out, console, repeat)
     else:
         with serve_and_announce_live_page(console, open_page=open_page) if world == "kind" else nullcontext():
+            if world == "kind":
+                console.text("Locust will send the users' requests.")
             if request.experiment.hold:
                 console.text("This run is held. In another terminal: lab act ACTION, lab act --open for buttons, lab act end")
             done = request.execute(out, console)

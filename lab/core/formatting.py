@@ -55,6 +55,11 @@ def long_duration(duration_s: float) -> str:
     return f"{duration_s / 60:.2g} minutes" if duration_s < 5970 else f"{duration_s / 3600:.2g} hours"
 
 
+def phase_label(phase: str) -> str:
+    """Return the name under which a phase is shown. `recovery` begins after a fixed time, when the worst may be still to come."""
+    return "observation" if phase == "recovery" else phase
+
+
 def format_minutes_seconds(duration_s: float) -> str:
     """Format a duration as `2:05`. A negative duration is shown as 0."""
     return "{}:{:02}".format(*divmod(max(round(duration_s), 0), 60))

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.checkers.links.table import LINKS
-from lab.core.formatting import NBSP, number, short_node
+from lab.core.formatting import NBSP, number, phase_label, short_node
 from lab.live.strips import Glyphs, SparklineScale, StyledText, TimeScale, merge_same_style, node_strip, phase_ruler, sparkline
 from lab.report.run.state import TIMED_PHASES, LinkStatus, OpenFault, RunState
 from lab.runner.injector import WATCHDOG_GRACE_S
@@ -92,10 +92,9 @@ def sparkline_value_texts(snapshot: RunState) -> dict[str, str]:
     }
 
 
-def format_pod_counts(snapshot: RunState) -> str:
-    """Return the number of pods in each state."""
-    states = {state: f"pods_{state}" for state in ("running", "pending", "terminating")}
-    return _format_latest_counts(snapshot, "lab", **states, evicted="evictions_total")
+def format_pod_counts(snapshot: RunState, states: Sequence[str] = ("running", "pending", "terminating")) -> str:
+    """Return the number of pods in each of these states, and of evictions."""
+    return _format_latest_counts(snapshot, "lab", **{state: f"pods_{state}" for state in states}, evicted="evictions_total")
 
 
 def _format_latest_counts(snapshot: RunState, target: str, **series: str) -> str:
@@ -122,7 +121,7 @@ def _header_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
     title = str(snapshot.experiment.get("name") or "waiting for the run") + (" (SIMULATED)" if snapshot.simulated else "")
     planned_s = snapshot.planned_s(snapshot.phase)
     planned = "" if planned_s is None else f" of {format_duration(planned_s)}"
-    where = snapshot.ended or f"{snapshot.phase} {format_duration(snapshot.phase_elapsed_s)}{planned}"
+    where = snapshot.ended or f"{phase_label(snapshot.phase)} {format_duration(snapshot.phase_elapsed_s)}{planned}"
     left = "" if snapshot.left_s is None else f"{format_duration(snapshot.left_s)} left"
     dash = f" {canvas.glyphs.dash} "
     style = "bold" if not snapshot.ended else "bold yellow"

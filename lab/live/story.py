@@ -1,6 +1,6 @@
 """Words what happens in a run for a newcomer: one sentence for each event that matters, without the lab's internal states."""
 
-from lab.core.formatting import long_duration, short_node
+from lab.core.formatting import NBSP, long_duration, number, short_node
 from lab.faults.slow_network import PATH_WORDS
 from lab.faults.table import ACTIONS
 from lab.history.history import Event
@@ -43,9 +43,13 @@ def tell_event(event: Event, state: RunState) -> str | None:
 
 
 def tell_state(state: RunState) -> str:
-    """Return the sign of life of a run: what is known of its nodes and pods."""
+    """Return the sign of life of a run: what is known of its nodes, its pods and Consul."""
     ready = sum(changes[-1][1] == "True" for changes in state.nodes.values())
-    counts = {"nodes": f"{ready} of {len(state.nodes)} Ready" if state.nodes else "?", "pods": format_pod_counts(state)}
+    counts = {
+        "nodes": f"{ready} of {len(state.nodes)} Ready" if state.nodes else "?",
+        "pods": format_pod_counts(state, ("running", "pending")),
+    }
+    counts["Consul p99"] = "?" if state.p99_ms is None else number(state.p99_ms, "answer ms").replace(NBSP, " ")
     return "; ".join(f"{name}: {text}" for name, text in counts.items() if text != "?") or "the run continues"
 
 

@@ -5,6 +5,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
 
+from lab.core.formatting import phase_label
+
 StyledText = tuple[str, str]
 """A piece is a text and its style."""
 
@@ -63,7 +65,7 @@ def phase_ruler(phases: Sequence[tuple[str, float]], scale: TimeScale, glyphs: G
     text = ""
     for name, begin_s in phases:
         start = scale.column_at(begin_s)
-        text = text[:start].ljust(start) + glyphs.mark + name
+        text = text[:start].ljust(start) + glyphs.mark + phase_label(name)
     return text[: scale.columns].ljust(scale.columns)
 
 

@@ -34,7 +34,7 @@ def template_environment(*own_folders: Path) -> jinja2.Environment:
         lstrip_blocks=True,
         undefined=jinja2.StrictUndefined,
     )
-    environment.globals |= {name: getattr(formatting, name) for name in ("number", "offset", "seconds", "pluralize")}
+    environment.globals |= {name: getattr(formatting, name) for name in ("number", "offset", "seconds", "pluralize", "phase_label")}
     return environment
 
 

@@ -51,7 +51,7 @@ def test_charts_draw_without_console_errors_requests_or_accessibility_violations
 def test_the_summary_and_the_whole_overview_fit_the_first_screen(browser, tmp_path: Path, width: int, height: int) -> None:
     report = write_file(tmp_path / "report.html", render_report(*read_and_judge(RECORDED_RUN_FOLDER)))
     with open_page(browser, report.as_uri(), (width, "light")) as page:
-        assert page.locator("#overview .lane:not(.axis)").count() == 7
+        assert page.locator("#overview .lane:not(.axis)").count() == 9
         assert page.locator("#overview").evaluate("part => part.getBoundingClientRect().bottom") <= height
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         assert page.locator(".chart:visible").count() == 0

@@ -15,7 +15,7 @@ from lab.backends.shipper_input import deployment_of, shipper_plan_lines
 from lab.clusters.kind import config
 from lab.core import paths, screen
 from lab.core.errors import LabError
-from lab.core.formatting import number
+from lab.core.formatting import number, pluralize
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.experiments.hypothesis import limit_plan_lines
@@ -96,6 +96,8 @@ class _OfflineTransport:
 def _platform_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[str]:
     overlay, neighbour, layout = Overlay.from_experiment(experiment), experiment.neighbour, experiment.clusters
     pods_each = experiment.workload.pods // layout.count_with_pods
+    caps = f"capped at {experiment.shape.cap_multiple:g} times its steady use" if experiment.shape.capped else "not capped"
+    yield f"run {pluralize(experiment.workload.pods, 'pod')} (workload.pods); the CPU of each app node is {caps} (shape.capped)"
     if layout.count > 1:
         yield f"remove the lab's cluster, and create {layout.count} clusters until the run is over, each with its own gossip pool:"
         for ordinal, app_nodes in enumerate(layout.app_nodes_per_cluster, 1):
@@ -138,10 +140,7 @@ def _phase_lines(experiment: Experiment, cluster: PlatformCluster) -> Iterator[s
     yield "0 s: phase steady"
     yield _Detail(f"    {_load_command(experiment, cluster, 'steady', experiment.steady_s + timeline_end_s(experiment))}")
     if experiment.shape.capped:
-        yield (
-            f"    adjust the CPU caps until they are {experiment.shape.cap_multiple:g} times the app nodes' use for "
-            f"{experiment.steady_s:g} s; this delays all later times by about a minute"
-        )
+        yield f"    adjust the CPU caps until they fit for {experiment.steady_s:g} s; this delays all later times by about a minute"
     for step in timeline(experiment):
         at = f"{experiment.steady_s + step.at_s:g} s:"
         if step.action == "begin-phase":

@@ -1,7 +1,7 @@
 """Checks link 6: Consul was asked and was slow, through the pods' own agents or at its servers."""
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -149,12 +149,17 @@ def slowest_p99(history: History, times: RunTimes | None) -> list[Sample]:
     """
     since_s = min(times.settled_s, times.steady_end_s - READ_WINDOW_S) if times else 0.0
     places = (judged_p99(samples_between(reads, since_s, math.inf)) for reads in (agent_reads(history), reads_at_servers(history)))
+    return highest_recent_values(places)
+
+
+def highest_recent_values(places: Iterable[Series]) -> list[Sample]:
+    """Return at each sample the highest of the latest values of all places, without those that are older than a window."""
     newest: dict[int, Sample] = {}
-    slowest = []
+    highest = []
     for place, point in sorted(((place, point) for place, p99 in enumerate(places) for point in p99), key=lambda pair: pair[1].at_s):
         newest[place] = point
-        slowest.append(Sample(point.at_s, peak_value([other for other in newest.values() if point.at_s - other.at_s < READ_WINDOW_S])))
-    return slowest
+        highest.append(Sample(point.at_s, peak_value([other for other in newest.values() if point.at_s - other.at_s < READ_WINDOW_S])))
+    return highest
 
 
 def _throttling_allowance_ms(history: History) -> tuple[float, float]:

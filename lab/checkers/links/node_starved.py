@@ -21,6 +21,7 @@ from lab.checkers.series import (
     recovery_time_s,
     samples_after_steady,
     samples_between,
+    sliding_windows,
     steady_range,
     steady_values,
     with_timeouts_as_values,
@@ -137,6 +138,26 @@ def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
         if node in apps and any(baseline) and any(used):
             shares[node] = round(min(fmean(window) for window in used if window) / fmean(baseline), 3)
     return shares
+
+
+def kept_cpu_share(result: LinkResult, times: RunTimes) -> float | None:
+    """Return the lowest of the `system_cpu_shares`, if it shows the shortage that fired the link."""
+    lowest = min(result.evidence.get("system_services_share", {}).values(), default=1.0)
+    is_in_flood = (result.recovered_at_s or math.inf) > times.from_release_s
+    return lowest if lowest < 1 and is_in_flood and "blocked" not in result.evidence else None
+
+
+def least_cpu_shares(history: History, times: RunTimes | None) -> list[Sample]:
+    """Return the lowest share of their steady use that an app node's kubelet and runtime got in the last grace period, every 4 s."""
+    apps, window_s = history.targets("sidecar_cpu_cores"), history.experiment.shape.node_grace_period_s
+    least: dict[int, float] = {}
+    for node, points in by_target(of_running_nodes(history, "system_services_cpu_cores")).items():
+        baseline = steady_values(points, times) if times else present_values(points)
+        if node in apps and any(baseline):
+            for window in sliding_windows([point for point in points if point.value is not None], window_s):
+                step = 4 * math.ceil(window[-1].at_s / 4)
+                least[step] = min(least.get(step, math.inf), fmean(present_values(window)) / fmean(baseline))
+    return [Sample(at_s, share) for at_s, share in sorted(least.items())]
 
 
 def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:

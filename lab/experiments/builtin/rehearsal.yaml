@@ -6,7 +6,7 @@ hypothesis: >-
 hypothesis_links: [3, 4, 6]   # The outage is injected and the backlog follows from it, so their links do not count.
 seed: 20190115
 
-# Act by hand with --hold, or follow a runbook with --runbook. Its control does nothing: lab compare-runbooks
+# Act by hand with --hold, or follow a runbook with --runbook. lab sweep --runbook adds a control that does nothing.
 steady_s: 30      # This gives 30 samples per series.
 outage_s: 60      # This is enough to write workload.backlog_s. Setting it gives an outage of that length in real time.
 flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.

@@ -16,7 +16,6 @@ from lab.history.history import History, Sample
 from lab.report.panels import ChartLine, Panel, build_panels, legend_row
 from lab.report.run.chain import STEADY_SHOWN_S, TimeAxis
 from lab.report.run.overview import Overview
-from lab.report.run.sentence import is_simulated
 
 BUCKET_S = 2.0
 """The nodes are combined over this interval, which is their sampling interval."""
@@ -67,7 +66,7 @@ def align_run(letter: str, name: str, history: History, verdict: Verdict) -> Ali
     if times is None:
         raise Refused(f"compare {name}", "its steady phase never ended, so it cannot be aligned", "choose another run")
     clock = IncidentClock.from_history(history)
-    label = f"{letter} {history.header['experiment']['name']}{_describe_fixes(history)}{' (simulated)' if is_simulated(history) else ''}"
+    label = f"{letter} {history.header['experiment']['name']}{_describe_fixes(history)}{' (simulated)' if history.is_simulated else ''}"
     return AlignedRun(label, name, history, verdict, times, clock)
 
 
@@ -95,7 +94,7 @@ def build_overviews(sides: Sequence[AlignedRun]) -> list[Overview]:
     scale_bytes = max(max(link.peak or 0, link.evidence.get("backlog_bound_bytes", 0)) for link in (run.verdict.link(1) for run in sides))
     axes = (TimeAxis(time.begin_s + run.origin_s, time.end_s + run.origin_s, run.origin_s) for run in sides)
     return [
-        Overview(run.history, run.verdict.links, run.verdict.requests, run.clock, axis, run.times.end_s, scale_bytes)
+        Overview(run.history, run.verdict.as_measured().links, run.verdict.requests, run.clock, axis, run.times.end_s, scale_bytes)
         for run, axis in zip(sides, axes, strict=True)
     ]
 

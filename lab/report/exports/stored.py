@@ -7,7 +7,6 @@ from typing import Any
 
 from lab.checkers.verdict import Verdict
 from lab.history.history import Event, History
-from lab.report.run.sentence import is_simulated
 
 ExportedFiles = dict[str, bytes]
 """An export returns the content of each file by name."""
@@ -37,7 +36,7 @@ class StoredRun:
     @property
     def world(self) -> str:
         """Return `simulated` or `containers`. Every export has this label."""
-        return "simulated" if is_simulated(self.history) else "containers"
+        return "simulated" if self.history.is_simulated else "containers"
 
     @property
     def started(self) -> datetime:

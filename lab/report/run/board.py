@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.result import LinkResult
-from lab.core.formatting import format_minutes_seconds, short_node
+from lab.core.formatting import format_minutes_seconds, phase_label, short_node
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.state import OpenFault, RunState
@@ -55,7 +55,7 @@ def status_board_context(history: History, state: RunState, links: Sequence[Link
     planned_s = state.planned_s(state.phase)
     return {
         "alarm": "Platform failing" if max(firing, default=0) > STARVED_LINK else "Nodes starving" if STARVED_LINK in firing else "",
-        "phase": PHASE_TITLES.get(state.phase, state.phase.capitalize()),
+        "phase": PHASE_TITLES.get(state.phase, phase_label(state.phase).capitalize()),
         "phase_left": None if planned_s is None else format_minutes_seconds(planned_s - state.phase_elapsed_s),
         "left": None if state.left_s is None else format_minutes_seconds(state.left_s),
         "progress": _phase_progress(state),

@@ -94,6 +94,9 @@ def link_marks(links: Sequence[LinkResult], time: TimeAxis, until_s: float | Non
 
 def _link_mark(result: LinkResult, links: Sequence[LinkResult], time: TimeAxis, until_s: float | None) -> LinkMark:
     at_s = result.fired_at_s
+    if result.is_doubted:
+        measured_s = result.as_measured().fired_at_s
+        return LinkMark(result, f"uncertain: {'did not fire' if measured_s is None else f'fired at {offset(measured_s - time.origin_s)}'}")
     if at_s is None:
         texts = {"unknown": "not judged", "quiet": "did not fire"} if until_s is None else {}
         return LinkMark(result, "not measured" if result.status == "unmeasured" else texts.get(result.status, "has not fired"))

@@ -43,3 +43,16 @@ def headline(verdict: Verdict) -> str:
     else:
         expectation = "but the run was not as expected"
     return f"The platform {plain_outcome(verdict)}, {expectation}.{missing}"
+
+
+def verdict_sentence(verdict: Verdict) -> str:
+    """Return whether the run passed, as its exit code says, and why."""
+    if verdict.is_inconclusive:
+        return "The run is inconclusive: it cannot tell whether the platform behaves as expected."
+    task = "keep its limits" if verdict.expected.limits_only else {"held": "hold", "deviated": "fail"}[verdict.expected.verdict]
+    if verdict.as_expected:
+        missing = " Log lines are missing." if verdict.has_missing_lines else ""
+        return f"The run passed: the platform was expected to {task}, and it did.{missing}"
+    if verdict.verdict in (verdict.expected.verdict, "unknown"):
+        return "The run did not pass, for these reasons:"
+    return f"The run did not pass: the platform was expected to {task}, but it did not."

@@ -1,4 +1,4 @@
-"""Lays out the overview: Kafka, the nodes, Consul, Vault, the balancer, requests and deploys on one time axis, with key figures.
+"""Lays out the overview: Kafka, CPU, nodes, pods, Consul, Vault, the balancer, requests and deploys on one time axis, with key figures.
 
 The report, the live page and `lab diff` all show it. A row is left out if the run did not measure its subject.
 """
@@ -15,13 +15,14 @@ from lab.checkers.limits import LimitResult
 from lab.checkers.links.consul_slow import slowest_p99
 from lab.checkers.links.deploys_failed import started_deploys
 from lab.checkers.links.log_flood import total_backlog
+from lab.checkers.links.node_starved import kept_cpu_share, least_cpu_shares
 from lab.checkers.links.nodes_not_ready import ReadyInterval, ready_intervals
 from lab.checkers.links.table import LINKS
 from lab.checkers.links.vault_down import outage_periods_s
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, attempted_samples, by_target, peak_value, present_values
+from lab.checkers.series import Series, attempted_samples, by_target, peak_value, present_values, samples_after_steady
 from lab.core.formatting import NBSP, number, offset, short_node
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
@@ -30,7 +31,8 @@ from lab.report.key_figures import KeyFigures
 from lab.report.run.chain import TimeAxis, shaded_periods
 from lab.report.run.curves import Curve, latency_curve, linear_curve
 from lab.report.run.failover import find_failovers
-from lab.report.run.limit_strip import limit_strips
+from lab.report.run.limit_curve import limit_curve
+from lab.report.run.serving_pods import count_serving_pods
 from lab.report.run.strips import Period, Strip, StripPart, moment_parts, period_parts, sampled_periods
 
 NODE_STRIPS_MAX = 12
@@ -84,7 +86,9 @@ class Overview:
         rows = (
             *self._failover_rows(),
             self._logs_row(),
+            self._cpu_row(),
             self._nodes_row(),
+            self._pods_row(),
             self._consul_row(),
             self._vault_row(),
             self._backends_row(),
@@ -131,8 +135,10 @@ class Overview:
         rows = []
         for fields, result in zip(self.history.header["experiment"].get("limits", ()), self.limits, strict=False):
             limit = Limit.model_validate(fields)
-            strips = limit_strips(limit, self.history, self._times, self.time)
-            rows.append(Row("limit", f"Limit: {limit.name}", result.summary, result.status != "kept", limit.describe_bounds(), strips))
+            curve = limit_curve(limit, result, self.history, self._times, self.time)
+            rows.append(
+                Row("limit", f"Limit: {limit.name}", result.summary, result.status == "broken", limit.describe_bounds(), curve=curve)
+            )
         return rows
 
     def _failover_rows(self) -> list[Row]:
@@ -158,6 +164,25 @@ class Overview:
             [Strip("Kafka", period_parts(states, self.time))] if answers else [],
             linear_curve(backlog, self.time, "flood", "B", top_bytes) if backlog else None,
         )
+
+    def _cpu_row(self) -> Row | None:
+        if not (shares := self._shown(least_cpu_shares(self.history, self._times))):
+            return None
+        title, curve = "CPU of kubelet and runtime", linear_curve(shares, self.time, "good", "share", 1)
+        if not (starved := self._fired(2)) or not self._times:
+            is_quiet = any((result.link, result.status) == (2, "quiet") for result in self.links)
+            return Row("cpu", title, "not starved" if is_quiet else "", is_bad=False, curve=curve)
+        if (kept := kept_cpu_share(starved, self._times)) is not None:
+            return Row("cpu", title, f"{number(kept, 'share')} of the usual", is_bad=True, curve=curve)
+        is_blocked = "blocked" in starved.evidence
+        return Row("cpu", title, "blocked, not starved" if is_blocked else "ran short", is_bad=not is_blocked, curve=curve)
+
+    def _pods_row(self) -> Row | None:
+        serving, steady = count_serving_pods(self.history), self._evidence(4, "pods")
+        if (peak_value(serving) or 0) < (steady or 1):  # A large simulated run has no events for most of its pods.
+            return None
+        least = min(present_values(samples_after_steady(serving, self._times)), default=None) if self._times else None
+        return self._count_row("serving", "Pods that serve", serving, (steady, least), link=3)
 
     def _nodes_row(self) -> Row | None:
         if not (by_node := ready_intervals(self.history, self.until_s)):
@@ -203,7 +228,9 @@ class Overview:
         if not self.history.targets("agent_read_ms") and not self.history.targets("consul_read_ms"):
             return None
         figures, p99 = self._figures, self._shown(slowest_p99(self.history, self._times))
-        curve = latency_curve(p99, self.time, figures.consul_ms_p99_threshold, figures.consul_ms_p99_steady)
+        threshold_ms = figures.consul_ms_p99_threshold
+        threshold = (threshold_ms, f"threshold {number(threshold_ms, 'ms')}") if threshold_ms else None
+        curve = latency_curve(p99, self.time, threshold, figures.consul_ms_p99_steady)
         if figures.consul_ms_p99_peak is None:
             return Row("consul", "Consul's read p99", "", is_bad=False, curve=curve)
         figure = " → ".join(number(p99_ms, "answer ms") for p99_ms in (figures.consul_ms_p99_steady, figures.consul_ms_p99_peak))
@@ -227,15 +254,18 @@ class Overview:
         return Row("vault", "Vault", figure, has_fired, strips=[Strip("", period_parts(periods, self.time))])
 
     def _backends_row(self) -> Row | None:
-        healthy = self._shown(self.history.samples("lb_backends_live"))
-        if not (counts := present_values(healthy)):
+        counts = (self._evidence(8, "backends_steady"), self._evidence(8, "backends_least_after"))
+        return self._count_row("backends", "Balancer's healthy backends", self.history.samples("lb_backends_live"), counts, link=8)
+
+    def _count_row(self, name: str, title: str, samples: Series, steady_and_least: tuple[Any, Any], link: int) -> Row | None:
+        """Return the row of a count that should not fall. It is red if it did, and `link` fired."""
+        if (most := peak_value(self._shown(samples))) is None:
             return None
-        steady, least = self._evidence(8, "backends_steady"), self._evidence(8, "backends_least_after")
-        title, curve = "Balancer's healthy backends", linear_curve(healthy, self.time, "good", "", max(counts))
+        (steady, least), curve = steady_and_least, linear_curve(self._shown(samples), self.time, "good", "", most)
         if steady is None or least is None:
-            return Row("backends", title, "", is_bad=False, curve=curve)
+            return Row(name, title, "", is_bad=False, curve=curve)
         figure = f"fell from {steady:,.0f} to {least:,.0f}" if least < steady else f"never below {steady:,.0f}"
-        return Row("backends", title, figure, least < steady and self._fired(8) is not None, curve=curve)
+        return Row(name, title, figure, least < steady and self._fired(link) is not None, curve=curve)
 
     def _requests_row(self) -> Row | None:
         """Show the users' requests. They are recorded when a run ends, so until then the row shows those of the balancer's probe."""

@@ -26,7 +26,7 @@ from lab.report.run.outcome import headline, plain_outcome
 from lab.report.run.overview import Overview
 from lab.report.run.pod_moves_figure import pod_moves_context
 from lab.report.run.response import buttons_context, recovery_context
-from lab.report.run.sentence import extra_sentences, is_simulated, reason_instead_of_summary, summary_below_headline
+from lab.report.run.sentence import extra_sentences, reason_instead_of_summary, summary_below_headline
 from lab.report.run.state import RunState
 from lab.report.run.strips import vault_instance_strips
 from lab.report.template import render_template
@@ -65,7 +65,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         first_reason=first_reason,
         stayed_down=verdict.metastable.verdict and verdict.metastable.recovered_at_s is None and not was_stopped_early(history),
         also=extra_sentences(verdict),
-        overview=Overview(history, verdict.links, verdict.requests, clock, focus, time.end_s, limits=verdict.limits),
+        overview=Overview(history, verdict.as_measured().links, verdict.requests, clock, focus, time.end_s, limits=verdict.limits),
         clock=clock,
         stopped_early=was_stopped_early(history),
         link_list=link_rows(verdict.links, clock),
@@ -73,7 +73,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         deployment_notes=shippers.deployment_notes(history),
         clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
         control=control,
-        fix=fix and _fix_context(fix, verdict, simulated=is_simulated(history)),
+        fix=fix and _fix_context(fix, verdict, simulated=history.is_simulated),
         recovery=recovery_context(history, verdict),
         moves=pod_moves_context(history, focus),
         timeline=timeline,

@@ -6,6 +6,7 @@ from contextlib import suppress
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.metastable import LINK_NUMBER, LINKS_THAT_MUST_RECOVER, first_failure_s, had_fault
+from lab.checkers.links.node_starved import kept_cpu_share
 from lab.checkers.links.table import LINKS
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.node_losses import find_node_losses
@@ -32,7 +33,7 @@ from lab.report.run.shippers import describe_missing_lines, missing_line_hints
 SUMMARY_WORDS_MAX = 32
 """The sentence on the cluster has at most this many words, without its outcome."""
 REASON_WORDS_MAX = 23
-LINK_PRIORITY = (3, 4, 5, 2)
+LINK_PRIORITY = (3, 4, 2, 5)
 """The sentence on the cluster names as many links as fit, in this order of importance. Links that a user has added come first."""
 SERVICE_LINKS = (6, 7, 8, 9)
 """These links have a sentence of their own, so that their figures are never left out."""
@@ -48,7 +49,7 @@ def summarize_run(history: History, verdict: Verdict) -> str:
     if verdict.evidence.blast_radius and verdict.verdict != "unknown":
         return f"{describe_blast_radius(verdict.evidence.blast_radius)} {events}"
     shippers = describe_missing_lines(verdict.shippers)
-    label = "Simulated: " if is_simulated(history) else ""
+    label = "Simulated: " if history.is_simulated else ""
     if any(verdict.link(link).status == "fired" for link in (3, 4)):
         return f"{label}{events} {shippers}".rstrip()
     return f"{label}{shippers}{events}"
@@ -95,11 +96,6 @@ def _standing_results(verdict: Verdict) -> list[str]:
     if figures.requests_failed == 0 and verdict.link(8).status == "quiet":
         clauses.append(f"none of {figures.requests:,} user requests failed")
     return clauses
-
-
-def is_simulated(history: History) -> bool:
-    """Return whether the simulator wrote this history."""
-    return history.is_simulated
 
 
 def reason_instead_of_summary(history: History, verdict: Verdict) -> str | None:
@@ -179,6 +175,10 @@ def _describe_effects(history: History, times: RunTimes, verdict: Verdict, chang
     first_s = starved_s if failed_s is None else failed_s
     if failed_s is not None and starved_s is not None and starved_s < min(failed_s, first_trigger_s(history, verdict)):
         del happened[2]  # The nodes starved before the trigger that the sentence names.
+    if {2, 3} <= happened.keys():  # A lost node implies a starved one, so only the CPU that it kept is news.
+        del happened[2]
+        if (kept := kept_cpu_share(verdict.link(2), times)) is not None:
+            happened[2] = f"kubelet and runtime kept {number(kept, 'share')} of their usual CPU"
     opening = describe_trigger(history, verdict, times, first_s, [change.event.at_s for change in changes])
     if failed_s is not None:
         outcome = _describe_recovery(history, verdict)
@@ -229,7 +229,7 @@ def _descriptions_that_fit(happened: Mapping[int, str], room: int) -> list[str]:
     chosen: list[int] = []
     for link in order:
         size = len(happened[link].split())
-        if (size <= room or not chosen) and not (link == 2 and 3 in chosen):  # A lost node implies a starved one.
+        if size <= room or not chosen:
             chosen.append(link)
             room -= size
     return [happened[link] for link in sorted(chosen)]

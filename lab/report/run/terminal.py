@@ -9,6 +9,7 @@ from lab.checkers.verdict import Verdict
 from lab.core import screen
 from lab.core.formatting import join_with_and, offset
 from lab.history.history import History
+from lab.report.run.outcome import verdict_sentence
 from lab.report.run.response import action_lines, recovery_lines
 from lab.report.run.sentence import extra_sentences, summary_below_headline
 from lab.report.run.shippers import shipper_text_table
@@ -19,7 +20,7 @@ _NOT_NEEDED = re.compile(r"; .*|cascade-lab-|(?<=\d) \([A-Z][^)]*\)")
 """A short reason has no further clauses, no prefix before the names of nodes, and no titles after the numbers of links."""
 
 
-def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
+def result_lines(history: History, verdict: Verdict, *, on_terminal: bool = False) -> Iterator[str]:
     """Yield the result of a run with all details."""
     yield from filter(None, [summary_below_headline(history, verdict)])
     yield from extra_sentences(verdict)
@@ -27,25 +28,26 @@ def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
     yield from link_lines(verdict, IncidentClock.from_history(history))
     yield from recovery_lines(verdict.recovery)
     yield from _limit_lines(verdict)
-    yield verdict_line(verdict)
+    yield verdict_sentence(verdict) if on_terminal else verdict_line(verdict)
     yield from _reason_lines(verdict)
 
 
-def screen_lines(history: History, verdict: Verdict, room: int, columns: int = screen.COLUMNS, *, with_limits: bool = True) -> list[str]:
-    """Return the summary, the evidence and the verdict in at most `room` lines. `with_limits` adds the limits' lines for scripts."""
+def screen_lines(history: History, verdict: Verdict, room: int, columns: int = screen.COLUMNS, *, on_terminal: bool = False) -> list[str]:
+    """Return the summary, the evidence and the verdict in at most `room` lines. Piped output has the lines that scripts read."""
 
     def wrapped(*texts: str, hang: int = 2) -> list[str]:
         return [line for text in texts for line in screen.wrap(text, hang, columns)]
 
     summary = wrapped(*filter(None, [summary_below_headline(history, verdict)]), hang=0)
-    ending = ["", verdict_line(verdict), *screen.first_lines(wrapped(*_reason_lines(verdict)), REASON_LINES_MAX)]
+    conclusion = wrapped(verdict_sentence(verdict)) if on_terminal else [verdict_line(verdict)]
+    ending = ["", *conclusion, *screen.first_lines(wrapped(*_reason_lines(verdict)), REASON_LINES_MAX)]
     shippers = screen.table([re.split(r" {2,}", line.strip()) for line in shipper_text_table(verdict.shippers)], "  ", columns)
     has_fired = any(link.fired_at_s is not None for link in verdict.links)
     evidence = [
         *wrapped(*extra_sentences(verdict), hang=0),
         *([""] if shippers or not has_fired else []),
         *([*shippers, ""] if shippers else []),
-        *(wrapped(*_limit_lines(verdict)) if with_limits else []),
+        *([] if on_terminal else wrapped(*_limit_lines(verdict))),
         *_short_link_lines(verdict, IncidentClock.from_history(history), columns),
         *(screen.shorten(line, columns) for line in action_lines(verdict.recovery)),
         *wrapped(*_recovered_links_lines(verdict.recovery)),
@@ -70,13 +72,13 @@ def verdict_line(verdict: Verdict) -> str:
 
 
 def _short_link_lines(verdict: Verdict, clock: IncidentClock, columns: int) -> Iterator[str]:
-    """Yield a row for each link that fired, with the first clause of its reason, and a line for each other status."""
+    """Yield a row for each link that fired, with the first clause of its reason, and a line for each other status unless limits decide."""
     fired = [(link, link.fired_at_s - clock.zero_s) for link in verdict.links if link.fired_at_s is not None]
     rows = [(f"link {link.link:<3}{link.title}", offset(at_s).rjust(6), _NOT_NEEDED.sub("", link.reason)) for link, at_s in fired]
     if rows:
         yield clock.note
     yield from screen.table(rows, "  ", columns)
-    for status in ("quiet", "unknown", "unmeasured"):
+    for status in () if verdict.expected.limits_only else ("quiet", "unknown", "unmeasured"):
         if links := [f"{link.link} ({link.title})" for link in verdict.links if link.status == status]:
             yield from screen.wrap(f"  {status}: {', '.join(links)}", 2, columns)
 
@@ -94,7 +96,7 @@ def _limit_lines(verdict: Verdict) -> Iterator[str]:
         why = f", {limit.reason}" if limit.status == "kept" else ""  # Otherwise the reason is printed below the verdict.
         yield f"  limit {limit.name}: {limit.status}{why}"
     if verdict.expected.limits_only:
-        yield "  The limits decide the verdict. The links are shown for information."
+        yield "  The limits decide the verdict. Links that fired are shown for information."
 
 
 def _reason_lines(verdict: Verdict) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """A limit judges the figure that the summary shows, and is refused if the run will not have it."""
 
 import json
-from dataclasses import astuple, replace
+from dataclasses import replace
 
 import numpy as np
 import pytest
@@ -12,12 +12,9 @@ from lab.checkers.run_times import RunTimes
 from lab.core.errors import Refused
 from lab.core.series import SERIES
 from lab.core.series_types import Need, Unit
-from lab.experiments.limits import Limit
 from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import History
 from lab.report.key_figures import KeyFigures
-from lab.report.run.chain import run_time_axis
-from lab.report.run.limit_strip import limit_strips
 from tests.support.histories import APP_NODES, OUTAGE, baseline, constant, platform, requests
 from tests.support.recordings import recorded, recorded_requests, with_experiment
 
@@ -113,13 +110,6 @@ def test_a_counter_that_was_not_measured_neither_keeps_a_maximum_nor_breaks_a_mi
     events = [event for event in platform().history().events if event.get("series") != source or event.at_s < 120]
     (result,) = checked(History([replace(event) for event in events]), None, {"series": series, **bound})
     assert result.status == "unknown"
-
-
-def test_the_overview_marks_a_counter_only_where_it_rose_beyond_its_limit():
-    history = baseline().series("leader_changes", "servers", lambda at_s: (at_s > 60) + (at_s > 100) + (at_s > 200)).history()
-    times = RunTimes.from_history(history)
-    (strip,) = limit_strips(Limit(name="a", series="leader_changes", max=1), history, times, run_time_axis(history, times))
-    assert [astuple(part)[1] for part in strip.parts if astuple(part)[0] == "down"] == ["rose to 2", "rose to 3"]
 
 
 WITHOUT = {

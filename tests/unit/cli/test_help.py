@@ -39,7 +39,7 @@ def test_the_list_of_commands_says_the_first_sentence_of_each(name: str) -> None
 
 def test_the_first_help_has_the_main_commands_and_leads_to_all_others(lab):
     listed = re.findall(r"(?m)^  ([a-z]+)  +[A-Z]", lab("--help").out)
-    assert " ".join(listed) == "example doctor up down run experiments sweep shipper edge report serve why diff export"
+    assert " ".join(listed) == "example doctor up down status heal run experiments sweep edge shipper report serve why diff export"
     assert "lab help lists all commands" in lab("--help").out
     assert {path.split()[1] for path in ALL if path != "lab"} <= set(re.findall(r"[a-z-]+", lab("help").out))
 

@@ -29,7 +29,7 @@ def many_nodes(count: int) -> list[Event]:
 def test_80_by_24_terminal_shows_everything() -> None:
     assert lines(STORY, 79, 22) == [
         "cascade · outage 15 s of 40 s · 2 min 40 s left · at -25 s",
-        "         ▏steady▏outage ▏flood  ▏recovery",
+        "         ▏steady▏outage ▏flood  ▏observation",
         "w2       ───────────······························",
         "w3       ──────────▒······························ not Ready 1 s",
         "p99      ▆    ▂    █······························ >10 s (steady 4.5 ms)",
@@ -46,7 +46,7 @@ def test_40_columns_show_everything_abbreviated() -> None:
     assert lines(STORY, 39, 22) == [
         "cascade · at -25 s",
         "outage 15 s of 40 s · 2 min 40 s left",
-        "              ▏ste▏outa▏floo▏recovery",
+        "              ▏ste▏outa▏floo▏observatio",
         "w2            ───────··················",
         "w3            ──────▒··················",
         "p99 >10s      ▆  ▂  █··················",

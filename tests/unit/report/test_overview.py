@@ -9,15 +9,18 @@ from lab.checkers.run_times import RunTimes
 from lab.core.formatting import NBSP
 from lab.report.run import chain
 from lab.report.run.overview import NODE_STRIPS_MAX, Overview
+from lab.report.run.page import render_report
+from lab.report.run.sentence import summarize_run
+from lab.report.run.serving_pods import count_serving_pods
 from lab.report.run.strips import vault_instance_strips
-from tests.support.histories import END, FLOOD, NODES, OUTAGE, baseline, cascade, platform
+from tests.support.histories import APP_NODES, END, FLOOD, NODES, OUTAGE, baseline, between, cascade, constant, platform
 
 
 def overview_of(story):
     history, verdict = story.judged()
     times = RunTimes.from_history(history)
     time = chain.incident_axis(chain.run_time_axis(history, times), times)
-    return Overview(history, verdict.links, verdict.requests, IncidentClock.from_history(history), time, time.end_s)
+    return Overview(history, verdict.links, verdict.requests, IncidentClock.from_history(history), time, time.end_s, limits=verdict.limits)
 
 
 def row_of(story, name):
@@ -35,9 +38,9 @@ def test_the_axis_begins_before_the_outage_and_counts_from_kafkas_return():
 @pytest.mark.parametrize(
     ("story", "names"),
     [
-        (platform, ["logs", "nodes", "consul", "vault", "backends", "requests", "deploys"]),
-        (lambda: baseline().drop("agent_read_ms").drop("consul_read_ms"), ["logs", "nodes"]),
-        (lambda: baseline().drop("kafka_answer_ms").drop("log_backlog_bytes").drop_kind("node"), ["consul"]),
+        (platform, ["logs", "nodes", "serving", "consul", "vault", "backends", "requests", "deploys"]),
+        (lambda: baseline().drop("agent_read_ms").drop("consul_read_ms"), ["logs", "nodes", "serving"]),
+        (lambda: baseline().drop("kafka_answer_ms").drop("log_backlog_bytes").drop_kind("node").drop_kind("pod"), ["consul"]),
     ],
 )
 def test_only_what_was_measured_has_a_row(story, names):
@@ -50,6 +53,72 @@ def test_only_what_was_measured_has_a_row(story, names):
 def test_the_backends_row_gives_their_low(least, figure, is_bad):
     row = row_of(platform().during("lb_backends_live", "balancer", (100, 140), least, 10), "backends")
     assert (row.figure, row.is_bad) == (figure, is_bad)
+
+
+def heights(curve):
+    """Return the heights of a curve in percent from the top, in order of time."""
+    return [float(height) for height in re.findall(r" ([\d.]+)", curve.line)]
+
+
+def with_system_cpu(story, least_cores):
+    for node in APP_NODES:
+        story.series("system_services_cpu_cores", node, constant(0.02), 2)
+    return story.during("system_services_cpu_cores", APP_NODES[0], (FLOOD - 5, 200), least_cores, 0.02, every_s=2)
+
+
+def test_the_cpu_row_and_the_summary_give_what_the_worst_node_kept():
+    story = with_system_cpu(cascade(), 0.004)
+    row = row_of(story, "cpu")
+    assert (row.figure, row.is_bad) == (f"20{NBSP}% of the usual", True)
+    assert (heights(row.curve)[0], max(heights(row.curve)), heights(row.curve)[-1]) == (0, 80, 0)
+    assert f"kubelet and runtime kept 20{NBSP}% of their usual CPU, 4 nodes became NotReady" in summarize_run(*story.judged())
+
+
+def test_a_kubelet_that_needs_less_cpu_is_not_starved():
+    story = with_system_cpu(baseline(), 0.01)
+    assert (row_of(story, "cpu").figure, row_of(story, "cpu").is_bad) == ("not starved", False)
+    assert "CPU" not in summarize_run(*story.judged())
+
+
+def test_evicted_pods_serve_until_they_stop_and_new_ones_from_when_they_join():
+    story = baseline().add(100, "node", node=APP_NODES[0], ready="Unknown")
+    for pod in ("app-00", "app-01"):
+        story.add(110, "pod", pod=pod, node=APP_NODES[0], change="evicting")
+    story.members(["app-00", "app-10"], 150, "left").add(170, "pod", pod="app-01", node=APP_NODES[0], change="deleted")
+    story.add(111, "pod", pod="new", node=APP_NODES[1], change="scheduled").members(["new", "consul-0"], 190, "alive")
+    counts = {sample.at_s: sample.value for sample in count_serving_pods(story.history())}
+    assert [counts[at_s] for at_s in (90, 140, 160, 180, 200)] == [50, 50, 49, 48, 49]
+    assert (row_of(story, "serving").figure, row_of(story, "serving").is_bad) == ("fell from 50 to 48", True)
+
+
+def test_the_pods_of_a_stopped_node_do_not_serve():
+    fault = {"fault": "stop-node", "nodes": [APP_NODES[0]], "effects": ["nodes-stopped"]}
+    story = baseline().add(99, "fault", change="opened", **fault).add(100, "fault", change="injected", **fault)
+    story.add(130, "pod", pod="app-00", node=APP_NODES[0], change="evicting").add(160, "fault", change="healed", **fault)
+    counts = {sample.at_s: sample.value for sample in count_serving_pods(story.history())}
+    assert [counts[at_s] for at_s in (90, 110, 170)] == [50, 40, 49]
+
+
+@pytest.mark.parametrize(
+    ("limit", "red_side", "is_beyond"),
+    [
+        ({"series": "consul_write_ms_p50", "max": 100}, None, False),
+        ({"series": "consul_write_ms_p99", "max": 100}, "above", True),
+        ({"series": "consul_write_ms", "max": 100}, "above", True),
+        ({"series": "pods_running", "min": 45}, "below", True),
+        ({"series": "leader_changes", "max": 1}, "above", True),
+        ({"series": "leader_changes", "max": 2}, None, False),
+    ],
+)
+def test_a_limits_curve_is_its_figure_and_only_a_broken_one_is_red(limit, red_side, is_beyond):
+    story = baseline().series("consul_write_ms", "servers", lambda at_s: 1000 if at_s % 5 == 0 else 10)
+    story.during("pods_running", "lab", (100, 120), 40, 50).series("leader_changes", "servers", between(100, END, constant(2), constant(0)))
+    story.asking(limits=[{"name": "a", **limit}])
+    (row,) = overview_of(story).limit_rows
+    drawn, (bound, _) = heights(row.curve), row.curve.threshold
+    assert (row.is_bad, row.curve.red_side) == (bool(red_side), red_side)
+    assert (max(drawn) > bound if "min" in limit else min(drawn[:-1]) < bound) == is_beyond
+    assert ('class="red ' in render_report(*story.judged()).partition('class="lane limit"')[2].partition('class="lane ')[0]) == is_beyond
 
 
 def test_each_lost_node_is_red_from_its_loss_and_has_its_evictions():

@@ -58,7 +58,10 @@ def test_any_run_has_a_small_page_that_needs_no_network_and_is_the_same_each_tim
         (platform, "Nothing left its steady state in 240 s: 7 nodes stayed Ready.* deploys succeeded"),
         (cascade, "When Kafka returned after 45 s, .*4 nodes became NotReady.*40 of 50 pods were evicted.*; the system did not recover"),
         (contained, "1 node became NotReady.*10 of 50 pods.*; the system recovered \\d+.s after Kafka's return"),
-        (lambda: cascade().series("kafka_answer_ms", "broker", constant(4)), "^With 4,000 extra log lines/s, 4 nodes became NotReady"),
+        (
+            lambda: cascade().series("kafka_answer_ms", "broker", constant(4)),
+            "^With 4,000 extra log lines/s, 4 nodes became NotReady",
+        ),
         (lambda: killed().members(range(60), 110, "failed"), "and 60 gossip members and replacements failed"),
         (lambda: platform().during("vault_sealed", "vault-1", (100, 150), 1, 0), " a Vault instance was sealed"),
         (lambda: platform().drop("vault_login_ms").during("vault_login_ms", "vault-0", (100, 150), None, 30), " Vault was down for \\d+.s"),
