@@ -18,7 +18,7 @@ from lab.checkers.missed_links import explain_missed_links
 from lab.checkers.neighbour import NeighbourVerdict, judge_neighbour
 from lab.checkers.order import fired_in_number_order, out_of_order_reasons, with_causes_and_lags
 from lab.checkers.pool import measure_pool_recovery
-from lab.checkers.recovery import events_until_early_end, judge_recovery, measure_recovery
+from lab.checkers.recovery import Recovery, events_until_early_end, judge_recovery, measure_recovery
 from lab.checkers.requests import summarize_requests
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
@@ -48,30 +48,16 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     expected = ExpectedVerdict.model_validate(history.experiment.expected.model_dump())
     times = RunTimes.from_history(history)
     crashes = Crashes()
-    judged = events_until_early_end(history)
-    links = check_all_links(judged, RunTimes.from_history(judged))
-    logs = read_log_accounting(history)
-    recovery = crashes.attempt(judge_recovery, history, links, requests, logs.lost if logs else None)
-    limit_results = crashes.attempt(limits.check_limits, history, times, requests) or []
-    measured = Run(
-        history=history,
-        times=times or RunTimes.without_steady_phase(history),
-        requests=requests,
-        links=links,
-        hypothesis=hypothesis_links(links, history.experiment),
-        limits=limit_results,
-        actions=recovery.actions if recovery else [],
-        answer=_worst_answer(links, limit_results, history.experiment),
-    )
+    measured, recovery = _measure_run(history, times, requests, crashes)
     found = raise_doubts(measured, crashes, has_steady_phase=times is not None)
     run = _after_doubts(measured, found.raised, rules_out_held=found.rules_out_held)
-    evidence = _collect_evidence(history, times, links, crashes)
+    evidence = _collect_evidence(history, times, measured.links, crashes)
     figures = _collect_figures(run, times, crashes)
     warnings = []
     for check in WARNINGS:
         warnings += _run_check(check, run, crashes)
     missed = _run_check(explain_missed_links, run, crashes)
-    crashed = _crashed_checks(links, crashes)
+    crashed = _crashed_checks(measured.links, crashes)
     doubts = crashed + found.raised
     answer = run.answer
     if crashed and answer == "held":
@@ -103,13 +89,35 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
             "links": run.links,
             "limits": run.limits,
             "recovery": recovery,
-            "logs": logs,
+            "logs": read_log_accounting(history),
             "fidelity": history.header.get("fidelity"),
             "lab": measure_lab_cost(history),
             "evidence": evidence,
             **figures,
         }
     )
+
+
+def _measure_run(
+    history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None, crashes: Crashes
+) -> tuple[Run, Recovery | None]:
+    """Judge the links, the limits and the recovery, before any doubt."""
+    judged = events_until_early_end(history)
+    links = check_all_links(judged, RunTimes.from_history(judged))
+    logs = read_log_accounting(history)
+    recovery = crashes.attempt(judge_recovery, history, links, requests, logs.lost if logs else None)
+    limit_results = crashes.attempt(limits.check_limits, history, times, requests) or []
+    measured = Run(
+        history=history,
+        times=times or RunTimes.without_steady_phase(history),
+        requests=requests,
+        links=links,
+        hypothesis=hypothesis_links(links, history.experiment),
+        limits=limit_results,
+        actions=recovery.actions if recovery else [],
+        answer=_worst_answer(links, limit_results, history.experiment),
+    )
+    return measured, recovery
 
 
 def _worst_answer(links: Sequence[LinkResult], limit_results: Sequence[limits.LimitResult], experiment: StoredExperiment) -> Answer:
