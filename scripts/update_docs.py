@@ -9,6 +9,7 @@ import re
 import shutil
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -17,6 +18,7 @@ from typing import Any
 import typer
 
 from lab.checkers.doubts.table import DOUBTS
+from lab.checkers.links.table import LINKS
 from lab.cli.example_command import RECORDED_FIX_FOLDER, RECORDED_RUN_FOLDER
 from lab.cli.main import app
 from lab.cli.on_demand import OLDER_NAMES
@@ -26,6 +28,7 @@ from lab.core.paths import project
 from lab.core.series import SERIES, split_statistic
 from lab.core.series_types import Need, Series
 from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields
+from lab.experiments.fixes import FIXES
 from lab.experiments.limits import Limit
 from lab.faults.operator_action import TIMING_FIELDS
 from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
@@ -49,6 +52,9 @@ SHORT_TITLES = {
     "nodes_not_ready_after_release": ("nodes lost", ""),
     "requests_failed_share": ("failed requests", "share"),
 }
+LINK_MARKS = {"fired": "■", "quiet": "·"}
+FIXED_LINKS = [link for number, link in LINKS.items() if number >= 2]
+"""A fix can stop these links. The outage and its backlog are the same with any fix."""
 
 StoredRun = dict[str, str]
 
@@ -218,6 +224,45 @@ def sweep_table(argument: str) -> str:
     return f"{table}\n\n{' '.join(filter(None, notes))}".rstrip().replace(NBSP, " ")
 
 
+def fixes_table(argument: str) -> str:
+    """Return a row for each conclusive run of the stored sweeps that the argument names. Each sweep begins with its run without a fix.
+
+    The fixes that harmed the users least come first, and among them those that cut the chain earliest.
+    """
+    rows, left_out = [], Counter[str]()
+    for name in argument.split():
+        runs = sorted(_sweep_rows(name), key=_order_of_fix)
+        rows += [_fix_row(run) for run in runs if run["verdict"] != "unknown"]
+        left_out.update(run["arm"] for run in runs if run["verdict"] == "unknown")
+    head = ["fix", *(f"{link.number} {link.short}" for link in FIXED_LINKS), "failed requests", "failed deploys", "cost"]
+    files = ", ".join(f"[{name}.csv](../sweeps/{name}.csv)" for name in argument.split())
+    key = f"{LINK_MARKS['fired']} fired, {LINK_MARKS['quiet']} stayed quiet, ? is unknown. Each row is one run. All figures: {files}."
+    if left_out:
+        key += f" Attempts without a verdict: {', '.join(f'{count} of `{arm}`' for arm, count in left_out.items())}."
+    return f"{_markdown_table(head, rows)}\n\n{key}".replace(NBSP, " ")
+
+
+def count_failures(run: StoredRun) -> float:
+    """Return the failed requests and deploys of a run, or infinity if they are not known."""
+    return float(run["requests_failed"] or math.inf) + float(run["deploys_failed"] or math.inf)
+
+
+def _order_of_fix(run: StoredRun) -> tuple[bool, float, list[bool]]:
+    return run["arm"] in FIXES, count_failures(run), [run[f"link_{link.number}"] != "quiet" for link in reversed(FIXED_LINKS)]
+
+
+def _fix_row(run: StoredRun) -> list[str]:
+    fix = FIXES.get(run["arm"])
+    title = f"`{run['arm']}`" if fix else "**no fix**"
+    marks = [LINK_MARKS.get(run[f"link_{link.number}"], "?") for link in FIXED_LINKS]
+    failures = [f"{float(run[column]):,.0f}" if run[column] else "?" for column in ("requests_failed", "deploys_failed")]
+    costs = [fix.drawback] if fix else []
+    for column, state in (("lines_lost_share", "lost"), ("lines_waiting_share", "still waiting")):
+        if share := float(run[column] or 0):
+            costs.append(f"{format_figure(share, 'share')} of the lines {state}")
+    return [title, *marks, *failures, "; ".join(costs)]
+
+
 def _sweep_rows(name: str) -> list[StoredRun]:
     with (project() / "docs" / "sweeps" / f"{name}.csv").open(encoding="utf-8", newline="") as file:
         return list(csv.DictReader(file))
@@ -274,6 +319,7 @@ def _markdown_table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
 
 
 GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
+    "fixes": fixes_table,
     "output": command_output_block,
     "scorecard": scorecard_block,
     "sweep": sweep_table,

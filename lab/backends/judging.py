@@ -21,7 +21,7 @@ from lab.report.diff.sides import AlignedRun, align_run
 from lab.report.diff.terminal import screen_lines as diff_screen_lines
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
-from lab.report.fix_effect import FIX_FILE, FixEffect, conclusion_lines
+from lab.report.fix_effect import ADVICE_PAGE, FIX_FILE, FixEffect, conclusion_lines, suggested_commands
 from lab.report.folder import read_and_judge, read_header
 from lab.report.run.control import find_control_run
 from lab.report.run.limit_lines import limit_lines
@@ -138,6 +138,9 @@ class JudgedRun(StoredResult):
         notes += [f"to repeat the actions: --runbook {quote(str(runbook))}"] if runbook.is_file() else []
         steps = [(f"lab report {folder} --open", "see the charts")]
         steps += [(f"lab why {folder}", "see what caused each link")] if any(link.status == "fired" for link in self.verdict.links) else []
+        if suggestions := suggested_commands(self.verdict):
+            notes.append(f"what to do on your platform: {ADVICE_PAGE}")
+            steps += suggestions
         return [*screen.wrap("\n".join(notes), 2, columns), *screen.next_steps(*steps, columns=columns)]
 
     def _sides(self, second: Self) -> tuple[AlignedRun, AlignedRun]:

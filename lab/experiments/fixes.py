@@ -50,6 +50,8 @@ FIXES = {
         ),
     ),
 }
+BEST_FIXES = ("no-eviction", "broker-quota")
+"""A collapse of `cascade` suggests these fixes. A test checks in the stored results of all fixes that they spared the users."""
 
 
 def find_fix(name: str) -> Fix:

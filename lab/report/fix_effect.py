@@ -1,18 +1,31 @@
-"""Says whether a fix prevented the collapse and what it cost, from runs with it and without it."""
+"""Says what a fix stopped, whether users were harmed and what it cost, from runs with it and without it."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import astuple
 
-from lab.checkers.result import VerdictPart
+from lab.checkers.links import deploys_failed, lb_down, node_starved
+from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core import screen
-from lab.core.formatting import join_with_and
+from lab.core.formatting import NBSP, format_links, long_duration, number
+from lab.experiments.fixes import BEST_FIXES, FIXES
+from lab.history.sizing import CpuCaps
 from lab.report.chain_figures import COST_FIGURES, has_growing_backlog
 from lab.report.common_time import CommonTime
+from lab.report.key_figures import KeyFigures
 from lab.report.recovery_count import has_collapsed
 from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
 
 FIX_FILE = "fix-effect.json"
+ADVICE_PAGE = "docs/cascade/your-platform.md"
+LINK_EFFECTS = {
+    ("fired", "quiet"): "stopped",
+    ("fired", "fired"): "not stopped",
+    ("unknown", "fired"): "not stopped",
+    ("quiet", "fired"): "only with the fix",
+}
+"""This maps a link's status without the fix and with it to the effect of the fix. Any other effect is unknown."""
 
 
 class FixEffect(VerdictPart):
@@ -24,6 +37,7 @@ class FixEffect(VerdictPart):
         unfixed: the verdict of the run without them, if there was one.
         common_time: compares the two runs if one is shorter.
         setting: says what the lab chose for the fix from a measurement.
+        caps: those of the run with the fixes and of the run without, if both ran on kind.
     """
 
     name: str
@@ -31,15 +45,27 @@ class FixEffect(VerdictPart):
     unfixed: list[Verdict]
     common_time: CommonTime | None = None
     setting: str = ""
+    caps: tuple[CpuCaps | None, ...] = ()
 
 
 def conclusion_lines(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool, columns: int = screen.COLUMNS) -> list[str]:
-    """Return whether the collapse was prevented, and at what cost, for a terminal."""
-    conclusion = f"{'Simulated: ' if simulated else ''}{describe_effect(effect.name, fixed, effect.unfixed)}"
-    notes = [f"  {note}" for note in cost_notes(effect, fixed, simulated=simulated)]
-    opening = screen.wrap("\n".join([conclusion, *growing_backlog_lines(fixed)]), 0, columns)
-    table = screen.table(cost_rows(fixed, effect.unfixed, effect.common_time), "  ", columns)
-    return [*opening, *table, *(line for note in notes for line in screen.wrap(note, 2, columns))]
+    """Return what the fix stopped, and at what cost, for a terminal."""
+    conclusion = "\n".join(conclusion_sentences(effect, fixed))
+    lines = screen.wrap(f"Simulated: {conclusion}" if simulated else conclusion, 0, columns)
+    links_by_effect: dict[str, list[str]] = {}
+    for link, outcome in link_effects(fixed[0], effect.unfixed) if len(fixed) == 1 else ():
+        links_by_effect.setdefault(outcome, []).append(f"{link.link}{NBSP}({link.title})")
+    lines += screen.table([(f"{outcome}:", ", ".join(links)) for outcome, links in links_by_effect.items()], "  ", columns)
+    lines += screen.table(cost_rows(effect, fixed), "  ", columns)
+    return lines + [line for note in cost_notes(effect, fixed, simulated=simulated) for line in screen.wrap(f"  {note}", 2, columns)]
+
+
+def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterator[str]:
+    """Yield whether the platform held with the fix, and for a single run whether users were harmed."""
+    yield describe_effect(effect.name, fixed, effect.unfixed)
+    yield from _growing_backlog_lines(fixed)
+    if len(fixed) == 1:
+        yield describe_harm(fixed[0], effect.unfixed)
 
 
 def cost_notes(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
@@ -57,32 +83,59 @@ def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdi
     several = len(fixed) > 1
     fixed, unfixed = conclusive_verdicts(fixed), conclusive_verdicts(unfixed)
     if not fixed:
-        return f"It is not known whether {name} prevents the collapse, because the run with it cannot be judged."
+        return f"It is not known whether the whole platform holds with {name}."
     if several:
         return _describe_counts(name, fixed, unfixed)
     if fixed[0].expected.limits_only:
         results = ["kept" if run.verdict == "held" else "broken" for run in (fixed[0], *unfixed[:1])]
         without = f", and {results[1]} without it" if unfixed else ""
         return f"The limits were {results[0]} with {name}{without}. They alone decide this experiment."
-    return _describe_pair(name, fixed, unfixed)
+    return _describe_pair(name, fixed[0], unfixed[0] if unfixed else None)
 
 
-def _describe_pair(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
-    fired = _fired_links(fixed[0])
-    if fixed[0].verdict != "held":
-        quiet = sorted(link for run in unfixed for link in _fired_links(run) if fixed[0].link(link).status == "quiet")
-        spared = f" Only without it, {_format_links(quiet)} fired too." if quiet else ""
-        result = f"{name} did not prevent the collapse" if has_collapsed(fixed[0]) else f"The platform did not hold with {name}"
-        return f"{result}: {_format_links(fired)} fired.{spared}"
-    if not unfixed:
+def _describe_pair(name: str, fixed: Verdict, unfixed: Verdict | None) -> str:
+    if fixed.verdict != "held":
+        result = f"{name} did not prevent the collapse" if has_collapsed(fixed) else f"The platform did not hold with {name}"
+        return f"{result}: {format_links(_fired_links(fixed))} fired."
+    if unfixed is None:
         return f"The platform held with {name}. There is no conclusive run without it, so the fix may not be the reason."
-    if unfixed[0].verdict == "held":
+    if unfixed.verdict == "held":
         return f"The platform held with {name}, but also without it, so these runs do not show that it helps."
-    prevented = [link for link in _fired_links(unfixed[0]) if fixed[0].link(link).status == "quiet"]
-    return f"{name} prevented the collapse: {_format_links(prevented)} fired only without it."
+    prevented = [link for link in _fired_links(unfixed) if fixed.link(link).status == "quiet"]
+    return f"{name} prevented the collapse: {format_links(prevented)} fired only without it."
 
 
-def growing_backlog_lines(fixed: Sequence[Verdict]) -> Iterator[str]:
+def link_effects(fixed: Verdict, unfixed: Sequence[Verdict]) -> list[tuple[LinkResult, str]]:
+    """Return each link from the starved nodes on, and what the fix did to it. Links that were quiet in both runs are left out."""
+    effects = []
+    for link in fixed.links if unfixed else ():
+        statuses = (unfixed[0].link(link.link).status, link.status)
+        if link.link >= node_starved.LINK.number and "unmeasured" not in statuses and statuses != ("quiet", "quiet"):
+            effects.append((link, LINK_EFFECTS.get(statuses, "unknown")))
+    return effects
+
+
+def describe_harm(fixed: Verdict, unfixed: Sequence[Verdict]) -> str:
+    """Say whether users were harmed with the fix, and give the failed requests and deploys of both runs."""
+    figures = KeyFigures.from_verdict(fixed)
+    if not figures.requests:
+        return "It is not known whether users were harmed, because no requests were recorded."
+    if any(fixed.link(link.number).status == "unknown" for link in (lb_down.LINK, deploys_failed.LINK)):
+        answer = "It is uncertain whether the fix spares the users"
+    elif figures.requests_failed or figures.deploys_failed:
+        answer = "Users were harmed"
+    else:
+        answer = "Users were not harmed"
+    others = [other for other in map(KeyFigures.from_verdict, unfixed) if other.requests]
+    return f"{answer}: {_describe_failures(figures)}." + "".join(f" Without the fix, {_describe_failures(other)}." for other in others)
+
+
+def _describe_failures(figures: KeyFigures) -> str:
+    deploys = f" and {figures.deploys_failed:,} of {figures.deploys:,} deploys" if figures.deploys else ""
+    return f"{figures.requests_failed:,} of {figures.requests:,} requests{deploys} failed"
+
+
+def _growing_backlog_lines(fixed: Sequence[Verdict]) -> Iterator[str]:
     """Yield a sentence if the platform held with the fix, but the run failed because its shippers fell further behind."""
     held = [run for run in fixed if run.verdict == "held" and not run.expected.backlog_may_grow]
     if growing := sum(map(has_growing_backlog, held)):
@@ -90,22 +143,42 @@ def growing_backlog_lines(fixed: Sequence[Verdict]) -> Iterator[str]:
         yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
 
 
-def cost_rows(fixed: Sequence[Verdict], unfixed: Sequence[Verdict], common: CommonTime | None = None) -> list[list[str]]:
-    """Return a table of the figures that a fix could make worse, with its head, or nothing if the runs have none."""
-    sides = {"with the fix": conclusive_verdicts(fixed), "without": conclusive_verdicts(unfixed)}
-    sides = {title: runs for title, runs in sides.items() if runs}
-    figures = [figure for figure in COST_FIGURES if any(figure.of(run) is not None for run in conclusive_verdicts(fixed))]
-    common_rows = common.rows() if common and len(sides) == 2 else []
-    rows = [
-        ["cost", *sides],
-        *common_rows,
-        *(
-            [figure.title, *(format_figure_median(figure, runs).replace("not seen", "longer than the run") for runs in sides.values())]
-            for figure in figures
-            if not (common_rows and figure.name == "requests_ms_p99")
-        ),
-    ]
-    return rows if figures else []
+def cost_rows(effect: FixEffect, fixed: Sequence[Verdict]) -> list[list[str]]:
+    """Return a table of the runs' sizes and of the figures that a fix could make worse, with its head, or nothing if the runs have none."""
+    sides = {"with the fix": fixed, "without": effect.unfixed}
+    sides = {title: conclusive_verdicts(runs) or runs for title, runs in sides.items() if runs}
+    figures = [figure for figure in COST_FIGURES if any(figure.of(run) is not None for run in fixed)]
+    rows = [["sizing and cost", *sides], *_sizing_rows(effect, fixed[0])]
+    if effect.common_time:
+        rows += effect.common_time.rows()
+        figures = [figure for figure in figures if not figure.name.startswith("requests_")]
+    for figure in figures:
+        medians = [format_figure_median(figure, runs) for runs in sides.values()]
+        rows.append([figure.title, *(median.replace("not seen", "longer than the run") for median in medians)])
+    return rows if len(rows) > 1 else []
+
+
+def _sizing_rows(effect: FixEffect, fixed: Verdict) -> Iterator[list[str]]:
+    if not effect.caps:
+        return
+    yield ["caps in cores: app node, core node, Consul", *(_format_caps(caps) for caps in effect.caps)]
+    yield ["largest backlog of logs", *(_format_backlog(run) for run in (fixed, *effect.unfixed))]
+
+
+def _format_caps(caps: CpuCaps | None) -> str:
+    return ", ".join(number(cores or None) for cores in astuple(caps)) if caps else "none"
+
+
+def _format_backlog(run: Verdict) -> str:
+    size = number(KeyFigures.from_verdict(run).backlog_bytes_max, "B")
+    return f"{size} ({long_duration(run.backlog.written_s)})" if run.backlog else size
+
+
+def suggested_commands(verdict: Verdict) -> list[tuple[str, str]]:
+    """Return the commands that test the best fixes, each with its purpose, if this run is an expected collapse of `cascade`."""
+    if (verdict.experiment, verdict.expected.verdict) != ("cascade", "deviated") or not has_collapsed(verdict):
+        return []
+    return [(f"lab run cascade --fix {name} --stop-early", f"test a fix: {FIXES[name].description}") for name in BEST_FIXES]
 
 
 def _describe_counts(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
@@ -122,7 +195,3 @@ def _describe_counts(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verd
 
 def _fired_links(verdict: Verdict) -> list[int]:
     return [result.link for result in verdict.links if result.status == "fired"]
-
-
-def _format_links(links: Sequence[int]) -> str:
-    return f"{'link' if len(links) == 1 else 'links'} {join_with_and([str(link) for link in links])}"

@@ -136,7 +136,8 @@ class FixTest:
         if limit := fixed.history.first_event("sidecar_limit"):
             setting = f"Each sidecar used {1000 * limit['use_cores']:.1f} millicores, and got a limit of {1000 * limit['limit_cores']:.0f}."
         common = CommonTime.of(fixed.history, unfixed.history)
-        return self.effect([unfixed.verdict]).model_copy(update={"common_time": common, "setting": setting})
+        caps = (fixed.history.sizing.caps, unfixed.history.sizing.caps)
+        return self.effect([unfixed.verdict]).model_copy(update={"common_time": common, "setting": setting, "caps": caps})
 
 
 def outlasting(experiment: Experiment, other_runs: Iterable[Path]) -> Experiment:

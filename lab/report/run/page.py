@@ -16,7 +16,7 @@ from lab.checkers.verdict import Verdict
 from lab.core import formatting
 from lab.history.history import Event, History
 from lab.report.events import describe_event
-from lab.report.fix_effect import FixEffect, cost_notes, cost_rows, describe_effect, growing_backlog_lines
+from lab.report.fix_effect import ADVICE_PAGE, FixEffect, conclusion_sentences, cost_notes, cost_rows, link_effects, suggested_commands
 from lab.report.panels import SUBJECTS, Panel, build_panels, legend_rows, split_off_zero_panels
 from lab.report.run import chain, clusters, kube_log, machine, shippers
 from lab.report.run import why as causes
@@ -74,6 +74,8 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
         control=control,
         fix=fix and _fix_context(fix, verdict, simulated=history.is_simulated),
+        suggestions=suggested_commands(verdict),
+        advice_page=ADVICE_PAGE,
         recovery=recovery_context(history, verdict),
         moves=pod_moves_context(history, focus),
         timeline=timeline,
@@ -192,8 +194,9 @@ def render_live_overview(run: PartialRun) -> str:
 def _fix_context(fix: FixEffect, verdict: Verdict, *, simulated: bool) -> dict[str, Any]:
     return {
         "name": fix.name,
-        "conclusion": " ".join([describe_effect(fix.name, [verdict], fix.unfixed), *growing_backlog_lines([verdict])]),
-        "rows": cost_rows([verdict], fix.unfixed, fix.common_time),
+        "conclusion": " ".join(conclusion_sentences(fix, [verdict])),
+        "links": [(link, fix.unfixed[0].link(link.link), outcome) for link, outcome in link_effects(verdict, fix.unfixed)],
+        "rows": cost_rows(fix, [verdict]),
         "notes": list(cost_notes(fix, [verdict], simulated=simulated)),
     }
 

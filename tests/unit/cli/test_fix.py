@@ -184,7 +184,7 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
         ([HELD], [], "the fix may not be the reason"),
         ([HELD], [unknown(LOST)], "the fix may not be the reason"),
         ([unknown(HELD)], [LOST], "It is not known"),
-        ([histories.with_link(LOST, 6, status="quiet")], [LOST], "fired. Only without it, link 6 fired too."),
+        ([histories.with_link(LOST, 6, status="quiet")], [LOST], "did not prevent the collapse: links 0 to 5 and 10 fired."),
         ([HELD] * 2, [LOST] * 2, "do not show that it helps: the platform held in 2 of 2 (15 to 100 %)"),
         ([HELD] * 5, [LOST] * 5, "it prevented the collapse"),
     ],

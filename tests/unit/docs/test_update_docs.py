@@ -1,11 +1,16 @@
 """Checks that the generated parts of the manual match the code."""
 
+import re
 from pathlib import Path
 
 import pytest
 
 from lab.core.paths import project
-from scripts.update_docs import SWEEP_COLUMNS, generate_part, manual_pages, regenerate_parts
+from lab.experiments.fixes import BEST_FIXES, FIXES
+from lab.report.sweep.attempts import Attempt
+from lab.report.sweep.tables import render_csv
+from scripts.update_docs import SWEEP_COLUMNS, count_failures, generate_part, manual_pages, regenerate_parts, stored_sweep
+from tests.support.fix_runs import COLLAPSE, NODES_LOST, QUIET, with_failures
 
 
 @pytest.mark.slow
@@ -41,3 +46,36 @@ def test_a_lesson_has_only_the_rows_in_which_its_variants_differ(tmp_path, monke
     (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *runs]))
     monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
     assert generate_part("sweep", "made-up").splitlines()[2:] == ["| failed requests | 57 % | 57 % | 0 % |"]
+
+
+def test_the_table_of_fixes_shows_where_each_run_of_a_sweep_cut_the_chain(tmp_path, monkeypatch) -> None:
+    runs = {
+        ("vault-raft",): [with_failures(COLLAPSE, 7, 0)],
+        ("no-eviction",): [NODES_LOST],
+        ("unchanged",): [COLLAPSE],
+        ("broker-quota",): [None, QUIET],
+    }
+    attempts = {arm: [Attempt("round 1", verdict) for verdict in verdicts] for arm, verdicts in runs.items()}
+    (tmp_path / "docs" / "sweeps").mkdir(parents=True)
+    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text(render_csv(["arm"], attempts))
+    monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
+    *table, _, key = generate_part("fixes", "made-up").splitlines()
+    rows = [line.strip("| ").split(" | ") for line in table[2:]]
+    assert [(row[0], "".join(row[1:10]), *row[10:12]) for row in rows] == [
+        ("**no fix**", "■■■■■■■■■", "230", "13"),
+        ("`broker-quota`", "·········", "0", "0"),
+        ("`no-eviction`", "■■·······", "0", "0"),
+        ("`vault-raft`", "■■■■■■■■■", "7", "0"),
+    ]
+    assert rows[2][12].startswith(FIXES["no-eviction"].drawback)
+    assert key.endswith("Attempts without a verdict: 1 of `broker-quota`.")
+
+
+@pytest.mark.slow
+def test_the_suggested_fixes_spared_the_users_in_all_their_stored_runs() -> None:
+    names = " ".join(re.findall(r"<!-- lab:fixes (.*?) -->", (project() / "docs/cascade/lessons.md").read_text(encoding="utf-8"))).split()
+    if not names:
+        pytest.skip("the lessons have no table of the fixes")
+    sweeps = [stored_sweep(name) for name in names]
+    for fix in BEST_FIXES:
+        assert {count_failures(run) for sweep in sweeps for run in sweep.get(fix, [])} == {0}, f"replace {fix} in BEST_FIXES"
