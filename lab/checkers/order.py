@@ -21,10 +21,8 @@ LINKS_AFTER_EVICTIONS = range(5, 10)
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
-    """Add to each fired link its cause, and the seconds since that cause.
-
-    A check lists in the evidence `explained_by` the links that can explain what failed, the likeliest first. Without that list, all causes
-    of the link can, the nearest first. The cause is the first of them that had fired and was not long over.
+    """Add to each fired link its cause and the seconds since then. That is the first link that had fired and was not long over, of
+    those that its evidence lists as `explained_by`, or else of all its causes from the nearest on.
     """
     by_number = {result.link: result for result in results}
     return [_with_cause_and_lag(result, by_number) for result in results]

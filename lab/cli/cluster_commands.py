@@ -9,7 +9,6 @@ from typing import Annotated
 import typer
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.kubeconfig import kubectl
 from lab.backends.existing import remote
 from lab.backends.kind import deployments, local_lab, prepare, release
 from lab.cli.context_options import ContextOption, KubeconfigOption, resolve_context_options, with_context_options
@@ -96,7 +95,6 @@ def up(  # one parameter an option; Typer reads them from the signature
     console.text("The lab is running." if made else "The lab was already running.")
     for name, place in bring_up.ENDPOINTS.items():
         console.text(f"  {name:<22}{place}")
-    console.line(f"  {'kubectl':<22}{kubectl()}")
     console.next_steps(
         ("lab run cascade --stop-early", "cause the collapse"),
         ("lab run ordinary-day", "run the control, which must hold"),

@@ -45,10 +45,8 @@ def tell_event(event: Event, state: RunState) -> str | None:
 def tell_state(state: RunState) -> str:
     """Return the sign of life of a run: what is known of its nodes, its pods and Consul."""
     ready = sum(changes[-1][1] == "True" for changes in state.nodes.values())
-    counts = {
-        "nodes": f"{ready} of {len(state.nodes)} Ready" if state.nodes else "?",
-        "pods": format_pod_counts(state, ("running", "pending")),
-    }
+    pods = format_pod_counts(state, ("running", "pending"))
+    counts = {"nodes": f"{ready} of {len(state.nodes)} Ready" if state.nodes else "?", "pods": pods}
     counts["Consul p99"] = "?" if state.p99_ms is None else number(state.p99_ms, "answer ms").replace(NBSP, " ")
     return "; ".join(f"{name}: {text}" for name, text in counts.items() if text != "?") or "the run continues"
 

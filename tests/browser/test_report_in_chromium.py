@@ -241,7 +241,7 @@ def test_event_log_moves_the_cursor_and_filters_by_text_and_time(opened) -> None
     assert opened.locator(".clock").first.inner_text() == "at +17.1 s"
     assert opened.locator(".log .near").count() == 1
     opened.locator(".find input").fill("")
-    opened.get_by_role("button", name="recovery", exact=True).click()
+    opened.get_by_role("button", name="observation", exact=True).click()
     assert rows.count() == 0
 
 

@@ -97,12 +97,6 @@ def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> flo
     return max([back[0].at_s, *eviction_times_s(history, times).values()]) if back else None
 
 
-def _describe_evictions(result: LinkResult, _: RunTimes) -> str:
-    share, total, pods = result.evidence["share"], result.evidence["evicted"], result.evidence["pods"]
-    pods = result.evidence.get("pods_at_first_eviction", pods)  # Older verdicts do not have it.
-    return f"{min(total, round(share * pods)):,} of {pods:,} pods were evicted"
-
-
 LINK = Link(
     number=4,
     title="Pods evicted and moved",
@@ -113,5 +107,5 @@ LINK = Link(
     sources=("evictions_total",),
     shown_by=("pod",),
     check=check,
-    describe=_describe_evictions,
+    describe=lambda result, _: result.reason.partition(", and then")[0],
 )

@@ -49,6 +49,7 @@ ENDPOINTS = {
     "Vault": f"http://{HOST}:{KindCluster.endpoints.vaults[0]}/v1/sys/health",
     "Kafka": f"{HOST}:{KindCluster.endpoints.kafka}",
     "Kubernetes": f"KUBECONFIG={paths.KUBECONFIG}",
+    "kubectl": str(paths.cache() / "bin" / "kubectl"),
 }
 
 

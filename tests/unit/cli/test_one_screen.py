@@ -104,7 +104,7 @@ def test_the_dry_run_of_a_fix_counts_the_changed_lines_that_only_verbose_prints(
 def test_progress_without_a_terminal_has_short_lines_and_repeats_none(lab):
     lines = lab("watch", "run", "--speed", "1000").out.splitlines()
     assert max(map(len, lines)) <= COLUMNS
-    assert sum("pods: " in line for line in lines) > 1
+    assert sum("pods: " in line and "Consul p99: " in line for line in lines) > 1
     assert len(set(lines)) == len(lines) <= 45
 
 

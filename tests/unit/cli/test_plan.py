@@ -29,6 +29,12 @@ def test_phases_and_faults_come_in_order_with_their_times_and_their_undo() -> No
     ]
 
 
+def test_the_plan_names_the_pods_and_the_caps() -> None:
+    capped, free = (" ".join(planned("baseline", "workload.pods=7", change)) for change in ("shape.cap_multiple=3", "shape.capped=false"))
+    assert "run 7 pods (workload.pods); the CPU of each app node is capped at 3 times its steady use" in capped
+    assert "each app node is not capped" in free
+
+
 def test_the_plan_does_not_read_the_keys_of_a_running_lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(PlatformCluster, "state", tmp_path)
     (tmp_path / paths.VAULT_KEYS.name).mkdir()  # Not even root can read this as a file.
