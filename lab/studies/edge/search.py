@@ -26,6 +26,7 @@ from lab.studies.duration import estimate_run_s
 from lab.studies.edge.estimate import LIMIT_PRECISION_FACTOR, LIMIT_RUNS_MAX, LIMIT_RUNS_PER_SIDE, PRECISION_FACTOR, RUNS_MAX, RUNS_MIN
 from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial
 from lab.studies.edge.spec import SearchSpec, field_value
+from lab.studies.fix import outlasting
 from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant
 
@@ -216,7 +217,7 @@ def search_on_containers(
     def execute(run: PlannedRun, value: float) -> Trial:
         runner.prepare(most_harmful, spec.runs_max)
         console.line(f"run {run.round}: {' '.join(run.variant.settings)}")
-        experiment = spec.experiment(run.variant, run.round)
+        experiment = outlasting(spec.experiment(run.variant, run.round), [])  # No other run has this value, so a fix runs in full.
         verdict = runner.run(run, experiment, _folders_with_caps(spec, study, experiment))
         return Trial(value, verdict, f"{quote(run.folder)}/report.html", run.round)
 

@@ -1,11 +1,13 @@
 """Runs a sweep on containers: every missing run, one after another, with new tables and a new page after each attempt."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
 from lab.core.errors import Aborted, LabError, NotHealed, Refused
 from lab.core.formatting import pluralize
+from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.conclusion import Conclusion
@@ -13,6 +15,7 @@ from lab.runner.interrupts import Interrupted
 from lab.studies.attempts import read_attempts
 from lab.studies.containers import ContainerRunner, has_conclusive_run
 from lab.studies.duration import describe_minutes
+from lab.studies.fix import outlasting
 from lab.studies.shared_caps import follows_first_run, keeps_caps, varies_backlog
 from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
@@ -70,11 +73,20 @@ def _attempt_until_known(
     """Repeat a run while its verdict is unknown. A deviated run is never repeated, whatever doubts it has."""
     for _ in range(RUN_ATTEMPTS_MAX):
         try:
-            verdict = runner.run(run, study.experiments[run.variant], caps_of, keep_caps=_keeps_caps(run.variant, study))
+            verdict = runner.run(run, _experiment_of(run, study), caps_of, keep_caps=_keeps_caps(run.variant, study))
         finally:
             write_results(study, _stored_attempts(study, runs))
         if verdict.verdict != "unknown":
             return
+
+
+def _experiment_of(run: PlannedRun, study: Study) -> Experiment:
+    """Return the run's experiment. If it may stop once it is calm, it must outlast the runs of the first arm with the same values."""
+    control = replace(next(iter(study.experiments)), varied=run.variant.varied)
+    if run.variant == control:
+        return study.experiments[control]
+    folders = (study.folder / PlannedRun(number, control).folder for number in range(1, run.round + 1))
+    return outlasting(study.experiments[run.variant], filter(has_conclusive_run, folders))
 
 
 def _runs_with_caps_for(run: PlannedRun, study: Study, with_first_caps: Sequence[Variant]) -> list[Path] | None:

@@ -91,7 +91,8 @@ class FakeBackends:
         steady = {"seq": 0, "cause": None, "kind": "phase", "phase": "steady", "state": "end", "at_s": 10.0, "settings": settings}
         if len(self.runs) <= self.misses:
             raise SizingMissed("size the nodes", "the use keeps changing", "run it again")
-        (folder / "history.jsonl").write_text(f"{json.dumps(steady)}\n")
+        recovery = [steady | {"seq": 1, "phase": "recovery", "state": "begin"}, steady | {"seq": 2, "phase": "recovery", "at_s": 100.0}]
+        (folder / "history.jsonl").write_text("".join(f"{json.dumps(event)}\n" for event in (steady, *recovery)))
         if len(self.runs) == self.fails_at:
             raise self.error
         (folder / "verdict.json").write_text(self.outcome("kind", experiment).to_json())

@@ -92,6 +92,12 @@ def test_all_runs_keep_the_caps_of_the_first_run_without_the_fix(backends: FakeB
     assert [run.sizing for run in backends.runs[:6]] == [1] * 6
 
 
+def test_a_fix_does_not_stop_early_in_a_search(backends: FakeBackends, lab: Lab) -> None:
+    assert lab(*EDGE, *NO_HINTS, "--fix", "vault-raft", "--set", "stop_early=true").code == 0
+    fixed = [run.experiment for run in backends.runs if run.experiment.vault.storage == "raft"]
+    assert {experiment.recovery_s - experiment.recovery_s_min for experiment in fixed} == {0}
+
+
 def test_varying_the_shape_sizes_the_nodes_in_each_run(backends: FakeBackends, lab: Lab) -> None:
     assert lab(*EDGE, "--set", "workload.shipper=filebeat", "--vary", "shape.cap_multiple=2..1.2").code == 0
     assert len({run.sizing for run in backends.runs}) == len(backends.runs) >= 3

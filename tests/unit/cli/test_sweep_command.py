@@ -105,6 +105,11 @@ def test_an_arm_with_the_same_steady_load_sizes_its_own_nodes_after_the_first_ar
     assert backends.followed == [None, 0.1]
 
 
+def test_a_fix_that_stops_early_outlasts_the_first_arm_in_every_round(backends: FakeBackends, lab: Lab) -> None:
+    assert lab(*CASCADE, "--fix", "no-eviction", "--set", "stop_early=true", "--repeat", "2").code == 0
+    assert [run.experiment.recovery_s_min for run in backends.runs] == [None, 90, 90, None]
+
+
 def test_all_arms_keep_the_caps_where_the_backlog_varies(backends: FakeBackends, lab: Lab) -> None:
     assert lab(*CASCADE, "--vary", "workload.backlog_s=300,600", "--fix", "no-eviction").code == 0
     assert [run.sizing for run in backends.runs] == [1] * 4
