@@ -13,7 +13,7 @@ from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.report.run.shippers import COLUMNS, shipper_cells
 from lab.report.run.terminal import result_lines
-from tests.support.histories import END, FLOOD, OUTAGE, cascade, constant
+from tests.support.histories import END, FLOOD, OUTAGE, baseline, cascade, constant
 
 
 def row(name, dropped=0, backlog=0, **more):
@@ -27,9 +27,9 @@ def row(name, dropped=0, backlog=0, **more):
     }
 
 
-def run(*rows, limits=()):
+def run(*rows, limits=(), story=cascade):
     """Return a run in which 100 lines are written per second, and the shippers need 20 s after Kafka's return unless they stall."""
-    story = cascade().drop_kind("accounting").asking(limits=list(limits))
+    story = story().drop_kind("accounting").asking(limits=list(limits))
     totals = {name: sum(one.get(name, 0) for one in rows) for name in (*COUNT_FIELDS["accounting"], "filtered")}
     story.add(END + 4, "accounting", shippers=list(rows), **totals)
     story.series("log_written_lines", "lab", lambda at_s: 100 * at_s)
@@ -114,7 +114,7 @@ def test_report_and_exports_have_the_lost_lines():
 @pytest.mark.slow
 @pytest.mark.parametrize("counts", [{"dropped": 5}, {"backlog": 9000, "stuck": True}, {}])
 def test_run_with_missing_lines_keeps_its_verdict_but_is_never_green(counts):
-    history, verdict = run(row("fluent-bit-daemonset", **counts))
+    history, verdict = run(row("fluent-bit-daemonset", **counts), story=baseline)
     page, terminal = render_report(history, verdict), "\n".join(result_lines(history, verdict))
     junit = EXPORTERS_BY_FORMAT["junit"](StoredRun("run", history, verdict))["junit.xml"].decode()
     assert verdict.as_expected
