@@ -14,16 +14,13 @@ CALM_S = 60.0
 
 
 def is_calm(history: History, times: RunTimes, links: Sequence[LinkResult]) -> bool:
-    """Return whether the platform has been steady for the last `CALM_S`, and the backlog of logs has drained or is draining.
-
-    Unlike a recovery, this also requires that no node is starved, because a starved node may only be slow to fail.
-    """
+    """Return whether the platform has been steady for the last `CALM_S`, and the backlog of logs has drained or is draining."""
     if any(link.status == "unknown" for link in links):
         return False
     by_number = {link.link: link for link in links}
     conditions = {**recovery.platform_conditions(history, times), **recovery.link_conditions(links)}
     starved = by_number[node_starved.LINK.number]
-    if starved.status == "fired":
+    if starved.status == "fired":  # A recovery allows starved nodes, but here they may only be slow to fail.
         conditions[recovery.Problem("nodes were starved")] = starved.recovered_at_s
     if recovery.recovered_at_s(conditions, times.end_s, max(CALM_S, history.experiment.recovery_stable_s)) is None:
         return False

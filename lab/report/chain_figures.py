@@ -168,8 +168,6 @@ QUOTA_FIGURES = (
     ),
 )
 """Only a run with a quota on Kafka has these figures."""
-FAILURE_COUNT_FIGURES = (_key_figure("failed requests", "requests_failed"), _key_figure("failed deploys", "deploys_failed"))
-"""Unlike a share, a count does not shrink when a run goes on after the failure."""
 FIGURES = (
     *INCIDENT_FIGURES,
     SYSTEM_CPU_FIGURE,
@@ -182,6 +180,7 @@ FIGURES = (
     LOST_LINES_FIGURE,
     *QUOTA_FIGURES,
     WAITING_LINES_FIGURE,
-    *FAILURE_COUNT_FIGURES,
+    _key_figure("failed requests", "requests_failed"),  # Unlike a share, a count does not shrink when a run goes on after the failure.
+    _key_figure("failed deploys", "deploys_failed"),
     Figure("age of the load balancer's config, peak", "lb_config_age_s_max", "s", lambda verdict: verdict.link(8).peak),
 )

@@ -19,12 +19,7 @@ from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
 
 FIX_FILE = "fix-effect.json"
 ADVICE_PAGE = "docs/cascade/your-platform.md"
-LINK_EFFECTS = {
-    ("fired", "quiet"): "stopped",
-    ("fired", "fired"): "not stopped",
-    ("unknown", "fired"): "not stopped",
-    ("quiet", "fired"): "only with the fix",
-}
+LINK_EFFECTS = {("fired", "quiet"): "stopped", ("fired", "fired"): "not stopped", ("quiet", "fired"): "only with the fix"}
 """This maps a link's status without the fix and with it to the effect of the fix. Any other effect is unknown."""
 
 
@@ -61,9 +56,12 @@ def conclusion_lines(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: 
 
 
 def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterator[str]:
-    """Yield whether the platform held with the fix, and for a single run whether users were harmed."""
+    """Yield whether the platform held with the fix, whether the shippers fell behind, and for a single run whether users were harmed."""
     yield describe_effect(effect.name, fixed, effect.unfixed)
-    yield from _growing_backlog_lines(fixed)
+    held = [run for run in fixed if run.verdict == "held" and not run.expected.backlog_may_grow]
+    if growing := sum(map(has_growing_backlog, held)):
+        runs = f" in {growing} of {len(fixed)} runs" if len(fixed) > 1 else ""
+        yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
     if len(fixed) == 1:
         yield describe_harm(fixed[0], effect.unfixed)
 
@@ -135,20 +133,15 @@ def _describe_failures(figures: KeyFigures) -> str:
     return f"{figures.requests_failed:,} of {figures.requests:,} requests{deploys} failed"
 
 
-def _growing_backlog_lines(fixed: Sequence[Verdict]) -> Iterator[str]:
-    """Yield a sentence if the platform held with the fix, but the run failed because its shippers fell further behind."""
-    held = [run for run in fixed if run.verdict == "held" and not run.expected.backlog_may_grow]
-    if growing := sum(map(has_growing_backlog, held)):
-        runs = f" in {growing} of {len(fixed)} runs" if len(fixed) > 1 else ""
-        yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
-
-
 def cost_rows(effect: FixEffect, fixed: Sequence[Verdict]) -> list[list[str]]:
     """Return a table of the runs' sizes and of the figures that a fix could make worse, with its head, or nothing if the runs have none."""
     sides = {"with the fix": fixed, "without": effect.unfixed}
     sides = {title: conclusive_verdicts(runs) or runs for title, runs in sides.items() if runs}
     figures = [figure for figure in COST_FIGURES if any(figure.of(run) is not None for run in fixed)]
-    rows = [["sizing and cost", *sides], *_sizing_rows(effect, fixed[0])]
+    rows = [["sizing and cost", *sides]]
+    if effect.caps:
+        rows.append(["caps in cores: app node, core node, Consul", *map(_format_caps, effect.caps)])
+        rows.append(["largest backlog of logs", *map(_format_backlog, [*fixed, *effect.unfixed])])
     if effect.common_time:
         rows += effect.common_time.rows()
         figures = [figure for figure in figures if not figure.name.startswith("requests_")]
@@ -156,13 +149,6 @@ def cost_rows(effect: FixEffect, fixed: Sequence[Verdict]) -> list[list[str]]:
         medians = [format_figure_median(figure, runs) for runs in sides.values()]
         rows.append([figure.title, *(median.replace("not seen", "longer than the run") for median in medians)])
     return rows if len(rows) > 1 else []
-
-
-def _sizing_rows(effect: FixEffect, fixed: Verdict) -> Iterator[list[str]]:
-    if not effect.caps:
-        return
-    yield ["caps in cores: app node, core node, Consul", *(_format_caps(caps) for caps in effect.caps)]
-    yield ["largest backlog of logs", *(_format_backlog(run) for run in (fixed, *effect.unfixed))]
 
 
 def _format_caps(caps: CpuCaps | None) -> str:

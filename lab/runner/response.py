@@ -139,12 +139,13 @@ class Response:
 
     def _stop_early_if_due(self, progress: RunbookProgress) -> None:
         if self.experiment.expected.links:
-            self.is_over, reason = self._has_watched_expected_links(progress), "the expected links have fired"
+            self._stop_at_s = self._stop_at_s or self._judge_stop_time_s(progress)
+            self.is_over = self._stop_at_s is not None and self.recorder.now_s() >= self._stop_at_s
         else:
-            self.is_over, reason = self._is_calm_after_minimum(progress), "the platform is calm"
+            self.is_over = self._is_calm_after_minimum(progress)
         if self.is_over:
-            state = f"stopped early, because {reason}"
-            self.recorder.record("recovery", sync=True, state=state, reason_code=ReasonCode.STOPPED_EARLY.value)
+            why = "the expected links have fired" if self.experiment.expected.links else "the platform is calm"
+            self.recorder.record("recovery", sync=True, state=f"stopped early, because {why}", reason_code=ReasonCode.STOPPED_EARLY.value)
 
     def _is_calm_after_minimum(self, progress: RunbookProgress) -> bool:
         """Return whether the recovery phase has lasted `recovery_s_min`, and a new judgement finds the platform calm."""
@@ -153,12 +154,6 @@ class Response:
             return False
         judgement = self.judge.poll((), judge_recovery=False, judge_calm=True)
         return judgement is not None and judgement.is_calm
-
-    def _has_watched_expected_links(self, progress: RunbookProgress) -> bool:
-        """Return whether link 10 is decided and the last expected link fired `WATCH_AFTER_LAST_LINK_S` ago."""
-        if self._stop_at_s is None:
-            self._stop_at_s = self._judge_stop_time_s(progress)
-        return self._stop_at_s is not None and self.recorder.now_s() >= self._stop_at_s
 
     def _judge_stop_time_s(self, progress: RunbookProgress) -> float | None:
         """Return when the run may stop, if that is known. A link is judged only until it fires, because that takes CPU from the nodes."""
