@@ -106,7 +106,8 @@ class ContainerRunner:
 
     def _sizing_run(self) -> Path:
         """Return the folder of a run that has only the steady phase of the first variant. It is made once."""
-        folder, settings = self._study.folder / SIZING_FOLDER, (*next(iter(self._study.experiments)).settings, *STEADY_PHASE_ONLY)
+        folder = self._study.folder / SIZING_FOLDER
+        settings = (*next(iter(self._study.experiments)).settings, *STEADY_PHASE_ONLY, "stop_early=false", "recovery_s_min=null")
         if not (completed_verdict(folder) and self._study.has_runs()):  # A study without runs may have been changed.
             self._console.text("The nodes are first sized for the unchanged load, in a run without faults.")
             self._execute(self._loader.load(settings), PlannedRun(0, Variant((), changes=settings)), folder, None)

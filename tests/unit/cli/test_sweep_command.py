@@ -121,9 +121,10 @@ def test_a_run_that_missed_its_multiple_is_tried_three_times(backends: FakeBacke
     assert (lab(*CASCADE).code, folders(backends)) == (code, ["01"] * 3)
 
 
-def test_without_a_run_of_the_first_arm_its_caps_are_measured_without_faults(backends: FakeBackends, lab: Lab) -> None:
+@pytest.mark.parametrize("more", [(), ("--set", "stop_early=true")])
+def test_without_a_run_of_the_first_arm_its_caps_are_measured_without_faults(backends: FakeBackends, lab: Lab, more) -> None:
     backends.fails_at = 1
-    lab(*CASCADE, "--fix", "rsyslog")
+    lab(*CASCADE, "--fix", "rsyslog", *more)
     assert [(run.folder, run.sizing) for run in backends.runs] == [("01-unchanged", 1), ("sizing", 2), ("01-rsyslog", 2)]
     assert (backends.sized[1].faults, backends.sized[1].workload.shipper) == ([], "kafka-python")
 
