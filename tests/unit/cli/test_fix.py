@@ -100,7 +100,7 @@ def test_the_run_of_make_cascade_is_the_comparison_and_the_time_is_said_first(la
     assert lab("run", "cascade", "--stop-early").code == 0
     answer = lab("run", "cascade", "--fix", "broker-quota")
     assert [caps_of for _, caps_of in runs] == [None, Path("runs/0")]
-    assert re.match(r"This takes about 1\d minutes. The fix is compared with runs/0", answer.text.splitlines()[1])
+    assert re.match(r"This takes about 1\d minutes. The fix is compared with runs/0", answer.text.splitlines()[2])
 
 
 @pytest.mark.parametrize(("settings", "recovery_s_min"), [((), 120), (("--set", "recovery_s_min=200"), 200)])
