@@ -44,6 +44,12 @@ class StoredShape(LenientModel):
     node_grace_period_s: _Number = _default(Shape, "node_grace_period_s")
 
 
+class StoredVault(LenientModel):
+    """Holds where Vault keeps its data."""
+
+    storage: str = "consul"
+
+
 class StoredNeighbour(LenientModel):
     """Holds the settings of the clusters without faults."""
 
@@ -95,6 +101,7 @@ class StoredExperiment(LenientModel):
     hold: bool = False
     workload: StoredWorkload = StoredWorkload()
     shape: StoredShape = StoredShape()
+    vault: StoredVault = StoredVault()
     neighbour: StoredNeighbour | None = None
     clusters: StoredClusters = StoredClusters()
     faults: list[StoredFault] = Field(default_factory=list)

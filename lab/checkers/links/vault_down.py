@@ -75,7 +75,7 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
     failed = consecutive_failures(history.samples("vault_login_ms"))
     leader_lost = partial(_active_instance_lost_at_s, history.samples("vault_health_code"))
     first_failure = partial(_first_failed_login_at_s, attempted_samples(history, "vault_login_ms"))
-    is_on_raft = history.header["experiment"].get("vault", {}).get("storage") == "raft"
+    is_on_raft = history.experiment.vault.storage == "raft"
     causes = () if is_on_raft else (6,)  # Vault talks to Consul's servers, and not to the agents of the pods.
     return [
         Condition(

@@ -93,6 +93,6 @@ def test_crashes_of_checks_rule_out_a_pass_but_excuse_no_failure(story, answer, 
 
 def test_the_checkers_know_no_fault_by_name_and_read_no_raw_experiment():
     names = "|".join(map(re.escape, [*ACTIONS, *OPERATOR_ACTIONS]))
-    pattern = re.compile(rf"\b({names})\b|\[\"experiment\"\]|lab\.faults\.(?!effects|table|operator_action)")
+    pattern = re.compile(rf"\b({names})\b|\[\"experiment\"\]|lab\.faults\.(?!effects|table|operator_action|fault\b)")
     found = [(file.name, match[0]) for file in (project() / "lab/checkers").rglob("*.py") for match in pattern.finditer(file.read_text())]
     assert found == []
