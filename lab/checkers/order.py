@@ -8,6 +8,7 @@ import itertools
 import math
 from collections.abc import Mapping, Sequence
 
+from lab.checkers.links import broker_away
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
 from lab.core.formatting import join_with_and
@@ -69,11 +70,15 @@ def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult])
         return result
     for number in result.evidence.get("explained_by", sorted(LINKS[result.link].causes, reverse=True)):
         cause = by_number.get(number)
-        if cause is None or cause.fired_at_s is None or cause.fired_at_s > at_s:
+        if cause is None or cause.fired_at_s is None:
+            continue
+        # A time-lapse fills the backlog before the probe has noticed that Kafka is away.
+        tolerance_s = ORDER_TOLERANCE_S if number == broker_away.LINK.number else 0.0
+        if cause.fired_at_s > at_s + tolerance_s:
             continue
         if cause.recovered_at_s is not None and cause.recovered_at_s + AFTEREFFECT_S_MAX < at_s:
             continue
         flood_s = cause.evidence.get("flood_at_s", math.inf)  # Logs that wait for Kafka harm nothing until it is back.
         since_s = flood_s if flood_s <= at_s else cause.fired_at_s
-        return result.model_copy(update={"after": number, "lag_s": round(at_s - since_s, 3)})
+        return result.model_copy(update={"after": number, "lag_s": round(max(0.0, at_s - since_s), 3)})
     return result

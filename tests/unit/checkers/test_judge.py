@@ -130,15 +130,22 @@ def test_verdict_is_unknown_with_zero_requests_but_not_with_a_missing_requests_f
     assert [judge(baseline().history(), requests).verdict for requests in ([], None)] == ["unknown", "held"]
 
 
-def test_a_link_is_in_order_after_any_of_its_causes_or_just_before() -> None:
-    def fired(*moments: tuple[int, float]) -> list[LinkResult]:
-        return [LINKS[link].result("fired", "", fired_at_s=at_s) for link, at_s in moments]
+def fired(*moments: tuple[int, float]) -> list[LinkResult]:
+    return [LINKS[link].result("fired", "", fired_at_s=at_s) for link, at_s in moments]
 
+
+def test_a_link_is_in_order_after_any_of_its_causes_or_just_before() -> None:
     assert [len(out_of_order_reasons(fired((0, 50), (1, at_s)))) for at_s in (46, 44)] == [0, 1]
     chain = fired((2, 60), (3, 80), (4, 90), (6, 65))
     assert (out_of_order_reasons(chain), fired_in_number_order(chain)) == ([], False)
     assert [(link.after, link.lag_s) for link in with_causes_and_lags(chain)] == [(None, None), (2, 20), (3, 10), (2, 5)]
     assert [link.after for link in with_causes_and_lags(fired((2, 60), (6, 58), (7, 59)))] == [None, None, 6]
+
+
+@pytest.mark.parametrize(("backlog_s", "cause"), [(49, (0, 0)), (40, (None, None))])
+def test_a_backlog_that_is_measured_just_before_kafkas_outage_follows_from_it(backlog_s, cause):
+    backlog = with_causes_and_lags(fired((0, 50), (1, backlog_s)))[1]
+    assert (backlog.after, backlog.lag_s) == cause
 
 
 def test_run_times_come_from_phases_or_fall_back_to_other_events() -> None:
