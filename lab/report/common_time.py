@@ -58,6 +58,6 @@ def _measure_costs(history: History, times: RunTimes, zero_s: float, common_s: f
     return CostsSoFar(
         end_s=round(times.end_s - zero_s, 1),
         requests_failed_share=sum(failed) / len(failed) if failed else None,
-        requests_ms_p99=percentile(waited_ms, 0.99),
+        requests_ms_p99=percentile(waited_ms, 0.99) if waited_ms else None,
         backlog_bytes=backlog[-1] if backlog else None,
     )

@@ -29,3 +29,10 @@ def test_the_longer_run_counts_only_until_the_end_of_the_shorter_one():
 
 def test_runs_that_differ_only_in_their_steady_phases_are_compared_whole():
     assert CommonTime.of(run(90, 101, 0), run(30, 100, 0)) is None
+
+
+def test_a_run_without_requests_is_compared_by_its_backlog_alone():
+    longer = run(90, 400, 0)
+    without_requests = History([event for event in longer.events if event.seq >= 0])
+    costs = CommonTime.of(without_requests, run(30, 100, 0)).fixed
+    assert (costs.requests_failed_share, costs.requests_ms_p99, costs.backlog_bytes) == (None, None, 99)
