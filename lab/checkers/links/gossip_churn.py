@@ -141,7 +141,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
         if faults := sorted({fault.name for fault in history.faults_with(Effect.AGENTS_LOST) if fault.injected_s <= min(onsets)}):
             evidence["faults"] = faults
         evidence["explained_by"] = _causes_of_departures(history, times, min(onsets))
-        replacements = " and replacements" if distinct > pool else ""
+        evidence["includes_replacements"] = distinct > pool or _was_newcomer_lost(history, times)
+        replacements = " and replacements" if evidence["includes_replacements"] else ""
         reason = f"{pluralize(distinct, 'member')}{replacements} {_departure_verb(evidence)}, in a pool of {pool:,}; "
         reason += f"up to {100 * (peak_value(later) or 0):.0f} % of it changed within {CHURN_WINDOW_S} s"
         return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
@@ -182,6 +183,14 @@ def gone_members(history: History, times: RunTimes) -> set[str]:
     """Return the distinct members that failed or left after the steady phase, other than by a planned replacement."""
     changes = unplanned_member_changes(history)
     return {str(event["member"]) for event in changes if times.is_judged(event.at_s) and event["state"] in GONE_STATES}
+
+
+def _was_newcomer_lost(history: History, times: RunTimes) -> bool:
+    """Return whether a member that joined after the steady phase failed or left again."""
+    first_states: dict[str, str] = {}
+    for event in times.judged_events(history, "member_change"):
+        first_states.setdefault(event["member"], event["state"])
+    return any(first_states[member] not in GONE_STATES for member in gone_members(history, times))
 
 
 def steady_pool_size(history: History, times: RunTimes) -> int:
@@ -254,7 +263,7 @@ def _departure_verb(evidence: Mapping[str, Any]) -> str:
 def _describe_churn(result: LinkResult, _: RunTimes) -> str:
     """Describe the churn. With their replacements, more members can be gone than the pool had."""
     gone, pool = result.evidence["members_gone"], result.evidence["pool"]
-    members = f"{gone} of {pool} gossip members" if gone <= pool else f"{gone} gossip members and replacements"
+    members = f"{gone} gossip members and replacements" if result.evidence["includes_replacements"] else f"{gone} of {pool} gossip members"
     return f"{members} {_departure_verb(result.evidence)}"
 
 
