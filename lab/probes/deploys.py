@@ -95,9 +95,9 @@ class DeployProbe:
             step = "revoke"
             issued.vault.revoke(issued.token)
         except LabError as error:
-            failed = self._count_failures(step)
             self._clean_up(step, instance, issued)
-            return [Reading("deploy_ms", CANARY, None, f"failed at {step}: {reason(error)}", step=step), *failed]
+            # Other deploys can end during the clean-up, so a total from before it would be lower than the one that they reported.
+            return [Reading("deploy_ms", CANARY, None, f"failed at {step}: {reason(error)}", step=step), *self._count_failures(step)]
         return [Reading("deploy_ms", CANARY, took_ms), *self._count_failures(None)]
 
     def _count_failures(self, failed_step: str | None) -> list[Reading]:

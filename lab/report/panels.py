@@ -180,6 +180,13 @@ def _lines_per_target(history: History, name: str, prefix: str = "") -> list[Cha
     return [ChartLine(prefix + target, tone, targets[target]) for target, tone in zip(targets, NODE_COLOURS, strict=False)]
 
 
+def _never_falling(line: ChartLine) -> ChartLine:
+    """Return a line of totals in the order in which they were counted. Measurements that overlap can be stored in another order."""
+    counted = [point for point in line.points if point.value is not None]
+    totals = sorted(present_values(counted))
+    return replace(line, points=[replace(point, value=total) for point, total in zip(counted, totals, strict=True)])
+
+
 def _per_node_panel(history: History, panel_id: str, title: str, unit: str, series: str, note: str = "") -> Panel:
     """Return a chart with a line for each node. Latencies are drawn as dots on a logarithmic scale."""
     is_latency = series in TIMED_OUT_MS
@@ -393,11 +400,12 @@ def _platform_panels(history: History) -> list[Panel]:
         line_for("lb_backends_live", "healthy", "good"),
         line_for("lb_config_differs", "different from the catalog", "bad"),
     ]
+    failed_deploys = [_never_falling(line) for line in _lines_per_target(history, "deploys_failed", "at ")]
     return [
         Panel("config", "Age of the balancer's backends", "s", [line_for("lb_config_age_s", "since they last matched the catalog", "ink")]),
         Panel("backends", "Backends of the load balancer", "backends", backends),
         _latency_panel("answers", "Requests through the load balancer", [ChartLine("a page", "n1", answers, "dots")]),
         Panel("renders", "Renderings of the balancer's configuration", "", [line_for("lb_rerenders", "since the start", "ink")]),
         Panel("deploys", "Canary deploys", "ms", [line_for("deploy_ms", "until the first answer", "n1", "dots")], "Gaps: failed."),
-        Panel("failed", "Failed deploys", "", _lines_per_target(history, "deploys_failed", "at "), "Since the start, by step."),
+        Panel("failed", "Failed deploys", "", failed_deploys, "Since the start, by step."),
     ]

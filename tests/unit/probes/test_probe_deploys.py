@@ -55,3 +55,15 @@ def test_a_failure_is_counted_for_its_step_and_the_next_deploy_cleans_up(clock, 
     delattr(platform, call)
     assert sampled(platform.probe) == {"deploy_ms canary": 1500, **{f"deploys_failed {name}": 2 * (name == step) for name in STEPS}}
     assert platform.instances == {}
+
+
+def test_a_failed_deploy_reports_the_failures_of_others_during_its_clean_up(clock):
+    platform = Platform(clock, lag_s=16)
+
+    def revoke_while_another_deploy_fails(token):
+        platform.login = silent
+        platform.probe._run_deploy("other", "deployer")
+
+    platform.revoke = revoke_while_another_deploy_fails
+    totals = sampled(platform.probe)
+    assert (totals["deploys_failed serve"], totals["deploys_failed token"]) == (1, 1)

@@ -67,6 +67,10 @@ def test_any_run_has_a_small_page_that_needs_no_network_and_is_the_same_each_tim
         (lambda: platform().drop("vault_login_ms").during("vault_login_ms", "vault-0", (100, 150), None, 30), " Vault was down for \\d+.s"),
         (lambda: baseline().opened(world="simulated").add(296, "end", status="aborted", reason="long " * 40), "^Simulated: This run"),
         (lambda: killed().members(range(30), 110, "failed"), "^Consul agents were killed, and 30 of 53 gossip members"),
+        (
+            lambda: killed().members(["new"], 105, "alive").members([*range(30), "new"], 110, "failed"),
+            "and 31 gossip members and replacements failed",
+        ),
         (lambda: baseline().during("agent_read_ms", "agents", (100, 150), 900, 2), "Consul's p99 rose from 2.ms to 900.ms"),
         (lambda: platform().during("lb_config_age_s", "balancer", (100, 150), 31, 0), "the load balancer's configuration was up to 31 s"),
         (lambda: baseline().add(296, "end", status="aborted", reason="no engine:\nline 2"), "judged: the run was aborted: no engine.$"),
@@ -304,3 +308,11 @@ def test_warnings_stand_in_the_header() -> None:
     history, verdict = histories.baseline().judged()
     html = render_report(history, verdict.model_copy(update={"warnings": ["the machine was busy"]}))
     assert "<li>the machine was busy</li>" in html.partition("</header>")[0]
+
+
+def test_the_chart_of_failed_deploys_never_falls_although_overlapping_deploys_are_stored_out_of_order() -> None:
+    story = baseline()
+    for at_s, total in ((100, 1), (104, 3), (108, 2), (112, 4)):
+        story.add(at_s, "sample", series="deploys_failed", target="token", value=total)
+    (line,) = next(panel for panel in build_panels(story.history()) if panel.id == "failed").lines
+    assert [point.value for point in line.points] == [1, 2, 3, 4]
