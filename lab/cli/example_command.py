@@ -20,7 +20,7 @@ from lab.shippers.proof.stored import JudgedFix
 from lab.shippers.scorecard.stored import judge_folder
 
 RECORDED_RUN_FOLDER = Path(__file__).parents[1] / "example"
-"""This folder has the output of `lab run cascade`, without the files that are made from the history."""
+"""This folder has the output of `make cascade`, without the services' logs and the files that are made from the history."""
 RECORDED_SHIPPER_TEST_FOLDER = Path(__file__).parents[1] / "example-shippers"
 """This folder has the history of a shipper test, whose command is in docs/shippers/results.md."""
 RECORDED_FIX_FOLDER = Path(__file__).parents[1] / "example-fix"

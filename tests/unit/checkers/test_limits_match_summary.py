@@ -57,9 +57,9 @@ def test_a_limit_just_above_each_figure_is_kept_and_one_just_below_is_broken(run
 
 
 @pytest.mark.slow
-def test_the_example_breaks_a_limit_of_30_failed_deploys_with_the_count_of_its_summary():
-    (result,) = checked(recorded("example"), None, {"series": "deploys_failed", "max": 30})
-    assert (result.status, result.value) == ("broken", 56)
+def test_the_example_breaks_a_limit_of_10_failed_deploys_with_the_count_of_its_summary():
+    (result,) = checked(recorded("example"), None, {"series": "deploys_failed", "max": 10})
+    assert (result.status, result.value) == ("broken", 16)
 
 
 @pytest.mark.parametrize("series", ["requests_failed_ratio", "requests_failed_ratio_max", "request_latency_ms_p95"])
