@@ -225,15 +225,14 @@ def sweep_table(argument: str) -> str:
 
 
 def fixes_table(argument: str) -> str:
-    """Return a row for each conclusive run of the stored sweeps that the argument names. Each sweep begins with its run without a fix.
+    """Return a row for each conclusive run of the stored sweeps that the argument names. The runs without a fix come first.
 
-    The fixes that harmed the users least come first, and among them those that cut the chain earliest.
+    The fixes that harmed the users least follow, and among them first those that cut the chain earliest.
     """
-    rows, left_out = [], Counter[str]()
-    for name in argument.split():
-        runs = sorted(_sweep_rows(name), key=_order_of_fix)
-        rows += [_fix_row(run) for run in runs if run["verdict"] != "unknown"]
-        left_out.update(run["arm"] for run in runs if run["verdict"] == "unknown")
+    runs = [run for name in argument.split() for run in _sweep_rows(name)]
+    runs.sort(key=_order_of_fix)
+    rows = [_fix_row(run) for run in runs if run["verdict"] != "unknown"]
+    left_out = Counter(run["arm"] for run in runs if run["verdict"] == "unknown")
     head = ["fix", *(f"{link.number} {link.short}" for link in FIXED_LINKS), "failed requests", "failed deploys", "cost"]
     files = ", ".join(f"[{name}.csv](../sweeps/{name}.csv)" for name in argument.split())
     key = f"{LINK_MARKS['fired']} fired, {LINK_MARKS['quiet']} stayed quiet, ? is unknown. Each row is one run. All figures: {files}."
@@ -247,8 +246,9 @@ def count_failures(run: StoredRun) -> float:
     return float(run["requests_failed"] or math.inf) + float(run["deploys_failed"] or math.inf)
 
 
-def _order_of_fix(run: StoredRun) -> tuple[bool, float, list[bool]]:
-    return run["arm"] in FIXES, count_failures(run), [run[f"link_{link.number}"] != "quiet" for link in reversed(FIXED_LINKS)]
+def _order_of_fix(run: StoredRun) -> tuple[bool, float, list[bool], str]:
+    is_fired_from_the_end = [run[f"link_{link.number}"] != "quiet" for link in reversed(FIXED_LINKS)]
+    return run["arm"] in FIXES, count_failures(run), is_fired_from_the_end, run["arm"]
 
 
 def _fix_row(run: StoredRun) -> list[str]:

@@ -51,10 +51,14 @@ def test_the_manual_gives_each_count_the_interval_that_a_sweep_prints() -> None:
 
 
 @pytest.mark.parametrize("name", sorted(file.stem for file in (DOCS / "sweeps").glob("*.csv")))
-def test_the_variants_of_a_published_sweep_had_equal_caps_in_each_round(name) -> None:
-    first, *others = ([run["app_cap_cores"] for run in runs] for runs in stored_sweep(name).values())
-    assert all(first)
-    assert others == [first] * len(others) != []
+def test_the_variants_of_a_published_sweep_had_equal_caps_or_sized_their_nodes_at_an_equal_multiple_in_each_round(name) -> None:
+    first, *others = stored_sweep(name).values()
+    assert all(run["app_cap_cores"] for run in first)
+    assert others
+    for runs in others:
+        for control, run in zip(first, runs, strict=True):
+            column = "asked_multiple" if run["caps_fixed"] == "false" else "app_cap_cores"
+            assert run[column] == control[column]
 
 
 def test_the_first_screen_of_the_readme_starts_the_lab_and_runs_the_cascade_and_the_tests() -> None:
