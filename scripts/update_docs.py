@@ -225,17 +225,22 @@ def sweep_table(argument: str) -> str:
 
 
 def fixes_table(argument: str) -> str:
-    """Return a row for each conclusive run of the stored sweeps that the argument names. The runs without a fix come first.
+    """Return a row for each fix in the stored sweeps that the argument names, or several if its runs differ in the links that fired.
 
-    The fixes that harmed the users least follow, and among them first those that cut the chain earliest.
+    The runs without a fix come first. The fixes that harmed the users least follow, and among them first those that cut the chain earliest.
     """
-    runs = [run for name in argument.split() for run in _sweep_rows(name)]
-    runs.sort(key=_order_of_fix)
-    rows = [_fix_row(run) for run in runs if run["verdict"] != "unknown"]
-    left_out = Counter(run["arm"] for run in runs if run["verdict"] == "unknown")
+    left_out: Counter[str] = Counter()
+    similar_runs: dict[tuple[str, ...], list[StoredRun]] = {}
+    for name in argument.split():
+        for run in _sweep_rows(name):
+            if run["verdict"] == "unknown":
+                left_out[run["arm"]] += 1
+            else:
+                similar_runs.setdefault((run["arm"], *_link_marks(run)), []).append(run)
+    rows = [_fix_row(runs) for runs in sorted(similar_runs.values(), key=_order_of_fix)]
     head = ["fix", *(f"{link.number} {link.short}" for link in FIXED_LINKS), "failed requests", "failed deploys", "cost"]
     files = ", ".join(f"[{name}.csv](../sweeps/{name}.csv)" for name in argument.split())
-    key = f"{LINK_MARKS['fired']} fired, {LINK_MARKS['quiet']} stayed quiet, ? is unknown. Each row is one run. All figures: {files}."
+    key = f"{LINK_MARKS['fired']} fired, {LINK_MARKS['quiet']} stayed quiet, ? is unknown. Each count is one run. All figures: {files}."
     if left_out:
         key += f" Attempts without a verdict: {', '.join(f'{count} of `{arm}`' for arm, count in left_out.items())}."
     return f"{_markdown_table(head, rows)}\n\n{key}".replace(NBSP, " ")
@@ -246,21 +251,28 @@ def count_failures(run: StoredRun) -> float:
     return float(run["requests_failed"] or math.inf) + float(run["deploys_failed"] or math.inf)
 
 
-def _order_of_fix(run: StoredRun) -> tuple[bool, float, list[bool], str]:
-    is_fired_from_the_end = [run[f"link_{link.number}"] != "quiet" for link in reversed(FIXED_LINKS)]
-    return run["arm"] in FIXES, count_failures(run), is_fired_from_the_end, run["arm"]
+def _link_marks(run: StoredRun) -> list[str]:
+    return [LINK_MARKS.get(run[f"link_{link.number}"], "?") for link in FIXED_LINKS]
 
 
-def _fix_row(run: StoredRun) -> list[str]:
-    fix = FIXES.get(run["arm"])
-    title = f"`{run['arm']}`" if fix else "**no fix**"
-    marks = [LINK_MARKS.get(run[f"link_{link.number}"], "?") for link in FIXED_LINKS]
-    failures = [f"{float(run[column]):,.0f}" if run[column] else "?" for column in ("requests_failed", "deploys_failed")]
+def _order_of_fix(runs: Sequence[StoredRun]) -> tuple[bool, float, list[bool], str]:
+    arm = runs[0]["arm"]
+    is_fired_from_the_end = [mark != LINK_MARKS["quiet"] for mark in reversed(_link_marks(runs[0]))]
+    return arm in FIXES, max(map(count_failures, runs)), is_fired_from_the_end, arm
+
+
+def _fix_row(runs: Sequence[StoredRun]) -> list[str]:
+    """Return the row of runs that have the same fix and fired the same links."""
+    arm = runs[0]["arm"]
+    fix = FIXES.get(arm)
+    title = f"`{arm}`" if fix else "**no fix**"
+    failures = [", ".join(run[column] or "?" for run in runs) for column in ("requests_failed", "deploys_failed")]
     costs = [fix.drawback] if fix else []
+    bound = "up to " if len(runs) > 1 else ""
     for column, state in (("lines_lost_share", "lost"), ("lines_waiting_share", "still waiting")):
-        if share := float(run[column] or 0):
-            costs.append(f"{format_figure(share, 'share')} of the lines {state}")
-    return [title, *marks, *failures, "; ".join(costs)]
+        if share := max(float(run[column] or 0) for run in runs):
+            costs.append(f"{bound}{format_figure(share, 'share')} of the lines {state}")
+    return [title, *_link_marks(runs[0]), *failures, "; ".join(costs)]
 
 
 def _sweep_rows(name: str) -> list[StoredRun]:

@@ -48,11 +48,11 @@ def test_a_lesson_has_only_the_rows_in_which_its_variants_differ(tmp_path, monke
     assert generate_part("sweep", "made-up").splitlines()[2:] == ["| failed requests | 57 % | 57 % | 0 % |"]
 
 
-def test_the_table_of_fixes_shows_where_each_run_of_a_sweep_cut_the_chain(tmp_path, monkeypatch) -> None:
+def test_the_table_of_fixes_joins_only_runs_that_cut_the_chain_at_the_same_links(tmp_path, monkeypatch) -> None:
     runs = {
         ("vault-raft",): [with_failures(COLLAPSE, 7, 0)],
-        ("no-eviction",): [NODES_LOST],
-        ("unchanged",): [COLLAPSE],
+        ("no-eviction",): [NODES_LOST, QUIET],
+        ("unchanged",): [COLLAPSE, with_failures(COLLAPSE, 1200, 9)],
         ("broker-quota",): [None, QUIET],
     }
     attempts = {arm: [Attempt("round 1", verdict) for verdict in verdicts] for arm, verdicts in runs.items()}
@@ -62,12 +62,13 @@ def test_the_table_of_fixes_shows_where_each_run_of_a_sweep_cut_the_chain(tmp_pa
     *table, _, key = generate_part("fixes", "made-up").splitlines()
     rows = [line.strip("| ").split(" | ") for line in table[2:]]
     assert [(row[0], "".join(row[1:10]), *row[10:12]) for row in rows] == [
-        ("**no fix**", "■■■■■■■■■", "230", "13"),
+        ("**no fix**", "■■■■■■■■■", "230, 1200", "13, 9"),
         ("`broker-quota`", "·········", "0", "0"),
+        ("`no-eviction`", "·········", "0", "0"),
         ("`no-eviction`", "■■·······", "0", "0"),
         ("`vault-raft`", "■■■■■■■■■", "7", "0"),
     ]
-    assert rows[2][12].startswith(FIXES["no-eviction"].drawback)
+    assert rows[3][12].startswith(FIXES["no-eviction"].drawback)
     assert key.endswith("Attempts without a verdict: 1 of `broker-quota`.")
 
 
