@@ -40,8 +40,9 @@ STEADY_STEP_S, STEADY_GRACE_S = 60.0, 2.0
 HOLD_STEP_S = 300.0
 """A held run has no planned end, so its time axis grows by this much whenever it is full."""
 TIMED_PHASES = ("steady", "outage", "flood", "recovery")
+CONSUL_READ_SERIES = ("agent_read_ms", "consul_read_ms")
 SPARKLINE_ROW_BY_SERIES = {
-    "agent_read_ms": "p99",
+    **dict.fromkeys(CONSUL_READ_SERIES, "p99"),
     "members_alive": "members",
     "log_backlog_bytes_max": "backlog",
 }
@@ -95,7 +96,8 @@ class RunState:
         nodes: for each node, the times and values of its Ready condition.
         rows: for each sparkline, one value per second; seconds without a sample are missing.
         values: newest value of each `(series, target)`.
-        p99_ms, p99_steady_ms: of the reads through agents as link 6 computes it, in its last window and in the steady phase.
+        p99_ms: the higher of the reads through agents and at the servers, in the last window of link 6.
+        p99_steady_ms: of the reads through agents in the steady phase.
         kafka_returns_s: when the faults of the broker were healed.
         faults: those that are not closed, by name and target.
         links: the links as judged so far; None before the first judgement.
@@ -192,7 +194,7 @@ class RunTracker:
 
     def __init__(self) -> None:
         self.state = RunState()
-        self._reads: deque[Sample] = deque(maxlen=CONSUL_READS_KEPT_MAX)
+        self._reads = {series: deque[Sample](maxlen=CONSUL_READS_KEPT_MAX) for series in CONSUL_READ_SERIES}
         self._sized_at_s = 0.0
         self._opened: Counter[str] = Counter()
         self._lock = threading.Lock()
@@ -220,7 +222,7 @@ class RunTracker:
                 case "phase" if event["phase"] == "steady":
                     sized_s = min(self._sized_at_s, event.at_s - state.experiment.get("steady_s", 0.0))
                     settled_s = max(settled_at_s(state.begun.get("steady", 0.0), event.at_s), sized_s)
-                    state.p99_steady_ms = _p99(samples_between(self._reads, settled_s, event.at_s))
+                    state.p99_steady_ms = _p99(samples_between(self._reads["agent_read_ms"], settled_s, event.at_s))
                 case "sizing":
                     self._sized_at_s = event.at_s
                 case "fault":
@@ -244,21 +246,31 @@ class RunTracker:
             state = self.state
             at_s = state.at_s if state.ended else max(state.at_s, now_s)
             copies = {name: getattr(state, name).copy() for name in ("begun", "nodes", "values", "faults")}
-            p99_ms = _p99(samples_between(self._reads, at_s - READ_WINDOW_S, math.inf))
+            p99s_ms = (_p99(samples_between(reads, at_s - READ_WINDOW_S, math.inf)) for reads in self._reads.values())
+            p99_ms = max((one for one in p99s_ms if one is not None), default=None)
             return replace(state, at_s=at_s, p99_ms=p99_ms, rows={name: dict(row) for name, row in state.rows.items()}, **copies)
 
     def _observe_sample(self, event: Event) -> None:
         series, value = event["series"], event["value"]
         self.state.values[series, event["target"]] = value
-        if value is None and event.reason_code != ReasonCode.NOT_ASKED and not (series == "agent_read_ms" and found_no_agent(event)):
+        if value is None and self._was_asked(event):
             value = TIMED_OUT_MS.get(series)  # No answer counts as the slowest answer.
         if value is None or series not in SPARKLINE_ROW_BY_SERIES:
             return
-        if series == "agent_read_ms":
-            self._reads.append(Sample(event.at_s, value))
+        if series in self._reads:
+            self._reads[series].append(Sample(event.at_s, value))
         row, second = self.state.rows[SPARKLINE_ROW_BY_SERIES[series]], int(event.at_s)
         worst = min if SPARKLINE_ROW_BY_SERIES[series] in ROWS_SHOWING_MINIMUM else max
         row[second] = worst(row.get(second, value), value)
+
+    def _was_asked(self, failed: Event) -> bool:
+        """Return whether a failed probe asked its subject. Without an agent or a running pod, a read fails however fast Consul is."""
+        if failed.reason_code == ReasonCode.NOT_ASKED:
+            return False
+        if failed["series"] != "agent_read_ms":
+            return True
+        has_no_pods = self.state.values.get(("pods_running", "lab")) == 0
+        return not (has_no_pods or found_no_agent(failed))
 
     def _observe_fault(self, name: str, target: str, change: str) -> str:
         faults = self.state.faults

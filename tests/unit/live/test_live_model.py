@@ -1,5 +1,6 @@
 """Tests the state of a run as computed from its events."""
 
+import pytest
 from stories import CASCADE, RUN, STORY, event, fault, phase, sample, snapshot_of
 
 
@@ -47,6 +48,12 @@ def test_a_second_shows_its_worst_value_and_no_answer_is_the_slowest() -> None:
     story += [sample(5.2, "members_alive", "pool", value) for value in (50, 41, 50)]
     rows = snapshot_of(story, 6).rows
     assert (rows["p99"], rows["members"]) == ({5: 9.0, 6: 10_000}, {5: 41})
+
+
+@pytest.mark.parametrize(("pods", "at_servers_ms", "p99_ms"), [(0, 9.0, 9), (0, 4000.0, 4000), (0, None, 10_000), (1, 9.0, 10_000)])
+def test_a_read_that_times_out_without_any_pod_is_slow_only_if_the_servers_are(pods, at_servers_ms, p99_ms) -> None:
+    before = [sample(5, "pods_running", "lab", pods), sample(5, "consul_read_ms", "servers", at_servers_ms)]
+    assert snapshot_of([RUN, *before, sample(6, "agent_read_ms", "agents", None)], 6).p99_ms == p99_ms
 
 
 def test_a_long_steady_phase_and_a_held_recovery_move_the_planned_end() -> None:
