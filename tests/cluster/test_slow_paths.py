@@ -33,7 +33,9 @@ def test_two_paths_are_slow_at_once_a_killed_pod_is_replaced_and_a_killed_run_le
     wait_for(lambda: not _holders())
 
     history = History.read(run.folder / HISTORY_FILE)
-    for fault, series in zip(history.faults, paths.values(), strict=False):
+    by_number = {fault.number: fault for fault in history.faults}  # Faults that are due together open in any order.
+    for number, series in enumerate(paths.values()):
+        fault = by_number[number]
         during = [one.value for one in history.samples(series) if fault.injected_s < one.at_s < fault.healed_s - 1 and one.value]
         assert median(during) >= DELAY_MS, series
         assert fault.measured["delay_ms"] >= DELAY_MS
