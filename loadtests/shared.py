@@ -35,6 +35,14 @@ from gevent.pool import Group
 from locust import FastHttpUser, runners, task
 from locust.env import Environment
 
+# isort: split
+# Locust must come first, because it patches the standard library for gevent.
+import geventhttpclient.client
+
+# The client sends a request with one of these methods again if its connection is closed or reset
+# before the answer. The next try can reach another pod, which would hide the failed request.
+geventhttpclient.client.IDEMPOTENT_METHODS = frozenset()
+
 FURTHER_HOSTS = os.environ.get("LOAD_FURTHER_HOSTS", "").split()
 REQUESTS_PER_S = float(os.environ.get("LOAD_REQUESTS", "10")) / (1 + len(FURTHER_HOSTS))
 LINES_PER_S = float(os.environ.get("LOAD_LINES", "0")) / (1 + len(FURTHER_HOSTS))

@@ -6,6 +6,7 @@ The tests count connections and rows instead of seconds, so a slow host only mak
 import contextlib
 import csv
 import socket
+import struct
 import sys
 import threading
 import time
@@ -57,10 +58,34 @@ class App:
             connection.close()
 
 
+class ClosingApp(App):
+    """Closes every second connection without an answer, as Docker's proxy does for a dead pod."""
+
+    dropped = 0
+
+    def answer(self, connection):
+        if self.dropped > self.answered:
+            super().answer(connection)
+            return
+        self.dropped += 1
+        with connection:
+            self.drop(connection)
+
+    def drop(self, connection):
+        connection.recv(4096)
+
+
+class ResettingApp(ClosingApp):
+    """Resets every second connection."""
+
+    def drop(self, connection):
+        connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+
+
 @pytest.fixture
 def new_app(request):
-    def new_app():
-        app = App()
+    def new_app(kind=App):
+        app = kind()
         request.addfinalizer(app.close)
         return app
 
@@ -134,6 +159,22 @@ def test_the_requests_that_are_open_at_the_stop_get_their_true_result(new_app, t
     threading.Timer(0.5, app.answer, [app.held[0]]).start()
     load.stop()
     assert sorted(row["status"] for row in rows(tmp_path)) == [""] * (len(app.held) - 1) + ["200"]
+
+
+@pytest.mark.parametrize("kind", [ClosingApp, ResettingApp])
+@pytest.mark.parametrize("generator", [on_the_host, in_pods])
+def test_a_dropped_connection_is_a_failed_request(generator, kind, new_app, tmp_path, monkeypatch, request):
+    monkeypatch.chdir(project())
+    app = new_app(kind)
+    load = generator(tmp_path, [app])
+    request.addfinalizer(load.stop)
+    load.start("steady", 300)
+    eventually(lambda: app.dropped >= 10)
+    load.stop()
+
+    failed = [row for row in rows(tmp_path) if row["error"]]
+    assert len(failed) == app.dropped
+    assert len(rows(tmp_path)) == app.dropped + app.answered
 
 
 @pytest.mark.parametrize(("option", "is_short"), [("-Sn", False), ("-n", True)])
