@@ -7,6 +7,9 @@ from pydantic import AfterValidator, Field
 from lab.core.strict import Strict
 from lab.experiments.traits import SIMULATED, Traits
 
+TOLERATION_S = 10
+"""The pods of manifests/workload/app.yaml stay on a lost node for this long."""
+
 _CONTROLLER_MANAGER_FLAG = Traits(simulated=False, needs_kind="it restarts the controller manager")
 
 
@@ -25,6 +28,12 @@ class Kubernetes(Strict):
 
     evict_pods: Annotated[bool, SIMULATED] = Field(
         default=True, description="evict the workload's pods from a lost node; otherwise their tolerations have no time limit"
+    )
+    toleration_s: Annotated[int, SIMULATED] = Field(
+        TOLERATION_S,
+        ge=TOLERATION_S,
+        le=3600,
+        description="time for which the workload's pods stay on a lost node before they are evicted; Kubernetes' default is 300 s",
     )
     cpu_requests: Annotated[Literal["minimal", "honest"], Traits(simulated=False, needs_kind="it depends on the nodes' CPU caps")] = Field(
         "minimal", description="minimal lets any number of pods fit on a node; with honest, the scheduler sees it as full as its cap is"
@@ -45,4 +54,5 @@ class Kubernetes(Strict):
     @property
     def eviction_flags(self) -> dict[str, float]:
         """Return the values of the controller manager's flags, by their names without the leading dashes."""
-        return {name.replace("_", "-"): value for name, value in self.model_dump(exclude={"evict_pods", "cpu_requests"}).items()}
+        flags = self.model_dump(exclude={"evict_pods", "toleration_s", "cpu_requests"})
+        return {name.replace("_", "-"): value for name, value in flags.items()}

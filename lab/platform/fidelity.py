@@ -40,8 +40,8 @@ _COMMON_NOTES = (
     ),
     (
         "A node is a container with a CPU cap, a multiple of its steady use. Its pods have {pods_weight:g} times the CPU weight of "
-        "kubelet and runtime, as on a host with {pods_weight:.0f} cores (cgroup v1) or {cores_v2:.0f} (cgroup v2). Timers are "
-        "shortened (see the settings)."
+        "kubelet and runtime, as on a host with {pods_weight:.0f} cores (cgroup v1) or {cores_v2:.0f} (cgroup v2). The settings "
+        "show which timers are shortened."
     ),
     (
         "{vault}; the load balancer is HAProxy, configured by a current consul-template; a canary deploy registers an instance in "
@@ -113,8 +113,8 @@ _POOL_DESCRIPTIONS = {
 _EXISTING_CLUSTER_NOTES = (
     (
         "Your cluster: {nodes} app nodes with their own Kubernetes, runtime, CPU, weights and timers. The experiment's `shape` is "
-        "not used. Kubernetes marks a node NotReady after 40 or 50 s by default; only the lab's pods leave it 10 s later instead "
-        "of 300 s."
+        "not used. Kubernetes marks a node NotReady after 40 or 50 s by default; the lab's pods leave it {toleration_s} s later, "
+        "and others by default after 300 s."
     ),
     "Not your workload: the lab's {pods} pods with {shipper} shippers, one Kafka broker and Consul {consul}, changed by your components.",
     (
@@ -129,7 +129,9 @@ def timers_of(experiment: Experiment) -> dict[str, str]:
     wanted, usual = experiment.kubernetes, Kubernetes().eviction_flags
     changed = {name: f"{value:g} (set by the experiment)" for name, value in wanted.eviction_flags.items() if value != usual[name]}
     changed["node-monitor-grace-period"] = f"{experiment.shape.node_grace_period_s:g} s (40 s in 2019)"
-    return SCALED_TIMERS | changed | ({} if wanted.evict_pods else {"not-ready and unreachable toleration": "unlimited (300 s)"})
+    toleration = f"{wanted.toleration_s} s" if wanted.evict_pods else "unlimited"
+    changed["not-ready and unreachable toleration"] = f"{toleration} (300 s)"
+    return SCALED_TIMERS | changed
 
 
 def _eviction_notes(experiment: Experiment) -> list[str]:
@@ -149,10 +151,14 @@ def _eviction_notes(experiment: Experiment) -> list[str]:
 def notes_for_existing_cluster(experiment: Experiment, app_nodes: int) -> list[str]:
     """Return the fidelity statement of a run on an existing cluster."""
     workload, consul = experiment.workload, experiment.consul.version
-    own = [
-        sentence.format(nodes=app_nodes, pods=workload.pods, shipper=workload.shipper, consul=consul)
-        for sentence in _EXISTING_CLUSTER_NOTES
-    ]
+    values = {
+        "nodes": app_nodes,
+        "pods": workload.pods,
+        "shipper": workload.shipper,
+        "consul": consul,
+        "toleration_s": experiment.kubernetes.toleration_s,
+    }
+    own = [sentence.format(**values) for sentence in _EXISTING_CLUSTER_NOTES]
     without_shape = experiment.model_copy(update={"shape": Shape()})
     return [*own, *notes_for_kind(without_shape)[len(_COMMON_NOTES) :]]
 

@@ -16,6 +16,7 @@ from lab.adapters.kube import NAMESPACE, NAMESPACES, Kube
 from lab.core import paths
 from lab.experiments.consul import CONNECTION_LIMIT_VERSIONS, DEFAULT_VERSION, Encryption
 from lab.experiments.experiment import LINES_PER_REQUEST, Experiment, Workload
+from lab.experiments.kubernetes import TOLERATION_S
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.logs import objects as shipper_objects
 from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS, Shipper
@@ -62,6 +63,7 @@ class Overlay:
     consul_and_vault: bool = True
     stoppable_broker: bool = False
     evict_pods: bool = True
+    toleration_s: int = TOLERATION_S
     cpu_request_share: float = 0.0
     cpu_request_millicores: int = 0
     own_services: int = 0
@@ -79,6 +81,7 @@ class Overlay:
             components=tuple(str(paths.resolve_in_project(component).resolve()) for component in experiment.components),
             stoppable_broker=any(fault.name == "stop-broker" for fault in experiment.faults),
             evict_pods=experiment.kubernetes.evict_pods,
+            toleration_s=experiment.kubernetes.toleration_s,
             cpu_request_share=1 / (experiment.workload.pods * experiment.shape.cap_multiple) if is_honest else 0.0,
         )
 
@@ -229,8 +232,10 @@ def _fingerprint_patch(overlay: Overlay, manifests: Path) -> dict[str, str]:
     return {"patch": json.dumps({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata})}
 
 
-def _workload_setting_patches(overlay: Overlay) -> Iterator[dict[str, str]]:
+def _workload_setting_patches(overlay: Overlay) -> Iterator[Mapping[str, Any]]:
     """Yield the patches that pass the workload's numbers to its pods."""
+    if overlay.evict_pods and overlay.toleration_s != TOLERATION_S:
+        yield _toleration_patch(overlay.toleration_s)
     if overlay.cpu_request_millicores:
         # A request of the whole pod leaves its containers' weights as they are. It only moves weight within the cgroup of all pods, so
         # their weight against the kubelet stays too.
@@ -245,6 +250,19 @@ def _workload_setting_patches(overlay: Overlay) -> Iterator[dict[str, str]]:
     if overlay.gossip_slowdown > 1:
         times = {name: f"{usual_ms * overlay.gossip_slowdown:.0f}ms" for name, usual_ms in GOSSIP_TIMER_DEFAULTS_MS.items()}
         yield from (env_patch(kind, name, "consul", times) for kind, name in (("Deployment", "app"), ("StatefulSet", "consul")))
+
+
+def _toleration_patch(toleration_s: int) -> dict[str, Any]:
+    """Return the patch that sets how long the workload's pods tolerate a lost node."""
+    # A merge patch would replace the whole list, and drop the tolerations that components add.
+    # The first two are those for the taints not-ready and unreachable.
+    operations = []
+    for index in (0, 1):
+        path = f"/spec/template/spec/tolerations/{index}/tolerationSeconds"
+        operations.append({"op": "replace", "path": path, "value": toleration_s})
+
+    target = {"kind": "Deployment", "name": "app", "namespace": NAMESPACE}
+    return {"patch": json.dumps(operations), "target": target}
 
 
 def env_patch(kind: str, name: str, container: str, variables: Mapping[str, str]) -> dict[str, str]:

@@ -38,7 +38,7 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: app
-      # This is Kubernetes' default of 300 s, scaled down like the other timers.
+      # This is Kubernetes' default of 300 s, scaled down like the other timers. The field kubernetes.toleration_s changes it.
       tolerations:
         - key: node.kubernetes.io/not-ready
           operator: Exists

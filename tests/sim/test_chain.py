@@ -123,6 +123,13 @@ def test_a_silent_node_is_lost_after_the_grace_and_its_pods_move_after_the_toler
     assert starved(90).pods.count_in_state(RUNNING) == 10
 
 
+def test_a_longer_toleration_delays_the_first_eviction():
+    usual = fired(judged("cascade"))
+    later = fired(judged("cascade", 20190115, "kubernetes.toleration_s=30"))
+    assert later[3] == usual[3]
+    assert later[4] - usual[4] >= 20
+
+
 def test_a_recovered_kubelet_stops_evicted_pods_and_reports_ready() -> None:
     platform = starved(40)
     platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 1.0

@@ -30,7 +30,7 @@ class Timers:
             anyway.
         monitor_s: node-monitor-period.
         grace_s: node-monitor-grace-period, which is `shape.node_grace_period_s`; a node silent for longer is NotReady.
-        toleration_s: tolerationSeconds of the pods; then they are evicted.
+        toleration_s: tolerationSeconds of the pods, which is `kubernetes.toleration_s`; then they are evicted.
         cri_every_s: interval of the lab's probe of the runtime.
         cri_timeout_ms: its time-out.
     """

@@ -77,7 +77,10 @@ class Simulation:
         self._uses_balancer = experiment.workload.through == "balancer"
         # With a shared service, pages go to the pods of Ready nodes on either route, so that stored experiments keep their results.
         self.platform.routes_by_consul = self._uses_balancer and bool(experiment.workload.own_services)
-        self.platform.timers = Timers(grace_s=float(shape.node_grace_period_s))
+        self.platform.timers = Timers(
+            grace_s=float(shape.node_grace_period_s),
+            toleration_s=float(experiment.kubernetes.toleration_s),
+        )
         self._updater = RollingUpdater(plan.pods)
         self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, rng)
         self._latencies = Latencies(costs, rng)

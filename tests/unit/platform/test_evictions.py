@@ -130,6 +130,25 @@ def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
     assert pod_spec(honest_overlay("2", NO_EVICTION)) == usual | {"tolerations": unlimited, "resources": {"requests": {"cpu": "347m"}}}
 
 
+@pytest.mark.needs("kubectl")
+@pytest.mark.parametrize(
+    ("settings", "seconds", "stated"),
+    [
+        ([], 10, "10 s (300 s)"),
+        (["kubernetes.toleration_s=5m"], 300, "300 s (300 s)"),
+        (["kubernetes.toleration_s=300", NO_EVICTION], None, "unlimited (300 s)"),
+    ],
+)
+def test_the_report_states_the_toleration_that_the_pods_get(settings, seconds, stated):
+    experiment = load_experiment("cascade", settings)
+    objects = components.render(Overlay.from_experiment(experiment))
+    app = next(item for item in objects if (item["kind"], item["metadata"]["name"]) == ("Deployment", "app"))
+
+    tolerations = app["spec"]["template"]["spec"]["tolerations"]
+    assert [toleration.get("tolerationSeconds") for toleration in tolerations] == [seconds, seconds]
+    assert fidelity.timers_of(experiment)["not-ready and unreachable toleration"] == stated
+
+
 @pytest.mark.parametrize(
     ("setting", "note"), [(NO_EVICTION, "never evicted"), (HONEST, "request 87%"), ("kubernetes.node_eviction_rate=0.1", "rate=0.1 ")]
 )
