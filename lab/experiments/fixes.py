@@ -30,6 +30,12 @@ class Fix:
 
 
 FIXES = {
+    # With three times the weight of a system service, the pods leave it a quarter of a full node.
+    "kubelet-weight": Fix(
+        "more CPU weight for kubelet and runtime",
+        "a busy kubelet or runtime takes more CPU from the pods",
+        ("shape.pods_weight=3",),
+    ),
     "sidecar-limit": Fix("a CPU limit on the shippers", "logs arrive late", component="manifests/mitigations/sidecar-limit"),
     "broker-quota": Fix("a produce quota on Kafka", "logs arrive late, and other producers are slowed too", ("kafka.quota=true",)),
     "rsyslog": Fix("a cheaper shipper", "a kill loses the lines in its memory", ("workload.shipper=rsyslog",)),
@@ -50,7 +56,7 @@ FIXES = {
         ),
     ),
 }
-BEST_FIXES = ("no-eviction", "broker-quota")
+BEST_FIXES = ("kubelet-weight", "broker-quota")
 """A collapse of `cascade` suggests these fixes. A test checks in the stored results of all fixes that they spared the users."""
 
 
@@ -107,12 +113,19 @@ def is_command_of_fix(command: str) -> bool:
         ValueError: the command has an unclosed quotation.
     """
     words = [word for word in shlex.split(command) if word != "--set"]
-    settings = ("components=", *(setting for fix in FIXES.values() for setting in fix.settings))
-    is_arm = any(
-        word.startswith(settings) and words[place + 1 : place + 3] == ["expected.verdict=held", "expected.links=[]"]
-        for place, word in enumerate(words)
-    )
-    return ("--fix" in words or is_arm) and not any(word.startswith("hypothesis_links=") for word in words)
+    if any(word.startswith("hypothesis_links=") for word in words):
+        return False
+    if "--fix" in words:
+        return True
+
+    # In the command of a sweep's arm, the expectation follows the last setting of the fix.
+    settings_of_fixes = {setting for fix in FIXES.values() for setting in fix.settings}
+    for place, word in enumerate(words):
+        is_setting_of_fix = word in settings_of_fixes or word.startswith("components=")
+        next_words = words[place + 1 : place + 3]
+        if is_setting_of_fix and next_words == ["expected.verdict=held", "expected.links=[]"]:
+            return True
+    return False
 
 
 def expect_to_hold(unfixed: Experiment) -> list[str]:

@@ -35,7 +35,7 @@ def _describe_weight(history: History) -> Iterator[str]:
     if weights := history.sizing.cpu_weights:
         yield (
             f"The pods had {pods_weight_ratio(weights):.0f} times the CPU weight of the kubelet. This weight is the lab's choice "
-            "(shape.pods_weight), so that a full node starves its kubelet; it is not known from the incident."
+            "(shape.pods_weight), and is not known from the incident. With a high weight, a full node starves its kubelet."
         )
     if (times := RunTimes.from_history(history)) and (share := system_cpu_share_in_flood(history, times)) is not None:
         yield f"In the flood, kubelet and runtime kept {share:.0%} of their normal CPU (the median of all app nodes' samples)."

@@ -12,10 +12,12 @@ from types import SimpleNamespace
 import pytest
 
 from lab.backends.judging import JudgedRun
+from lab.core.nodes import KUBELET, PODS_SLICE, RUNTIME
 from lab.core.paths import project
 from lab.experiments.fixes import FIXES, is_command_of_fix
 from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
+from lab.platform.weights import cpu_weights
 from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment
 from lab.sizing.corrections import Corrections
@@ -112,6 +114,15 @@ def test_a_fix_that_stops_early_must_outlast_the_run_without_it(lab, runs, monke
     assert (unfixed["stop_early"], fixed["stop_early"], fixed["recovery_s_min"]) == (True, True, recovery_s_min)
 
 
+def test_kubelet_weight_leaves_each_service_a_quarter_and_changes_nothing_else():
+    test = FixTest.load(read_source("cascade"), [], ["kubelet-weight"])
+    weights = cpu_weights(test.fixed.shape.pods_weight)
+    for service in (KUBELET, RUNTIME):
+        assert weights[service] / (weights[service] + weights[PODS_SLICE]) == 0.25
+    assert test.fixed.shape.model_copy(update={"pods_weight": 120}) == test.unfixed.shape
+    assert test.fixed.workload == test.unfixed.workload
+
+
 def test_a_fix_without_a_run_to_outlast_runs_in_full():
     fixed = FixTest.load(read_source("cascade"), ["stop_early=true"], ["no-eviction"]).fixed
     assert outlasting(fixed, []).recovery_s_min == fixed.recovery_s
@@ -154,6 +165,7 @@ def test_a_fix_must_keep_all_links_of_the_platform_quiet_in_a_run_and_in_a_sweep
     [
         ("--fix rsyslog", True),
         ("--set kafka.quota=true --set expected.verdict=held --set 'expected.links=[]'", True),
+        ("--set shape.pods_weight=37.5 --set expected.verdict=held --set 'expected.links=[]'", False),
         ("--set outage_s=5 --set expected.verdict=held --set 'expected.links=[]'", False),
         ("--set 'hypothesis_links=[3]' --fix rsyslog", False),
     ],

@@ -71,7 +71,7 @@ def test_only_a_collapse_of_the_unfixed_cascade_suggests_fixes():
     others = (NODES_LOST, expecting_to_hold, COLLAPSE.model_copy(update={"experiment": "domino"}))
     assert [suggested_commands(verdict) for verdict in others] == [[], [], []]
     page = render_report(recorded("example"), COLLAPSE)
-    assert suggested_commands(COLLAPSE)
+    assert [shlex.split(command)[4] for command, _ in suggested_commands(COLLAPSE)] == ["kubelet-weight", "broker-quota"]
     for command, _ in suggested_commands(COLLAPSE):
         assert command in page
         assert FixTest.load(read_source("cascade"), ["stop_early=true"], [shlex.split(command)[4]]).fixed.stop_early
