@@ -23,7 +23,7 @@ from lab.cli.example_command import RECORDED_FIX_FOLDER, RECORDED_RUN_FOLDER
 from lab.cli.main import app
 from lab.cli.on_demand import OLDER_NAMES
 from lab.core import screen
-from lab.core.formatting import NBSP
+from lab.core.formatting import NBSP, unwrap
 from lab.core.paths import project
 from lab.core.series import SERIES, split_statistic
 from lab.core.series_types import Need, Series
@@ -94,18 +94,18 @@ def field_tables() -> str:
     parts.append(f"## Times of faults\n\nEvery fault has these fields.\n\n{_field_table(times)}")
     for fault, spec in FAULTS.items():
         described = [field for field in fault_fields(fault) if field.path != "faults.N.fault" and field not in times]
-        parts.append(f"## `fault: {fault}`\n\n{spec.__doc__}")
+        parts.append(f"## `fault: {fault}`\n\n{unwrap(spec.__doc__)}")
         if described:
             parts.append(_field_table(described))
     for remedy, model in REMEDIES.items():
         described = [field for field in remedy_fields() if field.path != "remedies.N.remedy"]
-        parts.append(f"## `remedy: {remedy}`\n\n{model.__doc__}\n\n{_field_table(described)}")
+        parts.append(f"## `remedy: {remedy}`\n\n{unwrap(model.__doc__)}\n\n{_field_table(described)}")
     triggers = [field for field in action_fields("do-nothing") if field.path.endswith(TIMING_FIELDS)]
     parts.append(f"## Triggers of actions\n\nEvery step of a runbook has these fields.\n\n{_field_table(triggers)}")
     for action, kind in OPERATOR_ACTIONS.items():
         described = [field for field in action_fields(action) if field not in triggers]
-        parts.append(f"## `action: {action}`\n\n{kind.__doc__}\n\n{_field_table(described)}")
-    parts.append(f"## Limits\n\n{Limit.__doc__}\n\n{_field_table(limit_fields())}\n\n{series_table()}")
+        parts.append(f"## `action: {action}`\n\n{unwrap(kind.__doc__)}\n\n{_field_table(described)}")
+    parts.append(f"## Limits\n\n{unwrap(Limit.__doc__)}\n\n{_field_table(limit_fields())}\n\n{series_table()}")
     return "\n\n".join(parts)
 
 

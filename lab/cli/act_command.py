@@ -11,6 +11,7 @@ from lab.cli.help import ABORT_EXIT_CODES, register_command
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
+from lab.core.formatting import unwrap
 from lab.experiments.runbook_files import parse_manual_action
 from lab.faults.table import OPERATOR_ACTIONS
 from lab.history.history import HISTORY_FILE, History
@@ -80,7 +81,7 @@ def _list_actions() -> None:
         history = History.read(find_held_run(paths.STATE) / HISTORY_FILE)
         buttons = buttons_context(history, IncidentClock.from_history(history).zero_s)
     except Refused as error:
-        console.text(*(f"{name:<16}{kind.__doc__}" for name, kind in OPERATOR_ACTIONS.items()), hang=16)
+        console.text(*(f"{name:<16}{unwrap(kind.__doc__)}" for name, kind in OPERATOR_ACTIONS.items()), hang=16)
         console.text(f"You cannot act now, because {error.cause}. Try: {error.next_step}")
         return
     for row in buttons["rows"] if buttons else ():

@@ -15,7 +15,7 @@ from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.output import JsonOption
 from lab.core import screen
 from lab.core.errors import Refused
-from lab.core.formatting import pluralize
+from lab.core.formatting import pluralize, unwrap
 from lab.experiments.dump import copy_with_overrides, experiment_name_for, write_new_file, yaml_with_defaults
 from lab.experiments.experiment import Experiment
 from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields, remedy_fields, schema_text
@@ -236,12 +236,12 @@ def _field_sections() -> Iterator[tuple[tuple[str, ...], list[FieldDoc]]]:
     """Yield all fields, then those of each fault, each remedy, each action and a limit, with headings."""
     yield (), all_fields()
     for fault, spec in FAULTS.items():
-        yield (fault, "", "", spec.__doc__ or ""), [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
+        yield (fault, "", "", unwrap(spec.__doc__)), [field for field in fault_fields(fault) if field.path != "faults.N.fault"]
     for remedy, model in REMEDIES.items():
-        yield (remedy, "", "", model.__doc__ or ""), [field for field in remedy_fields() if field.path != "remedies.N.remedy"]
+        yield (remedy, "", "", unwrap(model.__doc__)), [field for field in remedy_fields() if field.path != "remedies.N.remedy"]
     for action, kind in OPERATOR_ACTIONS.items():
-        yield (action, "", "", kind.__doc__ or ""), action_fields(action)
-    yield ("a limit", "", "", Limit.__doc__ or ""), limit_fields()
+        yield (action, "", "", unwrap(kind.__doc__)), action_fields(action)
+    yield ("a limit", "", "", unwrap(Limit.__doc__)), limit_fields()
 
 
 @register_subcommand("lab experiments schema > experiment.schema.json", see=("lab experiments validate",), name="schema")

@@ -14,6 +14,7 @@ from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.output import print_json_result
 from lab.cli.run_commands import OpenBrowserOption, serve_and_announce_live_page
 from lab.core import screen
+from lab.core.formatting import unwrap
 from lab.live.console import terminal
 from lab.shippers.scenarios.steps.table import STEPS
 from lab.shippers.scenarios.table import SCENARIOS, find_scenarios
@@ -136,9 +137,9 @@ def list_scenarios(
         for step in STEPS.values():
             defaults = ", ".join(f"{key}: {field.default}".removesuffix(".0") for key, field in step.model_fields.items())
             if console.verbose:
-                console.text(f"{step.name} ({defaults})", f"    {inspect.getdoc(step)}", hang=0)
+                console.text(f"{step.name} ({defaults})", f"    {unwrap(inspect.getdoc(step))}", hang=0)
             else:
-                console.line(screen.shorten(f"{step.name} ({defaults}): {inspect.getdoc(step)}", console.columns))
+                console.line(screen.shorten(f"{step.name} ({defaults}): {unwrap(inspect.getdoc(step))}", console.columns))
         console.next_steps(("lab shipper scenarios flapping > my-steps.yaml", "start your own scenario from a built-in one"))
         return
     rows = [(one.name, f"{one.duration_s:>7.0f}", one.selection, f"{one.title}.") for one in SCENARIOS]

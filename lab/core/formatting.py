@@ -89,6 +89,11 @@ def pluralize(count: int, noun: str) -> str:
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
 
 
+def unwrap(docstring: str | None) -> str:
+    """Return a docstring as one line, so that users do not see where the source breaks it."""
+    return " ".join((docstring or "").split())
+
+
 def short_node(node: str) -> str:
     """Return a node's name without the cluster's prefix, such as `worker2` or `control`."""
     return node.removeprefix("cascade-lab-").removesuffix("-plane")

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from lab.core.formatting import unwrap
 from lab.core.units import Unit, unit_of_name
 from lab.experiments.experiment import Experiment
 from lab.experiments.links import LINK_MODULES
@@ -141,6 +142,8 @@ def experiment_schema() -> Schema:
         owner["properties"][name]["items"] = {"enum": list(LINK_MODULES), "type": "integer"}
     for model in (schema, *schema["$defs"].values()):
         add_units(model)
+        if "description" in model:
+            model["description"] = unwrap(model["description"])
     schema["required"].remove("expected")
     schema |= {"if": {"required": ["limits"], "properties": {"limits": {"minItems": 1}}}, "else": {"required": ["expected"]}}
     return schema

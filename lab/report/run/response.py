@@ -7,7 +7,7 @@ from typing import Any
 from lab.checkers.actions import ActionResult, action_results
 from lab.checkers.recovery import Recovery
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import offset, pluralize
+from lab.core.formatting import offset, pluralize, unwrap
 from lab.faults.operator_action import TIMING_FIELDS
 from lab.faults.table import OPERATOR_ACTIONS
 from lab.history.history import History
@@ -65,7 +65,7 @@ def buttons_context(history: History, origin_s: float) -> dict[str, Any] | None:
         return None
     newest = {result.action: result for result in action_results(history, {}) if result.started_at_s is not None}
     rows = [
-        {"action": name, "title": kind.title, "help": kind.__doc__, "state": describe_state(newest.get(name), origin_s)}
+        {"action": name, "title": kind.title, "help": unwrap(kind.__doc__), "state": describe_state(newest.get(name), origin_s)}
         for name, kind in OPERATOR_ACTIONS.items()
         if not kind.needs or _setting(header["experiment"], kind.needs)
     ]
