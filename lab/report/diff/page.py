@@ -9,6 +9,8 @@ from lab.core import screen
 from lab.core.formatting import NBSP, number
 from lab.history.event_fields import COUNT_FIELDS
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
+from lab.report.diff.failovers import compare_failovers
+from lab.report.diff.machines import FACT_TITLES, compare_machines
 from lab.report.diff.rows import DiffRow, DiffTable
 from lab.report.diff.sides import AlignedRun, build_overviews, common_axis, common_incident_axis, overlay_charts
 from lab.report.key_figures import KeyFigures
@@ -32,6 +34,8 @@ _DUPLICATE_SETTINGS_PREFIX = "settings.workload."
 CELL_CHARACTERS_MAX = 44
 """A text cell is cut at this many characters, so that the table fits 140 columns. The page has the full text."""
 SETTINGS_TITLE = "Settings that differ"
+LOG_LINES_TITLE = "Log lines"
+REQUESTS_TITLE = "Users' requests"
 
 
 def build_diff_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
@@ -42,13 +46,15 @@ def build_diff_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
         return [DiffRow(name, a.get(name, missing), b.get(name, missing)) for name in {**a, **b}]
 
     every = [
-        DiffTable(SETTINGS_TITLE, [row for row in rows(_setting_cells) if row.first != row.second]),
+        compare_machines(first, second),
+        DiffTable(SETTINGS_TITLE, [row for row in rows(_setting_cells) if row.differs]),
         DiffTable("Verdict", rows(_verdict_cells)),
         DiffTable("Limits", rows(lambda run: {limit.name: limit.summary for limit in run.verdict.limits}, "not set")),
+        compare_failovers(first, second),
         *_link_tables(first, second),
         DiffTable("Figures of the cascade", rows(_incident_figure_cells)),
-        DiffTable("Log lines", rows(_log_count_cells)),
-        DiffTable("Users' requests", [row for row in rows(_request_cells) if (row.first, row.second) != ("-", "-")]),
+        DiffTable(LOG_LINES_TITLE, rows(_log_count_cells)),
+        DiffTable(REQUESTS_TITLE, [row for row in rows(_request_cells) if (row.first, row.second) != ("-", "-")]),
     ]
     return [table for table in every if table.rows]
 
@@ -105,6 +111,8 @@ def _format_text_row(cells: Sequence[str], widths: Sequence[int]) -> str:
 def _setting_cells(run: AlignedRun) -> dict[str, str]:
     groups = settings_by_group(run.history)
     every = {f"{group}.{name}": value for group, rows in groups for name, value in rows if name not in _IGNORED_SETTINGS}
+    for fact in FACT_TITLES:  # The machines have their own table.
+        every.pop(f"host.{fact}", None)
     return {name: value for name, value in every.items() if not name.startswith(_DUPLICATE_SETTINGS_PREFIX)}
 
 

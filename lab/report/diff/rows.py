@@ -19,6 +19,11 @@ class DiffRow(NamedTuple):
     second: str
     change: str = ""
 
+    @property
+    def differs(self) -> bool:
+        """Return whether the two runs have different values."""
+        return self.first != self.second
+
     def shortened(self, columns: int) -> "DiffRow":
         """Cut both values to this width. If that would hide their difference, also cut their common start."""
         first, second = screen.shorten(self.first, columns), screen.shorten(self.second, columns)

@@ -1,39 +1,127 @@
-"""Fits the comparison of two runs on one screen. The changed settings come first, and equal rows are the first to be left out."""
+"""Fits the comparison of two runs on one screen.
+
+What differs comes first, and equal rows are the first to be left out.
+"""
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import astuple, replace
 
+from lab.checkers.requests import PHASES
 from lab.core import screen
-from lab.report.diff.page import SETTINGS_TITLE, SINGLE_RUN_CAVEAT, build_diff_tables
+from lab.report.diff.failovers import FAILOVERS_TITLE
+from lab.report.diff.machines import MACHINES_TITLE
+from lab.report.diff.page import (
+    LOG_LINES_TITLE,
+    REQUESTS_TITLE,
+    SETTINGS_TITLE,
+    SINGLE_RUN_CAVEAT,
+    build_diff_tables,
+)
 from lab.report.diff.rows import DiffRow, DiffTable
 from lab.report.diff.sides import AlignedRun
 from lab.report.run.outcome import headline
 
-RESULTS_SHOWN = ("Limits", "Links: when they fired", "Figures of the cascade")
+RESULTS_SHOWN = (FAILOVERS_TITLE, "Limits", "Links: when they fired", "Figures of the cascade")
 SETTINGS_SHOWN_MAX = 6
 CELL_COLUMNS_MAX = 22
 _EXPERIMENT_PREFIX = "experiment."
+_VERSIONS_PREFIX = "versions."
 
 
-def screen_lines(first: AlignedRun, second: AlignedRun, room: int, columns: int = screen.COLUMNS) -> list[str]:
+def screen_lines(
+    first: AlignedRun,
+    second: AlignedRun,
+    room: int,
+    columns: int = screen.COLUMNS,
+) -> list[str]:
     """Return at most `room` lines."""
-    sides = [f"{run.label}: {run.name}, aligned on {run.clock.event}\n  {headline(run.verdict)}" for run in (first, second)]
-    opening = screen.wrap("\n".join(sides), 2, columns)
+    tables = {table.title: table for table in build_diff_tables(first, second)}
+
+    def differing_rows(title: str) -> list[DiffRow]:
+        rows = tables[title].rows if title in tables else []
+        return [row for row in rows if row.differs]
+
+    introduction = []
+    for run in (first, second):
+        introduction.append(f"{run.label}: {run.name}, aligned on {run.clock.event}")
+        introduction.append(f"  {headline(run.verdict)}")
+    if MACHINES_TITLE in tables:
+        introduction.append(_describe_machines(tables[MACHINES_TITLE]))
+    opening = screen.wrap("\n".join(introduction), 2, columns)
     closing = ["", *screen.wrap(SINGLE_RUN_CAVEAT, 0, columns)]
-    tables = build_diff_tables(first, second)
-    results = [table for table in tables if table.title in RESULTS_SHOWN]
-    body = _fit_tables([_experiment_settings(tables), *results], room - len(opening) - len(closing), columns)
+
+    settings = _main_settings(differing_rows(SETTINGS_TITLE)) + _cpu_cap_rows(first, second)
+    requests = _main_request_rows(differing_rows(REQUESTS_TITLE), first, second)
+    shown = [
+        DiffTable(SETTINGS_TITLE, settings),
+        DiffTable(REQUESTS_TITLE, requests),
+        *(tables[title] for title in RESULTS_SHOWN if title in tables),
+        DiffTable(LOG_LINES_TITLE, differing_rows(LOG_LINES_TITLE)),
+    ]
+    shown.sort(key=lambda table: not any(row.differs for row in table.rows))
+
+    body = _fit_tables(shown, room - len(opening) - len(closing), columns)
     return [*opening, *body, *closing]
 
 
-def _experiment_settings(tables: Sequence[DiffTable]) -> DiffTable:
-    """Return the first differing fields of the experiments. Those of `expected` come last, because they change no measurement."""
-    settings = [row for table in tables if table.title == SETTINGS_TITLE for row in table.rows]
-    rows = [row._replace(what=row.what.removeprefix(_EXPERIMENT_PREFIX)) for row in settings if row.what.startswith(_EXPERIMENT_PREFIX)]
+def _describe_machines(machines: DiffTable) -> str:
+    differences = "; ".join(f"{row.what} {row.first} vs. {row.second}" for row in machines.rows)
+    return f"The machines differ: {differences}."
+
+
+def _main_settings(settings: Sequence[DiffRow]) -> list[DiffRow]:
+    """Return the first fields of the experiments, and the first versions of programs."""
+    rows = []
+    for row in settings:
+        if row.what.startswith(_EXPERIMENT_PREFIX):
+            rows.append(row._replace(what=row.what.removeprefix(_EXPERIMENT_PREFIX)))
+        elif row.what.startswith(_VERSIONS_PREFIX) and "-" not in (row.first, row.second):
+            # A version that only one run recorded may have been the same in both.
+            rows.append(row)
+
+    # The fields of `expected` come last, because they change no measurement.
     rows.sort(key=lambda row: row.what.startswith("expected."))
+
     if len(rows) > SETTINGS_SHOWN_MAX:
         rows[SETTINGS_SHOWN_MAX:] = [DiffRow(f"and {len(rows) - SETTINGS_SHOWN_MAX} more", "", "")]
-    return DiffTable(SETTINGS_TITLE, rows)
+    return rows
+
+
+def _cpu_cap_rows(first: AlignedRun, second: AlignedRun) -> list[DiffRow]:
+    row = DiffRow("CPU caps: app, core, Consul", _format_caps(first), _format_caps(second))
+    return [row] if row.differs else []
+
+
+def _format_caps(run: AlignedRun) -> str:
+    caps = run.history.sizing.caps
+    if caps is None:
+        return "none"
+    return ", ".join(f"{cores:.2g}" if cores else "none" for cores in astuple(caps))
+
+
+def _main_request_rows(
+    requests: Sequence[DiffRow],
+    first: AlignedRun,
+    second: AlignedRun,
+) -> list[DiffRow]:
+    """Return the rows for all time after the steady phase, and the p99 that changed most."""
+    factors = {}
+    for phase in PHASES:
+        first_ms = _latency_ms_p99(first, phase)
+        second_ms = _latency_ms_p99(second, phase)
+        if first_ms and second_ms:
+            factors[phase] = max(first_ms / second_ms, second_ms / first_ms)
+    most_changed = max(factors, key=lambda phase: factors[phase], default="after_steady")
+
+    overall = PHASES["after_steady"]
+    titles = {f"failed {overall}", f"p99 {overall}", f"p99 {PHASES[most_changed]}"}
+    return [row for row in requests if row.what in titles]
+
+
+def _latency_ms_p99(run: AlignedRun, phase: str) -> float | None:
+    requests = run.verdict.requests
+    users = requests.users.get(phase) if requests else None
+    return users.latency_ms_p99 if users else None
 
 
 def _fit_tables(tables: Sequence[DiffTable], room: int, columns: int) -> list[str]:

@@ -7,14 +7,18 @@ from functools import cache
 import pytest
 
 from lab.checkers.judge import judge
+from lab.checkers.requests import ProfileSummary, RequestSummary
 from lab.checkers.result import SteadyRange
 from lab.core.errors import Refused
+from lab.core.series import SERIES
 from lab.history.history import Sample
 from lab.report.diff import page as diff
+from lab.report.diff.failovers import FAILOVERS_TITLE, SERIES_TITLES
 from lab.report.diff.sides import AlignedRun, align_run, bucket_maxima, build_overviews, common_axis, overlay_charts
 from lab.report.diff.terminal import screen_lines
 from tests.support import histories
-from tests.support.histories import FLOOD, Story, cascade, with_link
+from tests.support.histories import FLOOD, Story, cascade, constant, with_link
+from tests.unit.report.test_failover_figures import stopped_node
 
 
 @cache
@@ -150,3 +154,100 @@ def test_long_settings_are_shown_where_they_differ(field: str) -> None:
     sides = with_settings("A", workload={field: path.format("before")}), with_settings("B", workload={field: path.format("after")})
     for lines in (screen_lines(*sides, 40), diff.format_diff_text(*sides)):
         assert re.search(f"{field} .*before.* .*after", "\n".join(lines))
+
+
+def screen_text(first, second, room=37):
+    return "\n".join(" ".join(line.split()) for line in screen_lines(first, second, room))
+
+
+def side(letter, story):
+    return align_run(letter, letter, *story.judged())
+
+
+def test_each_time_of_a_failover_has_a_title():
+    failovers = {series.name for series in SERIES.values() if series.origin == "failover"}
+    assert set(SERIES_TITLES) == failovers
+
+
+def test_the_times_of_a_failover_that_only_one_run_has_are_compared():
+    text = screen_text(of("A", "baseline"), side("B", stopped_node()))
+    assert "node NotReady after - 12.0 s" in text
+    assert "pods ran elsewhere after - 34.0 s" in text
+    assert "restarted node Ready after - 3.0 s" in text
+    assert "no leader" not in text
+
+
+def test_an_unfinished_failover_is_not_shown_as_a_shorter_one():
+    sides = side("A", stopped_node()), side("B", stopped_node(moved=3))
+    moved = row(FAILOVERS_TITLE, "pods ran elsewhere after", sides)
+    assert moved.second.endswith("unfinished")
+    assert moved.change == ""
+    assert row(FAILOVERS_TITLE, "node NotReady after", sides).change == "+0.0 s"
+
+
+def with_latencies(run, **p99_ms_by_phase):
+    users = {}
+    for phase, p99_ms in p99_ms_by_phase.items():
+        users[phase] = ProfileSummary.model_construct(n=100, failed=0, latency_ms_p99=p99_ms)
+    requests = RequestSummary.model_construct(users=users)
+    return dataclasses.replace(run, verdict=run.verdict.model_copy(update={"requests": requests}))
+
+
+@pytest.mark.parametrize("room", [14, 37, 100])
+def test_the_most_changed_latency_of_the_users_comes_before_equal_rows(room):
+    first = with_latencies(of("A", "cascade"), steady=10, flood=48, after_steady=40)
+    second = with_latencies(of("B", "cascade"), steady=11, flood=288, after_steady=90)
+    tables = screen_text(first, second, room).split("\n\n")
+    assert tables[1].splitlines()[:3] == [
+        "Users' requests A B",
+        "p99 in the flood phase 48 ms 288 ms",
+        "p99 after the steady phase 40 ms 90 ms",
+    ]
+
+
+def test_a_table_with_a_difference_comes_before_one_without():
+    first = of("A", "cascade")
+    later = with_link(first.verdict, 3, fired_at_s=FLOOD + 30)
+    with_limit = with_settings("A", limits=[{"name": "a", "series": "pods_running", "min": 0}])
+    later = later.model_copy(update={"limits": with_limit.verdict.limits})
+    text = screen_text(with_limit, dataclasses.replace(with_limit, verdict=later), 100)
+    assert text.index("Links: when they fired") < text.index("Limits A B")
+
+
+HOST = {"cores": 2, "kernel": "6.18.0", "cgroup": "v1", "nodes_clock_ahead_s": 0.0}
+
+
+@pytest.mark.parametrize(
+    ("host", "sentence"),
+    [
+        (HOST | {"cores": 16}, "cores 2 vs. 16."),
+        (HOST | {"kernel": "7.3", "cgroup": "v2"}, "kernel 6.18.0 vs. 7.3; cgroup v1 vs. v2."),
+        ({"server": "k8s.example", "kernel": "6.18.0"}, "cluster kind vs. k8s.example."),
+    ],
+)
+def test_the_screen_says_how_the_machines_differ(host, sentence):
+    sides = side("A", cascade().opened(host=HOST)), side("B", cascade().opened(host=host))
+    assert f"The machines differ: {sentence}" in screen_text(*sides)
+    assert "Machines that differ" in diff.format_diff_text(*sides)
+
+
+@pytest.mark.parametrize("host", [HOST | {"nodes_clock_ahead_s": 0.2}, {"cores": 2}, {}])
+def test_a_clock_offset_or_a_missing_fact_is_no_other_machine(host):
+    sides = side("A", cascade().opened(host=HOST)), side("B", cascade().opened(host=host))
+    assert "machines differ" not in screen_text(*sides)
+
+
+@pytest.mark.parametrize(("work_ms", "is_named"), [(11, False), (20, True)])
+def test_a_much_slower_machine_is_named(work_ms, is_named):
+    first = side("A", cascade().series("host_work_ms", "host", constant(10)))
+    second = side("B", cascade().series("host_work_ms", "host", constant(work_ms)))
+    assert ("CPU time for the same work 10 ms vs." in screen_text(first, second)) == is_named
+
+
+def test_the_screen_shows_other_caps_and_versions():
+    settings = {"caps": {"app_cap_cores": 0.07, "core_cap_cores": 0.4}}
+    other = cascade().opened(settings=settings, versions={"kubernetes": "v1.35.0"})
+    text = screen_text(of("A", "cascade"), side("B", other))
+    assert "CPU caps: app, core, Consul 0.22, 0.4, none 0.07, 0.4, none" in text
+    assert "versions.kubernetes v1.34.3 v1.35.0" in text
+    assert "versions.consul" not in text
