@@ -154,8 +154,8 @@ class Handlers:
         return machine.idle_and_total_cpu_seconds()
 
     @command()
-    def fixed_work_cpu_s(self) -> float:
-        return machine.fixed_work_cpu_s()
+    def fixed_work_cpu_s(self, cores: Sequence[int] = ()) -> float:
+        return machine.fixed_work_cpu_s(cores)
 
     # These commands observe what runs in the nodes.
 

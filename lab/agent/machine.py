@@ -8,6 +8,7 @@ import socket
 import struct
 import sys
 import time
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -112,15 +113,37 @@ def has_blackhole(cidr: str) -> bool:
     return any(route[:2] == ["*", first] for route in routes)
 
 
-def fixed_work_cpu_s(pause_s: float = SPEED_TRIAL_PAUSE_S) -> float:
-    """Return the mean CPU time of a loop that takes a few milliseconds. The time that it waits for a core does not count."""
+def fixed_work_cpu_s(cores: Sequence[int] = (), pause_s: float = SPEED_TRIAL_PAUSE_S) -> float:
+    """Return the mean CPU time of a short loop. The time that it waits for a core does not count.
+
+    The trials take turns on `cores`, because cores can differ in kind and in clock. Without
+    `cores`, the kernel chooses.
+    """
     used_s = 0.0
-    for _ in range(SPEED_TRIALS):
+    for trial in range(SPEED_TRIALS):
         time.sleep(pause_s)
-        before_s = time.thread_time()
-        sum(number * number for number in range(20_000))
-        used_s += time.thread_time() - before_s
+        core = cores[trial % len(cores)] if cores else None
+        with _running_on(core):
+            before_s = time.thread_time()
+            sum(number * number for number in range(20_000))
+            used_s += time.thread_time() - before_s
     return used_s / SPEED_TRIALS
+
+
+@contextlib.contextmanager
+def _running_on(core: int | None) -> Iterator[None]:
+    """Move this thread to one core, and release it afterwards, since it runs other commands too."""
+    # The agent always runs on Linux, but the lab imports this module on macOS too.
+    if sys.platform != "linux" or core is None:
+        yield
+        return
+
+    allowed_cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {core})
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, allowed_cores)
 
 
 def is_process(pid: int, started_s: float) -> bool:

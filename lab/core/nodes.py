@@ -243,9 +243,12 @@ class Nodes:
         """Return the idle and the total CPU seconds of the nodes' machine (`cpu`) and of each of its cores (`cpu0`)."""
         return self.send(Handlers.idle_cpu_by_core)
 
-    def fixed_work_cpu_s(self) -> float:
-        """Return the CPU time that the nodes' machine now needs for a fixed piece of work. The measurement takes a second."""
-        return self.send(Handlers.fixed_work_cpu_s)
+    def fixed_work_cpu_s(self, cores: Sequence[int] = ()) -> float:
+        """Return the CPU time that these cores, or else any, now need for a fixed piece of work.
+
+        The measurement takes a second.
+        """
+        return self.send(Handlers.fixed_work_cpu_s, list(cores))
 
     def restore_priority(self) -> None:
         """Give the lab the same CPU weight as other work on the nodes' machine."""

@@ -238,5 +238,6 @@ def _missed(problem: str, windows: Sequence[CpuUse]) -> SizingMissed:
     return SizingMissed(
         f"size the nodes within {ADJUST_TIMEOUT_S:g} s",
         f"{problem}; in windows of {WINDOW_S:g} s, an app node used {uses} cores",
-        "run it again; if `top` shows much steal time (st), wait until the hypervisor is less busy",
+        "run it again. Plug a laptop in and select its performance mode first, so that the CPU's "
+        "clock stays steady. On a virtual machine, wait until `top` shows little steal time (st)",
     )

@@ -124,8 +124,10 @@ class KindWorld:
     def probes(self) -> Sequence[Probe]:
         """Return the standard probes, those of the machine and of each Consul server, and those of the neighbours."""
         cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
-        machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, {cores[0] for cores in cpus if len(cores) == 1})]
+        pinned_cores = {cores[0] for cores in cpus if len(cores) == 1}
+        machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, pinned_cores)]
         if self.sizing:
+            self.sizing.speed_probe.cores = sorted(pinned_cores)
             machine.append(self.sizing.speed_probe)
             machine.append(core_wait_probe(self.cluster.app_nodes, self.cluster.nodes.cpu_stalls, self.cluster.clock))
         if self._group:

@@ -1,11 +1,14 @@
 """Tests the probes of the machine's idle CPU and speed."""
 
 import os
+from types import SimpleNamespace
 
 import pytest
 from probe_fakes import answers, sampled
 
 from lab.agent import machine
+from lab.agent.commands import Handlers
+from lab.core.nodes import Nodes
 from lab.probes.nodes import idle_cpu_probe
 from lab.probes.polling import FIRST_READING
 from lab.probes.speed import SpeedProbe
@@ -25,6 +28,28 @@ def test_the_speed_is_the_cpu_time_of_fixed_work_and_recent_values_are_kept():
     assert sampled(probe) == {"host_work_ms host": "timed out"}
     assert list(probe.recent_ms) == [2.5]
     assert 0 < machine.fixed_work_cpu_s(pause_s=0) < 0.5
+
+
+def test_the_trials_take_turns_on_the_given_cores_and_the_thread_is_released(monkeypatch):
+    allowed_cores = os.sched_getaffinity(0)
+    cores = sorted(allowed_cores)[-2:]
+    masks = []
+
+    def thread_time():
+        masks.append(os.sched_getaffinity(0))
+        return 0.0
+
+    monkeypatch.setattr(machine, "time", SimpleNamespace(thread_time=thread_time, sleep=bool))
+    handlers = Handlers()
+    nodes = Nodes(lambda name, within_s=0, **params: getattr(handlers, name)(**params), dict)
+    probe = SpeedProbe(nodes.fixed_work_cpu_s)
+    probe.cores = cores
+
+    probe.sample()
+    assert masks[::2] == [{cores[0]}, {cores[-1]}] * 5
+
+    machine.fixed_work_cpu_s(cores)
+    assert os.sched_getaffinity(0) == allowed_cores
 
 
 def test_the_cores_of_this_machine_add_up_to_its_counters():
