@@ -20,6 +20,8 @@ SOCKET = Path("/var/run/docker.sock")
 """kind, the Docker SDK and the docker command look at this socket first."""
 DEFAULT_HOST = f"unix://{SOCKET}"
 CONTEXT_PREFIX = "Docker context "
+LISTENING_TIMEOUT_S = 0.2
+"""This can be short, because a connection without an answer also shows that an engine listens."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,11 +32,13 @@ class Address:
         host: as in DOCKER_HOST.
         chosen_by: the variable or the Docker context that names it; "" for Docker's default socket.
         unused: a chosen Docker context that the lab does not use; "" if none.
+        unused_host: the address of that context; "" if the context does not exist.
     """
 
     host: str
     chosen_by: str = ""
     unused: str = ""
+    unused_host: str = ""
 
     @property
     def description(self) -> str:
@@ -84,7 +88,8 @@ def address() -> Address:
     """Return the engine of this process and of all programs that it starts.
 
     DOCKER_HOST and DOCKER_CONTEXT count as for the docker command. A context that was chosen with `docker context use` may be somebody's
-    production: it counts only if its engine has a socket on this machine, and if this user cannot use Docker's default one.
+    production: it counts only if its engine listens at a socket on this machine, and if no engine
+    that this user may use listens at Docker's default one.
     """
     if given := os.environ.get("DOCKER_HOST"):
         return Address(given, "DOCKER_HOST")
@@ -92,18 +97,16 @@ def address() -> Address:
         return Address(DEFAULT_HOST) if name == "default" else Address(_context_host(name), CONTEXT_PREFIX + name)
     name = str(_read_docker_config("config.json").get("currentContext") or "default")
     host = _context_host(name)
-    if (
-        host != DEFAULT_HOST
-        and not _can_read_and_write(SOCKET)
-        and host.startswith("unix://")
-        and _can_read_and_write(Path(host.removeprefix("unix://")))
-    ):
+    if host == DEFAULT_HOST:
+        return Address(DEFAULT_HOST)
+    if host.startswith("unix://") and not _is_listening(DEFAULT_HOST) and _is_listening(host):
         return Address(host, CONTEXT_PREFIX + name)
-    return Address(DEFAULT_HOST, unused="" if host == DEFAULT_HOST else name)
+    return Address(DEFAULT_HOST, unused=name, unused_host=host)
 
 
-def _can_read_and_write(place: Path) -> bool:
-    return os.access(place, os.R_OK | os.W_OK)
+def _is_listening(host: str) -> bool:
+    """Return whether this user can connect. The socket's file can outlive its engine."""
+    return ping(host, LISTENING_TIMEOUT_S) in ("answers", "silent")
 
 
 def _context_host(name: str) -> str:
@@ -135,7 +138,7 @@ def ping(host: str, timeout_s: float = 10.0) -> Literal["answers", "denied", "si
             line.connect(place)
         except PermissionError:
             return "denied"
-        except TimeoutError:
+        except (TimeoutError, BlockingIOError):  # A Unix socket with a full backlog gives EAGAIN.
             return "silent"
         except (OSError, TypeError):  # The address has no host.
             return "nobody"

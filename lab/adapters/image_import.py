@@ -1,14 +1,15 @@
 """Recognizes an image that `docker save` has exported without all of its layers."""
 
 import contextlib
+import os
 import re
+import sys
 from collections.abc import Iterator, Sequence
 
 from lab.adapters import shell
 from lab.core.errors import LabError, Unavailable
 
 MISSING_LAYER_ERROR = "Docker's containerd image store did not download a layer that another image had unpacked, so `docker save` lacks it"
-MISSING_LAYER_FIX = "lab images build; or upgrade to a Docker that has the fix moby/moby#53615, then: lab down --all && lab up"
 
 
 @contextlib.contextmanager
@@ -22,7 +23,7 @@ def explain_missing_layer(tried: str) -> Iterator[None]:
         yield
     except LabError as failed:
         if layer := re.search(r"content digest (\S+): not found", failed.cause):
-            raise Unavailable(tried, f"{MISSING_LAYER_ERROR}: {layer[1]}", MISSING_LAYER_FIX) from failed
+            raise Unavailable(tried, f"{MISSING_LAYER_ERROR}: {layer[1]}", _remedy()) from failed
         raise
 
 
@@ -44,4 +45,13 @@ def require_complete(ctr_images: Sequence[str], names: Sequence[str], tried: str
     if unlisted := [name for name in names if name not in statuses]:
         raise LabError(tried, f"containerd does not list {', '.join(unlisted)}. {checked.err}".strip(), "run the same command again")
     if incomplete := [name for name in names if statuses[name] != "complete"]:
-        raise Unavailable(tried, f"{MISSING_LAYER_ERROR}: {', '.join(incomplete)}", MISSING_LAYER_FIX)
+        raise Unavailable(tried, f"{MISSING_LAYER_ERROR}: {', '.join(incomplete)}", _remedy())
+
+
+def _remedy() -> str:
+    upgrade = "upgrade to a Docker that has the fix moby/moby#53615"
+    remedy = f"{upgrade}, or turn its containerd image store off, then: lab down --all && lab up"
+    # Only root on Linux can build the base images.
+    if sys.platform == "linux" and os.geteuid() == 0:
+        return f"lab images build; or {remedy}"
+    return remedy

@@ -1,6 +1,5 @@
 """Implements `lab doctor`, `lab up`, `lab down` and `lab heal`."""
 
-import os
 import shlex
 import shutil
 from dataclasses import asdict
@@ -11,6 +10,7 @@ import typer
 from lab.adapters.clock import SystemClock
 from lab.backends.existing import remote
 from lab.backends.kind import deployments, local_lab, prepare, release
+from lab.backends.kind.registry_check import check_registry
 from lab.cli.context_options import ContextOption, KubeconfigOption, resolve_context_options, with_context_options
 from lab.cli.help import ABORT_EXIT_CODES, HEAL_EXIT_CODES, register_command
 from lab.cli.image_commands import RegistryOption
@@ -24,8 +24,6 @@ from lab.core.ledger import Ledger
 from lab.experiments.runtime import Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER
 from lab.images import auto, build
-from lab.images.auto import REGISTRY_VARIABLE
-from lab.images.state import missing_image_share as missing_images
 from lab.live import command_log
 from lab.live.console import LabConsole, terminal
 from lab.runner import heal as healing
@@ -45,10 +43,16 @@ CACHE_FOLDERS = ("engine", "bin", "work", "logs", "simulator")
 def doctor_command(as_json: JsonOption = False) -> None:
     """Check this machine and show how to fix it.
 
-    Checks processor, memory, disk, container engine, build tools, kernel limits and ports. Changes nothing.
+    Checks processor, power mode, memory, disks, container engine, registry, build tools, kernel
+    limits and ports. Changes nothing.
     """
     light = local_lab.is_light()
-    findings = [*doctor.check_host(local_lab.inspect_host(light=light), light=light), *_check_registry(light=light), _command_log_finding()]
+    host = local_lab.inspect_host(light=light)
+    findings = [
+        *doctor.check_host(host, light=light),
+        *check_registry(host, light=light),
+        _command_log_finding(),
+    ]
     console = terminal()
     if as_json:
         console.rich.print_json(data=[asdict(finding) for finding in findings])
@@ -173,17 +177,6 @@ def _print_findings(findings: list[doctor.Finding], console: LabConsole) -> None
     else:
         console.line("This machine is ready.")
         console.next_steps(("lab up", "start the lab"))
-
-
-def _check_registry(*, light: bool) -> list[doctor.Finding]:
-    """Check whether missing images can be pulled; return no finding if none is missing or no engine is running."""
-    if not missing_images(light=light) or engine.find_running_engine() is None:
-        return []
-    registry = os.environ.get(REGISTRY_VARIABLE, "")
-    refusal = auto.registry_error(registry)
-    if refusal and (fix := auto.login_advice(refusal, registry)):
-        return [doctor.Finding("registry", "missing", refusal, fix)]
-    return [doctor.Finding("registry", "ok", "no answer, so images are built" if refusal else "images can be pulled")]
 
 
 def _command_log_finding() -> doctor.Finding:

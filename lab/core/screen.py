@@ -12,7 +12,10 @@ LINES = 40
 COMMAND_COLUMNS = 48
 """The purposes of suggested commands are aligned after this many columns."""
 
-_PROGRAMS = "lab make git helm helmfile kustomize kubectl kind docker sudo systemctl apt-get pip uv export unset cp rm less iconv expand ss"
+_PROGRAMS = (
+    "lab make git helm helmfile kustomize kubectl kind docker sudo systemctl apt-get pip uv export "
+    "unset cp rm less iconv expand ss lsof brew colima powerprofilesctl echo"
+)
 _LAB_BY_PATH = r"\S*/lab|'[^']*/lab'"
 _TRAILING_COMMAND = re.compile(rf"(?:^|(?<=[:;,] ))(?:{_LAB_BY_PATH}|{_PROGRAMS.replace(' ', '|')})(?!.*(?:[;,.] | the | an? )) .*$")
 """This matches a command that ends a line. Punctuation or an article shows that the words are a sentence instead."""

@@ -1,10 +1,12 @@
 """Decides how to get each image: reuse it, pull it from a registry, or build it."""
 
-import os
+import re
 from collections.abc import Collection
 from typing import Literal
 
 from lab.adapters import registry as registries
+from lab.adapters.engine_address import address
+from lab.adapters.engine_products import EngineProduct, find_product
 from lab.core.errors import Refused, Unavailable
 from lab.core.progress import Progress
 from lab.images import golang, pull, state, target
@@ -21,6 +23,8 @@ REGISTRY_TIMEOUT_S = 5.0
 """A reachable registry answers in under a second; behind a firewall it never answers."""
 REGISTRY_LONG_TIMEOUT_S = 60.0
 """This limit applies where pulling is the only way. Docker Desktop alone needs up to 10 s to wake its virtual machine."""
+_UNTRUSTED_CERTIFICATE = re.compile("unknown authority|certificate is not trusted")
+"""Go reports an unknown certificate authority with these words on Linux and on macOS."""
 
 
 def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = "", *, light: bool = False) -> ImageSource:
@@ -34,7 +38,8 @@ def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = 
         light: get only the images of a shipper test's cluster. The mode "build" always builds all images.
 
     Raises:
-        Refused: there is not enough free disk space, or the registry wants a login.
+        Refused: there is not enough free disk space, the registry wants a login, or an image can
+            be neither pulled nor built.
         Unavailable: `mode` is "pull" and no registry answers.
         LabError: an image failed; the message names its log. Finished images are kept.
     """
@@ -45,23 +50,42 @@ def ensure_images(progress: Progress, mode: ImageMode = "auto", registry: str = 
     golang.ensure_toolchain(progress)  # Consul is always compiled, and so is kind where conda-forge does not provide it.
     wanted = PULLABLE_PARTS if mode == "pull" else pulled_parts()
     missing = PULLABLE_PARTS & set(missing_parts(default_parts(wanted, light=light)))
+    refusal = None
     if missing:
         refusal = _check_registry(progress, registry, REGISTRY_LONG_TIMEOUT_S if mode == "pull" else registry_timeout_s())
         if mode == "pull" and refusal:
-            raise Unavailable("pull the images", refusal, "lab images build")
+            advice = pull_advice(refusal, find_product(address().host))
+            raise Unavailable("pull the images", refusal, _with_offer_to_build(advice))
         require_disk_space("build" if refusal else "pull", state.missing_image_share(light=light))
         wanted = wanted - missing if refusal else wanted | missing
-    _pull_or_build(progress, wanted, registry, light=light)
+    _pull_or_build(progress, wanted, registry, refusal, light=light)
     return "pull" if wanted else "build"
 
 
-def _pull_or_build(progress: Progress, wanted: Collection[str], registry: str, *, light: bool) -> None:
-    """Get every part, pulling these images. An image that cannot be pulled is built instead; the others are still pulled."""
+def _pull_or_build(
+    progress: Progress,
+    wanted: Collection[str],
+    registry: str,
+    refusal: str | None,
+    *,
+    light: bool,
+) -> None:
+    """Get every part, pulling the `wanted` images and building those that cannot be pulled.
+
+    `refusal` is the engine's error, if the registry has already failed.
+    """
     left = set(wanted)
     while True:
         try:
             build_missing(progress, default_parts(left, registry, light=light))
+        except target.CannotBuildHere as cannot_build:
+            if not refusal:
+                raise
+            cause = f"{refusal}. They cannot be built either: {cannot_build.cause}"
+            advice = pull_advice(refusal, find_product(address().host))
+            raise Refused("pull the images", cause, advice) from cannot_build
         except ImageNotPulled as refused:
+            refusal = refused.cause
             _require_login(refused.cause, registry)
             require_disk_space("build", state.missing_image_share(light=light))
             left.discard(refused.part)
@@ -86,7 +110,7 @@ def _check_registry(progress: Progress, registry: str, timeout_s: float) -> str 
 
 def registry_timeout_s() -> float:
     """Give up on the registry early only if this user can build the images on this machine instead."""
-    return REGISTRY_TIMEOUT_S if os.geteuid() == 0 and target.is_native_platform() else REGISTRY_LONG_TIMEOUT_S
+    return REGISTRY_TIMEOUT_S if target.can_build_base_images() else REGISTRY_LONG_TIMEOUT_S
 
 
 def registry_error(registry: str = "", timeout_s: float | None = None) -> str | None:
@@ -99,7 +123,24 @@ def login_advice(refusal: str | None, registry: str = "") -> str | None:
     """Return the advice for a registry that requires a login, or None if it does not."""
     if refusal is None or not registries.needs_login(refusal):
         return None
-    return f"docker login{registry and f' {registry}'}, then run it again; or build the images: lab images build"
+    command = f"docker login {registry}" if registry else "docker login"
+    return _with_offer_to_build(f"{command}, then run it again")
+
+
+def pull_advice(refusal: str, product: EngineProduct) -> str:
+    """Return what may let this engine pull, given its error."""
+    if _UNTRUSTED_CERTIFICATE.search(refusal):
+        remedy = f"add your network's certificate authority to {product.certificate_store}"
+    else:
+        remedy = f"check the network. If it needs a proxy, set that in {product.proxy_settings}"
+    use_mirror = f"name a mirror: export {REGISTRY_VARIABLE}=HOST:PORT"
+    return f"{remedy}, and restart {product.name}; or {use_mirror}"
+
+
+def _with_offer_to_build(advice: str) -> str:
+    if target.can_build_base_images():
+        return f"{advice}; or build the images: lab images build"
+    return advice
 
 
 def _require_login(refusal: str | None, registry: str) -> None:

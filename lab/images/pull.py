@@ -27,7 +27,7 @@ class ImageNotPulled(Unavailable):
     """The registry answers but does not provide this image."""
 
     def __init__(self, part: str, source: str, cause: str) -> None:
-        super().__init__(f"pull {source}", cause, "lab images build")
+        super().__init__(f"pull {source}", cause, f"docker pull {source}")
         self.part = part
         self.source = source
 

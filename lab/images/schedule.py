@@ -48,8 +48,11 @@ def build_parts(parts: Sequence[Part], progress: Progress, clock: Clock, cleanup
         target.require_same_platform()
     tools = sorted({tool for part in left for tool in part.tools})
     if "debootstrap" in tools and os.geteuid() != 0:
-        cause = "no container registry answered, and debootstrap, which makes their base, needs root"
-        raise Refused("build the images", cause, "lab images pull --registry HOST:PORT, or run the lab as root")
+        raise target.CannotBuildHere(
+            "build the images",
+            "debootstrap, which makes their base, needs root",
+            "run the lab as root, or pull them from a mirror: lab images pull --registry HOST:PORT",
+        )
     packages.install_missing(tools, progress)
     with _cache_lock():
         cleanup()

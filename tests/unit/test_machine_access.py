@@ -13,6 +13,7 @@ ALLOWED = (
     "lab/clusters/kind/engine.py",
     "lab/clusters/kind/firewall.py",
     "lab/clusters/kind/obstacles.py",
+    "lab/clusters/kind/power.py",
 )
 """These modules are the agent, the search for the lab's local processes, and the checks and start of the lab's own engine."""
 KERNEL = re.compile(r"/(proc|sys)(/[^:]*)?")

@@ -19,7 +19,7 @@ from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.images import auto, build
 from lab.images import state as images
 from lab.images.auto import REGISTRY_VARIABLE
-from lab.images.needs import needed_disk_bytes
+from lab.images.needs import RUN_DISK_BYTES, needed_disk_bytes
 from lab.live.console import LabConsole
 from lab.platform.overlays import Overlay
 from lab.platform.priority import prioritized
@@ -46,7 +46,7 @@ def inspect_host(*, light: bool = False) -> doctor.Host:
         lab_is_up=bring_up.is_up(),
         tools_missing=packages.missing_tools(),
         images_made=not missing,
-        disk=(needed_disk_bytes("pull", missing), needed_disk_bytes("build", missing)),
+        disk=(needed_disk_bytes("pull", missing), needed_disk_bytes("build", missing), RUN_DISK_BYTES),
     )
 
 

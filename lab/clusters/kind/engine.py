@@ -18,6 +18,7 @@ from lab.adapters.capabilities import missing_capabilities
 from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
 from lab.adapters.engine_address import DEFAULT_HOST, SOCKET, address, ping
+from lab.adapters.engine_products import find_product
 from lab.clusters.kind import firewall
 from lab.clusters.kind.obstacles import find_engine_obstacle, is_remote
 from lab.core.clock import Clock
@@ -150,9 +151,8 @@ def has_agent() -> bool:
 
 def _start_own_engine(progress: Progress, clock: Clock) -> Engine:
     if os.geteuid() != 0:
-        raise Unavailable(
-            "reach a container engine", f"none is running at {SOCKET}, and starting one requires root", "sudo systemctl start docker"
-        )
+        cause = f"none is running at {SOCKET}, and starting one requires root"
+        raise Unavailable("reach a container engine", cause, find_product(DEFAULT_HOST).start)
     log = cache() / "logs" / "engine.log"
     log.parent.mkdir(parents=True, exist_ok=True)
     log.unlink(missing_ok=True)

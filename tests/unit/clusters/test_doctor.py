@@ -194,7 +194,7 @@ def test_the_port_of_the_tunnel_must_be_free_only_if_the_engine_is_elsewhere(mon
 
 
 def read_host(info):
-    return doctor.read_host(info, None, conflicts=[], lab_is_up=False, tools_missing=[], images_made=True, disk=(0, 0))
+    return doctor.read_host(info, None, conflicts=[], lab_is_up=False, tools_missing=[], images_made=True, disk=(0, 0, 0))
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ from hashlib import sha256
 
 import pytest
 
+from lab.adapters import engine_products
 from lab.adapters.engine_address import Address, address
 from lab.clusters.kind import engine, obstacles
 from lab.clusters.kind.obstacles import find_engine_obstacle, why_engine_unsupported
@@ -19,6 +20,10 @@ def _bare(monkeypatch, tmp_path):
     """Fake a machine with neither a docker command nor a dockerd."""
     monkeypatch.setattr(obstacles.shell, "which", lambda _: None)
     monkeypatch.setattr(obstacles, "DOCKERD_PID_FILE", tmp_path / "docker.pid")
+    monkeypatch.setattr(obstacles.sys, "platform", "linux")
+    monkeypatch.setattr(engine_products, "APPLICATIONS", tmp_path / "Applications")
+    monkeypatch.setattr(engine_products, "OPT", tmp_path / "opt")
+    monkeypatch.delenv("WSL_DISTRO_NAME", raising=False)
     monkeypatch.setattr(engine, "ENGINE_RUN_FOLDER", tmp_path / "run")
     monkeypatch.setattr(engine.packages, "install_missing", lambda *_: [])
     monkeypatch.setattr(engine, "_start_own_engine", lambda *_: pytest.fail("a second engine"))
@@ -41,6 +46,7 @@ def choose(name, host, tmp_path):
         ({"Name": "there"}, DOCKER, None),
         ({"DockerRootDir": "/var/snap/docker/common/var-lib-docker"}, DOCKER, "snap"),
         ({}, PODMAN, "Podman"),
+        ({"OSType": "windows"}, DOCKER, "Windows containers"),
     ],
 )
 def test_an_unusable_engine_is_refused_with_a_fix(info, version, says, tmp_path, monkeypatch):
@@ -131,13 +137,18 @@ def test_the_lab_s_own_engine_is_not_the_one_that_was_chosen(tmp_path, monkeypat
 
 
 def test_a_saved_context_is_used_if_the_default_socket_is_unusable(docker_socket, tmp_path):
-    theirs = tmp_path / "theirs.sock"
-    theirs.touch()
-    choose("colima", f"unix://{theirs}", tmp_path)
-    assert address().description == f"unix://{theirs} (Docker context colima)"
-    docker_socket.touch()
-    address.cache_clear()
-    assert address().description == f"unix://{docker_socket} (not the Docker context colima)"
+    with served(MockEngine(), tmp_path / "theirs.sock") as theirs:
+        choose("colima", theirs, tmp_path)
+        assert address().description == f"{theirs} (Docker context colima)"
+
+        with served(MockEngine(), docker_socket):
+            address.cache_clear()
+            assert address().description == f"unix://{docker_socket} (not the Docker context colima)"
+
+        # An engine that has ended leaves its socket's file.
+        assert docker_socket.exists()
+        address.cache_clear()
+        assert engine.find_running_engine() == engine.Engine(theirs, ours=False)
 
 
 def test_a_remote_context_is_used_only_if_the_environment_selects_it(docker_socket, tmp_path, monkeypatch):
@@ -149,3 +160,72 @@ def test_a_remote_context_is_used_only_if_the_environment_selects_it(docker_sock
     monkeypatch.setenv("DOCKER_CONTEXT", "default")
     address.cache_clear()
     assert address() == Address(f"unix://{docker_socket}")
+
+
+@pytest.mark.parametrize(
+    ("system", "context", "socket_path", "product", "advice"),
+    [
+        ("linux", "desktop-linux", ".docker/desktop/docker.sock", "Docker Desktop", "--user start"),
+        ("darwin", "desktop-linux", ".docker/run/docker.sock", "Docker Desktop", "open -a Docker"),
+        ("darwin", "colima-work", ".colima/work/docker.sock", "Colima", "colima start work"),
+        ("darwin", "orbstack", ".orbstack/run/docker.sock", "OrbStack", "open -a OrbStack"),
+        ("linux", "rancher-desktop", ".rd/docker.sock", "Rancher Desktop", "dockerd (moby)"),
+        ("linux", "mine", "other/docker.sock", "the engine", "start the engine"),
+    ],
+)
+def test_a_stopped_context_is_named_and_nothing_is_installed(system, context, socket_path, product, advice, tmp_path, monkeypatch):
+    monkeypatch.setattr(obstacles.sys, "platform", system)
+    monkeypatch.setattr(engine.packages, "install_missing", lambda *_: pytest.fail("installed"))
+    choose(context, f"unix://{tmp_path}/{socket_path}", tmp_path)
+
+    with pytest.raises(Refused) as refused:
+        engine.ensure_engine(FakeProgress())
+
+    assert refused.value.cause.startswith(f"{product} is not running")
+    assert f"Docker context {context}" in refused.value.cause
+    assert advice in refused.value.next_step
+    assert "sudo" not in refused.value.next_step
+
+
+def test_root_still_starts_an_installed_daemon_beside_a_stopped_context(tmp_path, monkeypatch):
+    choose("colima", f"unix://{tmp_path}/.colima/default/docker.sock", tmp_path)
+    monkeypatch.setattr(obstacles.shell, "which", {"dockerd": tmp_path}.get)
+
+    monkeypatch.setattr(obstacles.os, "geteuid", lambda: 0)
+    assert find_engine_obstacle({}, ours=False) is None
+
+    monkeypatch.setattr(obstacles.os, "geteuid", lambda: 1000)
+    assert "docker context use default" in find_engine_obstacle({}, ours=False).fix
+
+
+@pytest.mark.parametrize(
+    ("system", "installed", "advice"),
+    [
+        ("darwin", "Applications/Docker.app", "open -a Docker"),
+        ("darwin", "Applications/OrbStack.app", "open -a OrbStack"),
+        ("linux", "opt/docker-desktop", "systemctl --user start docker-desktop"),
+        ("darwin", "Applications/Other.app", "brew install colima"),
+    ],
+)
+def test_a_stopped_product_is_found_without_a_context(system, installed, advice, tmp_path, monkeypatch):
+    monkeypatch.setattr(obstacles.sys, "platform", system)
+    (tmp_path / installed).mkdir(parents=True)
+    assert advice in find_engine_obstacle({}, ours=False).fix
+
+
+def test_the_link_of_the_default_socket_shows_the_product(docker_socket, tmp_path):
+    docker_socket.symlink_to(tmp_path / ".orbstack/run/docker.sock")
+    assert find_engine_obstacle({}, ours=False).why == "OrbStack is not running"
+
+
+def test_a_saved_remote_context_is_named_but_never_contacted(tmp_path, monkeypatch):
+    monkeypatch.setattr(obstacles.os, "geteuid", lambda: 1000)
+    with socket.create_server(("127.0.0.1", 0)) as production:
+        choose("production", f"tcp://127.0.0.1:{production.getsockname()[1]}", tmp_path)
+
+        assert engine.find_running_engine() is None
+        assert "export DOCKER_CONTEXT=production" in find_engine_obstacle({}, ours=False).fix
+
+        production.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            production.accept()

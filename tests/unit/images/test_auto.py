@@ -87,7 +87,7 @@ def test_a_slow_registry_is_awaited_where_building_is_impossible(images, monkeyp
     engine.registry_delay_s = 0.2
     monkeypatch.setattr(auto, "REGISTRY_TIMEOUT_S", 0.05)
     monkeypatch.setattr(auto.registries, "why_image_unavailable", why_image_unavailable)
-    monkeypatch.setattr(auto.os, "geteuid", lambda: user_id)
+    monkeypatch.setattr(auto.target.os, "geteuid", lambda: user_id)
     monkeypatch.setattr(auto.target, "is_native_platform", lambda: same_platform)
     with served(engine, tmp_path_factory.mktemp("e") / "s") as host:
         monkeypatch.setattr(auto.registries, "address", lambda: SimpleNamespace(unencrypted_host=host))
@@ -144,22 +144,27 @@ def test_the_light_core_node_holds_only_kafka_and_unpacks_it_while_it_boots(monk
     assert ["systemctl", "enable", "lab-unpack.service"] in ran
 
 
-def test_an_incomplete_export_of_a_pulled_image_names_the_cause_and_the_remedy(monkeypatch):
+@pytest.mark.parametrize(("system", "user_id", "can_build"), [("linux", 0, True), ("linux", 1000, False), ("darwin", 0, False)])
+def test_an_incomplete_export_of_a_pulled_image_names_the_cause_and_the_remedy(monkeypatch, system, user_id, can_build):
+    monkeypatch.setattr(auto.target.sys, "platform", system)
+    monkeypatch.setattr(auto.target.os, "geteuid", lambda: user_id)
+
     def pipe(*_, **__):
         raise LabError("run docker save", "exits 1 and 0: ctr: content digest sha256:4f4f: not found")
 
     monkeypatch.setattr(nodes, "running_containerd", lambda container: contextlib.nullcontext(["docker", "exec", container, "ctr"]))
     monkeypatch.setattr(shell, "run", lambda argv, **_: "")
     monkeypatch.setattr(shell, "pipe", pipe)
-    with pytest.raises(Unavailable, match=r"(?s)kafka:1.*sha256:4f4f.*lab images build"):
+    with pytest.raises(Unavailable, match=r"(?s)kafka:1.*sha256:4f4f.*upgrade") as failed:
         nodes.import_images(parts.BuildContext(FakeStep(), "log", {}), "container", ["kafka:1"])
+    assert ("lab images build" in failed.value.next_step) == can_build
 
 
 @pytest.mark.parametrize(
     ("row", "error"),
     [
         ("docker.io/kafka:1 manifest sha256:1 complete (3/3) 9.0 MiB/9.0 MiB false", None),
-        ("docker.io/kafka:1 manifest sha256:1 incomplete (0/3) 0.0 B/9.0 MiB false", "(?s)lacks it: docker.io/kafka:1.*lab images build"),
+        ("docker.io/kafka:1 manifest sha256:1 incomplete (0/3) 0.0 B/9.0 MiB false", "(?s)lacks it: docker.io/kafka:1.*upgrade"),
         ("docker.io/other:1 manifest sha256:1 complete (3/3) 9.0 MiB/9.0 MiB false", "does not list docker.io/kafka:1"),
     ],
 )
@@ -210,6 +215,31 @@ def test_a_rate_limit_advises_login_and_builds_nothing(images, later):
         auto.ensure_images(FakeProgress())
     assert refused.value.cause == LIMIT
     assert images.made == []
+
+
+@pytest.mark.parametrize(("refusal", "mode"), [(LIMIT, "auto"), ("no such host", "pull")])
+@pytest.mark.parametrize("user_id", [0, 1000])
+def test_building_is_offered_only_to_root(images, monkeypatch, refusal, mode, user_id):
+    monkeypatch.setattr(auto.target.os, "geteuid", lambda: user_id)
+    images.refuses = refusal
+    with pytest.raises(LabError) as failed:
+        auto.ensure_images(FakeProgress(), mode)
+    assert ("lab images build" in failed.value.next_step) == (user_id == 0)
+
+
+@pytest.mark.parametrize("later", [False, True])
+def test_a_user_who_cannot_build_reads_the_error_of_the_pull(images, monkeypatch, later):
+    def parts_that_need_root(pulled, *_, **__):
+        tools = () if "kafka" in pulled else ("debootstrap",)
+        return [replace(images.part("kafka", "kafka" in pulled), tools=tools)]
+
+    error = "x509: certificate signed by unknown authority"
+    images.refuses, images.lacks = ("", {"kafka": error}) if later else (error, {})
+    monkeypatch.setattr(auto, "default_parts", parts_that_need_root)
+    monkeypatch.setattr(auto.target.os, "geteuid", lambda: 1000)
+
+    with pytest.raises(Refused, match=f"(?s){error}.*needs root.*certificate authority"):
+        auto.ensure_images(FakeProgress())
 
 
 def test_the_disk_is_checked_again_before_an_image_is_built_instead_of_pulled(images, monkeypatch):

@@ -173,7 +173,7 @@ def test_a_replacement_in_the_plan_happens_even_if_the_registry_answers_later(mo
 
 
 def test_a_user_who_cannot_build_images_waits_for_a_slow_registry(monkeypatch):
-    monkeypatch.setattr(auto.os, "geteuid", lambda: 1000)
+    monkeypatch.setattr(auto.target.os, "geteuid", lambda: 1000)
     engine = Engine(monkeypatch, "found")
     notes([COLLECTOR])
     assert engine.timeouts_s == [auto.REGISTRY_LONG_TIMEOUT_S]
