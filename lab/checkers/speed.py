@@ -47,6 +47,24 @@ def planned_flood_s(history: History) -> float | None:
     return figures.planned_flood_s if figures else None
 
 
+def flood_slowdown(history: History) -> float | None:
+    """Return how many times as slow the machine was in the flood as in the steady phase.
+
+    The result is None if the machine was not slower, or if its speed was not measured.
+    """
+    times = RunTimes.from_history(history)
+    if times is None:
+        return None
+
+    flood_s = planned_flood_s(history) or UNPLANNED_FLOOD_S
+    flood_end_s = min(times.end_s, times.from_release_s + flood_s)
+    steady_ms = _median_work_ms(history, times.settled_s, times.steady_end_s)
+    flood_ms = _median_work_ms(history, times.from_release_s, flood_end_s)
+    if not steady_ms or not flood_ms or flood_ms <= steady_ms:
+        return None
+    return round(flood_ms / steady_ms, 3)
+
+
 def describe_change(reference_ms: float, work_ms: float) -> str:
     """Return words such as `1.5 times as fast`, or nothing if the speed is about the same."""
     factor, word = max((reference_ms / work_ms, "fast"), (work_ms / reference_ms, "slow"))
@@ -95,6 +113,10 @@ def _compare(history: History, work_ms: float | None, word: Literal["fast", "slo
     if history.sizing.caps_host_work_ms:
         reference_ms = reference.get(FLOOD_SETTING, reference_ms)
         origin = "in the run that set the caps"
+    elif word == "slow" and history.sizing.control_flood_slowdown:
+        # A flood itself slows down cores that share a cache, and the control had that too.
+        reference_ms *= history.sizing.control_flood_slowdown
+        origin = "expected from the flood of the run that it is compared with"
     factor = reference_ms / work_ms if word == "fast" else work_ms / reference_ms
     if factor <= SPEED_FACTOR_MAX:
         return None

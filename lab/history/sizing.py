@@ -67,6 +67,7 @@ class SizingRecord(BaseModel, frozen=True):
         correction_reasons: a clause for each change.
         caps_host_work_ms: the machine's speed when another run set the caps.
         caps_flood_host_work_ms: its speed in that run's flood.
+        control_flood_slowdown: how many times as slow that run was in its flood as before it.
         is_compared: the result is compared with that of another run.
     """
 
@@ -79,6 +80,7 @@ class SizingRecord(BaseModel, frozen=True):
     correction_reasons: list[str] = []
     caps_host_work_ms: float | None = None
     caps_flood_host_work_ms: float | None = None
+    control_flood_slowdown: float | None = None
     is_compared: bool = False
 
     @property

@@ -173,6 +173,7 @@ class NodeSizing:
             correction_reasons=list(self._corrections.describe(self._requested)),
             caps_host_work_ms=speed_from.caps_host_work_ms,
             caps_flood_host_work_ms=speed_from.caps_flood_host_work_ms,
+            control_flood_slowdown=self._start.control_flood_slowdown,
             is_compared=self._start.is_compared,
         )
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
 
-from lab.checkers.speed import reference_settings
+from lab.checkers.speed import flood_slowdown, reference_settings
 from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.history.sizing import SizingRecord
@@ -51,5 +51,6 @@ def record_to_follow(folders: Iterable[Path], experiment: Experiment, *, keep_ca
         cap_factor = Corrections(values).apply(experiment).shape.cap_multiple / stored_multiple
         caps = replace(stored.caps, app_cap_cores=round(cap_factor * stored.caps.app_cap_cores, 4))
         changes = {"caps": caps if keep_caps else None, "calibrated_values": values, "is_compared": True}
+        changes["control_flood_slowdown"] = flood_slowdown(history)
         return stored.model_copy(update=changes | reference_settings(history))
     return None

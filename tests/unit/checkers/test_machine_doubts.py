@@ -4,6 +4,7 @@ import pytest
 
 from lab.backends.judging import exit_code_of
 from lab.checkers.judge import judge
+from lab.checkers.speed import flood_slowdown
 from lab.report.run.outcome import headline
 from lab.report.run.sentence import summarize_run
 from tests.support.disturbances import (
@@ -229,6 +230,23 @@ def test_a_slowdown_explains_only_the_nodes_that_were_lost_in_it_and_returned(re
     if later_loss_s:
         lose_node(story, later_loss_s, ready_s, APP_NODES[0])
     assert at_speed(story, 0.5, (60, 120)).verdict().verdict == answer
+
+
+@pytest.mark.parametrize(
+    ("control_slowdown", "slowdown", "answer"),
+    [(1.25, 1.4, "deviated"), (1.25, 1.7, "unknown"), (1, 1.4, "unknown"), (0.8, 1.2, "deviated")],
+    ids=["like the control", "far slower", "steady control", "faster control"],
+)
+def test_a_fix_with_its_own_caps_may_slow_down_like_its_control(control_slowdown, slowdown, answer):
+    control = at_speed(platform(), 1 / control_slowdown, (95, 190)).history()
+    settings = {"is_compared": True, "control_flood_slowdown": flood_slowdown(control)}
+    fix = at_speed(with_settings(lost_node(), **settings), 1 / slowdown)
+    assert fix.verdict().verdict == answer
+
+
+def test_the_slowdown_of_the_control_does_not_make_a_steady_machine_look_faster():
+    fix = with_settings(platform(), is_compared=True, control_flood_slowdown=1.5)
+    assert doubts_of(at_speed(fix, 1)) == []
 
 
 @pytest.mark.parametrize(("planned_s", "doubts"), [(None, ["faster-machine"]), (160, [])])

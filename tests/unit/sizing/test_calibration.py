@@ -138,6 +138,7 @@ def test_a_fix_that_sizes_its_own_nodes_has_the_same_multiple_and_flood_at_anoth
     assert flood_s(machine, fix.experiment) == pytest.approx(first_flood_s, rel=0.02)
     assert fix.settings["is_compared"]
     assert "caps_host_work_ms" not in fix.settings, "its speed is compared with its own steady phase"
+    assert fix.settings["control_flood_slowdown"] == 1.5
     assert (machine.calibrations, machine.extra_runs) == (1, 0)
 
 
