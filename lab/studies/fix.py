@@ -114,7 +114,10 @@ class FixTest:
         if self.unfixed.workload.deployment.path:  # `inputs` cannot tell whether its files were edited.
             return False
         verdict = completed_verdict(folder)
-        return verdict is not None and verdict.verdict != "unknown"
+        if verdict is None:
+            return False
+        # A run that broke a limit is conclusive, although its links may have no verdict.
+        return verdict.verdict != "unknown" and not verdict.is_inconclusive
 
     def _has_unfixed_experiment(self, folder: Path) -> bool:
         """Return whether the run differs from the unfixed experiment only by the lab's own corrections, or by stopping early."""

@@ -141,6 +141,8 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     test = FixTest.load(read_source("cascade"), changes, ["vault-raft"])
     store_run(Path("runs/old"), test.unfixed, LOST, timedelta(hours=2))
     store_run(Path("runs/unknown"), test.unfixed, unknown(LOST))
+    doubted = LOST.model_copy(update={"as_expected": False, "expectation_unknown": True})
+    store_run(Path("runs/doubted"), test.unfixed, doubted)
     store_run(Path("runs/simulated"), test.unfixed, LOST, started_utc=None)
     store_run(Path("runs/remote"), test.unfixed, LOST, host={"server": "https://127.0.0.1:1"})
     store_run(Path("runs/shorter"), test.unfixed.model_copy(update={"recovery_s": 100.0}), LOST)
