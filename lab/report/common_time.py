@@ -1,6 +1,7 @@
 """Measures what a fix costs over the time that the runs with it and without it both cover."""
 
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.links.deploys_failed import started_deploys
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
@@ -19,6 +20,14 @@ class CostsSoFar(VerdictPart):
     requests_failed_share: float | None
     requests_ms_p99: float | None
     backlog_bytes: float | None
+    deploys: int = 0
+    deploys_failed: int = 0
+
+    def format_failed_deploys(self) -> str:
+        """Return words such as "16 of 69", or a dash if no deploy was recorded."""
+        if not self.deploys:
+            return number(None)
+        return f"{self.deploys_failed:,} of {self.deploys:,}"
 
 
 class CommonTime(VerdictPart):
@@ -43,6 +52,7 @@ class CommonTime(VerdictPart):
         return [
             [f"users' requests until {until}: failed", *(number(run.requests_failed_share, "share") for run in runs)],
             [f"users' requests until {until}: p99", *(number(run.requests_ms_p99, "answer ms") for run in runs)],
+            [f"deploys until {until}: failed", *(run.format_failed_deploys() for run in runs)],
             [f"backlog of logs at {until}", *(number(run.backlog_bytes, "B") for run in runs)],
             ["the rows below cover each whole run, until", *(offset(run.end_s) for run in runs)],
         ]
@@ -55,9 +65,12 @@ def _measure_costs(history: History, times: RunTimes, zero_s: float, common_s: f
         for series in ("requests_failed_ratio", "request_latency_ms")
     )
     backlog = present_values(samples_between(total_backlog(history), until_s - TOLERANCE_S, until_s))
+    deploys = samples_between(started_deploys(history), times.steady_end_s, until_s)
     return CostsSoFar(
         end_s=round(times.end_s - zero_s, 1),
         requests_failed_share=sum(failed) / len(failed) if failed else None,
         requests_ms_p99=percentile(waited_ms, 0.99) if waited_ms else None,
         backlog_bytes=backlog[-1] if backlog else None,
+        deploys=len(deploys),
+        deploys_failed=sum(deploy.value is None for deploy in deploys),
     )

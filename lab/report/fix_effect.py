@@ -1,10 +1,11 @@
-"""Says what a fix stopped, whether users were harmed and what it cost, from runs with it and without it."""
+"""Compares runs with and without a fix: what it stopped, what users saw, and what it cost."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple
 
-from lab.checkers.links import deploys_failed, lb_down, node_starved
-from lab.checkers.result import LinkResult, VerdictPart
+from lab.checkers.links import deploys_failed, lb_down, node_starved, nodes_not_ready
+from lab.checkers.missed_links import LINKS_OF_RETURNING_NODES
+from lab.checkers.result import LinkResult, Status, VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core import screen
 from lab.core.formatting import NBSP, format_links, long_duration, number
@@ -21,6 +22,10 @@ FIX_FILE = "fix-effect.json"
 ADVICE_PAGE = "docs/cascade/your-platform.md"
 LINK_EFFECTS = {("fired", "quiet"): "stopped", ("fired", "fired"): "not stopped", ("quiet", "fired"): "only with the fix"}
 """This maps a link's status without the fix and with it to the effect of the fix. Any other effect is unknown."""
+LOST_NODES_CAVEAT = (
+    "The run ended before all lost nodes returned, and links 5 to 10 usually fire only then. "
+    "To see whether the fix stops them, raise recovery_s."
+)
 
 
 class FixEffect(VerdictPart):
@@ -56,7 +61,7 @@ def conclusion_lines(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: 
 
 
 def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterator[str]:
-    """Yield whether the platform held with the fix, whether the shippers fell behind, and for a single run whether users were harmed."""
+    """Yield whether the platform held with the fix, whether the shippers fell behind, and for a single run what users saw."""
     yield describe_effect(effect.name, fixed, effect.unfixed)
     held = [run for run in fixed if run.verdict == "held" and not run.expected.backlog_may_grow]
     if growing := sum(map(has_growing_backlog, held)):
@@ -64,6 +69,31 @@ def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterato
         yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
     if len(fixed) == 1:
         yield describe_harm(fixed[0], effect.unfixed)
+        yield from _caveats(effect, fixed[0])
+
+
+def _caveats(effect: FixEffect, fixed: Verdict) -> Iterator[str]:
+    """Yield the reasons why the figures of the two runs cannot be compared as they stand."""
+    if _ended_with_lost_nodes(fixed):
+        yield LOST_NODES_CAVEAT
+    if effect.common_time:
+        yield "The runs differ in length, so the table of costs also compares the same period."
+    for unfixed in effect.unfixed:
+        if unfixed.doubts:
+            yield f"The run without the fix is in doubt: {unfixed.doubts[0].reason}."
+
+
+def _ended_with_lost_nodes(run: Verdict) -> bool:
+    lost_nodes = run.link(nodes_not_ready.LINK.number).as_measured()
+    return lost_nodes.status == "fired" and lost_nodes.recovered_at_s is None
+
+
+def _status_with_fix(fixed: Verdict, link: int) -> Status:
+    """Return the status of a link, which is unknown if the run ended before it could fire."""
+    status = fixed.link(link).status
+    if status == "quiet" and link in LINKS_OF_RETURNING_NODES and _ended_with_lost_nodes(fixed):
+        return "unknown"
+    return status
 
 
 def cost_notes(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
@@ -99,6 +129,8 @@ def _describe_pair(name: str, fixed: Verdict, unfixed: Verdict | None) -> str:
         return f"The platform held with {name}. There is no conclusive run without it, so the fix may not be the reason."
     if unfixed.verdict == "held":
         return f"The platform held with {name}, but also without it, so these runs do not show that it helps."
+    if _ended_with_lost_nodes(fixed):
+        return f"The platform held with {name}, but it is uncertain whether it would have lasted."
     prevented = [link for link in _fired_links(unfixed) if fixed.link(link).status == "quiet"]
     return f"{name} prevented the collapse: {format_links(prevented)} fired only without it."
 
@@ -107,47 +139,62 @@ def link_effects(fixed: Verdict, unfixed: Sequence[Verdict]) -> list[tuple[LinkR
     """Return each link from the starved nodes on, and what the fix did to it. Links that were quiet in both runs are left out."""
     effects = []
     for link in fixed.links if unfixed else ():
-        statuses = (unfixed[0].link(link.link).status, link.status)
+        statuses = (unfixed[0].link(link.link).status, _status_with_fix(fixed, link.link))
         if link.link >= node_starved.LINK.number and "unmeasured" not in statuses and statuses != ("quiet", "quiet"):
             effects.append((link, LINK_EFFECTS.get(statuses, "unknown")))
     return effects
 
 
 def describe_harm(fixed: Verdict, unfixed: Sequence[Verdict]) -> str:
-    """Say whether users were harmed with the fix, and give the failed requests and deploys of both runs."""
+    """Give the failed requests and deploys and the users' p99, with the fix and without it."""
     figures = KeyFigures.from_verdict(fixed)
     if not figures.requests:
         return "It is not known whether users were harmed, because no requests were recorded."
-    if any(fixed.link(link.number).status == "unknown" for link in (lb_down.LINK, deploys_failed.LINK)):
-        answer = "It is uncertain whether the fix spares the users"
+
+    users_links = (lb_down.LINK.number, deploys_failed.LINK.number)
+    if any(_status_with_fix(fixed, link) == "unknown" for link in users_links):
+        failures = f"It is uncertain whether the fix spares the users: {_count_failures(figures)}"
     elif figures.requests_failed or figures.deploys_failed:
-        answer = "Users were harmed"
+        failures = f"Users were harmed: {_count_failures(figures)}"
+    elif figures.deploys:
+        totals = f"{figures.requests:,} requests, {figures.deploys:,} deploys"
+        failures = f"No request or deploy failed ({totals})"
     else:
-        answer = "Users were not harmed"
-    others = [other for other in map(KeyFigures.from_verdict, unfixed) if other.requests]
-    return f"{answer}: {_describe_failures(figures)}." + "".join(f" Without the fix, {_describe_failures(other)}." for other in others)
+        failures = f"None of {figures.requests:,} requests failed"
+    sentences = [f"{failures}; the users' p99 was {figures.describe_users_p99()}."]
+
+    for control in map(KeyFigures.from_verdict, unfixed):
+        if control.requests:
+            p99 = number(control.requests_ms_p99, "answer ms")
+            sentences.append(f"Without the fix, {_count_failures(control)}, and the p99 was {p99}.")
+    return " ".join(sentences)
 
 
-def _describe_failures(figures: KeyFigures) -> str:
-    deploys = f" and {figures.deploys_failed:,} of {figures.deploys:,} deploys" if figures.deploys else ""
-    return f"{figures.requests_failed:,} of {figures.requests:,} requests{deploys} failed"
+def _count_failures(figures: KeyFigures) -> str:
+    requests = f"{figures.requests_failed:,} of {figures.requests:,} requests"
+    if not figures.deploys:
+        return f"{requests} failed"
+    return f"{requests} and {figures.deploys_failed:,} of {figures.deploys:,} deploys failed"
 
 
 def cost_rows(effect: FixEffect, fixed: Sequence[Verdict]) -> list[list[str]]:
-    """Return a table of the runs' sizes and of the figures that a fix could make worse, with its head, or nothing if the runs have none."""
+    """Return the table of costs with its head, or nothing if the runs have no such figures.
+
+    The users come first, then the logs, and last the size of the nodes.
+    """
     sides = {"with the fix": fixed, "without": effect.unfixed}
     sides = {title: conclusive_verdicts(runs) or runs for title, runs in sides.items() if runs}
     figures = [figure for figure in COST_FIGURES if any(figure.of(run) is not None for run in fixed)]
-    rows = [["sizing and cost", *sides]]
-    if effect.caps:
-        rows.append(["caps in cores: app node, core node, Consul", *map(_format_caps, effect.caps)])
-        rows.append(["largest backlog of logs", *map(_format_backlog, [*fixed, *effect.unfixed])])
+    rows = [["cost and sizing", *sides]]
     if effect.common_time:
         rows += effect.common_time.rows()
         figures = [figure for figure in figures if not figure.name.startswith("requests_")]
     for figure in figures:
         medians = [format_figure_median(figure, runs) for runs in sides.values()]
         rows.append([figure.title, *(median.replace("not seen", "longer than the run") for median in medians)])
+    if effect.caps:
+        rows.append(["largest backlog of logs", *map(_format_backlog, [*fixed, *effect.unfixed])])
+        rows.append(["caps in cores: app node, core node, Consul", *map(_format_caps, effect.caps)])
     return rows if len(rows) > 1 else []
 
 

@@ -7,6 +7,7 @@ from typing import Any
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
+from lab.core.formatting import number
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,6 +23,7 @@ class KeyFigures:
         consul_failed_share_peak: the highest share of reads within 20 s that failed with an error. They have no latency.
         vault_outage_s: the time in which Vault had no active instance, or its logins failed.
         requests, requests_failed: the users' requests.
+        requests_ms_p99, requests_ms_p99_steady: their p99, and that of the steady phase.
         deploys, deploys_failed: the canary deploys.
     """
 
@@ -34,6 +36,8 @@ class KeyFigures:
     vault_outage_s: float | None
     requests: int | None
     requests_failed: int | None
+    requests_ms_p99: float | None
+    requests_ms_p99_steady: float | None
     deploys: int | None
     deploys_failed: int | None
 
@@ -52,6 +56,7 @@ class KeyFigures:
 
         consul, lost_nodes = judged.get(6), evidence(3, "nodes")
         users = requests.users.get("after_steady") if requests else None
+        steady_users = requests.users.get("steady") if requests else None
         return cls(
             backlog_bytes_max=judged[1].peak if 1 in judged else None,
             nodes_lost=None if lost_nodes is None else len(lost_nodes),
@@ -62,6 +67,17 @@ class KeyFigures:
             vault_outage_s=evidence(7, "outage_s"),
             requests=users.n if users else None,
             requests_failed=users.failed if users else None,
+            requests_ms_p99=users.latency_ms_p99 if users else None,
+            requests_ms_p99_steady=steady_users.latency_ms_p99 if steady_users else None,
             deploys=evidence(9, "deploys"),
             deploys_failed=evidence(9, "failed"),
         )
+
+    def describe_users_p99(self) -> str:
+        """Return words such as "1.8 s, against 5 ms at rest"."""
+        p99 = number(self.requests_ms_p99, "answer ms")
+        if self.requests_ms_p99_steady is None:
+            return p99
+
+        steady_p99 = number(self.requests_ms_p99_steady, "answer ms")
+        return f"{p99}, against {steady_p99} at rest"

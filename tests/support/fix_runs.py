@@ -8,8 +8,17 @@ from tests.support.recordings import recorded, recorded_requests
 def with_failures(verdict, requests, deploys):
     """Return a copy in which this many of 1,000 requests and of 100 deploys failed."""
     users = verdict.requests.users["after_steady"].model_copy(update={"n": 1000, "failed": requests})
-    summary = verdict.requests.model_copy(update={"users": {"after_steady": users}})
+    summary = verdict.requests.model_copy(update={"users": verdict.requests.users | {"after_steady": users}})
     return with_link(verdict, 9, evidence={"deploys": 100, "failed": deploys}).model_copy(update={"requests": summary})
+
+
+def with_users_p99(verdict, steady_ms, later_ms):
+    """Return a copy in which the users' requests have this p99 in the steady phase and after it."""
+    users = dict(verdict.requests.users)
+    for phase, p99_ms in (("steady", steady_ms), ("after_steady", later_ms)):
+        users[phase] = users[phase].model_copy(update={"latency_ms_p99": p99_ms})
+    summary = verdict.requests.model_copy(update={"users": users})
+    return verdict.model_copy(update={"requests": summary})
 
 
 def _quiet_from(first_link, verdict):

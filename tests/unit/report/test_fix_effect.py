@@ -1,19 +1,23 @@
 """The comparison of a fix says what it stopped and whom it spared, and a collapse suggests the next step."""
 
 import shlex
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from lab.backends.judging import JudgedRun
+from lab.checkers.judge import judge
+from lab.checkers.verdict import DoubtResult
 from lab.experiments.load import read_source
 from lab.history.sizing import CpuCaps
+from lab.report.common_time import CommonTime
 from lab.report.fix_effect import FixEffect, conclusion_lines, describe_harm, link_effects, suggested_commands
 from lab.report.run.page import render_report
 from lab.studies.fix import FixTest
-from tests.support.fix_runs import COLLAPSE, NODES_LOST, QUIET, with_failures
+from tests.support.fix_runs import COLLAPSE, NODES_LOST, QUIET, with_failures, with_users_p99
 from tests.support.histories import with_link
-from tests.support.recordings import recorded
+from tests.support.recordings import recorded, recorded_requests, renumbered
 
 
 def doubted(verdict, *numbers):
@@ -34,9 +38,11 @@ def test_only_a_link_that_fired_without_the_fix_and_was_quiet_with_it_was_stoppe
 @pytest.mark.parametrize(
     ("fixed", "opening"),
     [
-        (NODES_LOST, "Users were not harmed: 0 of 1,000 requests and 0 of 100 deploys failed."),
-        (doubted(NODES_LOST, 2, 3), "Users were not harmed"),
+        (NODES_LOST, "No request or deploy failed (1,000 requests, 100 deploys);"),
+        (with_link(QUIET, 9, status="unmeasured"), "None of 1,000 requests failed;"),
+        (doubted(NODES_LOST, 2, 3), "No request or deploy failed"),
         (doubted(QUIET, 8), "It is uncertain"),
+        (doubted(QUIET, 9), "It is uncertain"),
         (with_failures(QUIET, 1, 0), "Users were harmed: 1 of 1,000"),
         (with_failures(QUIET, 0, 1), "Users were harmed"),
     ],
@@ -44,7 +50,62 @@ def test_only_a_link_that_fired_without_the_fix_and_was_quiet_with_it_was_stoppe
 def test_harm_to_users_is_told_with_the_failures_of_both_runs(fixed, opening):
     sentences = describe_harm(fixed, [COLLAPSE])
     assert sentences.startswith(opening)
-    assert sentences.endswith("Without the fix, 230 of 1,000 requests and 13 of 100 deploys failed.")
+    assert "Without the fix, 230 of 1,000 requests and 13 of 100 deploys failed" in sentences
+
+
+def conclusion(fixed, unfixed=COLLAPSE, **fields):
+    effect = FixEffect(name="it", drawbacks=[], unfixed=[unfixed], **fields)
+    return " ".join(" ".join(conclusion_lines(effect, [fixed], simulated=False)).split())
+
+
+def test_slow_requests_are_reported_although_none_failed():
+    text = conclusion(with_users_p99(NODES_LOST, steady_ms=5, later_ms=1800))
+    assert "the users' p99 was 1.8 s, against 5 ms at rest." in text
+    assert "and the p99 was >10 s." in text
+    assert "not harmed" not in text
+
+
+def example_until(end_s):
+    """Return the verdict of the recorded cascade, as if its recovery phase had ended earlier."""
+    history = recorded("example")
+    _, real_end_s = history.phase_span_s("recovery")
+    before = [event for event in history.events if event.at_s < end_s]
+    after = [event for event in history.events if event.at_s >= real_end_s]
+    moved = [replace(event, at_s=event.at_s - real_end_s + end_s) for event in after]
+    return judge(renumbered(before + moved), recorded_requests("example"))
+
+
+def test_a_run_that_ends_before_the_lost_nodes_return_has_stopped_no_later_link():
+    fixed = example_until(285)
+    assert [fixed.link(link).status for link in range(5, 10)] == ["quiet"] * 5
+    assert [effects(fixed, COLLAPSE)[link] for link in range(5, 11)] == ["unknown"] * 6
+
+    text = conclusion(fixed)
+    assert "It is uncertain whether the fix spares the users" in text
+    assert "raise recovery_s" in text
+    assert "raise recovery_s" not in conclusion(NODES_LOST)
+
+
+def test_a_fix_that_holds_while_a_node_is_still_lost_has_not_prevented_the_collapse():
+    fixed = with_link(NODES_LOST, 3, recovered_at_s=None).model_copy(update={"verdict": "held"})
+    assert "prevented" not in conclusion(fixed)
+    assert effects(doubted(fixed, 3), COLLAPSE)[7] == "unknown"
+    assert effects(fixed, COLLAPSE)[4] == "stopped"
+
+
+def test_a_doubt_about_the_run_without_the_fix_is_printed():
+    doubt = DoubtResult(name="slower-machine", reason="the machine was slow")
+    unfixed = doubted(COLLAPSE, 6).model_copy(update={"doubts": [doubt]})
+    assert "without the fix is in doubt: the machine was slow." in conclusion(QUIET, unfixed)
+    assert "in doubt" not in conclusion(QUIET)
+
+
+def test_the_costs_begin_with_the_users_and_say_that_the_runs_differ_in_length():
+    common_time = CommonTime.of(recorded("quota-fix"), recorded("example"))
+    text = conclusion(QUIET, common_time=common_time, caps=(None, None))
+    rows = ["differ in length", "users' requests", "deploys until", "lines lost", "caps in cores"]
+    assert sorted(rows, key=text.index) == rows
+    assert "differ in length" not in conclusion(QUIET)
 
 
 def test_a_run_without_recorded_requests_does_not_claim_to_have_spared_the_users():
@@ -63,7 +124,7 @@ def test_the_stored_comparison_shows_the_caps_and_the_backlog_of_both_runs_on_th
     page = render_report(fixed.history, QUIET, fix=FixEffect.model_validate_json(effect.model_dump_json()))
     caps = [f"<td>{run.history.sizing.caps.app_cap_cores:.3g}, " for run in (fixed, unfixed)]
     assert page.index(caps[0]) < page.index(caps[1])
-    assert (page.count("<b>stopped</b>"), "largest backlog of logs" in page, "Users were not harmed" in page) == (9, True, True)
+    assert (page.count("<b>stopped</b>"), "largest backlog of logs" in page, "No request or deploy failed" in page) == (9, True, True)
 
 
 def test_only_a_collapse_of_the_unfixed_cascade_suggests_fixes():
