@@ -23,7 +23,7 @@ from lab.cli.example_command import RECORDED_FIX_FOLDER, RECORDED_RUN_FOLDER
 from lab.cli.main import app
 from lab.cli.on_demand import OLDER_NAMES
 from lab.core import screen
-from lab.core.formatting import NBSP, unwrap
+from lab.core.formatting import NBSP, format_range, unwrap
 from lab.core.paths import project
 from lab.core.series import SERIES, split_statistic
 from lab.core.series_types import Need, Series
@@ -55,6 +55,8 @@ SHORT_TITLES = {
 LINK_MARKS = {"fired": "■", "quiet": "·"}
 FIXED_LINKS = [link for number, link in LINKS.items() if number >= 2]
 """A fix can stop these links. The outage and its backlog are the same with any fix."""
+NO_TOTAL = " of ?"
+NO_TOTAL_NOTE = 'A count "of ?" comes from a file without the total of deploys. Runs differ in length, so such counts cannot be compared.'
 
 StoredRun = dict[str, str]
 
@@ -227,7 +229,7 @@ def sweep_table(argument: str) -> str:
 def fixes_table(argument: str) -> str:
     """Return a row for each fix in the stored sweeps that the argument names, or several if its runs differ in the links that fired.
 
-    The runs without a fix come first. The fixes that harmed the users least follow, and among them first those that cut the chain earliest.
+    The runs without a fix come first. The fixes without failed requests or deploys follow, and those that cut the chain earliest lead.
     """
     left_out: Counter[str] = Counter()
     similar_runs: dict[tuple[str, ...], list[StoredRun]] = {}
@@ -238,12 +240,24 @@ def fixes_table(argument: str) -> str:
             else:
                 similar_runs.setdefault((run["arm"], *_link_marks(run)), []).append(run)
     rows = [_fix_row(runs) for runs in sorted(similar_runs.values(), key=_order_of_fix)]
-    head = ["fix", *(f"{link.number} {link.short}" for link in FIXED_LINKS), "failed requests", "failed deploys", "cost"]
+    link_numbers = [str(link.number) for link in FIXED_LINKS]
+    users = ["failed requests", "users' p99", "failed deploys"]
+    table = _markdown_table(["fix", "runs", *link_numbers, *users, "log lines"], rows)
+
+    link_names = ", ".join(f"{link.number} {link.short}" for link in FIXED_LINKS)
+    key = [
+        f"The links are {link_names}.",
+        f"{LINK_MARKS['fired']} fired, {LINK_MARKS['quiet']} stayed quiet, ? is unknown.",
+        "A range covers the runs of its row.",
+    ]
+    if any(cell.endswith(NO_TOTAL) for row in rows for cell in row):
+        key.append(NO_TOTAL_NOTE)
     files = ", ".join(f"[{name}.csv](../sweeps/{name}.csv)" for name in argument.split())
-    key = f"{LINK_MARKS['fired']} fired, {LINK_MARKS['quiet']} stayed quiet, ? is unknown. Each count is one run. All figures: {files}."
+    key.append(f"All figures: {files}.")
     if left_out:
-        key += f" Attempts without a verdict: {', '.join(f'{count} of `{arm}`' for arm, count in left_out.items())}."
-    return f"{_markdown_table(head, rows)}\n\n{key}".replace(NBSP, " ")
+        attempts = ", ".join(f"{count} of `{arm}`" for arm, count in left_out.items())
+        key.append(f"Attempts without a verdict: {attempts}.")
+    return f"{table}\n\n{' '.join(key)}".replace(NBSP, " ")
 
 
 def count_failures(run: StoredRun) -> float:
@@ -255,24 +269,59 @@ def _link_marks(run: StoredRun) -> list[str]:
     return [LINK_MARKS.get(run[f"link_{link.number}"], "?") for link in FIXED_LINKS]
 
 
-def _order_of_fix(runs: Sequence[StoredRun]) -> tuple[bool, float, list[bool], str]:
+def _order_of_fix(runs: Sequence[StoredRun]) -> tuple[object, ...]:
     arm = runs[0]["arm"]
+    has_failures = any(map(count_failures, runs))
     is_fired_from_the_end = [mark != LINK_MARKS["quiet"] for mark in reversed(_link_marks(runs[0]))]
-    return arm in FIXES, max(map(count_failures, runs)), is_fired_from_the_end, arm
+    failed_share, p99_ms = (max(float(run[column] or math.inf) for run in runs) for column in ("requests_failed_share", "requests_ms_p99"))
+    return arm in FIXES, has_failures, failed_share, is_fired_from_the_end, p99_ms, arm
 
 
 def _fix_row(runs: Sequence[StoredRun]) -> list[str]:
     """Return the row of runs that have the same fix and fired the same links."""
     arm = runs[0]["arm"]
-    fix = FIXES.get(arm)
-    title = f"`{arm}`" if fix else "**no fix**"
-    failures = [", ".join(run[column] or "?" for run in runs) for column in ("requests_failed", "deploys_failed")]
-    costs = [fix.drawback] if fix else []
+    return [
+        f"`{arm}`" if arm in FIXES else "**no fix**",
+        str(len(runs)),
+        *_link_marks(runs[0]),
+        _format_column_range(runs, "requests_failed_share", "share"),
+        _format_column_range(runs, "requests_ms_p99", "answer ms"),
+        _format_failed_deploys(runs),
+        _format_log_costs(runs),
+    ]
+
+
+def _format_column_range(runs: Sequence[StoredRun], column: str, unit: str) -> str:
+    if not all(run[column] for run in runs):
+        return "?"
+    values = [float(run[column]) for run in runs]
+    return format_range(min(values), max(values), unit)
+
+
+def _format_failed_deploys(runs: Sequence[StoredRun]) -> str:
+    """Return the share of the deploys that failed, or their count if a file lacks the total."""
+    if not all(run["deploys_failed"] for run in runs):
+        return "?"
+
+    shares = []
+    for run in runs:
+        failed = float(run["deploys_failed"])
+        if failed and not run.get("deploys"):
+            return _format_column_range(runs, "deploys_failed", "") + NO_TOTAL
+        shares.append(failed / float(run["deploys"]) if failed else 0.0)
+    return format_range(min(shares), max(shares), "share")
+
+
+def _format_log_costs(runs: Sequence[StoredRun]) -> str:
+    costs = []
     bound = "up to " if len(runs) > 1 else ""
     for column, state in (("lines_lost_share", "lost"), ("lines_waiting_share", "still waiting")):
-        if share := max(float(run[column] or 0) for run in runs):
-            costs.append(f"{bound}{format_figure(share, 'share')} of the lines {state}")
-    return [title, *_link_marks(runs[0]), *failures, "; ".join(costs)]
+        share = max(float(run[column] or 0) for run in runs)
+        if share:
+            costs.append(f"{bound}{format_figure(share, 'share')} {state}")
+    if costs:
+        return "; ".join(costs)
+    return "none lost" if all(run["lines_lost_share"] for run in runs) else "?"
 
 
 def _sweep_rows(name: str) -> list[StoredRun]:

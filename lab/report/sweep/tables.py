@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core.spreadsheet import csv_text
+from lab.report.key_figures import KeyFigures
 from lab.report.markdown import table_section
 from lab.report.sweep import cluster_table, link_table, pool_table, range_table, shipper_table, sizing_table
 from lab.report.sweep.attempts import Attempt, AttemptsByVariant, labelled_attempts
@@ -57,8 +58,10 @@ def render_csv(fields: Sequence[str], attempts: AttemptsByVariant, *, simulated:
             figures = _figure_columns(attempt, simulated=simulated)
             names |= dict.fromkeys([*attempt.simulation, "verdict", *figures])
             row = {**dict(zip(fields, values, strict=True)), **attempt.simulation, "attempt": attempt.name, "result": attempt.describe()}
+            if attempt.counted:
+                row["deploys"] = link_table.format_csv_number(KeyFigures.from_verdict(attempt.counted).deploys)
             rows.append(row | (figures if attempt.counted else {"verdict": "unknown"}))
-    titles = [*names, "attempt", "result"]
+    titles = [*names, "attempt", "result", "deploys"]  # Scripts read by position, so a new column goes last.
     return csv_text(titles, ([row.get(title) for title in titles] for row in rows), "\n") if rows else ""
 
 

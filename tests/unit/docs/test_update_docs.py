@@ -10,7 +10,7 @@ from lab.experiments.fixes import BEST_FIXES, FIXES
 from lab.report.sweep.attempts import Attempt
 from lab.report.sweep.tables import render_csv
 from scripts.update_docs import SWEEP_COLUMNS, count_failures, generate_part, manual_pages, regenerate_parts, stored_sweep
-from tests.support.fix_runs import COLLAPSE, NODES_LOST, QUIET, with_failures
+from tests.support.fix_runs import COLLAPSE, NODES_LOST, QUIET, with_failures, with_users_p99
 
 
 @pytest.mark.slow
@@ -51,8 +51,8 @@ def test_a_lesson_has_only_the_rows_in_which_its_variants_differ(tmp_path, monke
 def test_the_table_of_fixes_joins_only_runs_that_cut_the_chain_at_the_same_links(tmp_path, monkeypatch) -> None:
     runs = {
         ("vault-raft",): [with_failures(COLLAPSE, 7, 0)],
-        ("no-eviction",): [NODES_LOST, QUIET],
-        ("unchanged",): [COLLAPSE, with_failures(COLLAPSE, 1200, 9)],
+        ("no-eviction",): [with_users_p99(NODES_LOST, 5, 1800), QUIET],
+        ("unchanged",): [COLLAPSE, with_failures(COLLAPSE, 600, 9)],
         ("broker-quota",): [None, QUIET],
     }
     attempts = {arm: [Attempt("round 1", verdict) for verdict in verdicts] for arm, verdicts in runs.items()}
@@ -61,15 +61,28 @@ def test_the_table_of_fixes_joins_only_runs_that_cut_the_chain_at_the_same_links
     monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
     *table, _, key = generate_part("fixes", "made-up").splitlines()
     rows = [line.strip("| ").split(" | ") for line in table[2:]]
-    assert [(row[0], "".join(row[1:10]), *row[10:12]) for row in rows] == [
-        ("**no fix**", "■■■■■■■■■", "230, 1200", "13, 9"),
-        ("`broker-quota`", "·········", "0", "0"),
-        ("`no-eviction`", "·········", "0", "0"),
-        ("`no-eviction`", "■■·······", "0", "0"),
-        ("`vault-raft`", "■■■■■■■■■", "7", "0"),
+    assert [(*row[:2], "".join(row[2:11]), row[11], row[13]) for row in rows] == [
+        ("**no fix**", "2", "■■■■■■■■■", "23 % to 60 %", "9 % to 13 %"),
+        ("`broker-quota`", "1", "·········", "0 %", "0 %"),
+        ("`no-eviction`", "1", "·········", "0 %", "0 %"),
+        ("`no-eviction`", "1", "■■·······", "0 %", "0 %"),
+        ("`vault-raft`", "1", "■■■■■■■■■", "0.7 %", "0 %"),
     ]
-    assert rows[3][12].startswith(FIXES["no-eviction"].drawback)
+    assert rows[3][12] == "1.8 s"
+    assert FIXES["no-eviction"].drawback not in "".join(table)
+    assert "of ?" not in key
     assert key.endswith("Attempts without a verdict: 1 of `broker-quota`.")
+
+
+def test_failed_deploys_without_a_total_are_marked_as_not_comparable(tmp_path, monkeypatch) -> None:
+    attempts = {("unchanged",): [Attempt("round 1", COLLAPSE)], ("rsyslog",): [Attempt("round 1", QUIET)]}
+    older_csv = render_csv(["arm"], attempts).replace(",result,deploys", ",result,other")
+    (tmp_path / "docs" / "sweeps").mkdir(parents=True)
+    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text(older_csv)
+    monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
+    *table, _, key = generate_part("fixes", "made-up").splitlines()
+    assert [line.split(" | ")[13] for line in table[2:]] == ["13 of ?", "0 %"]
+    assert "cannot be compared" in key
 
 
 @pytest.mark.slow
