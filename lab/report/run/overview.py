@@ -271,7 +271,10 @@ class Overview:
         """Show the users' requests. They are recorded when a run ends, so until then the row shows those of the balancer's probe."""
         if requests := self._shown(self.history.samples("requests_failed_ratio")):
             failed, figure = self._figures.requests_failed, _failed_of(self._figures.requests_failed, self._figures.requests)
-            return Row("requests", "Users' requests", figure, bool(failed), strips=[self._failure_bars(requests)])
+            # The bars show only failures, so slow answers would otherwise look healthy.
+            note = f"p99 {self._figures.describe_users_p99()}" if failed == 0 else ""
+            strips = [self._failure_bars(requests)]
+            return Row("requests", "Users' requests", figure, bool(failed), note, strips)
         probes = [Sample(probe.at_s, probe.value is None) for probe in self._shown(attempted_samples(self.history, "lb_answer_ms"))]
         if not probes:
             return None

@@ -289,11 +289,10 @@ def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Seque
 
     unit = result.unit
     steady = result.steady
-    lag = (
-        f"{result.lag_s:.1f} s after {chain.name_preceding_link(result, links)}"
-        if result.lag_s is not None and result.link != metastable.LINK_NUMBER
-        else "-"
-    )
+    lag, lag_from = "-", ""
+    if result.lag_s is not None and result.link != metastable.LINK_NUMBER:
+        lag = formatting.seconds(result.lag_s)
+        lag_from = f"after {chain.name_preceding_link(result, links)}"
     back = "not seen" if result.status == "fired" and result.recovered_at_s is None else when(result.recovered_at_s)
     return {
         "link": str(result.link),
@@ -301,6 +300,8 @@ def _link_table_row(result: LinkResult, links: Sequence[LinkResult], path: Seque
         "status": result.status,
         "fired": when(result.fired_at_s),
         "lag": lag,
+        "lag_from": lag_from,
+        "measure": result.measure,
         "steady": formatting.format_range(steady.low, steady.high, unit) if steady else "-",
         "n": f"{steady.n:,} samples" if steady else "",
         "peak": format_peak(result),

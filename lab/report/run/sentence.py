@@ -129,6 +129,7 @@ def _describe_events(history: History, verdict: Verdict) -> str:
         effects += _as_sentence(_describe_services(verdict, times))
     elif _any_link_fired(verdict):
         effects = _describe_effects(history, times, verdict, changes)
+        effects += _describe_answered_requests(verdict)
     else:
         effects = _describe_no_effect(history, times, verdict) + _as_sentence(_describe_services(verdict, times))
     return f"{_describe_measured_faults(history)}{_describe_pod_changes(history, changes)}{effects}"
@@ -211,6 +212,16 @@ def _describe_services(verdict: Verdict, times: RunTimes) -> list[str]:
     return clauses + ([f"{figures.requests_failed:,} of {figures.requests:,} user requests failed"] if figures.requests_failed else [])
 
 
+def _describe_answered_requests(verdict: Verdict) -> str:
+    """Return a space and a sentence on the users, if the platform failed but none of their requests."""
+    figures = KeyFigures.from_verdict(verdict)
+    if figures.requests_failed != 0 or first_failure_s(verdict.links) is None:
+        return ""
+
+    p99 = figures.describe_users_p99()
+    return f" None of {figures.requests:,} user requests failed; their p99 was {p99}."
+
+
 def _as_sentence(clauses: Sequence[str], ending: str = "") -> str:
     """Return a space and a sentence, or nothing if there are no clauses."""
     text = join_with_and(clauses)
@@ -220,7 +231,7 @@ def _as_sentence(clauses: Sequence[str], ending: str = "") -> str:
 def _describe_other_links(verdict: Verdict) -> str:
     """Say that no further link fired, which is only certain if all of them could be judged."""
     unknown = sum(result.status == "unknown" and result.link != LINK_NUMBER for result in verdict.links)
-    return f"{pluralize(unknown, 'link')} could not be judged" if unknown else "nothing else left its steady state"
+    return f"{pluralize(unknown, 'link')} could not be judged" if unknown else "no other link fired"
 
 
 def _descriptions_that_fit(happened: Mapping[int, str], room: int) -> list[str]:

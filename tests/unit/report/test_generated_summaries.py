@@ -158,7 +158,7 @@ CLAUSES = {
     r"Vault was down for at least (\d+) s": lambda p, s: p.vault_down[1] >= END and abs(s - (END - p.vault_down[0])) <= 2,
     r"(\d+) of (\d+) user requests failed": lambda _, n, of: (n, of) == count_user_requests(),
     r"(\d+) of (\d+) deploys failed": lambda p, n, of: (n, of) == (count_failed_deploys(p), 60),
-    r"nothing else left its steady state": lambda p: not p.failures,
+    r"no other link fired": lambda p: not p.failures,
     r"Nothing left its steady state in (\d+) s": lambda p, s: not p.failures and p.starved == p.outage == NEVER and s == 240,
     r"(\d+) nodes stayed Ready": lambda p, n: p.lost == NEVER and n == 7,
     r"1 link could not be judged": lambda p: p.agents_gone,

@@ -18,10 +18,11 @@ from lab.report.exports.junit import export_junit
 from lab.report.exports.openmetrics import openmetrics_text, summary_metrics
 from lab.report.exports.stored import StoredRun
 from lab.report.folder import read_and_judge
-from lab.report.run.page import render_report
+from lab.report.run.page import format_peak, render_report
 from lab.report.run.state import RunTracker
 from lab.report.run.terminal import result_lines
 from lab.report.run.why import explain_link
+from tests.support.fix_runs import with_failures, with_users_p99
 from tests.support.histories import END, FLOOD, OUTAGE, STEADY, baseline, cascade
 
 
@@ -136,3 +137,16 @@ def with_fault(fault, *periods_s):
 )
 def test_a_run_without_kafkas_return_names_another_zero(story, zero_s, event):
     assert IncidentClock.from_history(story().history()) == IncidentClock(zero_s, event)
+
+
+def test_a_collapse_without_failed_requests_gives_the_users_p99(run):
+    verdict = with_users_p99(with_failures(run.verdict, 0, 13), steady_ms=5, later_ms=1900)
+    summary = "None of 1,000 user requests failed; their p99 was 1.9 s, against 5 ms at rest."
+    assert summary in plain(" ".join(result_lines(run.history, verdict)))
+    row = "Users' requests 0 of 1,000 failed p99 1.9 s, against 5 ms at rest"
+    assert row in visible(render_report(run.history, verdict))
+
+
+def test_the_table_of_links_names_the_quantity_of_each_peak(run, outputs):
+    for link in run.verdict.links:
+        assert plain(f"{link.measure} peak {format_peak(link)}") in outputs["report"]

@@ -65,3 +65,13 @@ def test_the_links_are_folded_only_where_limits_decide(story, is_folded):
 def test_the_last_phase_does_not_promise_a_recovery():
     labels = re.findall(r'class="phase"[^>]*><em>(\w+)', render_report(*cascade().judged()))
     assert set(labels) == {"steady", "outage", "flood", "observation"}
+
+
+@pytest.mark.parametrize(
+    ("story", "badge"),
+    [(cascade, "run passed"), (CASES[2][0], "run did not pass"), (unknown, "run inconclusive")],
+)
+def test_the_badges_do_not_repeat_the_headline(story, badge):
+    badges = re.findall(r'<b class="badge[^>]*>([^<]*)', render_report(*story().judged()))
+    assert badges[0] == badge
+    assert not {"deviated", "held", "as expected", "not as expected"} & set(badges)
