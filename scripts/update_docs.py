@@ -56,7 +56,6 @@ LINK_MARKS = {"fired": "■", "quiet": "·"}
 FIXED_LINKS = [link for number, link in LINKS.items() if number >= 2]
 """A fix can stop these links. The outage and its backlog are the same with any fix."""
 NO_TOTAL = " of ?"
-NO_TOTAL_NOTE = 'A count "of ?" comes from a file without the total of deploys. Runs differ in length, so such counts cannot be compared.'
 
 StoredRun = dict[str, str]
 
@@ -229,7 +228,7 @@ def sweep_table(argument: str) -> str:
 def fixes_table(argument: str) -> str:
     """Return a row for each fix in the stored sweeps that the argument names, or several if its runs differ in the links that fired.
 
-    The runs without a fix come first. The fixes without failed requests or deploys follow, and those that cut the chain earliest lead.
+    The runs without a fix come first. The fixes follow in the order of their harm to users.
     """
     left_out: Counter[str] = Counter()
     similar_runs: dict[tuple[str, ...], list[StoredRun]] = {}
@@ -251,7 +250,8 @@ def fixes_table(argument: str) -> str:
         "A range covers the runs of its row.",
     ]
     if any(cell.endswith(NO_TOTAL) for row in rows for cell in row):
-        key.append(NO_TOTAL_NOTE)
+        key.append(f'A count "{NO_TOTAL.strip()}" comes from a file without the total of deploys.')
+        key.append("Runs differ in length, so such counts cannot be compared.")
     files = ", ".join(f"[{name}.csv](../sweeps/{name}.csv)" for name in argument.split())
     key.append(f"All figures: {files}.")
     if left_out:
@@ -273,7 +273,8 @@ def _order_of_fix(runs: Sequence[StoredRun]) -> tuple[object, ...]:
     arm = runs[0]["arm"]
     has_failures = any(map(count_failures, runs))
     is_fired_from_the_end = [mark != LINK_MARKS["quiet"] for mark in reversed(_link_marks(runs[0]))]
-    failed_share, p99_ms = (max(float(run[column] or math.inf) for run in runs) for column in ("requests_failed_share", "requests_ms_p99"))
+    failed_share = max(float(run["requests_failed_share"] or math.inf) for run in runs)
+    p99_ms = max(float(run["requests_ms_p99"] or math.inf) for run in runs)
     return arm in FIXES, has_failures, failed_share, is_fired_from_the_end, p99_ms, arm
 
 

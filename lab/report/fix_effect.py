@@ -61,7 +61,7 @@ def conclusion_lines(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: 
 
 
 def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterator[str]:
-    """Yield whether the platform held with the fix, whether the shippers fell behind, and for a single run what users saw."""
+    """Yield whether the platform held, whether the shippers fell behind, and what users saw."""
     yield describe_effect(effect.name, fixed, effect.unfixed)
     held = [run for run in fixed if run.verdict == "held" and not run.expected.backlog_may_grow]
     if growing := sum(map(has_growing_backlog, held)):

@@ -50,7 +50,11 @@ def record_to_follow(folders: Iterable[Path], experiment: Experiment, *, keep_ca
         stored_multiple = json.loads((folder / EXPERIMENT_FILE).read_bytes())["shape"]["cap_multiple"]
         cap_factor = Corrections(values).apply(experiment).shape.cap_multiple / stored_multiple
         caps = replace(stored.caps, app_cap_cores=round(cap_factor * stored.caps.app_cap_cores, 4))
-        changes = {"caps": caps if keep_caps else None, "calibrated_values": values, "is_compared": True}
-        changes["control_flood_slowdown"] = flood_slowdown(history)
+        changes = {
+            "caps": caps if keep_caps else None,
+            "calibrated_values": values,
+            "control_flood_slowdown": flood_slowdown(history),
+            "is_compared": True,
+        }
         return stored.model_copy(update=changes | reference_settings(history))
     return None

@@ -213,7 +213,7 @@ def _describe_services(verdict: Verdict, times: RunTimes) -> list[str]:
 
 
 def _describe_answered_requests(verdict: Verdict) -> str:
-    """Return a space and a sentence on the users, if the platform failed but none of their requests."""
+    """Return a space and a sentence on the users, if the platform failed but answered them all."""
     figures = KeyFigures.from_verdict(verdict)
     if figures.requests_failed != 0 or first_failure_s(verdict.links) is None:
         return ""

@@ -59,9 +59,11 @@ def render_csv(fields: Sequence[str], attempts: AttemptsByVariant, *, simulated:
             names |= dict.fromkeys([*attempt.simulation, "verdict", *figures])
             row = {**dict(zip(fields, values, strict=True)), **attempt.simulation, "attempt": attempt.name, "result": attempt.describe()}
             if attempt.counted:
-                row["deploys"] = link_table.format_csv_number(KeyFigures.from_verdict(attempt.counted).deploys)
+                deploys = KeyFigures.from_verdict(attempt.counted).deploys
+                row["deploys"] = link_table.format_csv_number(deploys)
             rows.append(row | (figures if attempt.counted else {"verdict": "unknown"}))
-    titles = [*names, "attempt", "result", "deploys"]  # Scripts read by position, so a new column goes last.
+    # Scripts read by position, so a new column goes last.
+    titles = [*names, "attempt", "result", "deploys"]
     return csv_text(titles, ([row.get(title) for title in titles] for row in rows), "\n") if rows else ""
 
 
