@@ -149,4 +149,4 @@ def test_a_collapse_without_failed_requests_gives_the_users_p99(run):
 
 def test_the_table_of_links_names_the_quantity_of_each_peak(run, outputs):
     for link in run.verdict.links:
-        assert plain(f"{link.measure} peak {format_peak(link)}") in outputs["report"]
+        assert plain(f"{link.measure}: peak {format_peak(link)}") in outputs["report"]
