@@ -72,14 +72,22 @@ def parts_on_request(
 
     `progress` shows the download of a Go toolchain, if one is needed.
     """
-    wanted = {
-        versions.CONSUL_RECIPES[consul]: consul != versions.CONSUL,
-        versions.VAULT_RAFT_RECIPE: vault != DEFAULT_STORAGE,
-        runtime.part: runtime != CONTAINERD,
-    }
-    if any(wanted.values()):
+    names = part_names_on_request(consul, vault, runtime)
+    if names:
         golang.ensure_toolchain(progress)
-    return with_dependencies([name for name in wanted if wanted[name]], pull.pulled_parts())
+    return with_dependencies(names, pull.pulled_parts())
+
+
+def part_names_on_request(consul: str, vault: Storage, runtime: NodeRuntime) -> list[str]:
+    """Return the parts of those of these images that are not in the default set."""
+    names = []
+    if consul != versions.CONSUL:
+        names.append(versions.CONSUL_RECIPES[consul])
+    if vault != DEFAULT_STORAGE:
+        names.append(versions.VAULT_RAFT_RECIPE)
+    if runtime != CONTAINERD:
+        names.append(runtime.part)
+    return names
 
 
 def parts_for_existing_cluster() -> list[Part]:

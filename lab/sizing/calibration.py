@@ -27,9 +27,14 @@ class Calibration(BaseModel, frozen=True):
 
 def load_calibration(machine: str) -> Calibration | None:
     """Return the calibration of this machine. A damaged file counts as missing, because it can be measured again."""
+    stored = load_last_calibration()
+    return stored if stored and stored.machine == machine else None
+
+
+def load_last_calibration() -> Calibration | None:
+    """Return the stored calibration, whichever machine it is for. This needs no engine."""
     with contextlib.suppress(OSError, ValidationError):
-        if (stored := Calibration.model_validate_json((paths.cache() / CACHE_FILE).read_bytes())).machine == machine:
-            return stored
+        return Calibration.model_validate_json((paths.cache() / CACHE_FILE).read_bytes())
     return None
 
 

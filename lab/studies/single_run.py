@@ -12,7 +12,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole
 from lab.report.fix_effect import conclusion_lines
-from lab.studies.duration import describe_minutes
+from lab.studies.duration import announce_run
 from lab.studies.fix import FixTest, outlasting
 
 if TYPE_CHECKING:
@@ -73,7 +73,7 @@ class RunRequest:
         if self.fix and self.world == "kind" and not self.target:
             unfixed = self.fix.unfixed_run_on_kind(out, self.unfixed_command, console)
         elif self.world == "kind":
-            console.text(f"This run of {self.experiment.name} takes {describe_minutes([self.experiment])}.")
+            console.text(announce_run(self.experiment, on_kind=not self.target))
         first = self.fix.record_to_follow(unfixed.folder) if self.fix and unfixed else None
         experiment = outlasting(self.experiment, [unfixed.folder] if unfixed else []) if self.fix else self.experiment
         run = dispatch.run_experiment(experiment, self.world, out, self.command, console, self.target, first=first)

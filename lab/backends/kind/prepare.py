@@ -20,7 +20,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import NodeRuntime, runtime_for
 from lab.experiments.vault import DEFAULT_STORAGE
 from lab.images import shippers, versions
-from lab.images.build import build_missing, parts_on_request
+from lab.images.build import build_missing, part_names_on_request, parts_on_request
 from lab.images.containers import image_id
 from lab.images.schedule import missing_parts
 from lab.images.table import image_of_part
@@ -55,6 +55,13 @@ def prebuild_images(progress: Progress, experiments: Iterable[Experiment]) -> No
     with run_lock(paths.LOCK, SystemClock()):
         for experiment in experiments:
             build_images(progress, cluster, shippers.without_unavailable_shippers(progress, experiment)[0])
+
+
+def requested_parts(experiment: Experiment) -> list[str]:
+    """Return the parts of the images that `build_images` gets for the experiment."""
+    overlay = Overlay.from_experiment(experiment)
+    names = part_names_on_request(overlay.consul, overlay.vault, runtime_of(experiment))
+    return [*names, *(image.part for image in shippers.buildable_images(overlay.shipper_pods))]
 
 
 def build_images(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:

@@ -22,7 +22,7 @@ from lab.live.console import LabConsole
 from lab.report.sweep.attempts import Attempt
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.studies.attempts import read_attempts, run_name
-from lab.studies.duration import estimate_run_s
+from lab.studies.duration import estimate_images_min, estimate_run_s
 from lab.studies.edge.estimate import LIMIT_PRECISION_FACTOR, LIMIT_RUNS_MAX, LIMIT_RUNS_PER_SIDE, PRECISION_FACTOR, RUNS_MAX, RUNS_MIN
 from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial
 from lab.studies.edge.spec import SearchSpec, field_value
@@ -206,6 +206,10 @@ def search_on_containers(
     """
     console.line(describe_duration(spec))
     most_harmful = spec.experiments_at(spec.axis.harmful)
+    images_min = estimate_images_min(most_harmful) if study.plan.world == "kind" else 0
+    if images_min:
+        console.line(f"Before that, pulling or building images takes up to {images_min} min.")
+
     stored = {}
     for folder in sorted(study.folder.glob("[0-9]*-*")):
         if verdict := completed_verdict(folder):

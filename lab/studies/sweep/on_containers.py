@@ -38,7 +38,8 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
         _warn_of_larger_pools(study, console)
     pending = [run for run in runs if not has_conclusive_run(study.folder / run.folder)]
     if pending:
-        minutes = describe_minutes(study.experiments[run.variant] for run in pending)
+        experiments = [study.experiments[run.variant] for run in pending]
+        minutes = describe_minutes(experiments, on_kind=study.plan.world == "kind")
         console.text(f"This takes {minutes} for {pluralize(len(pending), 'run')}.")
         runner.prepare(list(study.experiments.values()), rounds)
     clock = SystemClock()

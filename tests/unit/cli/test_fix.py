@@ -52,6 +52,7 @@ def runs(monkeypatch):
         made.append((experiment.workload.shipper, caps_of))
         return JudgedRun(folder, *story.judged())
 
+    monkeypatch.setattr("lab.images.state.missing_image_share", lambda: 0.0)
     monkeypatch.setattr("lab.backends.dispatch.run_experiment", run)
     monkeypatch.setattr("lab.studies.fix.record_to_follow", lambda folders, *_, **__: SimpleNamespace(folder=folders[0]))
     monkeypatch.setattr("lab.backends.judging.JudgedRun.read", lambda folder: JudgedRun(folder, *histories.cascade().judged()))
