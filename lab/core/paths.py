@@ -60,7 +60,7 @@ def resolve_in_project(path: str) -> Path:
 def package_install_command(uv_option: str, package: str) -> str:
     """Return the command that installs an optional package. In a checkout, `uv_option` selects its extra or group."""
     if not PACKAGED_PROJECT_DIR.is_dir():
-        return f"cd {project()} && {cache() / 'tools' / 'bin' / 'uv'} sync --frozen --inexact {uv_option}"
+        return f"cd {project()} && scripts/bootstrap {cache()} --inexact {uv_option}"
     if (Path(sys.prefix) / "uv-receipt.toml").exists():  # The next `uv tool install` recreates this environment.
         source = json.loads(distribution("cascade-lab").read_text("direct_url.json") or "{}").get("url", "cascade-lab")
         return f"uv tool install --with {package} {source}"

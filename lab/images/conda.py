@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters import shell
+from lab.adapters.pip_and_uv import network_variables
 from lab.core.errors import LabError
 from lab.core.paths import cache, project
 from lab.core.progress import Step
@@ -85,15 +86,17 @@ def _install(step: Step, log: Path, packages: PrebuiltPackages, work: Path) -> P
     build = f" {packages.build}" if has_pinned_builds() else ""
     argv = [str(work / "venv" / "bin" / "python"), str(project() / "images" / "kubernetes" / "install.py"), str(work / "env")]
     argv += [f"{name} =={packages.version}{build}" for name in packages.names]
+    # The conda client reads the same variables for its proxy and certificates as uv.
+    network = network_variables(cache() / "tools")
     for _ in range(FETCH_TRIES - 1):
         try:
-            shell.run(argv, timeout_s=FETCH_TIMEOUT_S, log=log)
+            shell.run(argv, timeout_s=FETCH_TIMEOUT_S, log=log, env=network)
             break
         except LabError as failed:
             step.set_detail(f"conda-forge again, after {short_cause(failed)}; log {log}")
             shutil.rmtree(work / "env", ignore_errors=True)
     else:
-        shell.run(argv, timeout_s=FETCH_TIMEOUT_S, log=log)
+        shell.run(argv, timeout_s=FETCH_TIMEOUT_S, log=log, env=network)
     return work / "env" / "bin"
 
 

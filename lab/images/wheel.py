@@ -5,6 +5,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from lab.adapters import shell
+from lab.adapters.pip_and_uv import network_variables
 from lab.core.errors import Unavailable
 from lab.core.paths import cache
 
@@ -28,4 +29,5 @@ def install_into_venv(requirement: str, venv: Path) -> None:
         installer = [str(uv), "pip", "install", "--python", python]
     else:
         raise Unavailable(f"install {requirement}", "this Python has no pip, and there is no uv", f"{sys.executable} -m ensurepip")
-    shell.run([*installer, "--quiet", requirement], timeout_s=INSTALL_TIMEOUT_S)
+    network = network_variables(cache() / "tools")
+    shell.run([*installer, "--quiet", requirement], timeout_s=INSTALL_TIMEOUT_S, env=network)

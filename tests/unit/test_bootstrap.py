@@ -23,10 +23,12 @@ case "$1 $2" in
   "--version ") echo "uv {version}" ;;
   "python find") [ -n "{other}" ] && echo "{other}" ;;
   "python install") exit 1 ;;
+  "venv "* | "export "* | "pip install") ;;
   *) read -r status; echo "$@"; exit "${{status:-0}}" ;;
 esac
 """
 """`uv sync` lasts until its standard input has a line with its exit code, or closes."""
+WITHOUT_NETWORK_SETTINGS = '#!/bin/sh\nshift 3\nexec "$@"\n'
 SLEEP = "#!/bin/sh\nexec /bin/sleep 0.05\n"
 
 
@@ -36,6 +38,7 @@ def start_bootstrap(folder, minor=11, other=""):
     programs = folder / "tools" / "bin"
     programs.mkdir(parents=True)
     mocks = {"python3": PYTHON.format(real=sys.executable, minor=minor), "uv": UV.format(version=version, other=other), "sleep": SLEEP}
+    mocks["python"] = WITHOUT_NETWORK_SETTINGS
     for name, text in mocks.items():
         (programs / name).write_text(text)
         (programs / name).chmod(0o755)

@@ -15,6 +15,7 @@ import pytest
 from lab.adapters import dask_cluster
 from lab.adapters.dask_cluster import run_jobs_on_dask
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
+from lab.core.paths import cache
 from tests.support.dask_local import local_cluster
 
 pytestmark = pytest.mark.slow
@@ -92,4 +93,4 @@ def test_without_dask_it_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setitem(sys.modules, "distributed", None)
     with pytest.raises(Refused) as refused:
         list(run_jobs_on_dask({1: dict}, "tcp://", 60.0))
-    assert refused.value.next_step.endswith("tools/bin/uv sync --frozen --inexact --extra distributed")
+    assert refused.value.next_step.endswith(f"scripts/bootstrap {cache()} --inexact --extra distributed")

@@ -131,7 +131,7 @@ def test_series_csv_has_every_sample() -> None:
 
 def test_missing_pyarrow_error_names_the_install_command(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pyarrow", None)
-    with pytest.raises(Refused, match="tools/bin/uv sync --frozen --inexact --extra export"):
+    with pytest.raises(Refused, match=r"scripts/bootstrap \S+ --inexact --extra export"):
         EXPORTERS_BY_FORMAT["parquet"](stored("baseline"))
 
 
