@@ -1,16 +1,19 @@
 """Lists the ways in which a chart may express an edit of the config: in a map of the values, in a text value, or in a file."""
 
+import contextlib
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from lab.core.errors import Refused
 from lab.logs.formats.text import section
 from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.changes import NotExpressible
 from lab.shippers.fixes.charts.layers import FileChange, ValueChange, Values, Way
 from lab.shippers.fixes.charts.template_text import Source, Transfer, transfer
+from lab.shippers.fixes.charts.template_ways import printed_value_ways, text_hook_ways
 from lab.shippers.fixes.charts.tree_search import as_texts, existing_part, has_path, nodes, shared_scalars
 from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.text.trees import value_at
@@ -40,7 +43,11 @@ class ConfigChange:
         # Without the first test, a map that earlier edits have filled could be taken for another part of the config.
         for ways in (similar, merged) if _root(tree, self.edit.path, values.chart.effective) else (merged, similar):
             yield from ways
-        yield from self._text_ways(values)
+        # These ways end with an error if no text of the values or the user's files has the lines.
+        with contextlib.suppress(NotExpressible, Refused):
+            yield from self._text_ways(values)
+        yield from printed_value_ways(self.program, self.edit, tree, values)
+        yield from text_hook_ways(self.program, self.edit, self.before, values)
 
     def _similar_ways(self, tree: Any, values: Values) -> Iterator[Way]:
         if root := _root(tree, self.edit.path, values.effective):

@@ -10,6 +10,7 @@ from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
 from lab.shippers.fixes.charts.chart_values import ChartValues
 from lab.shippers.fixes.charts.overrides import Override
+from lab.shippers.fixes.charts.text_hooks import TextHook
 from lab.shippers.fixes.charts.tree_search import dotted, has_path
 from lab.shippers.fixes.text.trees import Action, edit_tree, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
@@ -75,6 +76,7 @@ class Values:
         effective: the values that the templates see after the changes so far.
         changes: the changes so far.
         overrides: returns the values that the chart merges into the config. It may render the chart.
+        text_hooks: returns the text values that it prints into the config. It may render it too.
         only_overrides: whether the config may be edited only through those.
         repeating_files: the files that have got a change with `repeats_template`.
     """
@@ -86,6 +88,7 @@ class Values:
     effective: dict[str, Any]
     changes: Changes = field(default_factory=dict)
     overrides: Callable[[], Sequence[Override]] = list
+    text_hooks: Callable[[], Sequence[TextHook]] = list
     only_overrides: bool = False
     repeating_files: frozenset[Path] = frozenset()
 

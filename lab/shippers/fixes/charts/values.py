@@ -16,7 +16,7 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.deployment import Object, ShipperInput
-from lab.logs.formats.tree import ConfigEdit
+from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.logs.inputs.detect import is_plain_chart, read_input
 from lab.logs.inputs.manifests import shown_path
 from lab.logs.inputs.overlay import overlaid
@@ -35,6 +35,7 @@ from lab.shippers.fixes.charts.other_values import (
 )
 from lab.shippers.fixes.charts.overrides import find_overrides
 from lab.shippers.fixes.charts.pod_ways import PodChange
+from lab.shippers.fixes.charts.text_hooks import find_text_hooks
 from lab.shippers.fixes.charts.tree_search import as_texts, dotted, nodes
 from lab.shippers.fixes.charts.wrappers import find_layers, wrapper_files
 from lab.shippers.fixes.config import ShipperConfig, read_config
@@ -90,6 +91,9 @@ def edit_chart(
 
     values, release = _read_values(source, helm, kubectl)
     values = replace(values, overrides=functools.cache(functools.partial(find_overrides, values.chart, config, render_setting)))
+    render_texts = functools.partial(_render_with_texts, values, render)
+    text_hooks = functools.partial(find_text_hooks, values.chart, config, render_texts)
+    values = replace(values, text_hooks=functools.cache(text_hooks))
     chart, pod_edits = own_chart_folder(release), [edit for edit in edits if not isinstance(edit, ConfigEdit)]
     if not own(changes := search(_steps(config, edits))):
         return changes
@@ -101,6 +105,11 @@ def edit_chart(
     check_branches({path: text for path, text in own(changes).items() if path in values.files})
     check_values_files(list(dict.fromkeys([*values_files_in(chart), *others])), own(changes), render_alone)
     return changes
+
+
+def _render_with_texts(values: Values, render: _Render, texts: dict[KeyPath, str]) -> ShipperConfig:
+    way = [ValueChange("set", path, text) for path, text in texts.items()]
+    return render(values.after(way).changes)
 
 
 def _find_changes(values: Values, steps: Sequence[_Step], edits: Sequence[Edit], accepts: Accepts, render: _Render) -> Values:
