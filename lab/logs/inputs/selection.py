@@ -62,6 +62,7 @@ def assign_namespaces(draft: Draft, chosen: str) -> None:
     own = f"shipper-{draft.name}"
     subjects = [subject for item in draft.objects if item["kind"].endswith("RoleBinding") for subject in item.get("subjects", ())]
     default = chosen or (draft.namespace if draft.namespace != own else "") or _implied_namespace(draft, subjects) or own
+    _refuse_same_names(draft, default)
     for item in draft.objects:
         if item["kind"] in _CLUSTER_KINDS:
             item["metadata"].pop("namespace", None)
@@ -131,7 +132,38 @@ def _implied_namespace(draft: Draft, subjects: list[Object]) -> str:
         [section(item, "spec", "destination") for item in applications],
     )
     named = ({str(holder["namespace"]) for holder in group if holder.get("namespace")} for group in holders)
-    return next((names.pop() for names in named if len(names) == 1), "")
+    foreign = _namespaces_with_same_names(draft)
+    return next((names.pop() for names in named if len(names) == 1 and not names & foreign), "")
+
+
+def _namespaces_with_same_names(draft: Draft) -> set[str]:
+    """Return the namespaces in which an object without a namespace would replace another one."""
+    identities = [identity(item) for item in draft.objects if item["kind"] not in _CLUSTER_KINDS]
+    unplaced = {(kind, name) for kind, namespace, name in identities if not namespace}
+    namespaces = {namespace for kind, namespace, name in identities if (kind, name) in unplaced}
+    return namespaces - {""}
+
+
+def _refuse_same_names(draft: Draft, namespace: str) -> None:
+    """Refuse to put a part of the shipper into a namespace that has another object of its name."""
+    parts: set[tuple[str, str]] = set()
+    for item in draft.objects:
+        if item["kind"] == "DaemonSet":
+            parts.add(("DaemonSet", item["metadata"]["name"]))
+            parts.update(referenced_objects(pod_spec(item)))
+
+    for kind, name in sorted(parts):
+        unplaced = draft.find(kind, "", name)
+        placed = draft.find(kind, namespace, name)
+        if unplaced is None or placed is None:
+            continue
+        if unplaced | {"metadata": None} != placed | {"metadata": None}:
+            raise Refused(
+                f"use {draft.label}",
+                f"it has two different objects for the {kind} {name} in the namespace "
+                f"{namespace}: one names that namespace, and one names none",
+                "remove one of them, or name the shipper's own namespace with --namespace",
+            )
 
 
 def _is_cluster_own(item: Object) -> bool:
