@@ -27,6 +27,11 @@ from lab.logs.inputs.manifests import (
     read_text_file,
     shown_path,
 )
+from lab.logs.inputs.other_languages import (
+    TERRAFORM_SUFFIXES,
+    refuse_other_language,
+    terraform_refusal,
+)
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import Release, is_local
 from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_fleet_bundle
@@ -139,6 +144,7 @@ def _sort_values_files(source: ShipperInput) -> tuple[list[str], list[TextFile],
             wrappers.append(name)
             continue
         file = read_standard_input() if name == "-" else read_text_file(path, name)
+        refuse_other_language(file)
         _refuse_config_part(file, path)
         if is_helmfile(file) or wrappers_in([file]):
             wrappers.append(name)
@@ -235,6 +241,7 @@ def _read_manifests(files: Sequence[TextFile], label: str, renderer: Renderer, n
 
 
 def _read_file(file: TextFile, path: Path, renderer: Renderer, name: str) -> Draft:
+    refuse_other_language(file)
     if is_helmfile(file):
         return renderer.draft([render_helmfile(path, file, renderer)], file.label)
     if has_objects(file):
@@ -288,6 +295,8 @@ def _read_folder(folder: Path, renderer: Renderer) -> Draft:
     main = [file for file in configs if Path(file.label).stem in usual] or configs
     if len(main) == 1:
         return _read_file(main[0], Path(main[0].label), renderer, Path(main[0].label).stem)
+    if not main and any(path.name.endswith(TERRAFORM_SUFFIXES) for path in folder.iterdir()):
+        raise terraform_refusal(f"the folder {folder}")
     cause = (
         f"it has {len(main)} configs"
         if main
