@@ -16,6 +16,7 @@ from lab.images.auto import REGISTRY_LONG_TIMEOUT_S, REGISTRY_TIMEOUT_S, registr
 from lab.images.components import missing_components
 from lab.images.parts import read_json
 from lab.images.table import IMAGES, ON_REQUEST_IMAGES, Image, image_of_part
+from lab.logs.formats.otel_removed import removal_version
 
 STAND_IN_PARTS = {
     **dict.fromkeys(("opentelemetry-collector-contrib", "opentelemetry-collector-k8s"), "otel-collector"),
@@ -95,6 +96,13 @@ class ImageChecker:
 def _require_components(image: str, source: _Source, components: Collection[str]) -> None:
     if source.built and (missing := missing_components(source.built.part, components)):
         makers = image if source.way == "stand-in" else source.built.pulled_from
+        for component in missing:
+            if version := removal_version(component, makers or image):
+                raise Refused(
+                    f"run the config with {image}",
+                    f"it needs {component}, which was removed from the Collector in {version}",
+                    "give an older version with --image, or an older chart with --version",
+                )
         raise Refused(
             f"run the config with {source.built.tag}",
             f"the makers' image cannot be pulled, and the lab's own build lacks {', '.join(missing)}",

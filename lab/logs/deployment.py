@@ -169,6 +169,7 @@ class Deployment:
         stand_in_images: the lab's image that runs in place of one of `images`, by the name of the replaced one.
         program_title: the program's name in sentences, if it is `OTHER_PROGRAM`.
         needed_options: the options of a shipper test without which its config reads none of the writers' lines.
+        cannot_start: whether the official image rejects its config. The first warning says why.
     """
 
     name: str
@@ -203,6 +204,7 @@ class Deployment:
     stand_in_images: Mapping[str, str] = field(default_factory=dict)
     program_title: str = ""
     needed_options: tuple[str, ...] = ()
+    cannot_start: bool = False
 
     def redact(self, text: str) -> str:
         """Return the text, such as a shipper's log, without the values of secrets."""

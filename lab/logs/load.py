@@ -149,11 +149,12 @@ def _adapt(draft: Draft, source: ShipperInput, writers: WriterPods, *, kafka_onl
         secrets=frozenset(draft.secrets),
         topic_names=tuple(topic for topic in topics if "*" not in topic),
         discovery_s=settings.discovery_s,
-        warnings=sentences([*warnings, *map(_other_output_warning, settings.other_outputs)]),
+        warnings=sentences([*settings.start_failures, *warnings, *map(_other_output_warning, settings.other_outputs)]),
         config_files=tuple(file.label for file in shipper.files),
         components=tuple(sorted(settings.components)),
         program_title=shipper.title,
         needed_options=tuple(dict.fromkeys([*inputs.options, *selected.options])),
+        cannot_start=bool(settings.start_failures),
     )
 
 

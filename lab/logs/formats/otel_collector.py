@@ -9,6 +9,7 @@ from lab.logs.deployment import OutputKind
 from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, no_stand_in, warn_of_old_protocol
+from lab.logs.formats.otel_removed import removed_component_warnings
 from lab.logs.formats.pod_expressions import expression_test
 from lab.logs.formats.pod_rules import PodTest, any_of
 from lab.logs.formats.reader import Reader
@@ -43,6 +44,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
     for file in (file for path in paths for file in reader.open(path)):
         _load(root, file)
     tree = section(root.plain())
+    reader.settings.start_failures += removed_component_warnings(tree, reader.image)
     pipelines = section(tree, "service", "pipelines")
     logs = [section(pipeline) for name, pipeline in pipelines.items() if name.partition("/")[0] == "logs"]
     _exporters(reader, tree, logs)

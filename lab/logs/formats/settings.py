@@ -95,6 +95,7 @@ class Settings:
         metrics_port: the port of its own metrics.
         components: the plugins that it needs, as SECTION.TYPE, for the programs of which the lab has a smaller build.
         warnings: a sentence for each thing that may not work in the lab.
+        start_failures: a sentence for each reason why the official image cannot start with it.
         bulk_settings_off: the settings of Fluent Bit's outputs to the bulk API that are off, with the outputs' places.
         indexes_pod_labels: whether Vector sends the pods' labels to the bulk API unchanged.
     """
@@ -128,6 +129,7 @@ class Settings:
     metrics_port: int | None = None
     components: set[str] = field(default_factory=set)
     warnings: list[str] = field(default_factory=list)
+    start_failures: list[str] = field(default_factory=list)
     bulk_settings_off: list[Text] = field(default_factory=list)
     indexes_pod_labels: bool = False
 

@@ -30,6 +30,9 @@ TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without fau
 
 def untried_sentences(deployment: Deployment) -> list[str]:
     """Return a sentence for each destination with which the deployment's program has not run, or has run only without faults."""
+    if deployment.cannot_start:  # A warning already names the cause of the failure.
+        return []
+
     program, sentences = _program_name(deployment), []
     for kind in dict.fromkeys(output.kind for output in deployment.outputs):
         extent = TRIED_PAIRS.get((program, kind))

@@ -7,11 +7,12 @@ from lab.core import screen
 from lab.core.formatting import join_with_and, pluralize
 from lab.live.console import LabConsole
 from lab.logs.formats.table import FORMATS
+from lab.logs.image_versions import parse_version
 from lab.logs.plan import Row
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Fix, untested_of
 from lab.shippers.fixes.patches.patch import Patch
-from lab.shippers.fixes.versions import describe_version, parse_version
+from lab.shippers.fixes.versions import describe_version
 from lab.shippers.planning.plan import PlannedTest, next_command
 from lab.shippers.planning.screen import wrapped_rows
 from lab.shippers.proof.request import FixRequest

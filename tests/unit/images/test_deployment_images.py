@@ -114,6 +114,13 @@ def test_the_labs_build_stands_in_only_if_it_has_the_components(closed):
             notes([name], ["receivers.filelog", "processors.tail_sampling"])
 
 
+def test_no_image_is_advised_that_also_lacks_a_removed_component(closed):
+    with pytest.raises(Refused, match=r"removed from the Collector in 0\.131\.0"):
+        notes([f"{closed}/otel/opentelemetry-collector-contrib:0.158.0"], ["exporters.loki"])
+    with pytest.raises(Refused, match=r"bring \S+:0\.130\.0 into Docker"):
+        notes([f"{closed}/otel/opentelemetry-collector-contrib:0.130.0"], ["exporters.loki"])
+
+
 def test_a_dry_run_without_a_registry_says_that_the_image_is_unchecked(registry, closed):
     mine, collector = notes([f"{closed}/mine:2", f"{closed}/opentelemetry-collector-k8s:1"], ["processors.tail_sampling"], dry_run=True)
     assert f"The image {closed}/mine:2 is unchecked" in mine

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from lab.core.formatting import join_with_and
 from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.logs.image_versions import image_version
 from lab.shippers.fixes.edits import LOKI_LIMIT, Choice, Fix, OutageLimit
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, downstream_of, entries, plugin, pod_log_pipeline, read_pipeline, remote
 from lab.shippers.fixes.rules.fluent_bit_retries import (
@@ -29,7 +30,7 @@ from lab.shippers.fixes.rules.storage import (
     storage_as_root,
     unused_name,
 )
-from lab.shippers.fixes.versions import MULTILINE_PARSER, image_version
+from lab.shippers.fixes.versions import MULTILINE_PARSER
 
 KAFKA_QUEUE_LINES = 10_000
 """Fluent Bit sleeps for a second when librdkafka's queue is full, so a smaller queue would limit the lines a second."""

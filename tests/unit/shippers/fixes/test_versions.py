@@ -2,7 +2,8 @@
 
 import pytest
 
-from lab.shippers.fixes.versions import image_version, version_note
+from lab.logs.image_versions import image_version
+from lab.shippers.fixes.versions import version_note
 from tests.support.fix_rule_inputs import collector, deploy, filebeat, fluent_bit
 
 OFFICIAL = "otel/opentelemetry-collector-contrib"
