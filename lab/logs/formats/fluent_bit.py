@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from lab.logs.deployment import OutputKind
+from lab.logs.formats.fluent_bit_indentation import check_indentation
 from lab.logs.formats.format import Format
 from lab.logs.formats.http import HttpOutput, add_http_output, header_lines, refuse_logins, refuse_proxy
 from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, no_stand_in
@@ -51,16 +52,29 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
     for kind, settings in found:
         if kind == "filter":
             _filter(reader, settings, folder)
-        for name in (name for key in _FILE_KEYS for name in listed(settings.get(key))):
-            reader.open(name, folder, parsed=False)
+        _open_named_files(reader, settings, folder)
     reader.settings.lines_by_route = _lines_by_route(reader, found)
     for parsers in reader.options("-R", "--parser"):
-        reader.open(parsers, parsed=False)
+        _check_parsers(reader.open(parsers, parsed=False))
     reader.holds_lines(reader.seconds(service.get("flush"), 1.0))
     reader.keeps_state(folder=service.get("storage.path"))
     if reader.flag(service.get("http_server")):
         reader.settings.metrics_port = reader.port(service.get("http_port"), 2020)
     return root
+
+
+def _open_named_files(reader: Reader, settings: dict[str, Any], folder: str) -> None:
+    for key in _FILE_KEYS:
+        for name in listed(settings.get(key)):
+            files = reader.open(name, folder, parsed=False)
+            if key == "parsers_file":
+                _check_parsers(files)
+
+
+def _check_parsers(files: Sequence[TextFile]) -> None:
+    for file in files:
+        if not file.path.endswith((".yaml", ".yml")):
+            check_indentation(file)
 
 
 def _retry_pause_s(reader: Reader, service: dict[str, Any], output: dict[str, Any]) -> float:
@@ -117,6 +131,7 @@ def _classic_sections(syntax: Syntax, file: TextFile, folder: str) -> list[Secti
             holder, text = found[-1][1], Text(value, line.where)
             setting, is_repeatable = holder.below(Text(key, line.where)), key.lower() in (*_FILE_KEYS, "header", "rule", "regex", "exclude")
             setting.load([*listed(setting.value), text] if is_repeatable else text, holder.file, (*holder.path, key))
+    check_indentation(file)
     return found
 
 

@@ -1,0 +1,63 @@
+"""Checks the indentation of Fluent Bit's classic format, as its own parser does.
+
+The rules are those of `read_config` and `check_indent` in src/config_format/flb_cf_fluentbit.c.
+"""
+
+from lab.core.formatting import pluralize
+from lab.logs.formats.text import TextFile, mistake
+
+
+def check_indentation(file: TextFile) -> None:
+    """Refuse a file at which Fluent Bit would exit. Each included file has its own indentation.
+
+    Raises:
+        Refused: a line is indented in another way than the first indented line, or has tabs
+            in place of the space after its key.
+    """
+    expected = ""
+    first_number = 0
+    for number, raw_line in enumerate(file.text.split("\n"), 1):
+        # Indented comments and lines with only spaces count like settings.
+        line = raw_line.removesuffix("\r")
+        content = line.lstrip(" \t")
+        indent = line.removesuffix(content)
+        if not indent:
+            continue
+
+        _check_content(content, file.at(number))
+        if not expected:
+            expected = indent
+            first_number = number
+
+        # Twice the indentation is meant for the settings of a group, but is accepted anywhere.
+        is_doubled = indent.startswith(expected) and len(indent) == 2 * len(expected)
+        if indent != expected and not is_doubled:
+            raise mistake(
+                file.at(number),
+                f"this line is indented with {_describe(indent)}, and line {first_number} with "
+                f"{_describe(expected)}, so Fluent Bit does not start",
+                "indent all lines of the file alike, including comments and blank lines; "
+                "in a chart's values, use the same indentation as its defaults",
+            )
+
+
+def _check_content(content: str, place: str) -> None:
+    """Refuse an indented line in which Fluent Bit finds no space between a key and a value."""
+    if " " in content or content.startswith("#"):
+        return
+
+    if content.startswith("["):
+        cause = "this [SECTION] is indented, so Fluent Bit does not start"
+        raise mistake(place, cause, "remove the indentation before it")
+    if "\t" in content:
+        cause = "only tabs separate the key from the value, so Fluent Bit does not start"
+        raise mistake(place, cause, "put a space between them")
+
+
+def _describe(indent: str) -> str:
+    parts = []
+    if tabs := indent.count("\t"):
+        parts.append(pluralize(tabs, "tab"))
+    if spaces := indent.count(" "):
+        parts.append(pluralize(spaces, "space"))
+    return " and ".join(parts)
