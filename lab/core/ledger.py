@@ -7,9 +7,11 @@ It has one JSON object per line, synced to disk. An `open` line has everything t
 import errno
 import json
 import os
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
+
+_GIVEN_UP_SUFFIX = "/given-up"
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +29,15 @@ class Entry:
     fault: str
     record: dict[str, Any]
     heal_by_s: float
+
+    def as_given_up(self, heal_by_s: float) -> "Entry":
+        """Return a second entry for a fault whose injection or heal did not end with its run."""
+        return replace(self, id=self.id + _GIVEN_UP_SUFFIX, heal_by_s=heal_by_s)
+
+    @property
+    def is_given_up(self) -> bool:
+        """Return whether the fault may still take effect, so the watchdog must not close it."""
+        return self.id.endswith(_GIVEN_UP_SUFFIX)
 
 
 class Ledger:

@@ -1,6 +1,6 @@
 """Heals the faults that are open in the ledger. The runner, `lab heal` and the watchdog each use this module in their own process."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, cast
@@ -107,7 +107,12 @@ def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
 
 
 def heal_open_faults(ledger: Ledger, cluster: Cluster) -> list[str]:
-    """Heal every open fault, newest first, close it in the ledger, and return the names of the healed faults.
+    """Heal every open fault with `heal_and_close`."""
+    return heal_and_close(ledger.open_entries(), ledger, cluster)
+
+
+def heal_and_close(entries: Sequence[Entry], ledger: Ledger, cluster: Cluster) -> list[str]:
+    """Heal these faults, newest first, close them in the ledger, and return their names.
 
     Kafka's quota goes last, because its end releases a flood that would take capped nodes down.
 
@@ -116,7 +121,7 @@ def heal_open_faults(ledger: Ledger, cluster: Cluster) -> list[str]:
     """
     healed: list[str] = []
     failed: list[HealFailure] = []
-    newest_first = reversed(ledger.open_entries())
+    newest_first = reversed(entries)
     for entry in sorted(newest_first, key=lambda entry: entry.fault == BROKER_QUOTA):
         why = heal_entry(entry, cluster) or close_ledger_entry(ledger, entry)
         if why is None:

@@ -9,7 +9,7 @@ their order. While one is under way, the runner's thread leaves that fault alone
 import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from copy import copy
 from dataclasses import dataclass, field
 from functools import partial
@@ -91,13 +91,24 @@ class FaultInjector:
         ledger: gets each fault before it is injected.
         recorder: records each state change of a fault.
         watchdog: heals the faults if this process dies.
+        shield: delays signals while a change begins in the background.
     """
 
-    def __init__(self, run: str, cluster: Cluster, ledger: Ledger, recorder: Recorder, watchdog: Watchdog) -> None:
+    def __init__(
+        self,
+        run: str,
+        cluster: Cluster,
+        ledger: Ledger,
+        recorder: Recorder,
+        watchdog: Watchdog,
+        *,
+        shield: Callable[[], AbstractContextManager[None]] = nullcontext,
+    ) -> None:
         self._cluster = cluster
         self._ledger = ledger
         self._recorder = recorder
         self._watchdog = watchdog
+        self._shield = shield
         self._run = run
         self._open: dict[int, _OpenFault] = {}
         self._injected: dict[int, Entry] = {}
@@ -240,14 +251,31 @@ class FaultInjector:
                     if opened.is_given_up:
                         heal_entry(opened.entry, self._cluster)
 
-        opened.changes.append(in_background(f"fault-{opened.number}", change_in_turn))
+        # A signal between the start of the thread and `append` would hide a running change from
+        # `heal_all`, which would then give the fault up instead of waiting.
+        with self._shield():
+            opened.changes.append(in_background(f"fault-{opened.number}", change_in_turn))
 
     def _give_up(self, opened: _OpenFault) -> HealFailure:
-        """Undo what a change that does not end has done so far. The ledger and the node agent keep the fault, because it may do more."""
+        """Undo what a change that does not end has done so far, and keep its undo for later."""
         opened.is_given_up = True
+        self._keep_undo_for_later(opened)
         with suppress(Exception):
             opened.fault.heal(self._cluster)
         return HealFailure(opened.entry, f"its injection or heal was still under way after {CHANGE_TIMEOUT_S:g} s")
+
+    def _keep_undo_for_later(self, opened: _OpenFault) -> None:
+        """Store the fault a second time, because its change may still take effect after the run.
+
+        The watchdog closes the first entry when the run ends, and leaves this one to `lab heal`.
+        Errors are ignored, since the run already fails with the advice to heal.
+        """
+        entry = opened.entry.as_given_up(self._cluster.clock.now_s() + WATCHDOG_GRACE_S)
+        with suppress(OSError):
+            self._ledger.open(entry)
+        if isinstance(opened.fault, Fault):
+            with suppress(Aborted):
+                self._register_undo(entry, opened.fault)
 
     def _forget(self, opened: _OpenFault) -> None:
         del self._open[opened.number]

@@ -86,7 +86,14 @@ class LifeCycle:
         """Start the history in the run's folder, which must exist, and return the injector that records into it."""
         self._history = HistoryWriter(self.folder / HISTORY_FILE, self._clock, observers)
         self.recorder = Recorder(self._history, self._interrupts.shielded)
-        return FaultInjector(self.folder.name, self._cluster, self.ledger, self.recorder, self._watchdog)
+        return FaultInjector(
+            self.folder.name,
+            self._cluster,
+            self.ledger,
+            self.recorder,
+            self._watchdog,
+            shield=self._interrupts.shielded,
+        )
 
     def check_for_abort(self) -> None:
         """Raise an error if the run must stop. The run calls this regularly while it waits."""

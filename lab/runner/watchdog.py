@@ -2,6 +2,9 @@
 
 It reads its standard input, where `l` means that the ledger changed and `e` means that the run is over. If the stream ends without `e`,
 the runner has died. The watchdog also heals any fault that is still open after its `heal_by_s`.
+
+It leaves the entry of a change that the runner has given up to `lab heal` and to the next run,
+because that change may take effect after the watchdog has exited.
 """
 
 import contextlib
@@ -21,9 +24,9 @@ from lab.adapters.clock import SystemClock
 from lab.core.clock import Clock
 from lab.core.cluster import Cluster
 from lab.core.errors import NotHealed
-from lab.core.ledger import Ledger
+from lab.core.ledger import Entry, Ledger
 from lab.core.polling import poll
-from lab.runner.heal import heal_open_faults
+from lab.runner.heal import heal_and_close
 
 LEDGER_CHECK_INTERVAL_S = 5.0
 """The watchdog reads the ledger this often even without a notification, which costs no measurable CPU."""
@@ -53,7 +56,7 @@ class Healer:
     def run(self, stdin: int) -> int:
         """Watch until the runner finishes or dies, and return the exit code, which is 0 if all faults are healed."""
         while True:
-            entries = self.ledger.open_entries()
+            entries = self._entries_to_heal()
             left_s = min([LEDGER_CHECK_INTERVAL_S, *(entry.heal_by_s - self.clock.now_s() for entry in entries)])
             if left_s <= 0:
                 log_event(self.state, "overdue", faults=[entry.id for entry in entries])
@@ -67,10 +70,13 @@ class Healer:
         """Heal all open faults, retrying with new connections, and return whether all are healed."""
         return poll(self.clock, self._try_healing, HEAL_TIMEOUT_S, RETRY_INTERVAL_S) is None
 
+    def _entries_to_heal(self) -> list[Entry]:
+        return [entry for entry in self.ledger.open_entries() if not entry.is_given_up]
+
     def _try_healing(self) -> str | None:
-        while self.ledger.open_entries():
+        while entries := self._entries_to_heal():
             try:
-                healed = heal_open_faults(self.ledger, self.open_cluster())
+                healed = heal_and_close(entries, self.ledger, self.open_cluster())
                 log_event(self.state, "healed", faults=healed)
             except Exception as error:  # noqa: BLE001  # The clients can raise any error, which is logged and retried.
                 why = error.cause if isinstance(error, NotHealed) else f"{type(error).__name__}: {error}"

@@ -23,9 +23,11 @@ from lab.faults.redeploy_agents import RedeployAgents
 from lab.history.history import History
 from lab.probes.polling import SimpleProbe
 from lab.report.folder import read_and_judge
+from lab.runner.heal import claim_and_heal
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.watchdog import Healer
 from tests.support.fakes import FakeProgress, FakeSizing, FakeWatchdog, FakeWorld, largest_file, silent
 
 
@@ -564,8 +566,96 @@ def test_an_injection_that_outlasts_the_run_stays_in_the_ledger_and_heals_itself
     hold_up(monkeypatch, PauseBroker, "inject", run_is_over, lambda: os.kill(os.getpid(), signal.SIGINT))
     outcome = run_with_faults(harness, PauseBroker(fault="pause-broker", heal_at_s=60))
     assert isinstance(outcome.error, NotHealed)
-    assert [entry.id for entry in harness.ledger.open_entries()] == list(harness.world.agent.held) == ["run/0"]
+    open_ids = [entry.id for entry in harness.ledger.open_entries()]
+    assert open_ids == list(harness.world.agent.held) == ["run/0", "run/0/given-up"]
     (injection,) = [thread for thread in threading.enumerate() if thread.name == "fault-0"]
     run_is_over.set()
     injection.join()
+    assert not harness.world.frozen
+
+
+class WatchdogInProcess(FakeWatchdog):
+    """Runs the real watchdog's loop when the run ends."""
+
+    def __init__(self, harness):
+        self.healer = Healer(harness.ledger, harness.state, lambda: harness.world.cluster, SystemClock())
+
+    def end(self):
+        reading, writing = os.pipe()
+        with os.fdopen(reading, "rb") as stdin, os.fdopen(writing, "wb", buffering=0) as runner:
+            runner.write(b"e")
+            assert self.healer.run(stdin.fileno()) == 0
+
+
+def test_lab_heal_undoes_an_injection_that_lands_after_the_watchdog_has_ended(harness, monkeypatch):
+    monkeypatch.setattr("lab.runner.injector.CHANGE_TIMEOUT_S", 0)
+    harness.watchdog = WatchdogInProcess(harness)
+    fault = PauseBroker(fault="pause-broker", heal_at_s=60)
+    inject = PauseBroker.inject
+    test_is_over = threading.Event()
+    hold_up(monkeypatch, PauseBroker, "inject", test_is_over, press_ctrl_c)
+
+    outcome = run_with_faults(harness, fault)
+    (injection,) = [thread for thread in threading.enumerate() if thread.name == "fault-0"]
+    try:
+        assert isinstance(outcome.error, NotHealed)
+        assert len(harness.world.agent.held) == 1
+
+        # The runner's thread is still stuck, as if its process had ended with the request sent.
+        inject(fault, harness.world.cluster)
+        assert harness.world.frozen
+        assert claim_and_heal(harness.ledger, harness.world.cluster) == ["pause-broker"]
+        assert not harness.world.frozen
+        assert harness.ledger.open_entries() == []
+        assert harness.world.agent.held == {}
+    finally:
+        test_is_over.set()
+        injection.join()
+
+
+def press_ctrl_c():
+    os.kill(os.getpid(), signal.SIGINT)
+
+
+def test_ctrl_c_while_the_thread_of_an_injection_starts_heals_the_fault(harness, monkeypatch):
+    """The injection goes on only once the older fault is healed, so the run must wait for it."""
+    other_is_injected = threading.Event()
+    other_is_healed = threading.Event()
+    injection_has_begun = threading.Event()
+    harness.at("fault", other_is_injected.set, fault="kill-agents", change="injected")
+    harness.at("fault", other_is_healed.set, fault="kill-agents", change="healed")
+    hold_up(monkeypatch, PauseBroker, "inject", other_is_healed, injection_has_begun.set)
+    start = threading.Thread.start
+
+    def start_with_ctrl_c(thread):
+        start(thread)
+        if thread.name == "fault-1":
+            assert other_is_injected.wait(20)
+            assert injection_has_begun.wait(20)
+            signal.raise_signal(signal.SIGINT)
+
+    monkeypatch.setattr(threading.Thread, "start", start_with_ctrl_c)
+    older = KillAgents(fault="kill-agents", heal_at_s=60)
+    outcome = run_with_faults(harness, older, PauseBroker(fault="pause-broker", heal_at_s=60))
+
+    assert outcome.status == "interrupted"
+    assert type(outcome.error) is Aborted
+    assert fault_changes(harness)[-2:] == [(1, "healed"), (1, "closed")]
+    assert harness.ledger.open_entries() == []
+
+
+def test_a_waiting_fault_is_not_injected_once_the_run_is_ending(harness, monkeypatch):
+    """The second pause waits for the heal of the first, which ends only in the run's heal phase."""
+    third_is_healed = threading.Event()
+    harness.at("fault", press_ctrl_c, fault="kill-agents", change="injected")
+    harness.at("fault", third_is_healed.set, fault="kill-agents", change="healed")
+    hold_up(monkeypatch, PauseBroker, "heal", third_is_healed)
+    first = PauseBroker(fault="pause-broker", heal_at_s=0.05)
+    second = PauseBroker(fault="pause-broker", inject_at_s=0.05, heal_at_s=60)
+    third = KillAgents(fault="kill-agents", inject_at_s=0.15, heal_at_s=60)
+
+    outcome = run_with_faults(harness, first, second, third)
+
+    assert outcome.status == "interrupted"
+    assert (1, "open") not in fault_changes(harness)
     assert not harness.world.frozen
