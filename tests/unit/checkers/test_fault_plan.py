@@ -110,3 +110,18 @@ def test_a_shortfall_does_not_excuse_a_failure_during_the_fault():
     assert verdict.link(3).status == "fired"
     assert verdict.limits[1].status == "broken"
     assert exit_code_of(verdict) == 1
+
+
+@pytest.mark.parametrize(
+    ("injected_s", "healed_s", "expected"),
+    [
+        (20, 65, ["fault pause-broker began 20 s late"]),
+        (4, 38, ["fault pause-broker lasted 34.0 s instead of 45 s"]),
+    ],
+)
+def test_a_fault_begins_when_its_slow_injection_ends(injected_s, healed_s, expected):
+    story = baseline().asking(faults=[PAUSE])
+    for change, at_s in (("open", 0), ("injected", injected_s), ("healed", healed_s)):
+        story.add(OUTAGE + at_s, "fault", fault="pause-broker", target="any", change=change)
+
+    assert reasons(story) == expected
