@@ -21,11 +21,21 @@ def read_end_status(history: History) -> tuple[str, str]:
 
 
 def unfinished_run(run: Run) -> Iterator[Finding]:
-    """The run was aborted or interrupted."""
+    """The run was aborted or interrupted.
+
+    It could explain quiet links, and kept limits whose period had not ended, unless the recovery
+    phase was over.
+    """
     status, reason = read_end_status(run.history)
     if status == "completed":
         return
-    yield Finding(f"the run was {status}: {reason}" if reason else f"the run was {status}")
+
+    sentence = f"the run was {status}: {reason}" if reason else f"the run was {status}"
+    if run.history.first_event("phase", phase="recovery", state="end"):
+        # Only the healing or the clean-up failed, so every link and limit had its full time.
+        yield Finding(sentence)
+    else:
+        yield Finding(sentence, quiet=Scope(periods_s=since(run.times.end_s)))
 
 
 def missing_events(run: Run) -> Iterator[Finding]:
