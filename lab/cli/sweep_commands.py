@@ -137,7 +137,10 @@ def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
 
         unknown = in_simulator.run_sweep(study, repeat, console, scheduler, stop_early=stop_early)
     if unknown:
-        console.text(f"Not counted: {pluralize(unknown, 'run')} whose verdict is still unknown after {RUN_ATTEMPTS_MAX} attempts.")
+        console.text(
+            f"In {pluralize(unknown, 'run')}, the verdict or a limit is still unknown after "
+            f"{RUN_ATTEMPTS_MAX} attempts. Unknown results are not counted."
+        )
         raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
 
 

@@ -58,6 +58,11 @@ class Attempt:
         return self.outcome == "unknown"
 
     @property
+    def is_settled(self) -> bool:
+        """Return whether the attempt ran to its end, and a sweep has no reason to repeat it."""
+        return self.completed is not None and not must_be_repeated(self.completed)
+
+    @property
     def saw_lost_nodes(self) -> bool:
         """Return whether nodes were lost, even if a doubt could explain that."""
         return self.verdict is not None and self.verdict.link(NODES_LOST_LINK).as_measured().status == "fired"
@@ -84,7 +89,8 @@ class Attempt:
 
     def terminal_line(self, title: str = "") -> str:
         """Return the line that is printed when the attempt of the variant with this title ends."""
-        return f"{'✓' if self.counted else '✗'} {self.label(title)}: {self.describe()}"
+        mark = "✓" if self.is_settled else "✗"
+        return f"{mark} {self.label(title)}: {self.describe()}"
 
     def label(self, title: str) -> str:
         """Return the name of the attempt, after the title of its variant if that has one."""
@@ -103,6 +109,17 @@ def completed_verdicts(attempts: AttemptsByVariant) -> dict[tuple[str, ...], lis
 def labelled_attempts(attempts: AttemptsByVariant) -> list[tuple[str, Attempt]]:
     """Return every attempt with a label that names its variant."""
     return [(attempt.label(", ".join(values)), attempt) for values, arm in attempts.items() for attempt in arm]
+
+
+def must_be_repeated(verdict: Verdict) -> bool:
+    """Return whether the verdict is unknown, or a doubt leaves a limit of a run that held open.
+
+    A failure is never repeated, whatever doubts its run has, because a repeat could hide it.
+    """
+    if verdict.verdict != "held":
+        return verdict.verdict == "unknown"
+    statuses = {limit.status for limit in verdict.limits}
+    return "unknown" in statuses and "broken" not in statuses
 
 
 def has_broken_limit(verdict: Verdict) -> bool:

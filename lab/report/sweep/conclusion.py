@@ -90,7 +90,19 @@ def _remarks(arms: dict[str, Sequence[Attempt]]) -> list[str]:
         remarks.append(f"With {_quote(names)}, the backlog of logs kept growing in at least one run that held.")
     if names := [name for name, runs in held.items() if any(limit.status == "broken" for run in runs for limit in run.limits)]:
         remarks.append(f"With {_quote(names)}, a limit was broken in at least one run that held.")
+    doubted = [name for name, arm in arms.items() if _has_doubted_breach(arm)]
+    if doubted:
+        remarks.append(f"With {_quote(doubted)}, a limit was broken in at least one run that held, but a doubt could explain that.")
     return remarks
+
+
+def _has_doubted_breach(arm: Sequence[Attempt]) -> bool:
+    """Return whether an attempt that held has broken a limit, and a doubt could explain that."""
+    for attempt in arm:
+        statuses = {limit.status for limit in attempt.limits_seen_broken}
+        if attempt.outcome == "held" and "unknown" in statuses:
+            return True
+    return False
 
 
 def _quote(names: Sequence[str]) -> str:

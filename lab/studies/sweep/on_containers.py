@@ -9,7 +9,7 @@ from lab.core.errors import Aborted, LabError, NotHealed, Refused
 from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
-from lab.report.sweep.attempts import Attempt, AttemptsByVariant
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant, must_be_repeated
 from lab.report.sweep.conclusion import Conclusion
 from lab.runner.interrupts import Interrupted
 from lab.studies.attempts import read_attempts
@@ -17,13 +17,13 @@ from lab.studies.containers import ContainerRunner, has_conclusive_run
 from lab.studies.duration import describe_minutes
 from lab.studies.fix import outlasting
 from lab.studies.shared_caps import follows_first_run, keeps_caps, varies_backlog
-from lab.studies.study import Study
+from lab.studies.study import Study, completed_verdict
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
 from lab.studies.sweep.results import describe_early_stop, print_results, write_results
 
 
 def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabConsole, *, stop_early: bool = False) -> int:
-    """Execute the runs that are missing or unknown, and return the number of runs whose verdict stays unknown.
+    """Execute the runs that are missing or unknown, and return the number that stay unknown.
 
     With `stop_early`, no further round starts once the runs have decided between the variants.
 
@@ -36,7 +36,7 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
     with_first_caps = [variant for variant in others if follows_first_run(study.experiments[first], study.experiments[variant])]
     if with_first_caps and study.plan.world == "kind":
         _warn_of_larger_pools(study, console)
-    pending = [run for run in runs if not has_conclusive_run(study.folder / run.folder)]
+    pending = [run for run in runs if _needs_attempt(run, study)]
     if pending:
         experiments = [study.experiments[run.variant] for run in pending]
         minutes = describe_minutes(experiments, on_kind=study.plan.world == "kind")
@@ -65,19 +65,24 @@ def run_sweep(study: Study, runner: ContainerRunner, rounds: int, console: LabCo
         raise Aborted(
             "finish the sweep", f"{failed} of {pluralize(len(pending), 'run')} failed", "run the same command again to retry them"
         )
-    return sum(not has_conclusive_run(study.folder / run.folder) for run in pending)
+    return sum(_needs_attempt(run, study) for run in pending)
+
+
+def _needs_attempt(run: PlannedRun, study: Study) -> bool:
+    verdict = completed_verdict(study.folder / run.folder)
+    return verdict is None or must_be_repeated(verdict)
 
 
 def _attempt_until_known(
     run: PlannedRun, study: Study, runner: ContainerRunner, caps_of: list[Path] | None, runs: Sequence[PlannedRun]
 ) -> None:
-    """Repeat a run while its verdict is unknown. A deviated run is never repeated, whatever doubts it has."""
+    """Execute a run, and repeat it while `must_be_repeated` asks for that."""
     for _ in range(RUN_ATTEMPTS_MAX):
         try:
             verdict = runner.run(run, _experiment_of(run, study), caps_of, keep_caps=_keeps_caps(run.variant, study))
         finally:
             write_results(study, _stored_attempts(study, runs))
-        if verdict.verdict != "unknown":
+        if not must_be_repeated(verdict):
             return
 
 

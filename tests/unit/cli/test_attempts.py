@@ -163,6 +163,37 @@ def test_a_broken_limit_counts_although_its_attempt_is_repeated_for_the_links(ba
     assert [outcome for _, outcome in junit()] == ["failure", "passed"]
 
 
+def held_with_doubted_limit(value):
+    changes = {"as_expected": False, "expectation_unknown": True}
+    return with_limit(HELD, value, is_doubted=True).model_copy(update=changes)
+
+
+@pytest.mark.parametrize("value", [0, 1], ids=["kept", "broken"])
+def test_a_run_that_held_is_repeated_while_its_limit_is_in_doubt(backends, lab, value):
+    script(backends, lambda _: with_limit(HELD, 0), {1: held_with_doubted_limit(value)})
+
+    answer = lab(*SWEEP, "1")
+
+    assert answer.code == 0
+    assert [outcome for _, outcome in junit()] == ["skipped", "passed"]
+    assert "✗ round 1: held" in answer.text
+
+
+def test_a_limit_that_stays_in_doubt_fails_the_sweep_until_a_later_attempt_keeps_it(backends, lab):
+    def outcome(experiment):
+        return held_with_doubted_limit(1) if experiment.workload.shipper == "rsyslog" else LOST
+
+    script(backends, outcome, {})
+    answer = lab(*SWEEP, "1", "--fix", "rsyslog")
+    assert (answer.code, len(backends.runs)) == (3, 4)
+    assert 'With "rsyslog", a limit was broken' in words(answer.text)
+
+    script(backends, lambda _: with_limit(HELD, 0), {})
+    resumed = lab(*SWEEP, "1", "--fix", "rsyslog")
+    assert (resumed.code, len(backends.runs)) == (0, 5)
+    assert "error" not in [outcome for _, outcome in junit()]
+
+
 @pytest.mark.parametrize(("fix", "rows"), [("no-eviction", ["cores 0.1 0.2", "logs 100 200"]), ("rsyslog", [])])
 def test_the_screen_states_caps_and_backlog_only_where_the_arms_differ(backends, lab, fix, rows):
     def outcome(*_):
