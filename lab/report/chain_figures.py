@@ -184,3 +184,7 @@ FIGURES = (
     _key_figure("failed deploys", "deploys_failed"),
     Figure("age of the load balancer's config, peak", "lb_config_age_s_max", "s", lambda verdict: verdict.link(8).peak),
 )
+"""These figures are also columns in the middle of `runs.csv`. Scripts read that file by position,
+so no column may be added here, removed or moved."""
+APPENDED_CSV_FIGURES = (_key_figure("deploys", "deploys"),)
+"""These figures are the last columns of `runs.csv`. A new column goes at the end of this tuple."""

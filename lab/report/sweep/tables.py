@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core.spreadsheet import csv_text
-from lab.report.key_figures import KeyFigures
+from lab.report.chain_figures import APPENDED_CSV_FIGURES
 from lab.report.markdown import table_section
 from lab.report.sweep import cluster_table, link_table, pool_table, range_table, shipper_table, sizing_table
 from lab.report.sweep.attempts import Attempt, AttemptsByVariant, labelled_attempts
@@ -59,11 +59,13 @@ def render_csv(fields: Sequence[str], attempts: AttemptsByVariant, *, simulated:
             names |= dict.fromkeys([*attempt.simulation, "verdict", *figures])
             row = {**dict(zip(fields, values, strict=True)), **attempt.simulation, "attempt": attempt.name, "result": attempt.describe()}
             if attempt.counted:
-                deploys = KeyFigures.from_verdict(attempt.counted).deploys
-                row["deploys"] = link_table.format_csv_number(deploys)
-            rows.append(row | (figures if attempt.counted else {"verdict": "unknown"}))
-    # Scripts read by position, so a new column goes last.
-    titles = [*names, "attempt", "result", "deploys"]
+                row |= figures | _appended_columns(attempt.counted)
+            else:
+                row["verdict"] = "unknown"
+            rows.append(row)
+
+    # Scripts read the file by position, so a new column must follow all released ones.
+    titles = [*names, "attempt", "result", *(figure.name for figure in APPENDED_CSV_FIGURES)]
     return csv_text(titles, ([row.get(title) for title in titles] for row in rows), "\n") if rows else ""
 
 
@@ -76,3 +78,7 @@ def _figure_columns(attempt: Attempt, *, simulated: bool) -> dict[str, str]:
         columns |= pool_table.csv_columns(verdict.evidence) | cluster_table.csv_columns(verdict)
         columns |= sizing_table.csv_columns(attempt.sizing) | shipper_table.csv_columns(verdict)
     return columns
+
+
+def _appended_columns(verdict: Verdict) -> dict[str, str]:
+    return {figure.name: link_table.format_csv_number(figure.of(verdict)) for figure in APPENDED_CSV_FIGURES}
