@@ -1,10 +1,12 @@
-"""Reads the state of this machine that the lab might change."""
+"""Reads the state of this machine that the lab might change. As a program, it prints JSON."""
 
 import contextlib
+import json
 import os
 import re
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import psutil
@@ -80,3 +82,7 @@ def dying_cgroups() -> int:
     kept = next(int(words[2]) for words in controllers if words[0] == "memory")
     root = Path("/sys/fs/cgroup/memory")
     return kept - sum(1 for _ in os.walk(root if root.is_dir() else root.parent))
+
+
+if __name__ == "__main__":
+    json.dump(machine(), sys.stdout)
