@@ -138,7 +138,7 @@ class JudgedRun(StoredResult):
         notes += [f"to repeat the actions: --runbook {quote(str(runbook))}"] if runbook.is_file() else []
         steps = [(f"lab report {folder} --open", "see the charts")]
         steps += [(f"lab why {folder}", "see what caused each link")] if any(link.status == "fired" for link in self.verdict.links) else []
-        if suggestions := suggested_commands(self.verdict):
+        if suggestions := suggested_commands(self.verdict, simulated=self.history.is_simulated):
             notes.append(f"what to do on your platform: {ADVICE_PAGE}")
             steps += suggestions
         return [*screen.wrap("\n".join(notes), 2, columns), *screen.next_steps(*steps, columns=columns)]

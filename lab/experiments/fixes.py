@@ -58,6 +58,8 @@ FIXES = {
 }
 BEST_FIXES = ("kubelet-weight", "broker-quota")
 """A collapse of `cascade` suggests these fixes. A test checks in the stored results of all fixes that they spared the users."""
+BEST_SIMULATED_FIXES = ("kubelet-weight", "sidecar-limit")
+"""A simulated collapse suggests these fixes, because the simulator has no quota on Kafka."""
 
 
 def find_fix(name: str) -> Fix:

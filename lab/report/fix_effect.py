@@ -9,7 +9,7 @@ from lab.checkers.result import LinkResult, Status, VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core import screen
 from lab.core.formatting import NBSP, format_links, long_duration, number
-from lab.experiments.fixes import BEST_FIXES, FIXES
+from lab.experiments.fixes import BEST_FIXES, BEST_SIMULATED_FIXES, FIXES
 from lab.history.sizing import CpuCaps
 from lab.report.chain_figures import COST_FIGURES, has_growing_backlog
 from lab.report.common_time import CommonTime
@@ -207,11 +207,18 @@ def _format_backlog(run: Verdict) -> str:
     return f"{size} ({long_duration(run.backlog.written_s)})" if run.backlog else size
 
 
-def suggested_commands(verdict: Verdict) -> list[tuple[str, str]]:
+def suggested_commands(verdict: Verdict, *, simulated: bool = False) -> list[tuple[str, str]]:
     """Return the commands that test the best fixes, each with its purpose, if this run is an expected collapse of `cascade`."""
     if (verdict.experiment, verdict.expected.verdict) != ("cascade", "deviated") or not has_collapsed(verdict):
         return []
-    return [(f"lab run cascade --fix {name} --stop-early", f"test a fix: {FIXES[name].description}") for name in BEST_FIXES]
+
+    if simulated:  # The simulator refuses --stop-early.
+        command = "lab run cascade --world sim --fix {name}"
+        names = BEST_SIMULATED_FIXES
+    else:
+        command = "lab run cascade --fix {name} --stop-early"
+        names = BEST_FIXES
+    return [(command.format(name=name), f"test a fix: {FIXES[name].description}") for name in names]
 
 
 def _describe_counts(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:

@@ -74,7 +74,7 @@ def render_report(history: History, verdict: Verdict, control: ControlRun | None
         clusters=clusters.cluster_columns(verdict.evidence.blast_radius, time) if verdict.evidence.blast_radius else [],
         control=control,
         fix=fix and _fix_context(fix, verdict, simulated=history.is_simulated),
-        suggestions=suggested_commands(verdict),
+        suggestions=suggested_commands(verdict, simulated=history.is_simulated),
         advice_page=ADVICE_PAGE,
         recovery=recovery_context(history, verdict),
         moves=pod_moves_context(history, focus),

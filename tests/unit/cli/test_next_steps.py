@@ -41,6 +41,22 @@ def test_the_next_steps_of_a_run_work_as_printed(without_path, program):
         assert without_path(line)[0] == 0, line
 
 
+@pytest.mark.slow
+def test_the_fixes_that_a_simulated_collapse_suggests_prevent_it_in_the_simulator(lab):
+    collapse = lab("run", "cascade", "--world", "sim", "--out", "collapse")
+    steps = collapse.text.partition("Next:")[2].splitlines()
+    commands = [shlex.split(step, comments=True) for step in steps if "--fix" in step]
+    page = Path("collapse/report.html").read_text(encoding="utf-8")
+
+    assert commands
+    for command in commands:
+        assert "--world sim" in shlex.join(command), "this command would start containers"
+        assert shlex.join(command) in page
+        fixed = lab(*command[1:])
+        assert fixed.code == 0, fixed.text
+        assert "prevented the collapse" in fixed.text
+
+
 def test_errors_name_the_program_but_files_do_not(without_path):
     assert "copy one: .venv/bin/lab example" in without_path(".venv/bin/lab report")[1]
     assert without_path(".venv/bin/lab example --fix")[0] == 0
