@@ -72,9 +72,7 @@ class FixTest:
         """
         choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
         if folder := self.find_unfixed_run(out):
-            console.text(
-                f"This takes {describe_minutes([self.fixed])}. The fix is compared with {folder}, and gets {self.describe_size()}."
-            )
+            console.text(f"This takes {describe_minutes([self.fixed])}. The fix is compared with {folder}, {self.describe_size()}.")
             return judging.JudgedRun.read(folder)
         console.text(
             f"This takes {describe_minutes([self.unfixed, self.fixed])}. There is no conclusive run of {self.unfixed.name} from the "
@@ -84,11 +82,20 @@ class FixTest:
         console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
         return run
 
+    def describe_changes(self) -> list[str]:
+        """Return a sentence for each fix that says what it changes."""
+        sentences = []
+        for name in self.names:
+            fix = find_fix(name)
+            changes = ", ".join(filter(None, [*fix.settings, fix.component]))
+            sentences.append(f"The run would test the fix {name}: {fix.description} ({changes}).")
+        return sentences
+
     def describe_size(self) -> str:
-        """Say what the run with the fixes takes from the run without them."""
+        """Say what the runs with and without the fixes have in common."""
         if keeps_caps(self.unfixed, self.fixed):
-            return "its caps and backlog"
-        return "its multiple and the length of its flood"
+            return "with the same CPU caps and backlog"
+        return "with the same CPU headroom and an equally long flood"
 
     def record_to_follow(self, unfixed_run: Path) -> SizingRecord | None:
         """Return the record from which the run with the fixes is sized."""

@@ -57,10 +57,14 @@ class RunRequest:
 
     def print_plan(self, out: Path | None, console: LabConsole) -> None:
         """Print what a run on containers would do."""
+        if self.fix:
+            console.text(*self.fix.describe_changes())
         if self.fix and not self.target:
-            folder = self.fix.find_unfixed_run(out)
-            other = folder or "a first run without it, which doubles the time"
-            console.text(f"The fix would be compared with {other}, and would get {self.fix.describe_size()}.")
+            size = self.fix.describe_size()
+            if folder := self.fix.find_unfixed_run(out):
+                console.text(f"The fix would be compared with {folder}, {size}.")
+            else:
+                console.text(f"The fix would be compared with a first run without it, {size}. That run doubles the time.")
         dispatch.print_plan(self.experiment, console, self.target)
 
     def execute(self, out: Path | None, console: LabConsole) -> judging.JudgedRun:

@@ -239,3 +239,20 @@ def test_the_command_in_a_simulated_run_repeats_it_with_its_file_settings_and_fi
     command = History.read(Path("first/history.jsonl")).header["command"]
     assert lab(*shlex.split(command)[1:], "--out", "again").code == 0
     assert Path("again/history.jsonl").read_bytes() == Path("first/history.jsonl").read_bytes()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fix", "change", "in_common"),
+    [
+        ("kubelet-weight", "shape.pods_weight=3", "same CPU headroom"),
+        ("sidecar-limit", "manifests/mitigations/sidecar-limit", "same CPU caps"),
+    ],
+)
+def test_a_dry_run_names_the_change_and_what_both_runs_share(lab, fix, change, in_common):
+    answer = lab("run", "cascade", "--fix", fix, "--dry-run")
+
+    opening = " ".join(answer.text.partition("# This is only printed")[0].split())
+    assert answer.code == 0
+    assert change in opening
+    assert in_common in opening
