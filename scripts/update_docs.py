@@ -52,10 +52,11 @@ SHORT_TITLES = {
     "nodes_not_ready_after_release": ("nodes lost", ""),
     "requests_failed_share": ("failed requests", "share"),
 }
+VARIANT_TITLES = {"clusters": {"false": "one cluster", "true": "three clusters"}}
+"""These titles replace the values of a varied field that say nothing alone, by the sweep's name."""
 LINK_MARKS = {"fired": "■", "quiet": "·"}
 FIXED_LINKS = [link for number, link in LINKS.items() if number >= 2]
 """A fix can stop these links. The outage and its backlog are the same with any fix."""
-NO_TOTAL = " of ?"
 
 StoredRun = dict[str, str]
 
@@ -221,7 +222,8 @@ def sweep_table(argument: str) -> str:
         recovery_count.undecided_sentence(times_s) if has_recoveries else None,
         f"Runs with an unknown verdict, which are left out: {left_out}." if left_out else None,
     ]
-    table = _markdown_table((f"variant ([all figures](../sweeps/{name}.csv))", *variants), rows)
+    titles = [VARIANT_TITLES.get(name, {}).get(variant, variant) for variant in variants]
+    table = _markdown_table((f"variant ([all figures](../sweeps/{name}.csv))", *titles), rows)
     return f"{table}\n\n{' '.join(filter(None, notes))}".rstrip().replace(NBSP, " ")
 
 
@@ -239,19 +241,14 @@ def fixes_table(argument: str) -> str:
             else:
                 similar_runs.setdefault((run["arm"], *_link_marks(run)), []).append(run)
     rows = [_fix_row(runs) for runs in sorted(similar_runs.values(), key=_order_of_fix)]
-    link_numbers = [str(link.number) for link in FIXED_LINKS]
-    users = ["failed requests", "users' p99", "failed deploys"]
-    table = _markdown_table(["fix", "runs", *link_numbers, *users, "log lines"], rows)
+    link_titles = [f"{link.number} {link.short}" for link in FIXED_LINKS]
+    head = ["fix", "runs", *link_titles, "failed requests", "users' p99", "log lines"]
+    table = _markdown_table(head, rows)
 
-    link_names = ", ".join(f"{link.number} {link.short}" for link in FIXED_LINKS)
     key = [
-        f"The links are {link_names}.",
         f"{LINK_MARKS['fired']} fired, {LINK_MARKS['quiet']} stayed quiet, ? is unknown.",
         "A range covers the runs of its row.",
     ]
-    if any(cell.endswith(NO_TOTAL) for row in rows for cell in row):
-        key.append(f'A count "{NO_TOTAL.strip()}" comes from a file without the total of deploys.')
-        key.append("Runs differ in length, so such counts cannot be compared.")
     files = ", ".join(f"[{name}.csv](../sweeps/{name}.csv)" for name in argument.split())
     key.append(f"All figures: {files}.")
     if left_out:
@@ -287,7 +284,6 @@ def _fix_row(runs: Sequence[StoredRun]) -> list[str]:
         *_link_marks(runs[0]),
         _format_column_range(runs, "requests_failed_share", "share"),
         _format_column_range(runs, "requests_ms_p99", "answer ms"),
-        _format_failed_deploys(runs),
         _format_log_costs(runs),
     ]
 
@@ -297,20 +293,6 @@ def _format_column_range(runs: Sequence[StoredRun], column: str, unit: str) -> s
         return "?"
     values = [float(run[column]) for run in runs]
     return format_range(min(values), max(values), unit)
-
-
-def _format_failed_deploys(runs: Sequence[StoredRun]) -> str:
-    """Return the share of the deploys that failed, or their count if a file lacks the total."""
-    if not all(run["deploys_failed"] for run in runs):
-        return "?"
-
-    shares = []
-    for run in runs:
-        failed = float(run["deploys_failed"])
-        if failed and not run.get("deploys"):
-            return _format_column_range(runs, "deploys_failed", "") + NO_TOTAL
-        shares.append(failed / float(run["deploys"]) if failed else 0.0)
-    return format_range(min(shares), max(shares), "share")
 
 
 def _format_log_costs(runs: Sequence[StoredRun]) -> str:
@@ -341,7 +323,7 @@ def _recovered_after_s(run: StoredRun) -> float | None:
 
 def _format_recovery(run: StoredRun) -> str:
     time_s = _recovered_after_s(run)
-    return recovery_count.NO_COLLAPSE if time_s is None else "no recovery" if math.isinf(time_s) else format_figure(time_s, "s")
+    return recovery_count.NO_COLLAPSE if time_s is None else "never" if math.isinf(time_s) else format_figure(time_s, "s")
 
 
 def _walk_commands(path: str, command: Any) -> Iterator[tuple[str, Any]]:

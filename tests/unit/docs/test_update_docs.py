@@ -31,7 +31,7 @@ def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(tmp_pa
         "| held | 0 of 3 |",
         "| collapsed | 2 of 3 |",
         "| recovered | 1 of 2 collapses |",
-        "| recovered after | 65 s, no collapse, no recovery |",
+        "| recovered after | 65 s, no collapse, never |",
         "| nodes lost | 4, 1, 5 |",
         "| failed requests | 0 %, 0 %, 57 % |",
     ]
@@ -61,28 +61,16 @@ def test_the_table_of_fixes_joins_only_runs_that_cut_the_chain_at_the_same_links
     monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
     *table, _, key = generate_part("fixes", "made-up").splitlines()
     rows = [line.strip("| ").split(" | ") for line in table[2:]]
-    assert [(*row[:2], "".join(row[2:11]), row[11], row[13]) for row in rows] == [
-        ("**no fix**", "2", "■■■■■■■■■", "23 % to 60 %", "9 % to 13 %"),
-        ("`broker-quota`", "1", "·········", "0 %", "0 %"),
-        ("`no-eviction`", "1", "·········", "0 %", "0 %"),
-        ("`no-eviction`", "1", "■■·······", "0 %", "0 %"),
-        ("`vault-raft`", "1", "■■■■■■■■■", "0.7 %", "0 %"),
+    assert [(*row[:2], "".join(row[2:11]), row[11]) for row in rows] == [
+        ("**no fix**", "2", "■■■■■■■■■", "23 % to 60 %"),
+        ("`broker-quota`", "1", "·········", "0 %"),
+        ("`no-eviction`", "1", "·········", "0 %"),
+        ("`no-eviction`", "1", "■■·······", "0 %"),
+        ("`vault-raft`", "1", "■■■■■■■■■", "0.7 %"),
     ]
     assert rows[3][12] == "1.8 s"
     assert FIXES["no-eviction"].drawback not in "".join(table)
-    assert "of ?" not in key
     assert key.endswith("Attempts without a verdict: 1 of `broker-quota`.")
-
-
-def test_failed_deploys_without_a_total_are_marked_as_not_comparable(tmp_path, monkeypatch) -> None:
-    attempts = {("unchanged",): [Attempt("round 1", COLLAPSE)], ("rsyslog",): [Attempt("round 1", QUIET)]}
-    older_csv = render_csv(["arm"], attempts).replace(",result,deploys", ",result,other")
-    (tmp_path / "docs" / "sweeps").mkdir(parents=True)
-    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text(older_csv)
-    monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
-    *table, _, key = generate_part("fixes", "made-up").splitlines()
-    assert [line.split(" | ")[13] for line in table[2:]] == ["13 of ?", "0 %"]
-    assert "cannot be compared" in key
 
 
 @pytest.mark.slow
