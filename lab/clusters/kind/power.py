@@ -8,7 +8,7 @@ from lab.adapters import shell
 CPUS_FOLDER = Path("/sys/devices/system/cpu")
 SETTING_FILES = ("energy_performance_preference", "scaling_governor")
 """The first of these files that exists decides. A CPU that picks its own clock has the first, and
-its governor is then called `powersave` even in the performance mode (intel_pstate)."""
+its governor is then called "powersave" even in the performance mode (intel_pstate)."""
 
 
 @dataclass(frozen=True, slots=True)

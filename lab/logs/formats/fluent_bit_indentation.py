@@ -1,6 +1,6 @@
 """Checks the indentation of Fluent Bit's classic format, as its own parser does.
 
-The rules are those of `read_config` and `check_indent` in src/config_format/flb_cf_fluentbit.c.
+The rules are those of `read_config` and check_indent in src/config_format/flb_cf_fluentbit.c.
 """
 
 from lab.core.formatting import pluralize

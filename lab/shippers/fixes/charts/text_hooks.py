@@ -1,4 +1,4 @@
-"""Finds the text values that a chart prints into a section of the config, such as `extraOutputs`.
+"""Finds the text values that a chart prints into a section of the config, such as extraOutputs.
 
 Such a value is often empty, or only a comment in the defaults, and its name can be anything. The
 lab therefore adds a marker to each candidate, and looks for the markers in the rendered config.
