@@ -1,1 +1,5 @@
-"""Shows a run while it lasts. The views use only the events of the history, and never query the cluster."""
+"""Shows the progress of commands and runs on the terminal.
+
+Every command prints through `console`. A run also has a live view, which starts in `view`. That
+view uses only the events of the run's history, and never queries the cluster.
+"""

@@ -1,7 +1,8 @@
-"""Passes the commands of the live page's buttons to the held run.
+"""Passes the commands of the live page's buttons to a held run.
 
-Any local user can load the page, so the page does not contain the secret. It is in a file that only the run's user can read, and
-`lab act --open` hands it to that user's browser.
+A *held* run has no planned end, and waits for the user to start actions. Any local user can load
+its page, so a command must carry a secret that the page does not contain. The secret is in a file
+that only the run's user can read, and `lab act --open` hands it to that user's browser.
 """
 
 import json
@@ -12,42 +13,54 @@ from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused
 from lab.core.files import write_atomically
 from lab.report.serve.live_page import HttpReply
-from lab.runner.control import CONTROL_FOLDER_NAME, PAGE_ADDRESS_FILE, Command, find_held_run, send_command
+from lab.runner.control import (
+    CONTROL_FOLDER_NAME,
+    PAGE_ADDRESS_FILE,
+    Command,
+    find_held_run,
+    send_command,
+)
 
-TEXT_CONTENT_TYPE = "text/plain; charset=utf-8"
+_FORBIDDEN = "Only the user who started the run can act. To unlock the buttons: lab act --open"
+_USAGE = 'Send {"verb": "start", "action": NAME} to /act. The other verbs are release and end.'
 
 
 class Buttons:
-    """Answers the POST requests of the live page. `state` is the lab's state folder."""
+    """Answers the POST requests of the live page."""
 
-    def __init__(self, state: Path, clock: Clock) -> None:
-        self._state = state
+    def __init__(self, state_folder: Path, clock: Clock) -> None:
+        self._state_folder = state_folder
         self._clock = clock
         self._secret = secrets.token_urlsafe(32)
-        self._run: Path | None = None
+        self._run_folder: Path | None = None
 
-    def publish_address(self, run: Path, address: str) -> None:
-        """Store the page's address with the secret for `lab act --open`, if `run` is the held run."""
-        self._run = run
-        if self._is_held():
-            write_atomically(self._state / CONTROL_FOLDER_NAME / PAGE_ADDRESS_FILE, f"{address}#secret={self._secret}", mode=0o600)
+    def publish_address(self, run_folder: Path, address: str) -> None:
+        """Store the address and the secret for `lab act --open`, if the run is held."""
+        self._run_folder = run_folder
+        if self._is_run_held():
+            address_file = self._state_folder / CONTROL_FOLDER_NAME / PAGE_ADDRESS_FILE
+            write_atomically(address_file, f"{address}#secret={self._secret}", mode=0o600)
 
     def answer(self, path: str, authorization: str, body: bytes) -> HttpReply:
-        """Execute the command in `body`, if the request has the secret."""
-        if not secrets.compare_digest(authorization.encode(errors="replace"), f"Bearer {self._secret}".encode()):
-            return _text(403, "Only the user who started the run can act. To unlock the buttons: lab act --open")
-        if (command := _parse_command(body)) is None or path != "/act":
-            return _text(400, 'Send {"verb": "start", "action": NAME} to /act. The other verbs are release and end.')
-        if not self._is_held():
-            return _text(409, "The run has ended.")
-        try:
-            return _text(200, send_command(command, self._state, self._clock))
-        except LabError as error:
-            return _text(409, str(error))
+        """Send the command in `body` to the run, if the Authorization header has the secret."""
+        expected = f"Bearer {self._secret}".encode()
+        if not secrets.compare_digest(authorization.encode(errors="replace"), expected):
+            return text_reply(403, _FORBIDDEN)
 
-    def _is_held(self) -> bool:
+        command = _parse_command(body)
+        if command is None or path != "/act":
+            return text_reply(400, _USAGE)
+        if not self._is_run_held():
+            return text_reply(409, "The run has ended.")
+
         try:
-            return find_held_run(self._state) == self._run
+            return text_reply(200, send_command(command, self._state_folder, self._clock))
+        except LabError as error:
+            return text_reply(409, str(error))
+
+    def _is_run_held(self) -> bool:
+        try:
+            return find_held_run(self._state_folder) == self._run_folder
         except Refused:
             return False
 
@@ -57,11 +70,13 @@ def _parse_command(body: bytes) -> Command | None:
         fields = json.loads(body)
     except (ValueError, RecursionError):
         return None
+
     match fields:
         case {"verb": "start" | "release" | "end" as verb, "action": str(action)}:
             return Command(verb, action)
     return None
 
 
-def _text(status: int, text: str) -> HttpReply:
-    return HttpReply(status, TEXT_CONTENT_TYPE, text.encode(errors="replace"))
+def text_reply(status: int, text: str) -> HttpReply:
+    """Return an HTTP reply in plain text."""
+    return HttpReply(status, "text/plain; charset=utf-8", text.encode(errors="replace"))

@@ -1,4 +1,8 @@
-"""Writes a log file for each command: command line, output and exit code. It explains failures of unattended runs."""
+"""Writes a log file for each command, so that the failure of an unattended run can be explained.
+
+A log has the command line, everything that the command printed, and the exit code. The file is
+named after the command, its start and its process: `run-20260101T120000Z-4711.log`.
+"""
 
 import logging
 import os
@@ -9,6 +13,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from io import TextIOWrapper
+from itertools import pairwise
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
 
@@ -16,7 +21,7 @@ from lab import __version__
 from lab.core.paths import cache
 
 FILES_KEPT_PER_COMMAND = 50
-"""This many files are kept for each command, which covers several weeks of nightly runs."""
+"""This many files cover several weeks of nightly runs."""
 FILE_BYTES_MAX = 500_000
 """A file is rotated to FILE.1 at this size, which is a hundred times the log of a run."""
 
@@ -25,11 +30,18 @@ log = logging.getLogger("lab.command")
 
 
 class _LazyFileHandler(RotatingFileHandler):
-    """Creates its file with the first message, and starts it with the command line. So help and completion leave no files."""
+    """Creates the log file with the first message, so that help and completion leave no files."""
 
     def __init__(self, path: Path, preamble: str) -> None:
         self._preamble = preamble
-        super().__init__(path, maxBytes=FILE_BYTES_MAX, backupCount=1, encoding="utf-8", errors="backslashreplace", delay=True)
+        super().__init__(
+            path,
+            maxBytes=FILE_BYTES_MAX,
+            backupCount=1,
+            encoding="utf-8",
+            errors="backslashreplace",
+            delay=True,
+        )
 
     def _open(self) -> TextIOWrapper:
         file = super()._open()
@@ -37,7 +49,7 @@ class _LazyFileHandler(RotatingFileHandler):
         return file
 
     def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802  # The base class names it.
-        """Ignore errors: a log that cannot be written must not stop the command."""
+        """Ignore errors, because a log that cannot be written must not stop the command."""
 
 
 def log_folder() -> Path:
@@ -46,22 +58,26 @@ def log_folder() -> Path:
 
 
 def open_log(arguments: Sequence[str]) -> Path | None:
-    """Start writing `log` to a file, and return its path, or None if it cannot be written.
+    """Start writing `log` to a new file. Return its path, or None if the folder is not writable.
 
-    Args:
-        arguments: the command line without `lab`.
+    `arguments` is the command line without `lab`.
     """
-    command = next((word for word in arguments if re.fullmatch("[a-z][a-z-]*", word)), "lab")
-    path = log_folder() / f"{command}-{datetime.now(UTC):%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
-    context = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
-    shown = without_set_values(arguments) if command == "shipper" else arguments
-    preamble = f"{shlex.join(['lab', *shown])}\n{context}\n"
+    command = _command_name(arguments)
+    now = datetime.now(UTC)
+    path = log_folder() / f"{command}-{now:%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
+
+    if command == "shipper":
+        arguments = without_set_values(arguments)
+    command_line = shlex.join(["lab", *arguments])
+    context = f"{now:%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
+
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         _delete_old_logs(command)
     except OSError:
         return None
-    handler = _LazyFileHandler(path, preamble)
+
+    handler = _LazyFileHandler(path, preamble=f"{command_line}\n{context}\n")
     handler.setFormatter(logging.Formatter("%(asctime)s %(message)s", "%H:%M:%S"))
     log.handlers = [handler]
     log.setLevel(logging.INFO)
@@ -69,43 +85,75 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     return path
 
 
-def without_set_values(arguments: Sequence[str]) -> list[str]:
-    """Hide the values of `--set`, because a shipper's values can be passwords. A password in a chart's URL is hidden too.
-
-    So are the login and the query of a `--destination`.
-    """
-    arguments = [
-        re.sub(r"(?s)\?.*", "?***", re.sub(r"(?s)^((?:--destination=)?(?:[\w-]+=)?(?:\w+://)?).*@", r"\1***@", word))
-        if before == "--destination" or word.startswith("--destination=")
-        else word
-        for before, word in zip(["", *arguments], arguments, strict=False)
-    ]
-    arguments = [re.sub(r"(://[^/:@]*:)[^/]*@", r"\1***@", word) for word in arguments]
-    return [
-        re.sub(r"(?s)^((?:--set=)?[^=]*=).*", r"\1***", word) if before == "--set" or word.startswith("--set=") else word
-        for before, word in zip(["", *arguments], arguments, strict=False)
-    ]
-
-
 def close_log(code: int) -> None:
-    """Log the exit code, unless the command printed nothing and succeeded."""
+    """Log the exit code and close the file. A silent command that succeeded leaves no file."""
     for handler in list(log.handlers):
-        if code or (isinstance(handler, _LazyFileHandler) and handler.stream is not None):
+        has_file = isinstance(handler, _LazyFileHandler) and handler.stream is not None
+        if code or has_file:
             log.info("exit code %s", code)
+
         log.removeHandler(handler)
         with suppress(OSError):  # The disk may be full.
             handler.close()
 
 
 def last_failed_command_log() -> Path | None:
-    """Return the latest log file of a command with an exit code other than 0."""
-    newest_first = sorted(log_folder().glob("*.log"), key=lambda path: path.stat().st_mtime, reverse=True)
-    ends = ((path, re.search(r"exit code (\d+)$", path.read_text(encoding="utf-8").rstrip())) for path in newest_first)
-    return next((path for path, end in ends if end and end[1] != "0"), None)
+    """Return the newest log that ends with an exit code other than 0, if there is one."""
+    paths = log_folder().glob("*.log")
+    for path in sorted(paths, key=lambda path: path.stat().st_mtime, reverse=True):
+        text = path.read_text(encoding="utf-8").rstrip()
+        exit_code = re.search(r"exit code (\d+)$", text)
+        if exit_code and exit_code[1] != "0":
+            return path
+    return None
+
+
+def without_set_values(arguments: Sequence[str]) -> list[str]:
+    """Return a shipper command's arguments with `***` in place of whatever can be a password.
+
+    This hides the value of each `--set`, the login and the query of each `--destination`, and the
+    password in any URL, such as a chart's. For example, `--set token=abc` becomes
+    `--set token=***`.
+    """
+    masked_arguments = []
+    for previous, argument in pairwise(["", *arguments]):
+        masked = argument
+        if previous == "--destination" or masked.startswith("--destination="):
+            masked = _hide_login_and_query(masked)
+        masked = _hide_url_password(masked)
+        if previous == "--set" or masked.startswith("--set="):
+            masked = _hide_assigned_value(masked)
+        masked_arguments.append(masked)
+    return masked_arguments
+
+
+def _hide_login_and_query(destination: str) -> str:
+    """Turn `loki=https://me:pw@host/push?key=1` into `loki=https://***@host/push?***`."""
+    before_login = r"(?:--destination=)?(?:[\w-]+=)?(?:\w+://)?"
+    without_login = re.sub(rf"(?s)^({before_login}).*@", r"\1***@", destination)
+    return re.sub(r"(?s)\?.*", "?***", without_login)
+
+
+def _hide_url_password(argument: str) -> str:
+    """Turn `oci://me:pw@host/chart` into `oci://me:***@host/chart`."""
+    return re.sub(r"(://[^/:@]*:)[^/]*@", r"\1***@", argument)
+
+
+def _hide_assigned_value(assignment: str) -> str:
+    """Turn `key=value` into `key=***`, also after `--set=`."""
+    return re.sub(r"(?s)^((?:--set=)?[^=]*=).*", r"\1***", assignment)
+
+
+def _command_name(arguments: Sequence[str]) -> str:
+    for argument in arguments:
+        if re.fullmatch("[a-z][a-z-]*", argument):
+            return argument
+    return "lab"
 
 
 def _delete_old_logs(command: str) -> None:
-    """Delete the oldest log files; their names are in order of time."""
-    for old in sorted(log_folder().glob(f"{command}-2*.log"))[: -FILES_KEPT_PER_COMMAND + 1]:
-        for path in (old, old.with_name(f"{old.name}.1")):
-            path.unlink(missing_ok=True)
+    oldest_first = sorted(log_folder().glob(f"{command}-2*.log"))  # The names contain the time.
+    kept = FILES_KEPT_PER_COMMAND - 1  # One more is about to begin.
+    for path in oldest_first[:-kept]:
+        path.unlink(missing_ok=True)
+        path.with_name(f"{path.name}.1").unlink(missing_ok=True)

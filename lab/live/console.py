@@ -1,7 +1,10 @@
-"""Shows progress: live lines on a terminal, plain lines elsewhere.
+"""Prints a command's text, errors and progress, and copies them to the command's log.
 
-A terminal shows every running step. A finished step leaves a line if it failed, or else unless it was part of another step, or was
-quick and has no detail. `--verbose` and the command's log have all steps.
+Progress is shown in *steps*, such as "Starting the nodes", which can be nested. A terminal shows
+every running step with a spinner. Other output gets a line for a long step now and then.
+
+A finished step leaves a line if it failed. A successful step leaves one only if it is the
+outermost step, and was slow or has a detail. `--verbose` and the command's log have all steps.
 """
 
 import sys
@@ -12,8 +15,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 
 from rich.console import Console
-from rich.progress import Progress as Bars
-from rich.progress import SpinnerColumn, TextColumn
+from rich.progress import Progress, SpinnerColumn, TextColumn
 from rich.text import Text
 
 from lab.adapters.clock import SystemClock
@@ -24,16 +26,20 @@ from lab.core.formatting import long_duration
 from lab.live.command_log import log
 from lab.live.printable import escape_control_characters
 
-SIGN_OF_LIFE_INTERVAL_S = 60.0
+STATUS_INTERVAL_S = 60.0
 """Without a terminal, a long step or a run prints its state at this interval."""
 QUICK_STEP_S = 2.0
-"""Chosen: nobody wonders what happened in a shorter pause."""
+"""A shorter step needs no line, because nobody wonders what happened in so short a pause."""
 VERBOSE: ContextVar[bool] = ContextVar("verbose", default=False)
 """This is true while a command runs with `--verbose`."""
+
+_MARK_COLUMNS = len("✓ ")
 
 
 @dataclass(eq=False)
 class _RunningStep:
+    """Implements `lab.core.progress.Step`."""
+
     clock: Clock
     title: str
     allowed_s: float | None
@@ -42,7 +48,6 @@ class _RunningStep:
     ended: threading.Event = field(default_factory=threading.Event)
 
     def set_detail(self, text: str) -> None:
-        """Replace the detail text that is shown next to the step."""
         self.detail = text
 
     @property
@@ -51,17 +56,18 @@ class _RunningStep:
 
     @property
     def elapsed_text(self) -> str:
-        """Format the elapsed time of the step, and its time limit."""
-        return f"{self.elapsed_s:.1f} s" + (f" of {self.allowed_s:.0f} s allowed" if self.allowed_s else "")
+        if self.allowed_s:
+            return f"{self.elapsed_s:.1f} s of {self.allowed_s:.0f} s allowed"
+        return f"{self.elapsed_s:.1f} s"
 
 
 class LabConsole:
-    """Implements `Progress` with Rich, and is thread-safe.
+    """Prints with Rich, and implements `lab.core.progress.Progress`. Any thread may use it.
 
-    Errors go to standard error and everything else to standard output. Both also go to the command's log.
+    Errors go to standard error, and everything else to standard output.
 
     Attributes:
-        verbose: the user wants all details, and not only one screen.
+        verbose: whether the user wants all details, and not only one screen.
         columns: the width at which text is wrapped.
     """
 
@@ -70,45 +76,32 @@ class LabConsole:
     def __init__(self, clock: Clock, *, on_stderr: bool = False) -> None:
         self._clock = clock
         self.verbose = VERBOSE.get()
-        stream = sys.stderr if on_stderr else sys.stdout
-        # FORCE_COLOR, common in CI, asks for colours and not for redrawn lines.
-        self.rich = Console(stderr=on_stderr, highlight=False, soft_wrap=True, force_interactive=None if stream.isatty() else False)
-        self._errors = Console(stderr=True, highlight=False, soft_wrap=True)
-        self._lock = threading.Lock()
-        self._bars: Bars | None = None
-        self._running: list[_RunningStep] = []
 
-    @contextmanager
-    def step(self, title: str, allowed_s: float | None = None) -> Iterator[_RunningStep]:
-        """Show a step while the block runs."""
-        opened = _RunningStep(self._clock, title, allowed_s, self._clock.now_s())
-        good = False
-        self._running.append(opened)
-        try:
-            with self._display_step(opened):
-                yield opened
-            good = True
-        finally:
-            opened.ended.set()
-            is_outermost = self._running[0] is opened
-            self._running.remove(opened)
-            log.info("%s: %s", "done" if good else "FAILED", _with_detail(f"{title} ({opened.elapsed_text})", opened.detail))
-            if self.verbose or not good or (is_outermost and (opened.detail or opened.elapsed_s >= QUICK_STEP_S)):
-                self._print_finished_step(opened, good=good)
+        # FORCE_COLOR, common in CI, asks for colours and not for redrawn lines.
+        stream = sys.stderr if on_stderr else sys.stdout
+        interactive = None if stream.isatty() else False
+        self.rich = Console(
+            stderr=on_stderr, highlight=False, soft_wrap=True, force_interactive=interactive
+        )
+        self._error_console = Console(stderr=True, highlight=False, soft_wrap=True)
+
+        self._running_steps: list[_RunningStep] = []
+        self._spinners: Progress | None = None
+        self._spinners_lock = threading.Lock()
 
     def line(self, *texts: str) -> None:
-        """Print each text as one line."""
-        for shown in map(escape_control_characters, texts):
-            log.info("%s", shown)
-            self.rich.print(shown, markup=False)
+        """Print each text as one line, however long."""
+        for text in map(escape_control_characters, texts):
+            log.info("%s", text)
+            self.rich.print(text, markup=False)
 
     def text(self, *texts: str, hang: int = 2) -> None:
-        """Print each text, wrapped to the width of one screen. Continuations are indented by `hang`."""
+        """Print each text, wrapped at `columns`. Continuation lines are indented by `hang`."""
         for text in map(escape_control_characters, texts):
             self.line(*screen.wrap(text, hang, self.columns))
 
     def details(self, *texts: str) -> None:
-        """Print each text like `text`, but only with `--verbose`. The command's log always gets it."""
+        """Write each text to the command's log. With `--verbose`, also print it."""
         if self.verbose:
             self.text(*texts)
             return
@@ -116,76 +109,130 @@ class LabConsole:
             log.info("%s", text)
 
     def next_steps(self, *steps: tuple[str, str]) -> None:
-        """End a screen with commands, each with its purpose."""
+        """End a screen with suggestions. Each is a command and its purpose."""
         self.line(*screen.next_steps(*steps, columns=self.columns))
 
     def styled_line(self, pieces: Sequence[tuple[str, str]]) -> None:
-        """Print one line that consists of texts, each with a Rich style."""
-        shown = Text.assemble(*((escape_control_characters(text), style) for text, style in pieces))
-        log.info("%s", shown.plain)
-        self.rich.print(shown)
+        """Print one line. Each piece is a text and its Rich style, such as `("held", "bold")`."""
+        escaped = [(escape_control_characters(text), style) for text, style in pieces]
+        line = Text.assemble(*escaped)
+        log.info("%s", line.plain)
+        self.rich.print(line)
 
     def error(self, error: LabError) -> None:
-        """Print the error's notes, then what failed, why, and what to try."""
+        """Print the error's notes, and then what failed, why, and what to try."""
         self.text(*getattr(error, "__notes__", ()))
         log.error("error: %s", error)
-        shown = Text("\n".join(screen.wrap(escape_control_characters(f"error: {error}"), 4, self.columns)))
-        shown.stylize("bold red", 0, len("error:"))
-        self._errors.print(shown)
 
-    def _print_finished_step(self, opened: _RunningStep, *, good: bool) -> None:
-        """Print a step. Only a terminal gets a successful step cut to one line, and only a failed step has its time limit."""
-        is_brief = good and not self.verbose
-        took = f"({long_duration(opened.elapsed_s) if is_brief else opened.elapsed_text})"
-        took = "" if is_brief and opened.elapsed_s < QUICK_STEP_S else f" {took}"
-        title, ending = escape_control_characters(opened.title), escape_control_characters(_with_detail(took, opened.detail))
-        if is_brief and self.rich.is_interactive:
-            title = screen.shorten(title, self.columns - len(took) - 2)
-            lines = [screen.shorten(f"✓ {title}{ending}", self.columns)]
-        else:
-            lines = screen.wrap(f"{'✓' if good else '✗'} {title}{ending}", 4, self.columns)
-        shown = Text("\n".join(lines))
-        shown.stylize("green" if good else "red", 0, 1)
-        shown.stylize("dim", 2 + len(title))
-        self.rich.print(shown)
+        message = escape_control_characters(f"error: {error}")
+        styled = Text("\n".join(screen.wrap(message, hang=4, columns=self.columns)))
+        styled.stylize("bold red", 0, len("error:"))
+        self._error_console.print(styled)
 
     @contextmanager
-    def _display_step(self, opened: _RunningStep) -> Iterator[None]:
-        """Keep the step on display. On a terminal, Rich reads the step whenever it redraws."""
+    def step(self, title: str, allowed_s: float | None = None) -> Iterator[_RunningStep]:
+        """Show a step while the block runs. The step fails if the block raises an exception."""
+        step = _RunningStep(self._clock, title, allowed_s, started_s=self._clock.now_s())
+        self._running_steps.append(step)
+
+        succeeded = False
+        try:
+            with self._show_running_step(step):
+                yield step
+            succeeded = True
+        finally:
+            self._finish_step(step, succeeded=succeeded)
+
+    @contextmanager
+    def _show_running_step(self, step: _RunningStep) -> Iterator[None]:
         if not self.rich.is_interactive:
-            threading.Thread(target=self._print_progress_periodically, args=(opened,), daemon=True).start()
+            threading.Thread(target=self._print_status_until_end, args=(step,), daemon=True).start()
             yield
             return
-        with self._lock:
-            if self._bars is None:
-                spinner = SpinnerColumn("dots" if self.rich.encoding.startswith("utf") else "line")
-                state = TextColumn("({task.fields[step].elapsed_text}) {task.fields[step].detail}", style="dim", markup=False)
-                self._bars = Bars(spinner, TextColumn("{task.description}"), state, console=self.rich, transient=True, refresh_per_second=4)
-                self._bars.start()
-            task = self._bars.add_task(opened.title, total=None, step=opened)
+
+        # All running steps share one display.
+        with self._spinners_lock:
+            if self._spinners is None:
+                self._spinners = _create_spinners(self.rich)
+                self._spinners.start()
+            task = self._spinners.add_task(step.title, total=None, step=step)
         try:
             yield
         finally:
-            with self._lock:
-                self._bars.remove_task(task)
-                if not self._bars.tasks:
-                    self._bars.stop()
-                    self._bars = None
+            with self._spinners_lock:
+                self._spinners.remove_task(task)
+                if not self._spinners.tasks:
+                    self._spinners.stop()
+                    self._spinners = None
 
-    def _print_progress_periodically(self, opened: _RunningStep) -> None:
-        """Print one line for the outermost step, with the state of the newest step within it."""
-        while not opened.ended.wait(SIGN_OF_LIFE_INTERVAL_S):
-            running = list(self._running)
-            if running and running[0] is opened:
-                newest = running[-1]
-                state = opened.detail if newest is opened else _with_detail(newest.title, newest.detail, ", ")
-                self.text(_with_detail(f"… {opened.title} ({long_duration(opened.elapsed_s)})", state), hang=4)
+    def _print_status_until_end(self, step: _RunningStep) -> None:
+        """Print the state of the newest step now and then, if `step` is the outermost one."""
+        while not step.ended.wait(STATUS_INTERVAL_S):
+            running = list(self._running_steps)
+            if not running or running[0] is not step:
+                continue
 
+            newest = running[-1]
+            if newest is step:
+                state = step.detail
+            else:
+                state = _with_detail(newest.title, newest.detail, separator=", ")
+            heading = f"… {step.title} ({long_duration(step.elapsed_s)})"
+            self.text(_with_detail(heading, state), hang=4)
 
-def _with_detail(text: str, detail: str, separator: str = ": ") -> str:
-    return f"{text}{separator}{detail}" if detail else text
+    def _finish_step(self, step: _RunningStep, *, succeeded: bool) -> None:
+        step.ended.set()
+        is_outermost = self._running_steps[0] is step
+        self._running_steps.remove(step)
+
+        outcome = "done" if succeeded else "FAILED"
+        summary = _with_detail(f"{step.title} ({step.elapsed_text})", step.detail)
+        log.info("%s: %s", outcome, summary)
+
+        is_notable = is_outermost and (bool(step.detail) or step.elapsed_s >= QUICK_STEP_S)
+        if self.verbose or not succeeded or is_notable:
+            self._print_finished_step(step, succeeded=succeeded)
+
+    def _print_finished_step(self, step: _RunningStep, *, succeeded: bool) -> None:
+        """Print a line such as `✓ Sizing (20 s): 3 cores` or `✗ Sizing (9.1 s of 9 s allowed)`."""
+        is_brief = succeeded and not self.verbose
+        if not is_brief:
+            duration = f" ({step.elapsed_text})"
+        elif step.elapsed_s < QUICK_STEP_S:
+            duration = ""
+        else:
+            duration = f" ({long_duration(step.elapsed_s)})"
+
+        mark = "✓" if succeeded else "✗"
+        title = escape_control_characters(step.title)
+        ending = escape_control_characters(_with_detail(duration, step.detail))
+        if is_brief and self.rich.is_interactive:
+            # The title is cut first, so that the duration still fits on the line.
+            title = screen.shorten(title, self.columns - _MARK_COLUMNS - len(duration))
+            lines = [screen.shorten(f"{mark} {title}{ending}", self.columns)]
+        else:
+            lines = screen.wrap(f"{mark} {title}{ending}", hang=4, columns=self.columns)
+
+        styled = Text("\n".join(lines))
+        styled.stylize("green" if succeeded else "red", 0, len(mark))
+        styled.stylize("dim", _MARK_COLUMNS + len(title))
+        self.rich.print(styled)
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:
     """Return a console for this process. `on_stderr` keeps everything off standard output."""
     return LabConsole(SystemClock(), on_stderr=on_stderr)
+
+
+def _create_spinners(console: Console) -> Progress:
+    """Return a display with a line for each running step. Rich reads the step at every redraw."""
+    spinner = SpinnerColumn("dots" if console.encoding.startswith("utf") else "line")
+    title = TextColumn("{task.description}")
+    state = TextColumn(
+        "({task.fields[step].elapsed_text}) {task.fields[step].detail}", style="dim", markup=False
+    )
+    return Progress(spinner, title, state, console=console, transient=True, refresh_per_second=4)
+
+
+def _with_detail(text: str, detail: str, separator: str = ": ") -> str:
+    return f"{text}{separator}{detail}" if detail else text

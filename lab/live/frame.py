@@ -1,250 +1,361 @@
-"""Lays out the live view as lines of a given width and height, and decides what to drop first on a small terminal."""
+"""Lays out one *frame*: the picture of a run that the terminal shows at one moment.
+
+A frame has a header, a strip for each node, three sparklines, the status, and the links:
+
+    cascade · outage 15 s of 40 s · 2 min 40 s left · at -25 s
+             ▏steady▏outage ▏flood  ▏observation
+    w3       ──────────▒···························· not Ready 1 s
+    p99      ▆    ▂    █···························· >10 s (steady 4.5 ms)
+    pods     41 running, 9 evicted
+    faults   pause-broker injected, heals in 25 s (watchdog at +30 s)
+    ● 0 Kafka away -38s ● 1 log flood -32s  ○ 3 NotReady
+
+Times with a sign are on the report's clock, whose zero is usually the return of Kafka. A narrow
+terminal gets no figures to the right of the strips, and a low one loses whole lines.
+"""
 
 import textwrap
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.checkers.links.table import LINKS
-from lab.core.formatting import NBSP, number, phase_label, short_node
-from lab.live.strips import Glyphs, SparklineScale, StyledText, TimeScale, merge_same_style, node_strip, phase_ruler, sparkline
-from lab.report.run.state import TIMED_PHASES, LinkStatus, OpenFault, RunState
+from lab.core.formatting import phase_label, short_node
+from lab.live import figures
+from lab.live.strips import (
+    Glyphs,
+    SparklineScale,
+    StyledText,
+    TimeScale,
+    merge_same_style,
+    node_strip,
+    phase_ruler,
+    ready_periods,
+    sparkline,
+)
+from lab.report.run.state import LinkStatus, OpenFault, RunState
 from lab.runner.injector import WATCHDOG_GRACE_S
 
 StyledLine = list[StyledText]
 
 WIDE_LAYOUT_COLUMNS_MIN = 64
-"""From this width on, figures stand to the right of the rows, which leaves 26 columns for time. Below it they move into the labels."""
-LABEL_COLUMNS, VALUE_COLUMNS = 9, 28
-"""The value column fits `28 alive, 40 failed, 22 left`."""
-NARROW_LABEL_COLUMNS = 14
+"""From this width on, figures stand to the right of the strips, which then have 26 columns."""
+LABEL_COLUMNS = 9
+FIGURE_COLUMNS = 28
+"""The figure to the right of a strip can be as long as `28 alive, 40 failed, 22 left`."""
+NARROW_STRIP_LABEL_COLUMNS = 14
+"""In the narrow layout, the label of a sparkline also holds its figure."""
+NARROW_STATUS_LABEL_COLUMNS = 6
 COLUMNS_PER_LINK = 20
 """One link takes this many columns for its symbol, number, name and time."""
-NODE_ROWS_MIN = 2
+NODE_LINES_MIN = 2
+
 SPARKLINE_SCALES = {
+    # The latency, in ms, ranges from a fast answer to the probes' time-out.
     "p99": SparklineScale(1.0, 10_000.0, logarithmic=True),
-    "members": SparklineScale(0.0, 1.0, least=True),
+    "members": SparklineScale(0.0, 1.0, shows_minimum=True),
+    # A steady pod stays at the lowest level, and 500 waiting lines reach the highest.
     "backlog": SparklineScale(0.0, 100_000.0),
 }
-"""The p99 ranges from a fast answer to the probes' time-out, in ms. A steady pod's backlog stays at the lowest level, and 500 waiting
-lines reach the highest.
-"""
-GLYPH_MEANINGS = (
-    ("ready", "node Ready"),
-    ("not_ready", "node not Ready: its kubelet said so"),
-    ("unknown", "node not Ready: its kubelet is silent"),
-    ("fired", "link has fired, at this second since the steady phase began"),
-    ("quiet", "link has not fired so far"),
-    ("ahead", "still to come"),
-)
 
 
 @dataclass(frozen=True, slots=True)
 class Canvas:
-    """A canvas describes the space and the characters to draw with.
+    """Describes the space that a frame may use, and what the keyboard adds to it.
 
     Args:
-        width, height: columns and lines that may be used.
-        glyphs: characters of the terminal.
-        keys: text of the last line; "" for none.
-        help: keys and their explanation, shown instead of the picture; empty to show the picture.
+        bottom_line: offers the keys; empty for no such line.
+        help_entries: keys and their explanations. If there are any, help replaces the picture.
     """
 
     width: int
     height: int
     glyphs: Glyphs
-    keys: str = ""
-    help: Sequence[tuple[str, str]] = ()
+    bottom_line: str = ""
+    help_entries: Sequence[tuple[str, str]] = ()
 
     @property
     def is_wide(self) -> bool:
-        """Return whether figures fit to the right of the rows."""
+        """Return whether figures fit to the right of the strips."""
         return self.width >= WIDE_LAYOUT_COLUMNS_MIN
 
 
-def lay_out_frame(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    """Return the state as lines that fit the canvas."""
-    if canvas.help:
-        return _fit_to_canvas(_help_lines(canvas), canvas)
-    head, series, chain = _header_lines(snapshot, canvas), _sparkline_lines(snapshot, canvas), _link_lines(snapshot, canvas)
-    status = [*_pod_count_lines(snapshot, canvas), *_fault_lines(snapshot, canvas)]
-    taken = len(head) + len(series) + len(chain) + len(status) + bool(canvas.keys)
-    nodes = _node_lines(snapshot, canvas, max(canvas.height - taken, NODE_ROWS_MIN))
-    room = canvas.height - bool(canvas.keys)
-    while len(head) + len(nodes) + len(series) + len(status) + len(chain) > room and (series or nodes or status or chain):
-        next(part for part in (series, nodes, status, chain) if part).pop()
-    return _fit_to_canvas([*head, *nodes, *series, *status, *chain, *([[(canvas.keys, "dim")]] if canvas.keys else [])], canvas)
+def lay_out_frame(state: RunState, canvas: Canvas) -> list[StyledLine]:
+    """Return the picture of a state, or the help, as lines that fit the canvas."""
+    footer: list[StyledLine] = [[(canvas.bottom_line, "dim")]] if canvas.bottom_line else []
+    if canvas.help_entries:
+        return _crop(_help_lines(canvas) + footer, canvas)
+
+    header = _header_lines(state, canvas)
+    sparklines = _sparkline_lines(state, canvas)
+    links = _link_lines(state, canvas)
+    status = _pod_count_lines(state, canvas) + _fault_lines(state, canvas)
+
+    # The nodes get the lines that are left.
+    free_lines = canvas.height - len(header + sparklines + status + links + footer)
+    nodes = _node_lines(state, canvas, room=max(free_lines, NODE_LINES_MIN))
+    free_lines -= len(nodes)
+
+    # If the frame is too high, the sections lose their last lines in this order.
+    for section in (sparklines, nodes, status, links):
+        while free_lines < 0 and section:
+            section.pop()
+            free_lines += 1
+
+    return _crop(header + nodes + sparklines + status + links + footer, canvas)
 
 
-def format_duration(value: float) -> str:
-    """Format a duration as `47 s` or `3 min 05 s`."""
-    whole = round(value)
-    return f"{whole} s" if whole < 60 else f"{whole // 60} min {whole % 60:02} s"
+def _header_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
+    separator = f" {canvas.glyphs.separator} "
+
+    title = str(state.experiment.get("name") or "waiting for the run")
+    if state.simulated:
+        title += " (SIMULATED)"
+    styled_title = (title, "bold yellow" if state.ended else "bold")
+
+    progress = state.ended or _describe_phase(state)
+    if state.left_s is not None:
+        progress += f"{separator}{_format_duration(state.left_s)} left"
+
+    time = ""
+    if figures.is_past_steady_phase(state):
+        time = f"{separator}at {_signed_seconds(state.at_s, state)} s"
+
+    if canvas.is_wide:
+        return [[styled_title, (separator + progress + time, "")]]
+    return [[styled_title, (time, "")], [(progress, "")]]
 
 
-def sparkline_value_texts(snapshot: RunState) -> dict[str, str]:
-    """Return the figure next to each sparkline, by row."""
-    steady = "" if snapshot.p99_steady_ms is None else f" (steady {number(snapshot.p99_steady_ms, 'ms')})"
-    backlog = snapshot.values.get(("log_backlog_bytes_max", "pod-max"))
-    return {
-        "p99": "?" if snapshot.p99_ms is None else f"{number(snapshot.p99_ms, 'answer ms')}{steady}".replace(NBSP, " "),
-        "members": _format_latest_counts(snapshot, "pool", alive="members_alive", failed="members_failed", left="members_left"),
-        "backlog": "?" if backlog is None else f"{number(backlog, 'B')} in fullest pod".replace(NBSP, " "),
+def _describe_phase(state: RunState) -> str:
+    description = f"{phase_label(state.phase)} {_format_duration(state.phase_elapsed_s)}"
+    planned_s = state.planned_s(state.phase)
+    if planned_s is None:
+        return description
+    return f"{description} of {_format_duration(planned_s)}"
+
+
+def _node_lines(state: RunState, canvas: Canvas, room: int) -> list[StyledLine]:
+    """Return the ruler and a strip for each node, in at most `room` lines.
+
+    If the nodes do not fit, those that were not Ready for longest stay, and a line counts the rest.
+    """
+    scale = _time_scale(state, canvas)
+    phases, _ = state.phase_schedule()
+    ruler = phase_ruler(phases, scale, canvas.glyphs)
+    lines = [_strip_line("", [(ruler, "dim")], "", canvas)]
+
+    # The control plane comes first. Sorting by length puts worker9 before worker10.
+    names = sorted(state.nodes, key=lambda name: ("control" not in name, len(name), name))
+    if len(lines) + len(names) <= room:
+        return lines + [_node_line(name, state, scale, canvas) for name in names]
+
+    shown_count = max(room - 2, 0)  # The ruler and the count take one line each.
+    worst = sorted(names, key=lambda name: -_total_not_ready_s(name, state))[:shown_count]
+    lines += [_node_line(name, state, scale, canvas) for name in names if name in worst]
+
+    hidden = set(names).difference(worst)
+    not_ready_count = len(hidden.intersection(figures.not_ready_nodes(state)))
+    if shown_count:
+        summary = f"{len(hidden)} more nodes, {not_ready_count} not Ready"
+    else:
+        summary = f"{len(hidden)} nodes, {not_ready_count} not Ready"
+    return [*lines, [(summary, "dim")]]
+
+
+def _node_line(name: str, state: RunState, scale: TimeScale, canvas: Canvas) -> StyledLine:
+    changes = state.nodes[name]
+    changed_at_s, condition = changes[-1]
+    figure = ""
+    if condition != "True":
+        figure = f"not Ready {_format_duration(state.at_s - changed_at_s)}"
+    return _strip_line(short_node(name), node_strip(changes, scale, canvas.glyphs), figure, canvas)
+
+
+def _total_not_ready_s(name: str, state: RunState) -> float:
+    periods = ready_periods(state.nodes[name], state.at_s)
+    return sum(period.end_s - period.begin_s for period in periods if period.condition != "True")
+
+
+def _sparkline_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
+    scale = _time_scale(state, canvas)
+    figures_by_row = {
+        "p99": figures.format_consul_p99_and_steady(state),
+        "members": figures.format_member_counts(state),
+        "backlog": figures.format_log_backlog(state),
     }
 
-
-def format_pod_counts(snapshot: RunState, states: Sequence[str] = ("running", "pending", "terminating")) -> str:
-    """Return the number of pods in each of these states, and of evictions."""
-    return _format_latest_counts(snapshot, "lab", **{state: f"pods_{state}" for state in states}, evicted="evictions_total")
-
-
-def _format_latest_counts(snapshot: RunState, target: str, **series: str) -> str:
-    """Format the latest value of each series with its label. A count of 0 is left out, except for the first series."""
-    counts = [(snapshot.values.get((name, target)), word) for word, name in series.items()]
-    return ", ".join(f"{count:.0f} {word}" for count, word in counts if count or (count == 0 and word == counts[0][1])) or "?"
-
-
-def has_clock(state: RunState) -> bool:
-    """Return whether the steady phase is over. Until then its length is open, and so is the zero of the report's clock."""
-    return any(phase in state.begun for phase in TIMED_PHASES[1:])
-
-
-def describe_active_fault(active: OpenFault, at_s: float, zero_s: float = 0.0) -> str:
-    """Describe an active fault and when it will be healed."""
-    if active.heal_at_s is None:
-        return f"{active.name} {active.change}"
-    left_s = active.heal_at_s - at_s
-    when = f"heals in {format_duration(left_s)}" if left_s > 0 else f"heal due {format_duration(-left_s)} ago"
-    return f"{active.name} {active.change}, {when} (watchdog at {active.heal_at_s + WATCHDOG_GRACE_S - zero_s:+.0f} s)"
-
-
-def _header_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    title = str(snapshot.experiment.get("name") or "waiting for the run") + (" (SIMULATED)" if snapshot.simulated else "")
-    planned_s = snapshot.planned_s(snapshot.phase)
-    planned = "" if planned_s is None else f" of {format_duration(planned_s)}"
-    where = snapshot.ended or f"{phase_label(snapshot.phase)} {format_duration(snapshot.phase_elapsed_s)}{planned}"
-    left = "" if snapshot.left_s is None else f"{format_duration(snapshot.left_s)} left"
-    dash = f" {canvas.glyphs.dash} "
-    style = "bold" if not snapshot.ended else "bold yellow"
-    clock = f"{dash}at {round(snapshot.at_s - snapshot.clock.zero_s):+} s" if has_clock(snapshot) else ""
-    progress = dash.join(filter(None, (where, left)))
-    if canvas.is_wide:
-        return [[(title, style), (dash + progress + clock, "")]]
-    return [[(title, style), (clock, "")], [(progress, "")]]
-
-
-def _time_scale(snapshot: RunState, canvas: Canvas) -> TimeScale:
-    columns = canvas.width - (LABEL_COLUMNS + VALUE_COLUMNS + 1 if canvas.is_wide else NARROW_LABEL_COLUMNS)
-    phases, end_s = snapshot.phase_schedule()
-    return TimeScale(phases[0][1] if phases else 0.0, max(end_s, snapshot.at_s), snapshot.at_s, max(columns, 1))
-
-
-def _labelled_row(label: str, strip: Sequence[StyledText], value: str, canvas: Canvas) -> StyledLine:
-    if canvas.is_wide:
-        return [(label[: LABEL_COLUMNS - 1].ljust(LABEL_COLUMNS), "dim"), *strip, (f" {value}", "")]
-    return [(label[: NARROW_LABEL_COLUMNS - 1].ljust(NARROW_LABEL_COLUMNS), "dim"), *strip]
-
-
-def _node_lines(snapshot: RunState, canvas: Canvas, room: int) -> list[StyledLine]:
-    """Return one row per node. If they do not fit, show the nodes that were not Ready for longest, and count the others."""
-    scale = _time_scale(snapshot, canvas)
-    names = sorted(snapshot.nodes, key=lambda name: ("control" not in name, len(name), name))
-    lines = [_labelled_row("", [(phase_ruler(snapshot.phase_schedule()[0], scale, canvas.glyphs), "dim")], "", canvas)]
-    rest = ""
-    if len(names) > room - 1:
-        shown = max(room - 2, 0)
-        worst = sorted(names, key=lambda name: -_not_ready_s(snapshot, name))[:shown]
-        left_out = [name for name in names if name not in worst]
-        down = sum(snapshot.nodes[name][-1][1] != "True" for name in left_out)
-        rest = f"{len(left_out)} {'more ' if shown else ''}nodes, {down} not Ready"
-        names = [name for name in names if name in worst]
-    for name in names:
-        last_s, ready = snapshot.nodes[name][-1]
-        value = "" if ready == "True" else f"not Ready {format_duration(snapshot.at_s - last_s)}"
-        lines.append(_labelled_row(short_node(name), node_strip(snapshot.nodes[name], scale, canvas.glyphs), value, canvas))
-    if rest:
-        lines.append([(rest, "dim")])
-    return lines
-
-
-def _not_ready_s(snapshot: RunState, name: str) -> float:
-    changes = snapshot.nodes[name]
-    ends = [*(at_s for at_s, _ in changes[1:]), snapshot.at_s]
-    return sum(end_s - at_s for (at_s, ready), end_s in zip(changes, ends, strict=True) if ready != "True")
-
-
-def _sparkline_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    scale, texts = _time_scale(snapshot, canvas), sparkline_value_texts(snapshot)
     lines = []
-    for name, row in snapshot.rows.items():
-        strip = sparkline(row, scale, canvas.glyphs, SPARKLINE_SCALES[name])
-        # A narrow label has only the number of members, or the number and the unit of another figure.
-        label = name if canvas.is_wide else f"{name[:7]} {''.join(texts[name].split(' ')[: 1 if name == 'members' else 2])}"
-        lines.append(_labelled_row(label, strip, texts[name], canvas))
+    for row, values_by_second in state.rows.items():
+        strip = sparkline(values_by_second, scale, canvas.glyphs, SPARKLINE_SCALES[row])
+        figure = figures_by_row[row]
+        label = row if canvas.is_wide else _label_with_figure(row, figure)
+        lines.append(_strip_line(label, strip, figure, canvas))
     return lines
 
 
-def _pod_count_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    """Return the pod counts in one line, or in two on a narrow terminal."""
-    width = LABEL_COLUMNS if canvas.is_wide else 6
-    rows = textwrap.wrap(format_pod_counts(snapshot), max(canvas.width - width, 1)) or [""]
-    return [[(("pods" if number == 0 else "").ljust(width), "dim"), (row, "")] for number, row in enumerate(rows[:2])]
+def _label_with_figure(row: str, figure: str) -> str:
+    """Return a label for the narrow layout, such as "members 44" or "p99 4.5ms"."""
+    words = figure.split(" ")
+    number_and_unit = words[:1] if row == "members" else words[:2]
+    return f"{row} {''.join(number_and_unit)}"
 
 
-def _fault_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    texts = [(describe_active_fault(entry, snapshot.at_s, snapshot.clock.zero_s), "yellow") for entry in snapshot.faults.values()]
-    texts = texts or [("none open", "")]
-    width = LABEL_COLUMNS if canvas.is_wide else 6
+def _time_scale(state: RunState, canvas: Canvas) -> TimeScale:
     if canvas.is_wide:
-        return [[("faults".ljust(width) if number == 0 else " " * width, "dim"), entry] for number, entry in enumerate(texts)]
+        columns = canvas.width - LABEL_COLUMNS - 1 - FIGURE_COLUMNS
+    else:
+        columns = canvas.width - NARROW_STRIP_LABEL_COLUMNS
+
+    phases, planned_end_s = state.phase_schedule()
+    begin_s = phases[0][1] if phases else 0.0
+    end_s = max(planned_end_s, state.at_s)
+    return TimeScale(begin_s, end_s, now_s=state.at_s, columns=max(columns, 1))
+
+
+def _strip_line(label: str, strip: Sequence[StyledText], figure: str, canvas: Canvas) -> StyledLine:
+    if canvas.is_wide:
+        return [(_fit(label, LABEL_COLUMNS), "dim"), *strip, (f" {figure}", "")]
+    return [(_fit(label, NARROW_STRIP_LABEL_COLUMNS), "dim"), *strip]
+
+
+def _pod_count_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
+    """Return the pod counts in at most two lines."""
+    label_columns = LABEL_COLUMNS if canvas.is_wide else NARROW_STATUS_LABEL_COLUMNS
+    text_columns = max(canvas.width - label_columns, 1)
+    rows = textwrap.wrap(figures.format_pod_counts(state), text_columns)
+    return _under_label("pods", label_columns, [(row, "") for row in rows[:2]])
+
+
+def _fault_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
+    descriptions = [
+        (describe_active_fault(fault, state.at_s, state.clock.zero_s), "yellow")
+        for fault in state.faults.values()
+    ]
+    if not descriptions:
+        descriptions = [("none open", "")]
+    if canvas.is_wide:
+        return _under_label("faults", LABEL_COLUMNS, descriptions)
+
+    # In the narrow layout, the time of the heal gets a line of its own.
     lines: list[StyledLine] = []
-    for text, style in texts:
-        first, _, rest = text.partition(", ")
-        lines.append([("fault".ljust(width), "dim"), (first, style)])
-        if rest:
-            lines.append([(" " * width, ""), (rest, style)])
+    for description, style in descriptions:
+        fault, _, heal = description.partition(", ")
+        lines.append([("fault".ljust(NARROW_STATUS_LABEL_COLUMNS), "dim"), (fault, style)])
+        if heal:
+            lines.append([(" " * NARROW_STATUS_LABEL_COLUMNS, ""), (heal, style)])
     return lines
 
 
-def _link_lines(snapshot: RunState, canvas: Canvas) -> list[StyledLine]:
-    """Return the links that the run measures, as many per line as fit. A free place shows the present time on their clock."""
-    if snapshot.links is None:
-        return [[("chain".ljust(LABEL_COLUMNS), "dim"), ("not judged yet", "dim")]]
-    per_line = max((canvas.width + 1) // COLUMNS_PER_LINK, 1)
-    cells = [_link_cell(link_status, snapshot, canvas.glyphs) for link_status in snapshot.links if link_status.status != "unmeasured"]
-    if len(cells) % per_line and any(link_status.fired_at_s is not None for link_status in snapshot.links):
-        cells.append([(f"now {round(snapshot.at_s - snapshot.clock.zero_s):+}s", "dim")])
-    return [
-        merge_same_style([piece for cell in cells[start : start + per_line] for piece in cell]) for start in range(0, len(cells), per_line)
-    ]
+def describe_active_fault(fault: OpenFault, at_s: float, zero_s: float = 0.0) -> str:
+    """Say when the run will heal a fault, and when the watchdog would do so in its place.
+
+    `at_s` is the present moment, and `zero_s` is the zero of the report's clock.
+    """
+    if fault.heal_at_s is None:
+        return f"{fault.name} {fault.change}"
+
+    left_s = fault.heal_at_s - at_s
+    if left_s > 0:
+        heal = f"heals in {_format_duration(left_s)}"
+    else:
+        heal = f"heal due {_format_duration(-left_s)} ago"
+    watchdog_s = fault.heal_at_s + WATCHDOG_GRACE_S - zero_s
+    return f"{fault.name} {fault.change}, {heal} (watchdog at {watchdog_s:+.0f} s)"
 
 
-def _link_cell(link_status: LinkStatus, snapshot: RunState, glyphs: Glyphs) -> StyledLine:
-    name = LINKS[link_status.link].short
-    if link_status.fired_at_s is None:
-        style = "" if link_status.link in snapshot.experiment.get("expected", {}).get("links", ()) else "dim"
-        return [(f"{glyphs.quiet} {link_status.link} {name}"[: COLUMNS_PER_LINK - 1].ljust(COLUMNS_PER_LINK), style)]
-    when = f" {round(link_status.fired_at_s - snapshot.clock.zero_s):+}s"
-    text = f"{glyphs.fired} {link_status.link} {name}"[: COLUMNS_PER_LINK - 1 - len(when)] + when
-    return [(text.ljust(COLUMNS_PER_LINK), "bold red" if link_status.recovered_at_s is None else "yellow")]
+def _link_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
+    """Return the links that the run measures, with as many in each line as fit."""
+    if state.links is None:
+        return _under_label("chain", LABEL_COLUMNS, [("not judged yet", "dim")])
+
+    measured_links = [link for link in state.links if link.status != "unmeasured"]
+    cells = [_link_cell(link, state, canvas.glyphs) for link in measured_links]
+    cells_per_line = max((canvas.width + 1) // COLUMNS_PER_LINK, 1)
+
+    # A free place in the last line shows the present time, to compare the links' times with.
+    has_free_place = len(cells) % cells_per_line > 0
+    if has_free_place and any(link.fired_at_s is not None for link in state.links):
+        cells.append((f"now {_signed_seconds(state.at_s, state)}s", "dim"))
+
+    starts = range(0, len(cells), cells_per_line)
+    return [merge_same_style(cells[start : start + cells_per_line]) for start in starts]
+
+
+def _link_cell(link: LinkStatus, state: RunState, glyphs: Glyphs) -> StyledText:
+    name = f"{link.link} {LINKS[link.link].short}"
+    if link.fired_at_s is None:
+        expected_links = state.experiment.get("expected", {}).get("links", ())
+        style = "" if link.link in expected_links else "dim"
+        return _fit(f"{glyphs.quiet} {name}", COLUMNS_PER_LINK), style
+
+    # The name is cut rather than the time.
+    time = f" {_signed_seconds(link.fired_at_s, state)}s"
+    text = f"{glyphs.fired} {name}"[: COLUMNS_PER_LINK - 1 - len(time)] + time
+    style = "bold red" if link.recovered_at_s is None else "yellow"
+    return text.ljust(COLUMNS_PER_LINK), style
 
 
 def _help_lines(canvas: Canvas) -> list[StyledLine]:
-    signs = [(getattr(canvas.glyphs, name), meaning) for name, meaning in GLYPH_MEANINGS]
-    signs.append((canvas.glyphs.levels[0] + canvas.glyphs.levels[-1], "lowest to highest; p99: 1 ms to 10 s, logarithmic"))
-    keys, legend = ([[(f"{sign:8}{meaning}", "")] for sign, meaning in rows] for rows in (canvas.help, signs))
-    return [[("keys", "bold")], *keys, [], [("signs", "bold")], *legend, *([[(canvas.keys, "dim")]] if canvas.keys else [])]
+    glyphs = canvas.glyphs
+    legend = [
+        (glyphs.ready, "node Ready"),
+        (glyphs.not_ready, "node not Ready: its kubelet said so"),
+        (glyphs.unknown, "node not Ready: its kubelet is silent"),
+        (glyphs.fired, "link has fired, at this second since the steady phase began"),
+        (glyphs.quiet, "link has not fired so far"),
+        (glyphs.future, "still to come"),
+        (glyphs.levels[0] + glyphs.levels[-1], "lowest to highest; p99: 1 ms to 10 s, logarithmic"),
+    ]
+
+    lines: list[StyledLine] = [[("keys", "bold")]]
+    lines += [[(f"{key:8}{meaning}", "")] for key, meaning in canvas.help_entries]
+    lines += [[], [("signs", "bold")]]
+    lines += [[(f"{glyph:8}{meaning}", "")] for glyph, meaning in legend]
+    return lines
 
 
-def _fit_to_canvas(lines: Sequence[StyledLine], canvas: Canvas) -> list[StyledLine]:
-    return [_truncate_line(line, canvas.width) for line in lines[: canvas.height]]
+def _under_label(label: str, label_columns: int, texts: Sequence[StyledText]) -> list[StyledLine]:
+    """Return a line for each text. Only the first line has the label."""
+    lines = []
+    for position, text in enumerate(texts):
+        margin = label if position == 0 else ""
+        lines.append([(margin.ljust(label_columns), "dim"), text])
+    return lines
 
 
-def _truncate_line(line: StyledLine, width: int) -> StyledLine:
-    pieces: StyledLine = []
-    left = width
+def _fit(text: str, columns: int) -> str:
+    """Cut or pad a text to exactly `columns`, of which the last is always a space."""
+    return text[: columns - 1].ljust(columns)
+
+
+def _crop(lines: Sequence[StyledLine], canvas: Canvas) -> list[StyledLine]:
+    return [_crop_line(line, canvas.width) for line in lines[: canvas.height]]
+
+
+def _crop_line(line: StyledLine, width: int) -> StyledLine:
+    """Cut a line off at `width`, and remove the spaces at its end."""
+    cropped: StyledLine = []
+    free_columns = width
     for text, style in line:
-        pieces.append((text[:left], style))
-        left -= len(text[:left])
-    while pieces and not pieces[-1][0].rstrip():
-        pieces.pop()
-    return [*pieces[:-1], (pieces[-1][0].rstrip(), pieces[-1][1])] if pieces else []
+        visible = text[:free_columns]
+        cropped.append((visible, style))
+        free_columns -= len(visible)
+
+    while cropped:
+        last_text, style = cropped.pop()
+        if last_text.rstrip():
+            return [*cropped, (last_text.rstrip(), style)]
+    return []
+
+
+def _signed_seconds(at_s: float, state: RunState) -> str:
+    """Return a moment on the report's clock, such as "-25" or "+30"."""
+    return f"{round(at_s - state.clock.zero_s):+}"
+
+
+def _format_duration(duration_s: float) -> str:
+    """Return "47 s" or "3 min 05 s"."""
+    whole_s = round(duration_s)
+    if whole_s < 60:
+        return f"{whole_s} s"
+    minutes, seconds = divmod(whole_s, 60)
+    return f"{minutes} min {seconds:02} s"

@@ -1,4 +1,8 @@
-"""Handles the keys of the live view: pause, abort and help. The terminal's settings are always restored."""
+"""Handles the keys of the live view: pause, abort, quit and help.
+
+`KeyHandler` decides what a key does, and knows nothing of terminals. `read_keys` feeds it from the
+terminal in a background thread, and restores the terminal's settings afterwards.
+"""
 
 import os
 import sys
@@ -7,136 +11,159 @@ import threading
 import tty
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from select import select
 
 POLL_INTERVAL_S = 0.5
-"""The end of a run waits at most this long for the thread that reads keys. A key itself is read at once."""
+"""The reading thread notices the end of a run within this time. A key itself is read at once."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Key:
+    """Describes a key: with `label` in the bottom line, and with `explanation` in the help."""
+
+    character: str
+    label: str
+    explanation: str
+
+
+_PAUSE = _Key("p", "pause", "pause the view, never the run")
+_ABORT = _Key("a", "abort", "heal all faults, abort the run, and judge what was measured")
+_QUIT = _Key("q", "quit", "stop watching; the run continues")
+_HELP = _Key("?", "help", "help")
 
 
 class KeyHandler:
-    """Interprets key presses, independently of the terminal.
+    """Interprets key presses, and tells the view which keys to offer.
 
     Args:
-        abort: aborts the run; None when watching another process's run.
+        abort: aborts the run; None when watching the run of another process.
         leave: stops watching; None in the process that runs the experiment.
     """
 
-    def __init__(self, abort: Callable[[], None] | None = None, leave: Callable[[], None] | None = None) -> None:
+    def __init__(
+        self, abort: Callable[[], None] | None = None, leave: Callable[[], None] | None = None
+    ) -> None:
         self._abort = abort
         self._leave = leave
         self._has_keyboard = False
-        self._confirming = False
-        self._aborting = False
-        self._help_shown = False
-        self._over = False
+        self._has_run_ended = False
+        self._is_confirming_abort = False
+        self._is_aborting = False
+        self._is_help_shown = False
         self.paused = False
 
     def note_keyboard_available(self) -> None:
-        """Note that a keyboard is available."""
         self._has_keyboard = True
 
     def note_run_ended(self) -> None:
-        """Hide the keys, because the run has ended."""
-        self._over = True
-        self.paused = self._help_shown = False
+        self._has_run_ended = True
+        self.paused = False
+        self._is_help_shown = False
 
     def press(self, key: str) -> None:
-        """Handle one key press."""
-        if self._confirming:
-            self._confirming = False
+        """Handle one key press. While a question or the help is shown, any key closes it."""
+        if self._is_confirming_abort:
+            self._is_confirming_abort = False
             if key == "y" and self._abort is not None:
-                self._aborting = True
+                self._is_aborting = True
                 self._abort()
-        elif self._help_shown or key == "?":
-            self._help_shown = not self._help_shown
-        elif key == "p":
+        elif self._is_help_shown:
+            self._is_help_shown = False
+        elif key == _HELP.character:
+            self._is_help_shown = True
+        elif key == _PAUSE.character:
             self.paused = not self.paused
-        elif key == "a" and self._abort is not None and not self._aborting:
-            self._confirming = True
-        elif key == "q" and self._leave is not None:
+        elif key == _ABORT.character and self._abort is not None and not self._is_aborting:
+            self._is_confirming_abort = True
+        elif key == _QUIT.character and self._leave is not None:
             self._leave()
 
     def bottom_line(self) -> str:
-        """Return the last line of the screen."""
-        if not self._has_keyboard or self._over:
+        """Return the last line of the view, such as "p: pause, a: abort, ?: help"."""
+        if not self._has_keyboard or self._has_run_ended:
             return ""
-        if self._aborting:
+        if self._is_aborting:
             return "aborting: healing all faults first"
-        if self._confirming:
+        if self._is_confirming_abort:
             return "heal all faults and abort the run? y: yes, any other key: no"
-        if self._help_shown:
+        if self._is_help_shown:
             return "any key: back"
         if self.paused:
             return "VIEW PAUSED, the run continues. p: resume"
-        return ", ".join(f"{key}: {meaning}" for key, meaning in self._available_keys())
+        return ", ".join(f"{key.character}: {key.label}" for key in self._available_keys())
 
     def help_entries(self) -> Sequence[tuple[str, str]]:
-        """Return each key and its explanation, while help is shown."""
-        if not self._help_shown:
+        """Return each key with its explanation, or nothing unless the help is shown."""
+        if not self._is_help_shown:
             return ()
-        meanings = {
-            "p": "pause the view, never the run",
-            "a": "heal all faults, abort the run, and judge what was measured",
-            "q": "stop watching; the run continues",
-        }
-        return [
-            *((key, meanings.get(key, words)) for key, words in self._available_keys()),
-            ("Ctrl-C", meanings["a" if self._abort else "q"]),
-        ]
 
-    def _available_keys(self) -> list[tuple[str, str]]:
-        abort = [("a", "abort")] if self._abort is not None else []
-        leave = [("q", "quit")] if self._leave is not None else []
-        return [("p", "pause"), *abort, *leave, ("?", "help")]
+        entries = [(key.character, key.explanation) for key in self._available_keys()]
+        same_as_ctrl_c = _ABORT if self._abort else _QUIT
+        entries.append(("Ctrl-C", same_as_ctrl_c.explanation))
+        return entries
+
+    def _available_keys(self) -> list[_Key]:
+        keys = [_PAUSE]
+        if self._abort is not None:
+            keys.append(_ABORT)
+        if self._leave is not None:
+            keys.append(_QUIT)
+        return [*keys, _HELP]
 
 
 @contextmanager
-def read_keys(keys: KeyHandler, changed: Callable[[], None]) -> Iterator[None]:
-    """Pass typed keys to `keys` while this block runs. Nothing is read without a terminal, or in the background.
+def read_keys(keys: KeyHandler, redraw: Callable[[], None]) -> Iterator[None]:
+    """Pass typed keys to `keys` while the block runs, and call `redraw` after them.
 
-    Args:
-        keys: receives each key.
-        changed: called after each key, to redraw.
+    Nothing is read without a terminal, or while the process is a background job.
     """
-    if not _in_foreground():
+    if not _is_in_foreground():
         yield
         return
-    descriptor = sys.stdin.fileno()
-    before = termios.tcgetattr(descriptor)
-    ended = threading.Event()
-    reader = threading.Thread(target=_read_keys_until_ended, args=(descriptor, keys, changed, ended), name="keys", daemon=True)
+
+    stdin = sys.stdin.fileno()
+    original_settings = termios.tcgetattr(stdin)
+    stop = threading.Event()
+    reader = threading.Thread(
+        target=_read_until_stopped, args=(stdin, keys, redraw, stop), name="keys", daemon=True
+    )
+
     try:
-        tty.setcbreak(descriptor, termios.TCSANOW)  # This mode keeps keyboard signals such as Ctrl-C.
+        tty.setcbreak(stdin, termios.TCSANOW)  # This mode keeps keyboard signals such as Ctrl-C.
         keys.note_keyboard_available()
         reader.start()
         yield
     finally:
-        ended.set()
-        if _in_foreground():
-            termios.tcsetattr(descriptor, termios.TCSANOW, before)
+        stop.set()
+        if _is_in_foreground():
+            termios.tcsetattr(stdin, termios.TCSANOW, original_settings)
         reader.join(2 * POLL_INTERVAL_S)
 
 
-def _read_keys_until_ended(descriptor: int, keys: KeyHandler, changed: Callable[[], None], ended: threading.Event) -> None:
-    while not ended.is_set():
-        readable, _, _ = select([descriptor], [], [], POLL_INTERVAL_S)
-        if not readable or ended.is_set():
+def _read_until_stopped(
+    stdin: int, keys: KeyHandler, redraw: Callable[[], None], stop: threading.Event
+) -> None:
+    while not stop.is_set():
+        readable, _, _ = select([stdin], [], [], POLL_INTERVAL_S)
+        if not readable or stop.is_set():
             continue
-        if not _in_foreground():  # Reading in the background would stop the run (SIGTTIN).
-            ended.wait(POLL_INTERVAL_S)
+        if not _is_in_foreground():  # Reading in the background would stop the run (SIGTTIN).
+            stop.wait(POLL_INTERVAL_S)
             continue
-        typed = os.read(descriptor, 64)
+
+        typed = os.read(stdin, 64)
         if not typed:
             return
         for key in typed.decode(errors="ignore"):
             keys.press(key)
-        changed()
+        redraw()
 
 
-def _in_foreground() -> bool:
+def _is_in_foreground() -> bool:
     """Return whether standard input is a terminal and this process is in its foreground."""
     try:
-        descriptor = sys.stdin.fileno()
-        return os.isatty(descriptor) and os.tcgetpgrp(descriptor) == os.getpgrp()
+        stdin = sys.stdin.fileno()
+        return os.isatty(stdin) and os.tcgetpgrp(stdin) == os.getpgrp()
     except (OSError, ValueError, AttributeError):
         return False

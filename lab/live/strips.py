@@ -1,4 +1,11 @@
-"""Draws series over time as characters, one per column of the terminal."""
+"""Draws *strips*: rows of characters in which time runs from left to right.
+
+The picture of a run has three kinds of strip, which share one `TimeScale`:
+
+    ▏steady▏outage ▏flood     the ruler, which names the phases
+    ──────────▒▒▒·········    a node's Ready condition
+    ▁▁▁▁▁▂▂▅▇████·········    a sparkline, which shows a series of numbers
+"""
 
 import math
 from collections.abc import Mapping, Sequence
@@ -8,46 +15,46 @@ from itertools import groupby
 from lab.core.formatting import phase_label
 
 StyledText = tuple[str, str]
-"""A piece is a text and its style."""
+"""This is a text and its Rich style, such as `("──", "green")`. The style may be empty."""
+ReadyChanges = Sequence[tuple[float, str]]
+"""These are the changes of a node's Ready condition: `[(5.0, "True"), (42.0, "Unknown")]`."""
+
+EPSILON_S = 1e-6
+"""Subtracted from the end of a period, this keeps the period out of a column that begins there."""
+_BLANK: StyledText = (" ", "")
 
 
 @dataclass(frozen=True, slots=True)
 class Glyphs:
-    """Glyphs are the characters for one kind of terminal. Each state has its own, so the view also works without colours.
+    """Holds the characters to draw with. Each state has its own, so no colours are needed.
 
     Args:
-        levels: of a sparkline, lowest first.
-        ready, not_ready, unknown: states of a node.
-        ahead: time still to come.
+        levels: the heights of a sparkline, lowest first.
+        ready, not_ready, unknown: a node whose Ready condition is True, False or Unknown.
+        future: time that is still to come.
         fired, quiet: a link that has fired, and one that has not.
-        mark: start of a phase.
-        dash: separates the parts of a line.
+        phase_start: marks a phase on the ruler.
+        separator: stands between the parts of the header.
     """
 
     levels: str
     ready: str
     not_ready: str
     unknown: str
-    ahead: str
+    future: str
     fired: str
     quiet: str
-    mark: str
-    dash: str
+    phase_start: str
+    separator: str
 
 
 UNICODE_GLYPHS = Glyphs("▁▂▃▄▅▆▇█", "─", "█", "▒", "·", "●", "○", "▏", "·")
 ASCII_GLYPHS = Glyphs("_.:-=+*#", "-", "#", "?", " ", "*", "o", "|", "-")
 
 
-NODE_STATE_STYLES = (("ready", "green"), ("unknown", "red"), ("not_ready", "red"))
-"""A node's states are listed from best to worst, each with its glyph and style."""
-EPSILON_S = 1e-6
-"""A span that ends exactly where a column begins is not in that column."""
-
-
 @dataclass(frozen=True, slots=True)
 class TimeScale:
-    """Maps seconds to columns: `columns` of them from `begin_s` to `end_s`. There is data up to `now_s`."""
+    """Spreads the time from `begin_s` to `end_s` over the columns. The run has reached `now_s`."""
 
     begin_s: float
     end_s: float
@@ -55,95 +62,144 @@ class TimeScale:
     columns: int
 
     def column_at(self, at_s: float) -> int:
-        """Return the column of a moment, clamped to the first and the last."""
+        """Return the column of a moment. A moment outside the scale gets the nearest column."""
         share = (at_s - self.begin_s) / max(self.end_s - self.begin_s, 1e-9)
-        return min(max(int(share * self.columns), 0), self.columns - 1)
-
-
-def phase_ruler(phases: Sequence[tuple[str, float]], scale: TimeScale, glyphs: Glyphs) -> str:
-    """Return the names of the phases, each at its start and cut off at the next."""
-    text = ""
-    for name, begin_s in phases:
-        start = scale.column_at(begin_s)
-        text = text[:start].ljust(start) + glyphs.mark + phase_label(name)
-    return text[: scale.columns].ljust(scale.columns)
-
-
-def node_strip(changes: Sequence[tuple[float, str]], scale: TimeScale, glyphs: Glyphs) -> list[StyledText]:
-    """Draw one node over time. Each column shows its worst state."""
-    ends = [*(at_s for at_s, _ in changes[1:]), scale.now_s]
-    spans = [(at_s, end_s, state) for (at_s, state), end_s in zip(changes, ends, strict=False)]
-    pieces: list[StyledText] = [(" ", "")] * scale.columns
-    for begin_s, end_s, state in sorted(spans, key=lambda span: _node_state_severity(span[2])):  # Worse states overwrite better ones.
-        first, last = scale.column_at(begin_s), scale.column_at(max(end_s - EPSILON_S, begin_s))
-        glyph, style = NODE_STATE_STYLES[_node_state_severity(state)]
-        pieces[first : last + 1] = [(getattr(glyphs, glyph), style)] * (last + 1 - first)
-    return merge_same_style(_mark_future_columns(pieces, scale, glyphs))
+        return _clamp(int(share * self.columns), self.columns - 1)
 
 
 @dataclass(frozen=True, slots=True)
 class SparklineScale:
-    """A measure is the vertical scale of a sparkline.
+    """Describes the vertical scale of a sparkline.
 
     Args:
-        low, high: values of the lowest and the highest level; larger values raise `high`.
-        logarithmic: for values from milliseconds to seconds.
-        least: a column shows its lowest value instead of its highest.
+        low: the value of the lowest level.
+        high: the value of the highest level, unless the series has a larger value.
+        logarithmic: suits values that range from milliseconds to seconds.
+        shows_minimum: a column shows its lowest value instead of its highest.
     """
 
     low: float
     high: float
     logarithmic: bool = False
-    least: bool = False
+    shows_minimum: bool = False
 
-    def scaled_value(self, value: float) -> float:
-        """Return the position of a value on the scale, before it is normalised."""
+    def position(self, value: float) -> float:
         return math.log10(max(value, self.low)) if self.logarithmic else value
 
 
-def sparkline(row: Mapping[int, float], scale: TimeScale, glyphs: Glyphs, measure: SparklineScale) -> list[StyledText]:
-    """Draw a series over time, with blanks where there are no samples.
+@dataclass(frozen=True, slots=True)
+class ReadyPeriod:
+    """Holds a period in which a node's Ready condition did not change."""
 
-    Args:
-        row: value per second of the run clock.
-        scale: maps seconds to columns.
-        glyphs: characters of the terminal.
-        measure: maps values to levels.
-    """
-    values = _extreme_per_column(row, scale, least=measure.least)
-    low, high = (
-        measure.scaled_value(measure.low),
-        measure.scaled_value(max([measure.high, *(value for value in values if value is not None)])),
-    )
-    top = len(glyphs.levels) - 1
-    levels = [None if value is None else int((measure.scaled_value(value) - low) / (high - low) * (top + 1)) for value in values]
-    pieces = [(" ", "") if level is None else (glyphs.levels[min(max(level, 0), top)], "cyan") for level in levels]
-    return merge_same_style(_mark_future_columns(pieces, scale, glyphs))
+    begin_s: float
+    end_s: float
+    condition: str
+
+    @property
+    def severity(self) -> int:
+        """Rank the condition from best to worst: True, Unknown, False."""
+        return {"True": 0, "False": 2}.get(self.condition, 1)
 
 
-def merge_same_style(pieces: Sequence[StyledText]) -> list[StyledText]:
-    """Merge adjacent pieces of the same style, which makes drawing cheaper."""
-    return [("".join(text for text, _ in alike), style) for style, alike in groupby(pieces, key=lambda piece: piece[1])]
+def ready_periods(changes: ReadyChanges, now_s: float) -> list[ReadyPeriod]:
+    """Return the periods between a node's changes, up to `now_s`."""
+    ends_s = [at_s for at_s, _ in changes[1:]] + [now_s]
+    return [
+        ReadyPeriod(begin_s, end_s, condition)
+        for (begin_s, condition), end_s in zip(changes, ends_s, strict=False)
+    ]
 
 
-def _extreme_per_column(row: Mapping[int, float], scale: TimeScale, *, least: bool) -> list[float | None]:
-    """Return the highest or lowest value of each column. This is a plain loop, because it runs three times per redraw."""
+def phase_ruler(phases: Sequence[tuple[str, float]], scale: TimeScale, glyphs: Glyphs) -> str:
+    """Draw the name of each phase at the time of its start. The next phase cuts the name off."""
+    ruler = ""
+    for phase, begin_s in phases:
+        column = scale.column_at(begin_s)
+        ruler = ruler[:column].ljust(column) + glyphs.phase_start + phase_label(phase)
+    return ruler[: scale.columns].ljust(scale.columns)
+
+
+def node_strip(changes: ReadyChanges, scale: TimeScale, glyphs: Glyphs) -> list[StyledText]:
+    """Draw a node's Ready condition. Each column shows the worst condition within its time."""
+    cells = [_BLANK] * scale.columns
+
+    # Worse conditions are drawn later, so that they overwrite better ones.
+    for period in sorted(ready_periods(changes, scale.now_s), key=lambda period: period.severity):
+        first = scale.column_at(period.begin_s)
+        last = scale.column_at(max(period.end_s - EPSILON_S, period.begin_s))
+        cells[first : last + 1] = [_node_cell(period.condition, glyphs)] * (last + 1 - first)
+
+    return merge_same_style(_with_future_marked(cells, scale, glyphs))
+
+
+def _node_cell(condition: str, glyphs: Glyphs) -> StyledText:
+    if condition == "True":
+        return glyphs.ready, "green"
+    if condition == "False":
+        return glyphs.not_ready, "red"
+    return glyphs.unknown, "red"
+
+
+def sparkline(
+    values_by_second: Mapping[int, float],
+    scale: TimeScale,
+    glyphs: Glyphs,
+    vertical: SparklineScale,
+) -> list[StyledText]:
+    """Draw a series of numbers. A column without samples stays blank."""
+    values = _column_values(values_by_second, scale, use_minimum=vertical.shows_minimum)
+    present_values = [value for value in values if value is not None]
+    bottom = vertical.position(vertical.low)
+    top = vertical.position(max([vertical.high, *present_values]))
+
+    level_count = len(glyphs.levels)
+    cells = [_BLANK] * scale.columns
+    for column, value in enumerate(values):
+        if value is not None:
+            share = (vertical.position(value) - bottom) / (top - bottom)
+            level = _clamp(int(share * level_count), level_count - 1)
+            cells[column] = (glyphs.levels[level], "cyan")
+
+    return merge_same_style(_with_future_marked(cells, scale, glyphs))
+
+
+def _column_values(
+    values_by_second: Mapping[int, float], scale: TimeScale, *, use_minimum: bool
+) -> list[float | None]:
+    """Return the highest or the lowest value within each column, or None where there is none."""
     values: list[float | None] = [None] * scale.columns
-    factor, last = scale.columns / max(scale.end_s - scale.begin_s, EPSILON_S), scale.columns - 1
-    for second, value in row.items():
-        start = (second - scale.begin_s) * factor
-        for column in range(max(int(start), 0), min(int(start + factor - EPSILON_S), last) + 1):
-            before = values[column]
-            if before is None or (value < before if least else value > before):
+    columns_per_s = scale.columns / max(scale.end_s - scale.begin_s, EPSILON_S)
+    last_column = scale.columns - 1
+
+    # This is a plain loop, because it runs over the whole run three times for each redraw.
+    for second, value in values_by_second.items():
+        # In a short run, one second covers several columns.
+        start = (second - scale.begin_s) * columns_per_s
+        first = max(int(start), 0)
+        last = min(int(start + columns_per_s - EPSILON_S), last_column)
+        for column in range(first, last + 1):
+            extreme = values[column]
+            if extreme is None or (value < extreme if use_minimum else value > extreme):
                 values[column] = value
     return values
 
 
-def _mark_future_columns(pieces: list[StyledText], scale: TimeScale, glyphs: Glyphs) -> list[StyledText]:
-    """Mark the columns that are still to come."""
-    begun = scale.column_at(scale.now_s) + 1 if scale.now_s < scale.end_s else scale.columns
-    return [*pieces[:begun], *[(glyphs.ahead, "dim")] * (scale.columns - begun)]
+def merge_same_style(pieces: Sequence[StyledText]) -> list[StyledText]:
+    """Join adjacent texts of the same style, which makes drawing cheaper."""
+    merged = []
+    for style, neighbours in groupby(pieces, key=lambda piece: piece[1]):
+        merged.append(("".join(text for text, _ in neighbours), style))
+    return merged
 
 
-def _node_state_severity(state: str) -> int:
-    return {"True": 0, "False": 2}.get(state, 1)
+def _with_future_marked(
+    cells: list[StyledText], scale: TimeScale, glyphs: Glyphs
+) -> list[StyledText]:
+    if scale.now_s >= scale.end_s:
+        return cells
+    past_columns = scale.column_at(scale.now_s) + 1
+    return cells[:past_columns] + [(glyphs.future, "dim")] * (scale.columns - past_columns)
+
+
+def _clamp(index: int, highest: int) -> int:
+    return min(max(index, 0), highest)

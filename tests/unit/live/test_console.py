@@ -39,7 +39,7 @@ def test_inner_and_quick_steps_leave_a_line_only_if_they_fail_or_with_verbose(ca
 
 
 def test_a_long_step_gives_signs_of_life_with_what_it_waits_for(monkeypatch):
-    monkeypatch.setattr("lab.live.console.SIGN_OF_LIFE_INTERVAL_S", 0.005)
+    monkeypatch.setattr("lab.live.console.STATUS_INTERVAL_S", 0.005)
     console, lines = LabConsole(FakeClock()), queue.Queue()
     console.line = lines.put
     with console.step("Outer"), console.step("Waiting for pods") as step:
@@ -49,7 +49,7 @@ def test_a_long_step_gives_signs_of_life_with_what_it_waits_for(monkeypatch):
 
 
 def test_a_sign_of_life_keeps_the_whole_path_of_a_log(monkeypatch):
-    monkeypatch.setattr("lab.live.console.SIGN_OF_LIFE_INTERVAL_S", 0.005)
+    monkeypatch.setattr("lab.live.console.STATUS_INTERVAL_S", 0.005)
     console, printed, path = LabConsole(FakeClock()), queue.Queue(), f"/{'cache/' * 12}go-vault.log"
     console.line = lambda *lines: printed.put(lines)
     with console.step("Making 22 images and programs"), console.step("go-vault") as step:

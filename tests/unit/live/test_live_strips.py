@@ -43,11 +43,11 @@ def test_logarithmic_sparkline_has_equal_steps_and_is_clamped() -> None:
 def test_column_shows_its_maximum_or_minimum() -> None:
     row = {1: 10.0, 2: 80.0, 3: 20.0, 11: 80.0}
     assert text(sparkline(row, TimeScale(0, 20, 20, 2), UNICODE_GLYPHS, PLAIN)) == "██"
-    assert text(sparkline(row, TimeScale(0, 20, 20, 2), UNICODE_GLYPHS, SparklineScale(0.0, 80.0, least=True))) == "▂█"
+    assert text(sparkline(row, TimeScale(0, 20, 20, 2), UNICODE_GLYPHS, SparklineScale(0.0, 80.0, shows_minimum=True))) == "▂█"
 
 
 @pytest.mark.parametrize("glyphs", [UNICODE_GLYPHS, ASCII_GLYPHS])
 def test_each_state_has_its_own_sign_without_any_colour(glyphs: Glyphs) -> None:
-    assert len({glyphs.ready, glyphs.not_ready, glyphs.unknown, glyphs.ahead}) == 4
+    assert len({glyphs.ready, glyphs.not_ready, glyphs.unknown, glyphs.future}) == 4
     assert glyphs.fired != glyphs.quiet
-    assert all(len(sign) == 1 for sign in (glyphs.ready, glyphs.not_ready, glyphs.unknown, glyphs.ahead, glyphs.fired, glyphs.quiet))
+    assert all(len(sign) == 1 for sign in (glyphs.ready, glyphs.not_ready, glyphs.unknown, glyphs.future, glyphs.fired, glyphs.quiet))

@@ -11,8 +11,9 @@ from stories import LINK_STATUSES, STORY, event, sample
 
 from lab.history.history import Event
 from lab.live.console import VERBOSE
-from lab.live.story import tell_event
-from lab.live.view import PlainLineOutput, live_view
+from lab.live.narration import narrate_event
+from lab.live.plain_lines import PlainLineOutput
+from lab.live.view import live_view
 from lab.report.run.state import RunState, RunTracker
 
 
@@ -166,7 +167,7 @@ def test_each_slow_path_is_named_and_the_heal_of_a_kill_is_not_told() -> None:
     state = RunState(experiment={"faults": faults})
     changes = [(0, "injected"), (1, "injected"), (2, "injected"), (0, "healed"), (3, "healed")]
     events = [event(70, "fault", fault=faults[number]["fault"], target="any", change=change, number=number) for number, change in changes]
-    assert [tell_event(each, state) for each in events] == [
+    assert [narrate_event(each, state) for each in events] == [
         "the network between Kafka and its clients is slow",
         "the network between Consul's servers is partitioned",
         "the network between the load balancer and the app loses packets",

@@ -1,0 +1,126 @@
+"""Judges the links of a run and serves its live page, in the process that `monitor` starts.
+
+`python -m lab.live.monitor_child [SOCKET]` serves the page on the inherited socket, if it gets one.
+The parent controls the process through standard input:
+
+1. The first line names the run's folder and its renderer: `["/runs/a", null]`. From then on, the
+   process prints all links as a line of JSON whenever one of them changes.
+2. An empty line says that the run is over. The process judges once more, and closes its output.
+3. The end of the input makes the process exit, as soon as its viewers have the final report.
+"""
+
+import json
+import os
+import socket
+import sys
+import threading
+from collections.abc import Sequence
+from dataclasses import asdict
+from io import FileIO
+from pathlib import Path
+from pkgutil import resolve_name
+from select import select
+from urllib.parse import parse_qsl, urlsplit
+
+from lab.adapters.clock import SystemClock
+from lab.adapters.site import LocalSite
+from lab.checkers.result import LinkResult
+from lab.core.errors import LabError
+from lab.core.paths import STATE
+from lab.history.tail import HistoryTail
+from lab.live.buttons import Buttons, text_reply
+from lab.live.monitor import EXIT_TIMEOUT_S, SERVE_AFTER_RUN_S_MAX
+from lab.report.run.state import LinkStatus
+from lab.report.serve.growing_run import GrowingRun
+from lab.report.serve.live_page import HttpReply, LivePage
+
+NICENESS = 19
+"""The monitor has the lowest priority, so that probes, nodes and load go first."""
+
+
+class _Monitor:
+    """Follows one run to its final report."""
+
+    def __init__(self) -> None:
+        self._clock = SystemClock()
+        # The page is served before the run is known, so there are no events at first.
+        self._run = GrowingRun(lambda: (), self._clock, on_judged=self._print_links_if_changed)
+        self._page = LivePage(self._run, self._read_final_report)
+        self._buttons = Buttons(STATE, self._clock)
+        self._run_folder: Path | None = None
+        self._printed_links: list[LinkStatus] = []
+
+    def main(self, arguments: Sequence[str]) -> None:
+        os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
+        site = self._start_site(int(arguments[0])) if arguments else None
+
+        # A buffer would hide the second line from `select`.
+        with os.fdopen(sys.stdin.fileno(), "rb", buffering=0) as from_parent:
+            self._open_run(from_parent.readline(), site)
+            self._judge_until_run_ends(from_parent)
+            from_parent.read()  # Keep serving until the parent closes the pipe.
+
+        self._wait_for_viewers()
+        if site:
+            site.finish_replies(EXIT_TIMEOUT_S / 2)
+
+    def _start_site(self, descriptor: int) -> LocalSite:
+        listener = socket.socket(fileno=descriptor)
+        site = LocalSite(self._answer_request, listener, post=self._buttons.answer)
+        threading.Thread(target=site.serve, args=(None,), daemon=True).start()
+        return site
+
+    def _open_run(self, request: bytes, site: LocalSite | None) -> None:
+        folder, renderer_name = json.loads(request)
+        self._run.render = resolve_name(renderer_name) if renderer_name else None
+        self._run_folder = Path(folder)
+
+        if site:
+            self._buttons.publish_address(self._run_folder, site.address)
+        self._run.read_events = HistoryTail.for_run(self._run_folder).read_new_events
+
+    def _judge_until_run_ends(self, from_parent: FileIO) -> None:
+        while True:
+            next_update_in_s = self._run.update()
+            readable, _, _ = select([from_parent], [], [], next_update_in_s)
+            if readable:
+                break
+
+        with self._run.lock:
+            self._run.update(force=True)
+            # The parent waits for the end of standard output.
+            os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+
+    def _wait_for_viewers(self) -> None:
+        """Give the open pages time to fetch the final report."""
+        deadline_s = self._clock.now_s() + SERVE_AFTER_RUN_S_MAX
+        while self._page.count_viewers() and self._read_final_report():
+            if self._clock.now_s() >= deadline_s:
+                return
+            self._clock.sleep(0.5)
+
+    def _answer_request(self, address: str) -> HttpReply:
+        url = urlsplit(address)
+        if url.path != "/":
+            return text_reply(404, "This server only has the page of the current run, at /.\n")
+        return self._page.answer(dict(parse_qsl(url.query)))
+
+    def _read_final_report(self) -> bytes | None:
+        if self._run_folder is None:
+            return None
+        report = self._run_folder / "report.html"
+        return report.read_bytes() if report.is_file() else None
+
+    def _print_links_if_changed(self, results: Sequence[LinkResult]) -> None:
+        links = [LinkStatus.of(result) for result in results]
+        if links != self._printed_links:
+            self._printed_links = links
+            sys.stdout.write(json.dumps([asdict(link) for link in links]) + "\n")
+            sys.stdout.flush()
+
+
+if __name__ == "__main__":
+    try:
+        _Monitor().main(sys.argv[1:])
+    except (LabError, OSError, ValueError):
+        sys.exit(1)

@@ -1,0 +1,100 @@
+"""Describes the events of a run for a newcomer, with one sentence for each event that matters.
+
+`lab.live.plain_lines` prints these sentences. The lab's internal states, such as the steps of an
+injection, get no sentence here, and only `--verbose` shows them.
+"""
+
+from lab.core.formatting import long_duration, short_node
+from lab.faults.slow_network import PATH_WORDS
+from lab.faults.table import ACTIONS
+from lab.history.history import Event
+from lab.report.events import describe_event
+from lab.report.run.state import RunState
+
+FAULT_SENTENCES = {
+    "pause-broker": {"injected": "Kafka is frozen", "healed": "Kafka is back"},
+    "stop-broker": {"injected": "Kafka is stopped", "healed": "Kafka is back"},
+    "kill-consul-leader": {"injected": "Consul's leader is killed"},
+}
+"""Any other fault is called by its name: "kill-pod is injected"."""
+
+
+def narrate_event(event: Event, state: RunState) -> str | None:
+    """Return the sentence for an event, or None. `state` must already include the event."""
+    sentence = None
+    match event.kind:
+        case "phase" if event["phase"] == "steady" and event["state"] == "begin":
+            sentence = "The load is running, and the lab measures the steady state."
+        case "fault":
+            sentence = _narrate_fault(event, state)
+        case "backlog" if event["state"] == "write":
+            outage = long_duration(state.experiment.get("workload", {}).get("backlog_s", 0))
+            sentence = f"the pods write the logs of an outage of {outage}, as a time-lapse"
+        case "locust" if event.get("profile") == "flood":
+            sentence = _narrate_log_burst(event)
+        case "node":
+            sentence = _narrate_node(event["node"], state)
+        case "action":
+            sentence = describe_event(event)
+        case "recovery":
+            sentence = _narrate_recovery(event)
+        case "end" if state.ended != "completed":
+            sentence = f"run {state.ended}"
+    return sentence
+
+
+def _narrate_fault(event: Event, state: RunState) -> str | None:
+    change = event["change"]
+    if change not in ("hit", "injected", "healed"):
+        return None
+
+    name = event["fault"]
+    if change == "hit":
+        pods = ", ".join(event.get("pods", ())) or "no pod"
+        return f"{name} hits {pods}"
+    if change == "healed" and name in ACTIONS and ACTIONS[name].acts_once:
+        return None  # The heal of a kill repairs nothing.
+    if name == "slow-network":
+        return _narrate_slow_network(event, state)
+    return FAULT_SENTENCES.get(name, {}).get(change, f"{name} is {change}")
+
+
+def _narrate_slow_network(event: Event, state: RunState) -> str:
+    # Older histories do not say which of the experiment's faults an event belongs to.
+    faults_by_number = dict(enumerate(state.experiment.get("faults", ())))
+    settings = faults_by_number.get(event.get("number"), {})
+
+    # The path is named, because several paths may be slow at once.
+    path = PATH_WORDS.get(settings.get("path", ""))
+    network = f"the network {path}" if path else "the network"
+
+    if event["change"] == "healed":
+        return f"{network} is normal again"
+    if settings.get("loss_ratio") == 1:
+        return f"{network} is partitioned"
+    if settings.get("delay_ms") == 0:
+        return f"{network} loses packets"
+    return f"{network} is slow"
+
+
+def _narrate_log_burst(event: Event) -> str:
+    if event["change"] == "start":
+        return "the synthetic log burst starts"
+    return "the synthetic log burst ends"
+
+
+def _narrate_node(node: str, state: RunState) -> str | None:
+    # As in kubectl, a node is NotReady whether its condition is False or Unknown.
+    *earlier, is_ready = [condition == "True" for _, condition in state.nodes[node]]
+    if not earlier or earlier[-1] == is_ready:
+        return None
+
+    if is_ready:
+        return f"node {short_node(node)} is Ready again"
+    return f"node {short_node(node)} is NotReady"
+
+
+def _narrate_recovery(event: Event) -> str:
+    if event["state"] in ("recovered", "relapsed"):
+        return f"the platform has {event['state']}"
+    return f"the run is {event['state']}"
