@@ -1,6 +1,11 @@
-"""Applies an experiment's `kubernetes` settings and its grace period for nodes to a running kind cluster, and reads them back.
+"""Applies the settings that decide when pods leave a lost node, and where they still fit.
 
-Nothing restores the controller manager's flags after a run. Each run sets its own instead, so it does not matter how the last one ended.
+The *eviction flags* of the controller manager set the grace period for nodes and the rates of
+eviction. Nothing restores these flags after a run. Each run sets its own instead, so it does not
+matter how the last one ended.
+
+With *honest* CPU requests, the scheduler sees a node as full as it is under its CPU cap. With the
+default, minimal requests, any number of pods fits on a node.
 """
 
 import contextlib
@@ -23,6 +28,9 @@ from lab.platform.overlays import Overlay
 from lab.platform.redeploy import APP_PATH
 from lab.platform.wait import wait_until
 
+Flags = dict[str, float]
+"""These are values by the name of their flag, such as `{"node-eviction-rate": 0.1}`."""
+
 STATIC_POD_MANIFEST = f"/etc/kubernetes/manifests/{CONTROLLER_MANAGER}.yaml"
 GRACE_FLAG = "node-monitor-grace-period"
 KUBERNETES_DEFAULT_FLAGS = {
@@ -32,85 +40,130 @@ KUBERNETES_DEFAULT_FLAGS = {
     "large-cluster-size-threshold": 50,
     GRACE_FLAG: 50,
 }
-"""A flag that is not on the command line has this value. Source: `kube-controller-manager --help`."""
+"""A flag that is not given has this value. Source: `kube-controller-manager --help`."""
 RESTART_TIMEOUT_S = 120.0
 """The kubelet notices a changed manifest within 20 s, and gives the old process 30 s to exit."""
 
 
-def _wanted_flags(experiment: Experiment) -> dict[str, float]:
-    return {**experiment.kubernetes.eviction_flags, GRACE_FLAG: experiment.shape.node_grace_period_s}
-
-
-def set_eviction_flags(progress: Progress, cluster: PlatformCluster, experiment: Experiment) -> None:
-    """Rewrite the controller manager's static pod if its flags differ, and wait until only a process with the wanted flags runs.
+def set_eviction_flags(
+    progress: Progress, cluster: PlatformCluster, experiment: Experiment
+) -> None:
+    """Give the controller manager the experiment's flags, and wait until it runs with them.
 
     Raises:
-        TimedOut: no such process has started in time.
+        TimedOut: no such process has started in time, or the old one is still running.
     """
-    flags = _wanted_flags(experiment)
-    pod = YAML(typ="safe").load(cluster.nodes.read(cluster.control, STATIC_POD_MANIFEST))
-    container = pod["spec"]["containers"][0]
-    if _parse_eviction_flags(container["command"]) != flags:
-        others = [word for word in container["command"] if word.removeprefix("--").partition("=")[0] not in flags]
-        container["command"] = [*others, *(f"--{name}={value}{'s' * (name == GRACE_FLAG)}" for name, value in flags.items())]
-        cluster.nodes.write(cluster.control, STATIC_POD_MANIFEST, json.dumps(pod, indent=1))  # JSON is YAML.
-    if _running_flags_problem(cluster, flags):  # A killed run may have changed the manifest without waiting for the process.
+    wanted = _wanted_flags(experiment)
+    _write_flags_to_manifest(cluster, wanted)
+
+    def describe_wrong_flags() -> str | None:
+        running = _running_eviction_flags(cluster)
+        return None if running == [wanted] else _describe_running_flags(running)
+
+    # Even an unchanged manifest proves nothing: a killed run may have written it and not waited.
+    if describe_wrong_flags():
         title = "the controller manager with this run's eviction flags"
-        wait_until(progress, cluster.clock, title, lambda: _running_flags_problem(cluster, flags), RESTART_TIMEOUT_S)
+        wait_until(progress, cluster.clock, title, describe_wrong_flags, RESTART_TIMEOUT_S)
 
 
 def with_cpu_request(overlay: Overlay, kube: Kube, app_nodes: Sequence[str], pods: int) -> Overlay:
     """Return the overlay with the pods' honest CPU request in millicores, if it asks for one.
-
-    A kind node advertises all cores of its host whatever its cap, so the request is a share of those.
 
     Raises:
         Refused: the scheduler could not even place the pods of the steady state.
     """
     if not overlay.cpu_request_share:
         return overlay
-    quantities = [node["status"]["allocatable"]["cpu"] for node in kube.nodes() if node["metadata"]["name"] in app_nodes]
-    allocatable = round(1000 * min(map(quantity_to_float, quantities)))
-    request = max(1, math.floor(overlay.cpu_request_share * len(app_nodes) * allocatable + 1e-6))
-    if (fitting := allocatable // request * len(app_nodes)) < pods:
-        advice = f"raise shape.cap_multiple, or make workload.pods a multiple of {len(app_nodes)}"
-        raise Refused("give the pods honest CPU requests", f"only {fitting} of {pods} pods would fit on the nodes", advice)
-    return replace(overlay, cpu_request_millicores=request)
+
+    # A kind node advertises all cores of its host whatever its cap, so a request is a share of all.
+    nodes = [node for node in kube.nodes() if node["metadata"]["name"] in app_nodes]
+    node_cores = min(quantity_to_float(node["status"]["allocatable"]["cpu"]) for node in nodes)
+    node_millicores = round(1000 * node_cores)
+    exact_millicores = overlay.cpu_request_share * len(app_nodes) * node_millicores
+    request_millicores = max(1, math.floor(exact_millicores + 1e-6))
+
+    fitting_pods = node_millicores // request_millicores * len(app_nodes)
+    if fitting_pods < pods:
+        raise Refused(
+            "give the pods honest CPU requests",
+            f"only {fitting_pods} of {pods} pods would fit on the nodes",
+            f"raise shape.cap_multiple, or make workload.pods a multiple of {len(app_nodes)}",
+        )
+    return replace(overlay, cpu_request_millicores=request_millicores)
 
 
 def read_kubernetes_settings(cluster: PlatformCluster, experiment: Experiment) -> dict[str, Any]:
-    """Return the flags of the running controller manager and the pods' honest CPU request, for the history.
+    """Read the flags and the honest CPU request back from the cluster, for the run's history.
 
     Raises:
-        Aborted: they are not as wanted.
+        Aborted: the cluster does not have the experiment's settings.
     """
-    running, advice = _running_eviction_flags(cluster), "lab down, then run again"
+    advice = "lab down, then run again"
+    running = _running_eviction_flags(cluster)
     if running != [_wanted_flags(experiment)]:
-        raise Aborted("keep the controller manager's eviction flags", _describe_running_flags(running), advice)
+        cause = _describe_running_flags(running)
+        raise Aborted("keep the controller manager's eviction flags", cause, advice)
+
     if experiment.kubernetes.cpu_requests != "honest":
         return {"controller_manager": running[0]}
+
     with contextlib.closing(cluster.kube()) as kube:
-        request = kube.get(APP_PATH)["spec"]["template"]["spec"].get("resources", {}).get("requests", {}).get("cpu")
+        pod_spec = kube.get(APP_PATH)["spec"]["template"]["spec"]
+    request = pod_spec.get("resources", {}).get("requests", {}).get("cpu")
     if request is None:
-        raise Aborted("give the pods honest CPU requests", "the API server has dropped their pod-level resources", advice)
+        cause = "the API server has dropped their pod-level resources"
+        raise Aborted("give the pods honest CPU requests", cause, advice)
     return {"controller_manager": running[0], "pod_cpu_request": request}
 
 
-def _running_flags_problem(cluster: PlatformCluster, flags: dict[str, float]) -> str | None:
-    running = _running_eviction_flags(cluster)
-    return None if running == [flags] else _describe_running_flags(running)
+def _wanted_flags(experiment: Experiment) -> Flags:
+    grace_period_s = experiment.shape.node_grace_period_s
+    return {**experiment.kubernetes.eviction_flags, GRACE_FLAG: grace_period_s}
 
 
-def _describe_running_flags(running: Sequence[dict[str, float]]) -> str:
-    processes = (" ".join(f"--{name}={value:g}" for name, value in flags.items()) for flags in running)
-    return f"it runs with {' and with '.join(processes)}" if running else "it is not running"
+def _write_flags_to_manifest(cluster: PlatformCluster, flags: Flags) -> None:
+    """Rewrite the controller manager's static pod, which restarts it, unless it has the flags."""
+    pod = YAML(typ="safe").load(cluster.nodes.read(cluster.control, STATIC_POD_MANIFEST))
+    container = pod["spec"]["containers"][0]
+    if _parse_eviction_flags(container["command"]) == flags:
+        return
+
+    command = [argument for argument in container["command"] if _flag_name(argument) not in flags]
+    for name, value in flags.items():
+        unit = "s" if name == GRACE_FLAG else ""
+        command.append(f"--{name}={value}{unit}")
+    container["command"] = command
+
+    manifest = json.dumps(pod, indent=1)  # JSON is valid YAML.
+    cluster.nodes.write(cluster.control, STATIC_POD_MANIFEST, manifest)
 
 
-def _running_eviction_flags(cluster: PlatformCluster) -> list[dict[str, float]]:
+def _running_eviction_flags(cluster: PlatformCluster) -> list[Flags]:
     """Return the eviction flags of each controller manager process."""
-    return [_parse_eviction_flags(command.split("\0")) for command in controller_manager_commands(cluster)]
+    commands = controller_manager_commands(cluster)
+    return [_parse_eviction_flags(command.split("\0")) for command in commands]
 
 
-def _parse_eviction_flags(command: Sequence[str]) -> dict[str, float]:
-    given = {name: value for name, _, value in (word.removeprefix("--").partition("=") for word in command)}
-    return {name: float(given.get(name, str(default)).removesuffix("s")) for name, default in KUBERNETES_DEFAULT_FLAGS.items()}
+def _describe_running_flags(running: Sequence[Flags]) -> str:
+    if not running:
+        return "it is not running"
+    return "it runs with " + " and with ".join(map(_format_flags, running))
+
+
+def _format_flags(flags: Flags) -> str:
+    return " ".join(f"--{name}={value:g}" for name, value in flags.items())
+
+
+def _parse_eviction_flags(command: Sequence[str]) -> Flags:
+    """Return the eviction flags of a command line, with the defaults of those that it lacks."""
+    given = {_flag_name(argument): argument.partition("=")[2] for argument in command}
+
+    flags = {}
+    for name, default in KUBERNETES_DEFAULT_FLAGS.items():
+        text = given.get(name, str(default))
+        flags[name] = float(text.removesuffix("s"))
+    return flags
+
+
+def _flag_name(argument: str) -> str:
+    return argument.removeprefix("--").partition("=")[0]

@@ -1,6 +1,8 @@
-"""Creates gossip encryption keys once per lab, in files that only their owner can read.
+"""Creates the keys that encrypt Consul's gossip, and the configuration file that holds one.
 
-A key is a `SecretStr`, which prints as asterisks.
+Each key is created once per lab, in a file that only its owner can read. Key 1 is the key at the
+start of a run, and key 2 is the new key of a redeployment. A key is passed around as a `SecretStr`,
+which prints as asterisks.
 """
 
 import base64
@@ -15,38 +17,45 @@ from lab.core.files import write_atomically
 
 KEYS_DIR = paths.STATE / "secrets"
 KEY_BYTES = 16
-"""This is AES-128, as from `consul keygen` 1.2.2. Every version accepts it."""
+"""Every version of Consul accepts an AES-128 key, which `consul keygen` creates in 1.2.2."""
 
 
 def gossip_key(number: int) -> SecretStr:
     """Return the lab's key with this number in base64, and create it on first use.
 
     Raises:
-        Refused: it cannot be stored, or the file does not have a key.
+        Refused: the key cannot be stored, or its file does not hold a key.
     """
     file = KEYS_DIR / f"gossip-{number}.key"
+    tried = f"use the gossip key {file}"
+    advice = f"rm {file}"
+
     try:
         if not file.exists():
             KEYS_DIR.mkdir(mode=0o700, parents=True, exist_ok=True)
             write_atomically(file, base64.b64encode(secrets.token_bytes(KEY_BYTES)), mode=0o600)
-        text = file.read_text(encoding="ascii")
-        valid = len(base64.b64decode(text, validate=True)) == KEY_BYTES
+        encoded_key = file.read_text(encoding="ascii")
+        key_length = len(base64.b64decode(encoded_key, validate=True))
     except (OSError, ValueError) as error:
-        raise Refused(f"use the gossip key {file}", type(error).__name__, f"rm {file}") from None  # The cause could show the key.
-    if not valid:
-        raise Refused(f"use the gossip key {file}", f"it does not have {KEY_BYTES} bytes", f"rm {file}")
-    return SecretStr(text)
+        # Only the error's type is shown, because its message could contain the key.
+        raise Refused(tried, type(error).__name__, advice) from None
+
+    if key_length != KEY_BYTES:
+        raise Refused(tried, f"it does not have {KEY_BYTES} bytes", advice)
+    return SecretStr(encoded_key)
 
 
 def gossip_file(key: SecretStr | None, *, verify: bool) -> SecretStr:
-    """Return the gossip configuration file of servers and agents.
+    """Return the content of the gossip configuration file of servers and agents.
 
     Args:
         key: None for unencrypted gossip.
-        verify: reject unencrypted gossip and encrypt outgoing gossip. Without it, agents without a key can still take part.
+        verify: whether to reject unencrypted gossip and to encrypt outgoing gossip. Otherwise,
+            agents without a key can still take part.
     """
     if key is None:
         return SecretStr("{}")
+
     settings = {
         "encrypt": key.get_secret_value(),
         "encrypt_verify_incoming": verify,

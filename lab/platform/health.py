@@ -1,9 +1,13 @@
-"""Reads how many nodes are Ready and how many of the app's pods run, and checks whether the app answers its users."""
+"""Checks the health of a cluster outside a run: its nodes, the app's pods, and the app's answers.
 
-import contextlib
+`lab status` shows the counts of `Health`. After a run, `why_app_is_down` tells whether the app
+serves its users again.
+"""
+
 import queue
 import threading
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from http import HTTPStatus
 
@@ -12,10 +16,10 @@ from lab.adapters.kube import DEPLOYMENTS, Kube, NotFound, label_selector
 from lab.core.agents import pod_of_member
 from lab.core.errors import LabError, Unavailable
 from lab.platform.cluster import PlatformCluster
-from lab.platform.reset import is_ready, pod_ready
+from lab.platform.kube_status import is_ready, pod_ready
 
 QUICK_TIMEOUT_S = 3.0
-"""An idle API server answers within 0.1 s, and a user who asks for the status should not wait for a dead one."""
+"""An idle API server answers within 0.1 s, and a user should not have to wait for a dead one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +30,10 @@ class Health:
     nodes: int
     pods_running: int
     pods_wanted: int
+
+    @property
+    def has_all_nodes_and_a_pod(self) -> bool:
+        return self.nodes_ready == self.nodes and self.pods_running > 0
 
     def describe_nodes(self) -> str:
         """Return a clause such as `5 of 7 nodes are Ready`."""
@@ -39,10 +47,15 @@ class Health:
 def read_health(kube: Kube) -> Health:
     """Count the nodes and pods. Raise `Unavailable` if the API server does not answer."""
     nodes = kube.nodes()
-    return Health(sum(map(is_ready, nodes)), len(nodes), len(_running_pods(kube)), _count_wanted_pods(kube))
+    return Health(
+        nodes_ready=sum(map(is_ready, nodes)),
+        nodes=len(nodes),
+        pods_running=len(_running_pod_names(kube)),
+        pods_wanted=_count_wanted_pods(kube),
+    )
 
 
-def read_health_quickly(open_kube: Callable[[], contextlib.AbstractContextManager[Kube]]) -> Health | str:
+def read_health_quickly(open_kube: Callable[[], AbstractContextManager[Kube]]) -> Health | str:
     """Return the health, or the reason why it could not be read within `QUICK_TIMEOUT_S`."""
     results: queue.SimpleQueue[Health | str] = queue.SimpleQueue()
 
@@ -61,48 +74,60 @@ def read_health_quickly(open_kube: Callable[[], contextlib.AbstractContextManage
 
 
 def why_app_is_down(cluster: PlatformCluster, kube: Kube) -> str | None:
-    """Return what was seen, unless all nodes are Ready and the app answers. An app that is scaled to 0 is not expected to answer.
-
-    An answer alone proves little, because a lost node goes on running its evicted pods, and ends them when it returns.
-    """
+    """Describe the problem, or return None if all nodes are Ready and the app answers."""
     health = read_health(kube)
     if not health.pods_wanted:
-        return None
+        return None  # An app that is scaled to 0 is not expected to answer.
+
+    # An answer alone proves little, because a lost node goes on running its evicted pods, and ends
+    # them when it returns.
     counts = f"{health.describe_nodes()}, {health.describe_pods()}"
-    if health.nodes_ready < health.nodes or not health.pods_running:
+    if not health.has_all_nodes_and_a_pod:
         return counts
+
     try:
-        problem = _ask_balancer(cluster, kube) if kube.pods(label_selector("balancer")) else _ask_pods(cluster)
+        problem = _why_request_fails(cluster, kube)
     except Unavailable as error:
         problem = f"could not {error.tried}: {error.cause}"
-    return problem and f"{counts}, but {problem}"
+    return f"{counts}, but {problem}" if problem else None
 
 
 def is_only_balancer_stale(cluster: PlatformCluster, kube: Kube) -> bool:
-    """Return whether all nodes are Ready and pods run, but the balancer has none of them as a healthy backend."""
-    health = read_health(kube)
-    is_up = health.nodes_ready == health.nodes and bool(health.pods_running) and bool(kube.pods(label_selector("balancer")))
-    return is_up and not _has_live_backend(cluster, kube)
+    """Return whether all nodes are Ready and pods run, but the balancer routes to none of them."""
+    if not read_health(kube).has_all_nodes_and_a_pod:
+        return False
+    return _has_balancer(kube) and not _has_running_backend(cluster, kube)
 
 
-def _has_live_backend(cluster: PlatformCluster, kube: Kube) -> bool:
-    live = {pod_of_member(backend.partition(":")[0]) for backend, is_up in cluster.balancer().backends().items() if is_up}
-    return bool(live & _running_pods(kube))
+def _why_request_fails(cluster: PlatformCluster, kube: Kube) -> str | None:
+    """Send a request to the app, through the load balancer if the cluster has one."""
+    if _has_balancer(kube):
+        if not _has_running_backend(cluster, kube):
+            return "none of them is a healthy backend of the balancer"
+        cluster.balancer().request_page()
+        return None
 
-
-def _ask_balancer(cluster: PlatformCluster, kube: Kube) -> str | None:
-    if not _has_live_backend(cluster, kube):
-        return "none of them is a healthy backend of the balancer"
-    cluster.balancer().request_page()
+    reply = plain_http.request("GET", cluster.endpoints.app, "/healthz", timeout_s=QUICK_TIMEOUT_S)
+    if reply.status != HTTPStatus.OK:
+        return f"the app answers with status {reply.status}"
     return None
 
 
-def _ask_pods(cluster: PlatformCluster) -> str | None:
-    status = plain_http.request("GET", cluster.endpoints.app, "/healthz", timeout_s=QUICK_TIMEOUT_S).status
-    return None if status == HTTPStatus.OK else f"the app answers with status {status}"
+def _has_balancer(kube: Kube) -> bool:
+    return bool(kube.pods(label_selector("balancer")))
 
 
-def _running_pods(kube: Kube) -> set[str]:
+def _has_running_backend(cluster: PlatformCluster, kube: Kube) -> bool:
+    """Return whether one of the balancer's healthy backends belongs to a pod that runs."""
+    backend_pods = set()
+    for backend, is_healthy in cluster.balancer().backends().items():
+        if is_healthy:
+            member, _, _ = backend.partition(":")
+            backend_pods.add(pod_of_member(member))
+    return bool(backend_pods & _running_pod_names(kube))
+
+
+def _running_pod_names(kube: Kube) -> set[str]:
     return {pod["metadata"]["name"] for pod in kube.pods(label_selector("app")) if pod_ready(pod)}
 
 

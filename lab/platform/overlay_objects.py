@@ -1,6 +1,8 @@
-"""Removes what an overlay has added for the user: the objects of kustomize components, and the pods that run a user's shipper config.
+"""Keeps track of what an overlay adds for the user, and removes it after the run.
 
-`kubectl apply` never deletes, so a LimitRange of one run would otherwise change the next. A file lists the objects before they are applied.
+That is the objects of the user's kustomize components, and the pods that run the user's shipper
+config. `kubectl apply` never deletes, so a LimitRange of one run would otherwise change the next.
+A file in the cluster's state folder lists the objects before they are applied.
 """
 
 import json
@@ -8,7 +10,7 @@ import shutil
 from contextlib import closing
 from dataclasses import replace
 
-from lab.adapters.kube import NAMESPACE, NAMESPACES
+from lab.adapters.kube import NAMESPACE
 from lab.adapters.kube_objects import KubeObjects, ObjectName
 from lab.core.files import write_atomically
 from lab.core.progress import Progress
@@ -21,7 +23,8 @@ from lab.platform.wait import wait_until
 
 RECORD_FILE = "overlay-objects.json"
 REMOVAL_TIMEOUT_S = 120.0
-"""Kubernetes needs at least 5 s to delete a namespace, and several times as long on a busy machine."""
+"""Kubernetes needs at least 5 s to delete a namespace, and far longer on a busy machine."""
+
 _SHIPPER_OBJECTS = (
     ObjectName("apps/v1", "DaemonSet", NAMESPACE, COLLECTOR_NAME),
     ObjectName("v1", "ConfigMap", NAMESPACE, CONFIG_MAP_NAME),
@@ -29,49 +32,70 @@ _SHIPPER_OBJECTS = (
 
 
 def record(cluster: PlatformCluster, overlay: Overlay) -> None:
-    """Write down what this overlay is about to add for the user. Objects that the cluster has already are not the run's to delete."""
-    names = list(_SHIPPER_OBJECTS) if overlay.has_own_shipper_pods else []
+    """Write down the objects that an overlay is about to add for the user, if there are any."""
+    names: list[ObjectName] = []
+    if overlay.has_own_shipper_pods:
+        names += _SHIPPER_OBJECTS
     if overlay.components:
-        of_lab = set(map(ObjectName.of, components.render(replace(overlay, components=()))))
-        with closing(cluster.kube()) as kube:
-            api = KubeObjects(kube)
-            names += [name for name in map(ObjectName.of, components.render(overlay)) if name not in of_lab and not api.exists(name)]
+        names += _new_component_objects(cluster, overlay)
+
     if names:
-        write_atomically(cluster.state / RECORD_FILE, json.dumps({"objects": names, "stop_pods": overlay.has_own_shipper_pods}))
+        content = {"objects": names, "stop_pods": overlay.has_own_shipper_pods}
+        write_atomically(cluster.state / RECORD_FILE, json.dumps(content))
+
+
+def _new_component_objects(cluster: PlatformCluster, overlay: Overlay) -> list[ObjectName]:
+    lab_objects = components.render(replace(overlay, components=()))
+    lab_names = set(map(ObjectName.of, lab_objects))
+
+    # An object that the cluster already has is not the run's to delete.
+    with closing(cluster.kube()) as kube:
+        api = KubeObjects(kube)
+        all_names = map(ObjectName.of, components.render(overlay))
+        user_names = [name for name in all_names if name not in lab_names]
+        return [name for name in user_names if not api.exists(name)]
 
 
 def is_recorded(cluster: PlatformCluster) -> bool:
-    """Return whether the cluster may have such objects."""
+    """Return whether the cluster may still have objects that an overlay added for the user."""
     return (cluster.state / RECORD_FILE).exists()
 
 
 def remove(progress: Progress, cluster: PlatformCluster) -> None:
-    """Delete the recorded objects, and wait until they are gone. The next run applies its overlay again.
+    """Delete the recorded objects, and wait until they are gone.
 
     Raises:
         TimedOut: something remains; the call can be repeated.
     """
     recorded = json.loads((cluster.state / RECORD_FILE).read_text(encoding="utf-8"))
-    names = [ObjectName(*name) for name in reversed(recorded["objects"])]
+    names = [ObjectName(*fields) for fields in reversed(recorded["objects"])]
+
     with closing(cluster.kube()) as kube:
         api = KubeObjects(kube)
 
-        def delete() -> str | None:
+        def delete_remaining() -> str | None:
             remaining = [name for name in names if api.exists(name)]
             for name in remaining:
                 api.delete(name)
-            pods = kube.pods(SHIPPER_POD_SELECTOR) if recorded["stop_pods"] else []
-            return ", ".join(map(str, remaining)) or (f"{len(pods)} pods" if pods else None)
+            shipper_pods = kube.pods(SHIPPER_POD_SELECTOR) if recorded["stop_pods"] else []
 
-        kube.merge(f"{NAMESPACES}/{NAMESPACE}", {"metadata": {"annotations": {overlays.FINGERPRINT_ANNOTATION: None}}})
-        if recorded["stop_pods"]:  # The user's sidecars must have exited before the egress block is lifted.
+            if remaining:
+                return ", ".join(map(str, remaining))
+            return f"{len(shipper_pods)} pods" if shipper_pods else None
+
+        overlays.forget_fingerprint(kube)
+        # The user's sidecars must have exited before the block of their egress is lifted.
+        if recorded["stop_pods"]:
             cluster.mark_dirty()
             kube.scale("app", 0)
-        wait_until(progress, cluster.clock, "the removal of the run's objects", delete, REMOVAL_TIMEOUT_S)
+        title = "the removal of the run's objects"
+        wait_until(progress, cluster.clock, title, delete_remaining, REMOVAL_TIMEOUT_S)
+
     forget(cluster)
 
 
 def forget(cluster: PlatformCluster) -> None:
-    """Delete the record of objects that are removed, or whose cluster is gone."""
-    shutil.rmtree(overlays.FOLDER / "shippers", ignore_errors=True)  # It has a copy of the user's config.
+    """Delete the record, once its objects are removed or their cluster is gone."""
+    # This folder has a copy of the user's config.
+    shutil.rmtree(overlays.FOLDER / "shippers", ignore_errors=True)
     (cluster.state / RECORD_FILE).unlink(missing_ok=True)

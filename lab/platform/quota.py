@@ -1,9 +1,13 @@
-"""Implements `lab.core.cluster.BrokerQuota` for the lab's Kafka."""
+"""Controls Kafka's produce quota, and measures the producers' normal rate as a basis for it.
+
+Kafka applies the default quota to each client id separately. The ids and their rates come from the
+broker's request log, because without JMX nothing else names the client ids.
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import accumulate
 from statistics import linear_regression
 
@@ -14,28 +18,33 @@ from lab.core.cluster import Producers
 
 BROKER_LOG_PATH = f"{PODS}/kafka-0/log"
 METRICS_TOPIC = "metrics"
-"""The pods' metrics sidecars write to this topic (images/workload/metrics.py). Their small rate must never decide the quota."""
+"""The pods' metrics sidecars write to this topic (images/workload/metrics.py)."""
 REQUESTS_SPAN_S_MIN = 8.0
 """Requests must be spread over this time to give a rate. Filebeat's flushes are 10 s apart."""
 
 
 @dataclass(frozen=True, slots=True)
 class KafkaQuota:
-    """Uses a new connection for each call, so that any thread may call, and a throttled connection delays nothing else."""
+    """Implements `lab.core.cluster.BrokerQuota` for the lab's Kafka.
+
+    Each call has its own connection, so any thread may call, and throttling delays no other call.
+    """
 
     clock: Clock
     port: int
     open_kube: Callable[[], Kube]
 
     def start_measuring(self) -> None:
-        """Turn the broker's request log on. Without JMX, nothing else names the client ids."""
+        """Turn the broker's request log on."""
         with self._connect() as client:
             client.set_request_log(enabled=True)
 
     def finish_measuring(self) -> Producers | None:
-        """Turn the request log off, and return the producers in it. The broker is new in each run, and so is its log."""
+        """Turn the request log off, and return the busiest producers in it."""
         with self._connect() as client:
             client.set_request_log(enabled=False)
+
+        # The whole log belongs to this run, because each run has a new broker.
         with closing(self.open_kube()) as kube:
             return measure_producers(parse_request_log(kube.text(BROKER_LOG_PATH)))
 
@@ -45,7 +54,7 @@ class KafkaQuota:
             client.set_default_quota(bytes_per_s)
 
     def read(self) -> float | None:
-        """Return the default quota, or None."""
+        """Return the default quota in bytes per second, or None if there is none."""
         with self._connect() as client:
             return client.default_quota()
 
@@ -64,30 +73,58 @@ class KafkaQuota:
         return closing(QuotaClient(self.clock, port=self.port))
 
 
-def measure_producers(requests: Iterable[LoggedProduce]) -> Producers | None:
-    """Return the client ids and the normal rate of the busiest kind of producer, or None if it has no rate.
+@dataclass(slots=True)
+class _ProducerGroup:
+    """Holds the client ids that write to the same topics, and all their requests."""
 
-    Client ids that write to the same topics are of one kind, and have its mean rate. In a short time, one pod gets more of the users'
+    client_ids: list[str] = field(default_factory=list)
+    requests: list[LoggedProduce] = field(default_factory=list)
+
+    def bytes_per_client(self) -> float:
+        return sum(request.size_bytes for request in self.requests) / len(self.client_ids)
+
+
+def measure_producers(requests: Iterable[LoggedProduce]) -> Producers | None:
+    """Return the ids and the mean rate of the busiest group of producers, or None without a rate.
+
+    The rate is the mean of a group, because in a short time one pod gets more of the users'
     requests than another by chance.
     """
-    by_client: defaultdict[str, list[LoggedProduce]] = defaultdict(list)
-    for request in requests:
-        by_client[request.client_id].append(request)
-    kinds: defaultdict[frozenset[str], list[str]] = defaultdict(list)
-    for client_id, sent in by_client.items():
-        kinds[frozenset(topic for request in sent for topic in request.topics)].append(client_id)
-    kinds.pop(frozenset({METRICS_TOPIC}), None)
-    if not kinds:
+    groups = _group_by_topics(requests)
+    # The small rate of the metrics sidecars must never decide the quota.
+    groups.pop(frozenset({METRICS_TOPIC}), None)
+    if not groups:
         return None
-    busiest = max(kinds.values(), key=lambda ids: sum(request.size_bytes for name in ids for request in by_client[name]) / len(ids))
-    bytes_per_s = _bytes_per_s([request for client_id in busiest for request in by_client[client_id]])
-    return Producers(tuple(sorted(busiest)), bytes_per_s / len(busiest)) if bytes_per_s else None
+
+    busiest = max(groups.values(), key=_ProducerGroup.bytes_per_client)
+    bytes_per_s = _bytes_per_s(busiest.requests)
+    if not bytes_per_s:
+        return None
+    return Producers(tuple(sorted(busiest.client_ids)), bytes_per_s / len(busiest.client_ids))
+
+
+def _group_by_topics(requests: Iterable[LoggedProduce]) -> dict[frozenset[str], _ProducerGroup]:
+    requests_by_client = defaultdict(list)
+    topics_by_client: defaultdict[str, set[str]] = defaultdict(set)
+    for request in requests:
+        requests_by_client[request.client_id].append(request)
+        topics_by_client[request.client_id].update(request.topics)
+
+    groups: defaultdict[frozenset[str], _ProducerGroup] = defaultdict(_ProducerGroup)
+    for client_id, topics in topics_by_client.items():
+        group = groups[frozenset(topics)]
+        group.client_ids.append(client_id)
+        group.requests += requests_by_client[client_id]
+    return groups
 
 
 def _bytes_per_s(requests: Sequence[LoggedProduce]) -> float:
-    """Return the slope of the bytes sent so far, or 0. Unlike their sum, it does not depend on how many flushes the measurement caught."""
+    """Return the rate of these requests, or 0 if they span too little time."""
     ordered = sorted(requests, key=lambda request: request.at_s)
     times_s = [request.at_s - ordered[0].at_s for request in ordered]
     if times_s[-1] < REQUESTS_SPAN_S_MIN:
         return 0.0
-    return linear_regression(times_s, list(accumulate(request.size_bytes for request in ordered))).slope
+
+    # Unlike the sum of the bytes, their slope does not depend on how many flushes were caught.
+    bytes_so_far = list(accumulate(request.size_bytes for request in ordered))
+    return linear_regression(times_s, bytes_so_far).slope

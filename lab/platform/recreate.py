@@ -1,4 +1,10 @@
-"""Decides whether a cluster can be reused after a run or must be recreated."""
+"""Decides whether a cluster can be reused after a run, or must be recreated.
+
+After a cascade, the nodes may still run dozens of *orphans*: pods that are deleted in the API, but
+whose containers have not stopped. They overload the nodes again as soon as those get CPU, and
+cleaning up takes longer than creating a cluster. So the lab waits only for a cluster that was
+merely short of CPU, and gives up at once on one with many orphans, or with orphans and lost nodes.
+"""
 
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -7,56 +13,45 @@ from lab.adapters.kube import Kube
 from lab.core.errors import Aborted, Unavailable
 from lab.core.progress import Progress
 from lab.platform.cluster import ManagedCluster
-from lab.platform.reset import delete_workload_pods, pod_ready, uid_of, unready_nodes
+from lab.platform.kube_status import pod_ready, uid_of, unready_nodes
+from lab.platform.reset import delete_workload_pods
 from lab.platform.wait import wait_until
 
 POD_START_GRACE = timedelta(seconds=60)
 """A younger pod may still be starting. Kafka, Consul and Vault are ready within 30 s."""
-
 RECOVERY_TIMEOUT_S = 40.0
 """Pods recover within 38 s after a run, and a new cluster takes 65 s."""
-
 POD_END_TIMEOUT_S = 12.0
 """Deleted pods end within their grace period of 5 s, unless their nodes are overloaded."""
-
 ORPHANS_MAX = 12
-"""Waiting for more deleted, still running pods than this takes longer than `RECOVERY_TIMEOUT_S`."""
+"""Waiting for more orphans than this takes longer than `RECOVERY_TIMEOUT_S`."""
 
 
-def needs_recreate(cluster: ManagedCluster, kube: Kube, progress: Progress, *, keep: bool) -> str | None:
-    """Remove the last run's CPU caps and return why the cluster must be recreated, or None if it can be reused.
+def needs_recreate(
+    cluster: ManagedCluster, kube: Kube, progress: Progress, *, keep: bool
+) -> str | None:
+    """Remove the last run's CPU limits, and give the cluster a short time to recover.
 
-    After a cascade, nodes may still run dozens of deleted pods, which overload them again as soon as they get CPU. Cleaning that up takes
-    longer than a new cluster. So this only waits for nodes that were short of CPU, not for lost nodes or dozens of such pods. Without
-    `keep` the workload is deleted first.
+    Unless `keep` is set, the workload's pods are deleted if any pod is not ready.
+
+    Returns:
+        The reason why the cluster must be recreated, or None if it can be reused.
     """
     cluster.remove_cpu_limits()
     try:
-        if why := why_unrecoverable(cluster, kube):
-            return why
-        if not keep and cluster.pristine_pods() == 0:  # It is new. The reset waits for its services, however slowly they start.
-            return None
-        if not keep and _unready_pods(kube, cluster.clock.utc()):
-            delete_workload_pods(cluster, kube)
-            wait_until(
-                progress,
-                cluster.clock,
-                "most of the old pods to end",
-                lambda: _too_many_orphans(_count_orphans(cluster, kube)),
-                POD_END_TIMEOUT_S,
-            )
-        wait_until(
-            progress, cluster.clock, "pods of the previous run to settle", lambda: _why_not_recovered(cluster, kube), RECOVERY_TIMEOUT_S
-        )
+        reason = why_unrecoverable(cluster, kube)
+        if reason:
+            return reason
+        _await_recovery(cluster, kube, progress, keep_workload=keep)
     except Unavailable:
         return "its API server does not answer"
-    except Aborted as late:
-        return late.cause
+    except Aborted as timeout:
+        return timeout.cause
     return None
 
 
 def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
-    """Pause the app nodes of a cluster that the next run will recreate anyway, to free their CPU."""
+    """Pause the app nodes if the next run will recreate the cluster anyway, to free their CPU."""
     with suppress(Unavailable):  # An API server that does not answer may still recover.
         if why_unrecoverable(cluster, kube):
             cluster.freeze(cluster.app_nodes)
@@ -64,35 +59,59 @@ def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
 
 def why_unrecoverable(cluster: ManagedCluster, kube: Kube) -> str | None:
     """Return why the cluster cannot recover quickly, or None if it can."""
-    lost, orphans = unready_nodes(kube), _count_orphans(cluster, kube)
-    if lost and orphans:
-        return f"not Ready: {lost}"
-    return _too_many_orphans(orphans)
+    lost_nodes = unready_nodes(kube)
+    orphans = _count_orphans(cluster, kube)
+    if lost_nodes and orphans:
+        return f"not Ready: {lost_nodes}"
+    return _describe_orphans(orphans, tolerated=ORPHANS_MAX)
 
 
-def _too_many_orphans(orphans: int) -> str | None:
-    return _describe_orphans(orphans) if orphans > ORPHANS_MAX else None
+def _await_recovery(
+    cluster: ManagedCluster, kube: Kube, progress: Progress, *, keep_workload: bool
+) -> None:
+    def describe_many_orphans() -> str | None:
+        return _describe_orphans(_count_orphans(cluster, kube), tolerated=ORPHANS_MAX)
+
+    def describe_damage() -> str | None:
+        lost_nodes = unready_nodes(kube)
+        if lost_nodes:
+            return f"not Ready: {lost_nodes}"
+        unready_pods = _describe_unready_pods(kube, cluster.clock.utc())
+        return unready_pods or _describe_orphans(_count_orphans(cluster, kube), tolerated=0)
+
+    if not keep_workload:
+        if cluster.pristine_pods() == 0:
+            return  # The cluster is new. The reset waits for its services, however slow they are.
+        if _describe_unready_pods(kube, cluster.clock.utc()):
+            delete_workload_pods(cluster, kube)
+            title = "most of the old pods to end"
+            wait_until(progress, cluster.clock, title, describe_many_orphans, POD_END_TIMEOUT_S)
+
+    title = "pods of the previous run to settle"
+    wait_until(progress, cluster.clock, title, describe_damage, RECOVERY_TIMEOUT_S)
 
 
-def _why_not_recovered(cluster: ManagedCluster, kube: Kube) -> str | None:
-    lost = unready_nodes(kube)
-    return f"not Ready: {lost}" if lost else _unready_pods(kube, cluster.clock.utc()) or _describe_orphans(_count_orphans(cluster, kube))
-
-
-def _describe_orphans(orphans: int) -> str | None:
-    return f"{orphans} deleted pods are still running" if orphans else None
-
-
-def _unready_pods(kube: Kube, now: datetime) -> str | None:
-    """Describe how many pods are not ready. New pods do not count, because `lab up` does not wait for all of them."""
+def _describe_unready_pods(kube: Kube, now: datetime) -> str | None:
     pods = kube.pods()
-    unready = sum(
-        not pod_ready(pod) and now - datetime.fromisoformat(pod["metadata"]["creationTimestamp"]) > POD_START_GRACE for pod in pods
-    )
-    return f"{unready} of {len(pods)} pods not ready" if unready else None
+
+    unready_count = 0
+    for pod in pods:
+        if not pod_ready(pod):
+            # New pods do not count, because `lab up` does not wait for all of them.
+            created = datetime.fromisoformat(pod["metadata"]["creationTimestamp"])
+            if now - created > POD_START_GRACE:
+                unready_count += 1
+
+    return f"{unready_count} of {len(pods)} pods not ready" if unready_count else None
+
+
+def _describe_orphans(orphans: int, tolerated: int) -> str | None:
+    return f"{orphans} deleted pods are still running" if orphans > tolerated else None
 
 
 def _count_orphans(cluster: ManagedCluster, kube: Kube) -> int:
-    """Count the deleted pods that are still running. The running pods are read first, so that a new pod is not counted."""
-    alive = cluster.nodes.running_pod_uids(cluster.app_nodes)
-    return len(alive - {uid_of(pod) for pod in kube.pods(namespace="")})  # All namespaces count, because of kube-proxy.
+    # The nodes are asked before the API, so that a new pod is not taken for an orphan.
+    running_uids = cluster.nodes.running_pod_uids(cluster.app_nodes)
+    # All namespaces count, because kube-proxy runs on the app nodes too.
+    known_uids = {uid_of(pod) for pod in kube.pods(namespace="")}
+    return len(running_uids - known_uids)

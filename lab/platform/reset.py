@@ -1,342 +1,371 @@
-"""Resets the cluster before each run: restarts Kafka, Consul and Vault, and replaces the pods.
+"""Resets the platform before each run: restarts Kafka, Consul and Vault, and replaces the pods.
 
-Consul remembers failed members for 72 hours, and Kafka keeps its topics, so runs that shared them would not be independent. This module
-waits for one pool, one leader, all agents and all pods; the run's steady phase then measures the steady state.
+Consul remembers failed members for 72 hours, and Kafka keeps its topics, so runs that shared them
+would not be independent. A reset ends when everything runs: one gossip pool, one leader, all agents
+and all pods. Measuring the steady state is then left to the run.
+
+A function that "describes" is a check for `wait_until`: it says what is missing, or returns None.
 """
 
 import contextlib
-from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
-from lab.adapters.kube import NAME_LABEL, NAMESPACE, Kube, Object, label_selector
-from lab.core.agents import parse_member_name, pod_of_member
+from lab.adapters.kube import NAMESPACE, Kube, Object, label_selector
 from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
 from lab.core.formatting import pluralize
 from lab.core.polling import poll
 from lab.core.progress import Progress
-from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
+from lab.experiments.vault import INSTANCE_COUNTS
 from lab.logs.containers import refuse_crashing_shipper
 from lab.logs.objects import COLLECTOR_NAME
 from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
+from lab.platform.gossip_pool import CONSUL_SERVERS, alive_members, compare_with_pods
+from lab.platform.kube_status import (
+    is_ready,
+    is_terminating,
+    pod_ready,
+    uid_of,
+    unready_nodes,
+    waiting_reasons,
+)
 from lab.platform.overlays import Overlay
 from lab.platform.redeploy import restore_deployment
-from lab.platform.wait import wait_until
+from lab.platform.wait import Check, wait_until
+
+__all__ = [
+    "SETTLE_TIMEOUT_S",
+    "PlatformNotReady",
+    "delete_workload_pods",
+    "describe_missing_pods",
+    "is_ready",
+    "pod_ready",
+    "remove_workload",
+    "reset_platform",
+    "uid_of",
+    "unready_nodes",
+    "waiting_reasons",
+]
 
 SETTLE_TIMEOUT_S = 480.0
 """Starting 50 pods on new nodes takes up to 160 s on 2 cores."""
-SCALE_DOWN_TIMEOUT_S, SCALE_DOWN_POLL_S = 5.0, 0.2
-"""Chosen: a longer wait for the ReplicaSet saves nothing, because the pods' grace period is 5 s."""
-DELETE_TRIES = 3
-"""On a busy host, deleting 35 pods takes longer than the time-out of one request."""
-AGENT_START_BATCH_SIZE = 25
-"""Pods with several agents start in steps of this many agents. A joining agent needs a hundred times the CPU of an idle one, so larger
-steps get healthy agents marked as failed.
-"""
-SPARE_CPU_SHARE, SPARE_CPU_WINDOW_S = 1 / 3, 2.0
-"""The lab must have this share of the CPU to spare before more agents start. A settled pool leaves half of 2 cores, and an overloaded one
-leaves nothing.
-"""
-IDLE_POOL_TIMEOUT_S = 75.0
-"""A pod's ten agents start within 15 s and are idle members within 27 s. An overloaded pool does not recover."""
 CORE_RESTART_TIMEOUT_S = 120.0
 """Kafka, Consul and Vault restart within 10 s, or within 30 s on a busy host."""
 BALANCER_TIMEOUT_S = 240.0
-"""The balancer has all pods within 28 s. If it queries a Consul 1.2.2 server that lost its leader, only a restart of Consul helps."""
-CONSUL_SERVERS = 3
-DEPARTED_MEMBER_STATES = ("failed", "left")
-CORE_PODS = {"vault": INSTANCE_COUNTS[DEFAULT_STORAGE], "balancer": 1, "consul": CONSUL_SERVERS, "kafka": 1}
-"""These services restart before a run, with this many pods, in this order. Vault is deleted before Consul, so that no old instance takes
-the new lock.
-"""
-CORE_KINDS = {"vault": "statefulsets", "balancer": "deployments", "consul": "statefulsets", "kafka": "statefulsets"}
+"""The balancer has all pods within 28 s: Consul's health check passes within 10 s of a pod's start,
+and the balancer follows 1 to 3 s later. If it queries a Consul 1.2.2 server that lost its leader,
+only a restart of Consul helps."""
+
+SCALE_DOWN_TIMEOUT_S = 5.0
+"""A longer wait for the ReplicaSet saves nothing, because the pods' grace period is 5 s."""
+SCALE_DOWN_POLL_S = 0.2
+DELETE_TRIES = 3
+"""On a busy host, deleting 35 pods takes longer than the time-out of one request."""
+
+AGENT_START_BATCH_SIZE = 25
+"""Pods with several agents start in batches of this many agents. A joining agent needs a hundred
+times the CPU of an idle one, so larger batches get healthy agents marked as failed."""
+SPARE_CPU_SHARE_MIN = 1 / 3
+"""The lab must have this share of the CPU to spare before more agents start. A settled pool leaves
+half of 2 cores, and an overloaded one leaves nothing."""
+SPARE_CPU_WINDOW_S = 2.0
+IDLE_POOL_TIMEOUT_S = 75.0
+"""A pod's ten agents start within 15 s, and are idle members within 27 s. An overloaded pool does
+not recover."""
+
+CORE_SERVICE_KINDS = {
+    "vault": "statefulsets",
+    "balancer": "deployments",
+    "consul": "statefulsets",
+    "kafka": "statefulsets",
+}
+"""These services stop in this order. Vault goes before Consul, so that no old instance of Vault
+takes the new lock."""
 COLLECTOR_DAEMONSET_PATH = f"/apis/apps/v1/namespaces/{NAMESPACE}/daemonsets/{COLLECTOR_NAME}"
 
 
 class StaleGossipMembers(Aborted):
-    """The pool remembers failed members for 72 hours and departed ones for 24 hours, so waiting does not help."""
+    """The pool lists failed or departed members. It does so for 72 or 24 hours: too long a wait."""
 
 
 class PlatformNotReady(TimedOut):
-    """The restarted Kafka, Consul, Vault or balancer does not become ready; restarting again is faster than waiting."""
+    """A restarted service does not become ready. Restarting it again is faster than waiting."""
 
 
-def reset_platform(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
-    """Restart Kafka, Consul and Vault with the overlay, and start `pods` workload pods without CPU caps.
+def reset_platform(
+    cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay
+) -> None:
+    """Restart the services with the overlay, and start `pods` workload pods without CPU caps.
+
+    A cluster that no run has used keeps its services, if it already has the overlay.
 
     Raises:
-        PlatformNotReady: the services must restart again, and the cluster be recreated if it is damaged.
+        PlatformNotReady: the services must restart again, on a new cluster if this one is damaged.
         Aborted: the time is up; the message has the last state.
     """
-    change = not overlays.is_applied(kube, overlay)
-    pristine = cluster.pristine_pods()
-    if change or pristine is None or pristine > pods:  # removing pods would leave departed members in the pool
-        _restart_all(cluster, kube, progress, overlay, change=change)
+    reset = _Reset(cluster, kube, progress, pods, overlay)
+    is_new_overlay = not overlays.is_applied(kube, overlay)
+    pristine_pods = cluster.pristine_pods()
+
+    # Pods can only be added, because removing some would leave departed members in the pool.
+    if is_new_overlay or pristine_pods is None or pristine_pods > pods:
+        reset.restart_services(apply_overlay=is_new_overlay)
+
     try:
-        _start_pods(cluster, kube, progress, pods, overlay)
-    except StaleGossipMembers:  # a busy host evicted pods before the run
-        _restart_all(cluster, kube, progress, overlay, change=False)
-        _start_pods(cluster, kube, progress, pods, overlay)
+        reset.start_workload()
+    except StaleGossipMembers:  # A busy host has evicted pods before the run.
+        reset.restart_services(apply_overlay=False)
+        reset.start_workload()
 
 
 def remove_workload(cluster: PlatformCluster, kube: Kube, progress: Progress) -> None:
-    """Remove all workload pods and wait until they are gone. Idempotent."""
+    """Delete all workload pods, and wait until they are gone. The call is idempotent."""
+
+    def describe_old_pods() -> str | None:
+        return _describe_remaining(kube.pods(label_selector("app")))
+
     delete_workload_pods(cluster, kube)
-    wait_until(
-        progress, cluster.clock, "the old pods to end", lambda: _describe_remaining(kube.pods(label_selector("app"))), SETTLE_TIMEOUT_S
-    )
+    wait_until(progress, cluster.clock, "the old pods to end", describe_old_pods, SETTLE_TIMEOUT_S)
 
 
 def delete_workload_pods(cluster: PlatformCluster, kube: Kube) -> None:
-    """Delete all workload pods without waiting for their end."""
-    cluster.mark_dirty()  # `_start_pods` starts from no pods
+    """Delete all workload pods, without waiting for their end."""
+
+    def describe_kept_pods() -> str | None:
+        pods = kube.pods(label_selector("app"))
+        return _describe_remaining([pod for pod in pods if not is_terminating(pod)])
+
+    cluster.mark_dirty()  # The marker's number of pods is about to become wrong.
     kube.scale("app", 0)
 
-    def describe_kept() -> str | None:
-        return _describe_remaining([pod for pod in kube.pods(label_selector("app")) if "deletionTimestamp" not in pod["metadata"]])
-
-    with contextlib.suppress(Unavailable):  # Until the ReplicaSet has seen its new size, it replaces every pod that is deleted.
-        poll(cluster.clock, describe_kept, SCALE_DOWN_TIMEOUT_S, SCALE_DOWN_POLL_S)
-    _delete_pods_of_service(kube, "app")
-
-
-def _start_pods(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
-    wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), SETTLE_TIMEOUT_S)
-    existing = cluster.pristine_pods() or 0
-    cluster.mark_dirty()
-    # Wait for the last step like for the others: `await_steady` puts more load on the cluster.
-    for count in [*_scale_up_steps(existing, pods, overlay.agents_per_pod), pods] if overlay.agents_per_pod > 1 else ():
-        kube.scale("app", count)
-        wait_until(
-            progress, cluster.clock, f"{count} of {pods} workload pods", partial(describe_missing_pods, kube, count), SETTLE_TIMEOUT_S
-        )
-        _await_idle_pool(cluster, kube, progress, count * overlay.agents_per_pod)
-    kube.scale("app", pods)
-    await_steady(cluster, kube, progress, pods, overlay)
-    if overlay.agents_per_pod > 1:
-        _await_idle_pool(cluster, kube, progress, pods * overlay.agents_per_pod)
-    if overlay.consul_and_vault:
-        title = f"{pluralize(pods, 'pod')} behind the load balancer"
-        _await_service(cluster, progress, title, lambda: _describe_missing_backends(cluster, pods), BALANCER_TIMEOUT_S)
-
-
-def _await_idle_pool(cluster: PlatformCluster, kube: Kube, progress: Progress, agents: int) -> None:
-    """Wait until this many agents are members and leave CPU to spare: measurements of an overloaded pool would be worthless.
-
-    Raises:
-        Aborted: the pool stays busy; its pods are deleted, to free the CPU.
-    """
-
-    def check() -> str | None:
-        if missing := _describe_missing_agents(cluster, agents):
-            return missing
-        spare = cluster.spare_cpu_share(SPARE_CPU_WINDOW_S)
-        return None if spare >= SPARE_CPU_SHARE else f"they leave {spare:.0%} of the host's CPU; {SPARE_CPU_SHARE:.0%} is needed"
-
-    try:
-        wait_until(progress, cluster.clock, f"{agents} agents to settle", check, IDLE_POOL_TIMEOUT_S)
-    except Aborted as error:
-        with contextlib.suppress(LabError):  # the API server may not answer now; the error below matters more
-            delete_workload_pods(cluster, kube)
-        raise Aborted(
-            f"bring up {agents} agents on this machine",
-            f"{IDLE_POOL_TIMEOUT_S:.0f} s after their pods were ready: {error.cause}",
-            "use fewer agents: --set workload.agents_per_pod=N, or slower gossip: "
-            "--set workload.gossip_slowdown=N; if `top` shows much steal time (st), wait: the hypervisor is busy",
-        ) from error
-
-
-def _scale_up_steps(existing: int, pods: int, agents_per_pod: int) -> Sequence[int]:
-    """Return the intermediate numbers of pods between `existing` and `pods`, excluding both."""
-    more = max(1, AGENT_START_BATCH_SIZE // agents_per_pod)
-    return range(existing + more, pods, more)
-
-
-def await_steady(cluster: PlatformCluster, kube: Kube, progress: Progress, pods: int, overlay: Overlay) -> None:
-    """Wait for Kafka, a Consul leader, an unsealed Vault, `pods` running pods, the load balancer, and one gossip pool that has exactly
-    the pods' agents and the servers.
-
-    Vault is unsealed as soon as Consul has a leader, while the pods start.
-
-    Raises:
-        StaleGossipMembers: the pool remembers other members.
-        Aborted: the time is up.
-    """
-    if overlay.logging:
-        wait_until(progress, cluster.clock, "Kafka", lambda: None if cluster.broker_answers(2.0) else "no answer yet", SETTLE_TIMEOUT_S)
-    if overlay.consul_and_vault:
-        wait_until(
-            progress, cluster.clock, "a Consul leader", lambda: None if cluster.consul().leader() else "no leader yet", SETTLE_TIMEOUT_S
-        )
-        cluster.unseal_vault(progress, overlay.vault)
-    wait_until(progress, cluster.clock, pluralize(pods, "workload pod"), lambda: describe_missing_pods(kube, pods), SETTLE_TIMEOUT_S)
-    if not overlay.consul_and_vault:
-        return
-    stale: list[str] = []
-
-    def check() -> str | None:
-        missing, stale[:] = _membership_differences(cluster, kube, overlay.agents_per_pod)
-        return None if stale else missing
-
-    title = f"one pool of {pods * overlay.agents_per_pod + CONSUL_SERVERS} members"
-    wait_until(progress, cluster.clock, title, check, SETTLE_TIMEOUT_S)
-    if stale:
-        raise StaleGossipMembers(f"form {title}", f"it remembers {', '.join(stale)}", "run again; if that fails too: lab down && lab up")
-    wait_until(progress, cluster.clock, "the load balancer", lambda: _describe_missing_backends(cluster, 0), SETTLE_TIMEOUT_S)
-
-
-def unready_nodes(kube: Kube) -> str | None:
-    """Return the names of the nodes that are not Ready, separated by commas, or None if all are."""
-    return ", ".join(node["metadata"]["name"] for node in kube.nodes() if not is_ready(node)) or None
-
-
-def _membership_differences(cluster: PlatformCluster, kube: Kube, agents_per_pod: int) -> tuple[str | None, list[str]]:
-    """Describe how the pool differs from the expected members, and list its members that no longer exist.
-
-    In a pod with several agents, an agent that died during the start counts as gone once its replacement is a member; until then there may
-    be too many members. An agent marked as failed without a replacement may still be alive.
-    """
-    labels = {pod["metadata"]["name"]: pod["metadata"]["labels"].get(NAME_LABEL) for pod in kube.pods()}
-    wanted = {pod: agents_per_pod if label == "app" else 1 for pod, label in labels.items() if label in {"app", "consul"}}
-    members = cluster.consul().members()
-    alive = Counter(pod_of_member(name) for name, state in members.items() if state == "alive")
-    absent = sum(max(0, agents - alive[pod]) for pod, agents in wanted.items())
-    newest: dict[tuple[str, int], int] = {}
-    for who in map(parse_member_name, members):
-        newest[who.pod, who.slot] = max(who.generation, newest.get((who.pod, who.slot), 0))
-    replaced = {name for name in members if (who := parse_member_name(name)).generation < newest[who.pod, who.slot]}
-    foreign = {name for name, state in members.items() if pod_of_member(name) not in wanted or (state != "alive" and name in replaced)}
-    surplus = sum(max(0, alive[pod] - agents) for pod, agents in wanted.items())
-    if not absent and not foreign and not surplus:
-        return None, []
-    text = f"{alive.total()} alive, {absent} missing, {len(foreign) + surplus} unexpected"
-    return text, sorted(name for name in foreign if members[name] in DEPARTED_MEMBER_STATES)
-
-
-def _restart_all(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay, *, change: bool) -> None:
-    """Replace all pods. With `change`, apply the overlay first."""
-    remove_workload(cluster, kube, progress)
-    cluster.delete_tallies()
-    wanted = _core_services(cluster, overlay)
-    old = {uid_of(pod) for name in wanted for pod in kube.pods(label_selector(name))}
-    if change:
-        _apply_overlay(cluster, kube, progress, overlay)
-    else:
-        for name in wanted:
-            _delete_pods_of_service(kube, name)
-    _await_service(
-        cluster,
-        progress,
-        "Kafka, Consul, Vault and the balancer to restart",
-        lambda: _describe_missing_core_pods(kube, old, wanted),
-        CORE_RESTART_TIMEOUT_S,
-    )
-
-
-def _await_service(cluster: PlatformCluster, progress: Progress, title: str, check: Callable[[], str | None], allowed_s: float) -> None:
-    """Wait for something that healthy services provide quickly.
-
-    Raises:
-        PlatformNotReady: the time is up.
-    """
-    try:
-        wait_until(progress, cluster.clock, title, check, allowed_s)
-    except Aborted as error:
-        raise PlatformNotReady(*error.args) from error
-
-
-def _core_services(cluster: PlatformCluster, overlay: Overlay) -> dict[str, int]:
-    """Return the number of pods of each service that restarts before a run, in the order of deletion."""
-    core = {**CORE_PODS, "vault": INSTANCE_COUNTS[overlay.vault]} if overlay.consul_and_vault else {"kafka": 1}
-    if not overlay.logging:
-        del core["kafka"]
-    return {COLLECTOR_NAME: len(cluster.app_nodes), **core} if overlay.has_log_collectors else core
-
-
-@retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(DELETE_TRIES), reraise=True)
-def _delete_pods_of_service(kube: Kube, name: str) -> None:
-    """Delete the pods of a service, with retries for a busy API server."""
-    kube.delete_pods(label_selector(name))
-
-
-def _apply_overlay(cluster: PlatformCluster, kube: Kube, progress: Progress, overlay: Overlay) -> None:
-    """Apply another overlay to the cluster.
-
-    All pods are deleted first, and their controllers must have noticed it. Otherwise a stateful set would replace them one by one, or
-    create some from the old template.
-    """
-
-    def left() -> str | None:
-        pods = _describe_remaining([pod for name in (COLLECTOR_NAME, *CORE_PODS) for pod in kube.pods(label_selector(name))])
-        return pods or ", ".join(f"{name} still counts pods" for name in kube.statefulsets_with_pods()) or None
-
-    # If the lab is killed from here on, the next run applies its overlay again.
-    overlays.record_applied(kube, overlays.UNFINISHED_ANNOTATION_VALUE)
-    kube.delete(COLLECTOR_DAEMONSET_PATH)  # applying an overlay does not delete objects
-    for name in CORE_PODS:
-        kube.scale(name, 0, kind=CORE_KINDS[name])
-        _delete_pods_of_service(kube, name)
-    wait_until(progress, cluster.clock, "Kafka, Consul and Vault to stop", left, SETTLE_TIMEOUT_S)
-    with progress.step("Applying the experiment's manifests"):
-        restore_deployment(kube)
-        overlays.apply_overlay(overlay, kube, cluster.apply)
-
-
-def _describe_missing_core_pods(kube: Kube, old: set[str], wanted: Mapping[str, int]) -> str | None:
-    missing = []
-    for name, number in wanted.items():
-        new = [pod for pod in kube.pods(label_selector(name)) if uid_of(pod) not in old]
-        refuse_crashing_shipper(new)
-        if (ready := sum(map(pod_ready, new))) != number:
-            missing.append(f"{ready} of {number} {name} ready{waiting_reasons(new)}")
-    return ", ".join(missing) or None
-
-
-def waiting_reasons(pods: Sequence[Object]) -> str:
-    """Return the reasons why containers of these pods are waiting, such as CrashLoopBackOff, in brackets."""
-    states = [container["state"] for pod in pods for container in pod["status"].get("containerStatuses", [])]
-    reasons = {state["waiting"].get("reason", "waiting") for state in states if "waiting" in state}
-    return f" ({', '.join(sorted(reasons))})" if reasons else ""
+    # Until the ReplicaSet has seen its new size, it replaces every pod that is deleted.
+    with contextlib.suppress(Unavailable):
+        poll(cluster.clock, describe_kept_pods, SCALE_DOWN_TIMEOUT_S, SCALE_DOWN_POLL_S)
+    _delete_pods(kube, "app")
 
 
 def describe_missing_pods(kube: Kube, pods: int) -> str | None:
-    """Describe the workload pods, or return None if exactly this many exist and are ready."""
+    """Describe the workload's pods, or return None if exactly `pods` exist and all are ready."""
     existing = kube.pods(label_selector("app"))
     refuse_crashing_shipper(existing)
-    ready = sum(pod_ready(pod) for pod in existing)
-    return None if ready == pods == len(existing) else f"{ready} of {pods} ready, {len(existing)} exist{waiting_reasons(existing)}"
+
+    ready = sum(map(pod_ready, existing))
+    if ready == pods == len(existing):
+        return None
+    return f"{ready} of {pods} ready, {len(existing)} exist{waiting_reasons(existing)}"
 
 
-def _describe_missing_agents(cluster: PlatformCluster, agents: int) -> str | None:
-    alive = sum(state == "alive" for state in cluster.consul().members().values()) - CONSUL_SERVERS
-    return None if alive >= agents else f"{alive} of {agents} are members"
+@dataclass(frozen=True, slots=True)
+class _Reset:
+    """Carries out the two halves of a reset: `restart_services` and `start_workload`."""
+
+    cluster: PlatformCluster
+    kube: Kube
+    progress: Progress
+    pods: int
+    overlay: Overlay
+
+    def restart_services(self, *, apply_overlay: bool) -> None:
+        """Remove the workload, and replace the pods of all services."""
+        remove_workload(self.cluster, self.kube, self.progress)
+        self.cluster.delete_tallies()
+
+        pod_counts = self._pod_counts_by_service()
+        old_uids = {uid_of(pod) for pod in self._pods_of(list(pod_counts))}
+        if apply_overlay:
+            self._stop_services()
+            with self.progress.step("Applying the experiment's manifests"):
+                restore_deployment(self.kube)
+                overlays.apply_overlay(self.overlay, self.kube, self.cluster.apply)
+        else:
+            for service in pod_counts:
+                _delete_pods(self.kube, service)
+
+        check = partial(self._describe_missing_service_pods, pod_counts, old_uids)
+        title = "Kafka, Consul, Vault and the balancer to restart"
+        self._await_service(title, check, CORE_RESTART_TIMEOUT_S)
+
+    def _pod_counts_by_service(self) -> dict[str, int]:
+        """Return the services that the overlay has, in the order of `CORE_SERVICE_KINDS`."""
+        counts = {}
+        if self.overlay.has_log_collectors:
+            counts[COLLECTOR_NAME] = len(self.cluster.app_nodes)
+        if self.overlay.consul_and_vault:
+            counts["vault"] = INSTANCE_COUNTS[self.overlay.vault]
+            counts["balancer"] = 1
+            counts["consul"] = CONSUL_SERVERS
+        if self.overlay.logging:
+            counts["kafka"] = 1
+        return counts
+
+    def _stop_services(self) -> None:
+        """Delete the services' pods before a new overlay, and wait until their controllers know.
+
+        Otherwise a stateful set would replace them one by one, or use its old template for some.
+        """
+        # If the lab is killed from here on, the next run applies its overlay again.
+        overlays.record_applied(self.kube, overlays.UNFINISHED_ANNOTATION_VALUE)
+
+        self.kube.delete(COLLECTOR_DAEMONSET_PATH)  # Applying an overlay does not delete objects.
+        for service, kind in CORE_SERVICE_KINDS.items():
+            self.kube.scale(service, 0, kind=kind)
+            _delete_pods(self.kube, service)
+        self._wait("Kafka, Consul and Vault to stop", self._describe_running_services)
+
+    def _describe_running_services(self) -> str | None:
+        pods = self._pods_of([COLLECTOR_NAME, *CORE_SERVICE_KINDS])
+        if pods:
+            return _describe_remaining(pods)
+        names = self.kube.statefulsets_with_pods()
+        return ", ".join(f"{name} still counts pods" for name in names) or None
+
+    def _describe_missing_service_pods(
+        self, pod_counts: Mapping[str, int], old_uids: set[str]
+    ) -> str | None:
+        problems = []
+        for service, wanted in pod_counts.items():
+            new_pods = [pod for pod in self._pods_of([service]) if uid_of(pod) not in old_uids]
+            refuse_crashing_shipper(new_pods)
+            ready = sum(map(pod_ready, new_pods))
+            if ready != wanted:
+                problems.append(f"{ready} of {wanted} {service} ready{waiting_reasons(new_pods)}")
+        return ", ".join(problems) or None
+
+    def _pods_of(self, services: Sequence[str]) -> list[Object]:
+        pods = []
+        for service in services:
+            pods += self.kube.pods(label_selector(service))
+        return pods
+
+    def start_workload(self) -> None:
+        """Start the workload's pods, and wait until they and all services work together.
+
+        Raises:
+            StaleGossipMembers: the pool remembers members that no longer exist.
+        """
+        self._wait("all nodes to be Ready", partial(unready_nodes, self.kube))
+        existing_pods = self.cluster.pristine_pods() or 0
+        self.cluster.mark_dirty()
+
+        has_many_agents = self.overlay.agents_per_pod > 1
+        if has_many_agents:
+            self._start_pods_in_batches(existing_pods)
+        self.kube.scale("app", self.pods)
+
+        # Vault is unsealed as soon as Consul has a leader, while the pods start.
+        if self.overlay.logging:
+            self._wait("Kafka", self._describe_missing_broker)
+        if self.overlay.consul_and_vault:
+            self._wait("a Consul leader", self._describe_missing_leader)
+            self.cluster.unseal_vault(self.progress, self.overlay.vault)
+        self._await_pods(pluralize(self.pods, "workload pod"), self.pods)
+
+        if self.overlay.consul_and_vault:
+            self._await_one_pool()
+            # With no backend wanted, this waits only for an answer.
+            self._wait("the load balancer", partial(self._describe_missing_backends, 0))
+        if has_many_agents:
+            self._await_idle_pool(self.pods)
+        if self.overlay.consul_and_vault:
+            title = f"{pluralize(self.pods, 'pod')} behind the load balancer"
+            check = partial(self._describe_missing_backends, self.pods)
+            self._await_service(title, check, BALANCER_TIMEOUT_S)
+
+    def _start_pods_in_batches(self, existing_pods: int) -> None:
+        batch_size = max(1, AGENT_START_BATCH_SIZE // self.overlay.agents_per_pod)
+        partial_counts = range(existing_pods + batch_size, self.pods, batch_size)
+
+        # The last batch must settle too, because the checks that follow add load to the cluster.
+        for count in [*partial_counts, self.pods]:
+            self.kube.scale("app", count)
+            self._await_pods(f"{count} of {self.pods} workload pods", count)
+            self._await_idle_pool(count)
+
+    def _await_pods(self, title: str, count: int) -> None:
+        self._wait(title, partial(describe_missing_pods, self.kube, count))
+
+    def _await_one_pool(self) -> None:
+        """Wait until the gossip pool has exactly the servers and the pods' agents."""
+        agents_per_pod = self.overlay.agents_per_pod
+        stale_members: list[str] = []
+
+        def describe_difference() -> str | None:
+            pool = compare_with_pods(self.cluster.consul(), self.kube, agents_per_pod)
+            if pool.stale_members:
+                stale_members.extend(pool.stale_members)
+                return None  # Waiting would not help.
+            return pool.describe_difference()
+
+        title = f"one pool of {self.pods * agents_per_pod + CONSUL_SERVERS} members"
+        self._wait(title, describe_difference)
+        if stale_members:
+            cause = f"it remembers {', '.join(stale_members)}"
+            advice = "run again; if that fails too: lab down && lab up"
+            raise StaleGossipMembers(f"form {title}", cause, advice)
+
+    def _await_idle_pool(self, pods: int) -> None:
+        """Wait until the agents of `pods` pods are members, and leave CPU to spare.
+
+        Raises:
+            Aborted: the pool stays overloaded, so measuring it would be worthless.
+        """
+        agents = pods * self.overlay.agents_per_pod
+        check = partial(self._describe_busy_pool, agents)
+        try:
+            self._wait(f"{agents} agents to settle", check, IDLE_POOL_TIMEOUT_S)
+        except Aborted as error:
+            # Free the CPU. The API server may not answer now, but the error below matters more.
+            with contextlib.suppress(LabError):
+                delete_workload_pods(self.cluster, self.kube)
+            raise Aborted(
+                f"bring up {agents} agents on this machine",
+                f"{IDLE_POOL_TIMEOUT_S:.0f} s after their pods were ready: {error.cause}",
+                "use fewer agents: --set workload.agents_per_pod=N, or slower gossip: "
+                "--set workload.gossip_slowdown=N; if `top` shows much steal time (st), wait: "
+                "the hypervisor is busy",
+            ) from error
+
+    def _describe_busy_pool(self, agents: int) -> str | None:
+        alive_agents = len(alive_members(self.cluster.consul())) - CONSUL_SERVERS
+        if alive_agents < agents:
+            return f"{alive_agents} of {agents} are members"
+
+        spare = self.cluster.spare_cpu_share(SPARE_CPU_WINDOW_S)
+        if spare >= SPARE_CPU_SHARE_MIN:
+            return None
+        return f"they leave {spare:.0%} of the host's CPU; {SPARE_CPU_SHARE_MIN:.0%} is needed"
+
+    def _describe_missing_broker(self) -> str | None:
+        return None if self.cluster.broker_answers(2.0) else "no answer yet"
+
+    def _describe_missing_leader(self) -> str | None:
+        return None if self.cluster.consul().leader() else "no leader yet"
+
+    def _describe_missing_backends(self, wanted: int) -> str | None:
+        healthy = sum(self.cluster.balancer().backends().values())
+        return None if healthy >= wanted else f"{healthy} of {wanted} backends are healthy"
+
+    def _await_service(self, title: str, check: Check, allowed_s: float) -> None:
+        """Wait for something that healthy services provide quickly, or raise `PlatformNotReady`."""
+        try:
+            self._wait(title, check, allowed_s)
+        except Aborted as error:
+            raise PlatformNotReady(*error.args) from error
+
+    def _wait(self, title: str, check: Check, allowed_s: float = SETTLE_TIMEOUT_S) -> None:
+        wait_until(self.progress, self.cluster.clock, title, check, allowed_s)
 
 
-def _describe_missing_backends(cluster: PlatformCluster, pods: int) -> str | None:
-    """Describe how many pods the balancer lacks. Consul's health check passes within 10 s of a pod's start, and the balancer follows 1
-    to 3 s later.
-    """
-    live = sum(cluster.balancer().backends().values())
-    return None if live >= pods else f"{live} of {pods} backends are healthy"
+@retry(
+    retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(DELETE_TRIES), reraise=True
+)
+def _delete_pods(kube: Kube, service: str) -> None:
+    kube.delete_pods(label_selector(service))
 
 
 def _describe_remaining(pods: Sequence[Object]) -> str | None:
     return f"{len(pods)} left" if pods else None
-
-
-def uid_of(pod: Object) -> str:
-    """Return the pod's uid."""
-    return str(pod["metadata"]["uid"])
-
-
-def pod_ready(pod: Object) -> bool:
-    """Return whether the pod is Ready and not being deleted."""
-    return "deletionTimestamp" not in pod["metadata"] and is_ready(pod)
-
-
-def is_ready(item: Object) -> bool:
-    """Return whether the pod or node has the condition Ready."""
-    return any((entry["type"], entry["status"]) == ("Ready", "True") for entry in item.get("status", {}).get("conditions", []))

@@ -1,4 +1,8 @@
-"""Waits for a condition with a time limit."""
+"""Waits for a condition with a time limit, and shows meanwhile what is still missing.
+
+A condition is given as a *check*: a function that returns a short text such as "3 of 5 ready" while
+something is missing, and None once nothing is.
+"""
 
 from collections.abc import Callable
 
@@ -9,31 +13,33 @@ from lab.core.progress import Progress
 POLL_S = 0.5
 """Each check costs the API server one cheap read, so two a second are harmless."""
 
+Check = Callable[[], str | None]
 
-def wait_until(progress: Progress, clock: Clock, title: str, check: Callable[[], str | None], allowed_s: float) -> None:
-    """Call `check` until it reports that nothing is missing.
 
-    Args:
-        progress: shows what is missing.
-        clock: for the time between two checks.
-        title: what to wait for, such as "25 workload pods".
-        check: returns what is still missing, or None. An `Unavailable` service counts as missing; `Refused` is raised at once.
-        allowed_s: time limit in seconds.
+def wait_until(
+    progress: Progress, clock: Clock, title: str, check: Check, allowed_s: float
+) -> None:
+    """Call `check` until nothing is missing. `title` names the goal, such as "25 workload pods".
+
+    If the check raises a `LabError`, for example because a service does not answer yet, the error's
+    cause counts as what is missing.
 
     Raises:
-        TimedOut: the time is up; the message has the last state.
+        Refused: the check raised this error, which ends the wait at once.
+        TimedOut: `allowed_s` has passed; the message has the check's last text.
     """
     with progress.step(f"Waiting for {title}", allowed_s) as step:
         deadline_s = clock.now_s() + allowed_s
         while missing := _run_check(check):
             step.set_detail(missing)
             if clock.now_s() >= deadline_s:
-                raise TimedOut(f"after {allowed_s:.0f} s waiting for {title}", missing, "lab status; to start over: lab down && lab up")
+                advice = "lab status; to start over: lab down && lab up"
+                raise TimedOut(f"after {allowed_s:.0f} s waiting for {title}", missing, advice)
             clock.sleep(POLL_S)
         step.set_detail("")
 
 
-def _run_check(check: Callable[[], str | None]) -> str | None:
+def _run_check(check: Check) -> str | None:
     try:
         return check()
     except Refused:

@@ -158,8 +158,8 @@ def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None
 
 
 def _key_file(cluster: Cluster, pod: Object) -> str:
-    folder = f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.GOSSIP_SECRET}"
-    return cluster.nodes.read(pod["spec"]["nodeName"], f"{folder}/{overlays.GOSSIP_SECRET_FILE}")
+    folder = f"/var/lib/kubelet/pods/{pod['metadata']['uid']}/volumes/kubernetes.io~secret/{overlays.GOSSIP_CONFIG_NAME}"
+    return cluster.nodes.read(pod["spec"]["nodeName"], f"{folder}/{overlays.GOSSIP_CONFIG_FILE}")
 
 
 def _alive() -> int:

@@ -117,7 +117,7 @@ def test_manifests_contain_no_secret_and_pods_wait_for_theirs():
     for name in ("agents.yaml", "servers.yaml"):
         steps = YAML(typ="safe").load((MANIFESTS / "mitigations" / "gossip-encryption" / name).read_text())
         (volume,) = [step["value"] for step in steps if step["path"] == "/spec/template/spec/volumes/-"]
-        assert volume["secret"]["secretName"] == overlays.GOSSIP_SECRET
+        assert volume["secret"]["secretName"] == overlays.GOSSIP_CONFIG_NAME
         assert "optional" not in volume["secret"]
 
 
