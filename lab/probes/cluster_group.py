@@ -1,27 +1,54 @@
-"""Measures a run with several clusters.
+"""Measures a run with several clusters, given one `ProbeContext` for each.
 
-The standard probes see the nodes and pods of all clusters together, and the gossip pool of the first. Each event of a watch has the number
-of its cluster, and `answers` events say which pods have answered users.
+The standard probes see the nodes and pods of all clusters together, and the gossip pool of the
+first. Each event of a watch has the number of its cluster. In addition, `answers` events say which
+pods have answered users.
 """
 
 import copy
 import threading
 from collections.abc import Sequence
+from typing import Any
 
 from lab.core.nodes import Nodes
 from lab.core.protocols import Emit, Probe, Watch
 from lab.logs.tally import parse_tallies
-from lab.probes.kube_events import EventWatch
-from lab.probes.nodes import NodeWatch
+from lab.probes.node_health import NodeWatch
 from lab.probes.pods import Pod, PodWatch
-from lab.probes.table import ProbeContext, standard_probes, standard_watches
+from lab.probes.table import ProbeContext, kubernetes_watches, standard_probes, standard_watches
 
 ANSWERS_INTERVAL_S = 1.0
 """This resolution is enough for gaps of 30 s, and reading the tallies costs 2 ms of CPU."""
 
 
+def group_watches(contexts: Sequence[ProbeContext]) -> list[Watch]:
+    """Return the watches of all clusters. Only the first has the platform's services to watch."""
+    first, *further = contexts
+    watches: list[Watch] = [_NumberedWatch(watch, 1) for watch in standard_watches(first)]
+    for number, context in enumerate(further, start=2):
+        watches += [_NumberedWatch(watch, number) for watch in kubernetes_watches(context)]
+    return [*watches, AnswerWatch(first.nodes)]
+
+
+def group_probes(contexts: Sequence[ProbeContext]) -> list[Probe]:
+    """Return the standard probes for all clusters together, except Vault, balancer and deploys."""
+    all_clusters: Any = _CombinedWatches(
+        pod_watches=[context.pod_watch for context in contexts],
+        node_watches=[context.node_watch for context in contexts],
+    )
+    combined = copy.copy(contexts[0])
+    combined.pod_watch = all_clusters
+    combined.node_watch = all_clusters
+    combined.lease_watches = [watch for context in contexts for watch in context.lease_watches]
+
+    # The balancer's probe would send requests only to the first cluster's pods, and so load them
+    # more than the others.
+    left_out = ("vault", "lb", "deploy")
+    return [probe for probe in standard_probes(combined) if not probe.name.startswith(left_out)]
+
+
 class AnswerWatch:
-    """Emits the names of the pods that have answered a request since the last event. The app logs lines for nothing but requests."""
+    """Emits the names of the pods that have answered a request since the previous event."""
 
     name = "answers"
 
@@ -31,16 +58,22 @@ class AnswerWatch:
 
     def run(self, emit: Emit, stop: threading.Event) -> None:
         while not stop.wait(ANSWERS_INTERVAL_S):
+            tallies = parse_tallies(self._nodes.read_counter_files())
             before = self._written_lines
-            self._written_lines = {pod: tally.written_lines for pod, tally in parse_tallies(self._nodes.read_counter_files()).items()}
-            emit("answers", {"pods": sorted(pod for pod, lines in self._written_lines.items() if lines > before.get(pod, 0))})
+            now = {pod: tally.written_lines for pod, tally in tallies.items()}
+            self._written_lines = now
+
+            # The app logs lines for nothing but requests, so a new line means an answer.
+            answering_pods = sorted(pod for pod in now if now[pod] > before.get(pod, 0))
+            emit("answers", {"pods": answering_pods})
 
 
 class _NumberedWatch:
-    """Adds the number of its cluster to each event of a watch."""
+    """Adds the number of a cluster to each event of a watch."""
 
     def __init__(self, watch: Watch, number: int) -> None:
-        self._watch, self._number = watch, number
+        self._watch = watch
+        self._number = number
         self.name = f"{watch.name}_{number}"
 
     def run(self, emit: Emit, stop: threading.Event) -> None:
@@ -48,40 +81,31 @@ class _NumberedWatch:
 
 
 class _CombinedWatches:
-    """Lets probes read the `PodWatch` and `NodeWatch` of all clusters like those of one cluster."""
+    """Stands in for both a `PodWatch` and a `NodeWatch`, and answers for all clusters together."""
 
-    def __init__(self, pods: Sequence[PodWatch], nodes: Sequence[NodeWatch]) -> None:
-        self._pods, self._nodes = pods, nodes
+    def __init__(self, pod_watches: Sequence[PodWatch], node_watches: Sequence[NodeWatch]) -> None:
+        self._pod_watches = pod_watches
+        self._node_watches = node_watches
 
     @property
     def problem(self) -> str | None:
-        return next((watch.problem for watch in (*self._pods, *self._nodes) if watch.problem), None)
+        for watch in (*self._pod_watches, *self._node_watches):
+            if watch.problem:
+                return watch.problem
+        return None
 
     @property
     def evictions(self) -> int:
-        return sum(watch.evictions for watch in self._pods)
+        return sum(watch.evictions for watch in self._pod_watches)
 
     def pods(self) -> list[Pod]:
-        return [pod for watch in self._pods for pod in watch.pods()]
+        return [pod for watch in self._pod_watches for pod in watch.pods()]
 
     def ready(self) -> dict[str, str]:
-        return {node: state for watch in self._nodes for node, state in watch.ready().items()}
+        statuses: dict[str, str] = {}
+        for watch in self._node_watches:
+            statuses |= watch.ready()
+        return statuses
 
     def count_with_condition(self, condition: str) -> int:
-        return sum(watch.count_with_condition(condition) for watch in self._nodes)
-
-
-def group_watches(contexts: Sequence[ProbeContext]) -> list[Watch]:
-    """Return the watches of all clusters, given one context for each."""
-    watches = [standard_watches(contexts[0])]
-    watches += [[each.pods, each.ready, *each.leases, EventWatch(each.kube.events_collection(), each.clock)] for each in contexts[1:]]
-    return [*(_NumberedWatch(watch, number) for number, own in enumerate(watches, 1) for watch in own), AnswerWatch(contexts[0].nodes)]
-
-
-def group_probes(contexts: Sequence[ProbeContext]) -> list[Probe]:
-    """Return the standard probes for all clusters together, without those of Vault, the balancer and deploys."""
-    combined = copy.copy(contexts[0])
-    combined.pods = combined.ready = _CombinedWatches([each.pods for each in contexts], [each.ready for each in contexts])  # type: ignore[assignment]
-    combined.leases = [watch for each in contexts for watch in each.leases]
-    # The balancer's probe would send requests to the pods of the first cluster alone, and so load them more than the others.
-    return [probe for probe in standard_probes(combined) if not probe.name.startswith(("vault", "lb", "deploy"))]
+        return sum(watch.count_with_condition(condition) for watch in self._node_watches)

@@ -1,4 +1,8 @@
-"""Records the Kubernetes events that help to explain a run: warnings, and everything about nodes."""
+"""Records the Kubernetes events that help to explain a run: warnings, and everything about nodes.
+
+A storm of warnings must not fill the history. So an event that repeats is recorded only now and
+then, and a token bucket limits the rate of all events together.
+"""
 
 from collections.abc import Iterable
 
@@ -9,54 +13,70 @@ from lab.core.screen import shorten_middle
 from lab.probes.reflector import Reflector
 
 _DEDUPLICATE_S = 30.0
-"""The same reason for the same object is recorded once in this time, because a failing probe repeats every few seconds."""
+"""The same reason for the same object is recorded once in this time. A failing readiness probe, for
+example, repeats its event every few seconds."""
 _EVENTS_PER_S = 10.0
-"""Events beyond this average rate are dropped, so that a storm of warnings cannot fill the history."""
+"""Events beyond this average rate are dropped."""
 _BURST_EVENTS_MAX = 50.0
-"""The rate limit allows bursts of this size, which covers the pods of one node and their evictions."""
+"""A burst of this size passes, which covers the pods of one node and their evictions."""
 _REMEMBERED_EVENTS_MAX = 5000
 _MESSAGE_CHARS_MAX = 300
 
 
 class EventWatch(Reflector):
-    """Emits each event once, at a limited rate."""
+    """Emits a `kube_event` for each relevant event that is new and within the rate limit."""
 
     name = "kube_events"
 
     def __init__(self, source: KubeCollection, clock: Clock) -> None:
         super().__init__(source)
         self._clock = clock
-        self._emitted_s: dict[tuple[str, str], float] = {}
+        self._seen_at_s: dict[tuple[str, str], float] = {}
         self._tokens = _BURST_EVENTS_MAX
-        self._counted_s = clock.now_s()
+        self._refilled_at_s = clock.now_s()
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
-        """Ignore the list: only events from now on are recorded."""
+        """Ignore the list, because only events from now on are recorded."""
 
     def apply(self, change: str, item: Object, emit: Emit) -> None:
-        """Emit one event, if it is relevant."""
         involved = item.get("involvedObject") or {}
-        if change == "DELETED" or (item.get("type") != "Warning" and involved.get("kind") != "Node"):
+        is_relevant = item.get("type") == "Warning" or involved.get("kind") == "Node"
+        if change == "DELETED" or not is_relevant:
             return
-        subject = f"{involved.get('kind') or ''}/{involved.get('name') or ''}"
-        reason, message = (str(item.get(name) or "") for name in ("reason", "message"))  # Either may be null.
-        if self._is_new_event((reason, subject)) and self._take_rate_limit_token():
-            emit("kube_event", {"reason": reason, "object": subject, "message": shorten_middle(message, _MESSAGE_CHARS_MAX)})
 
-    def _is_new_event(self, key: tuple[str, str]) -> bool:
+        subject = f"{_text_field(involved, 'kind')}/{_text_field(involved, 'name')}"
+        reason = _text_field(item, "reason")
+        if self._remember_if_new(reason, subject) and self._take_token():
+            message = shorten_middle(_text_field(item, "message"), _MESSAGE_CHARS_MAX)
+            emit("kube_event", {"reason": reason, "object": subject, "message": message})
+
+    def _remember_if_new(self, reason: str, subject: str) -> bool:
+        """Return whether the event is new, which it is again after `_DEDUPLICATE_S`."""
         now_s = self._clock.now_s()
-        if now_s - self._emitted_s.get(key, -_DEDUPLICATE_S) < _DEDUPLICATE_S:
+        seen_at_s = self._seen_at_s.get((reason, subject), -_DEDUPLICATE_S)
+        if now_s - seen_at_s < _DEDUPLICATE_S:
             return False
-        if len(self._emitted_s) >= _REMEMBERED_EVENTS_MAX:
-            self._emitted_s = {old: at_s for old, at_s in self._emitted_s.items() if now_s - at_s < _DEDUPLICATE_S}
-        self._emitted_s[key] = now_s
+
+        if len(self._seen_at_s) >= _REMEMBERED_EVENTS_MAX:
+            self._seen_at_s = {
+                key: at_s for key, at_s in self._seen_at_s.items() if now_s - at_s < _DEDUPLICATE_S
+            }
+        self._seen_at_s[reason, subject] = now_s
         return True
 
-    def _take_rate_limit_token(self) -> bool:
+    def _take_token(self) -> bool:
+        """Refill the bucket for the time that has passed, and take a token if there is one."""
         now_s = self._clock.now_s()
-        self._tokens = min(_BURST_EVENTS_MAX, self._tokens + (now_s - self._counted_s) * _EVENTS_PER_S)
-        self._counted_s = now_s
+        new_tokens = (now_s - self._refilled_at_s) * _EVENTS_PER_S
+        self._tokens = min(_BURST_EVENTS_MAX, self._tokens + new_tokens)
+        self._refilled_at_s = now_s
+
         if self._tokens < 1:
             return False
         self._tokens -= 1
         return True
+
+
+def _text_field(item: Object, name: str) -> str:
+    """Return a field as text, or "" if it is absent or null."""
+    return str(item.get(name) or "")

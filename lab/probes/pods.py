@@ -1,4 +1,8 @@
-"""Measures link 4 from one watch: the workload's pods by state, their evictions, and the changes of each pod."""
+"""Follows the workload's pods, to measure their eviction from lost nodes (link 4).
+
+`PodWatch` emits a `pod` event for each step in a pod's life, such as "scheduled" or "evicting". Its
+cache gives the number of pods in each state, and also tells other probes which pod runs where.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -13,138 +17,177 @@ _POD_COUNT_SERIES = ("pods_running", "pods_pending", "pods_terminating", "evicti
 
 @dataclass(frozen=True, slots=True)
 class Pod:
-    """Holds the fields of a pod that the probes need. A text field is empty if the pod does not have it yet.
+    """Holds the fields of a pod that the probes need. A text is empty until the pod has it.
 
     Args:
-        node: the node that it was scheduled to.
+        node: the node that the pod was scheduled to.
         phase: Pending, Running, Succeeded or Failed.
-        ready: true if all containers are ready, and the node is not known to be lost.
-        terminating: true once its deletion was requested.
+        ready: whether all containers are ready, and the node is not known to be lost.
+        terminating: whether the pod's deletion was requested.
         disruption: the reason of its DisruptionTarget condition, such as DeletionByTaintManager.
         failure: the reason of the Failed phase.
         container: the id of its first container, without the runtime's prefix.
         created_at: its creationTimestamp.
         delete_by: its deletionTimestamp, which is the end of its grace period.
-        unschedulable: true while the scheduler finds no node for it.
+        unschedulable: whether the scheduler finds no node for the pod.
     """
 
     name: str
-    node: str
-    phase: str
-    ready: bool
-    terminating: bool
-    disruption: str
-    failure: str
+    node: str = ""
+    phase: str = ""
+    ready: bool = False
+    terminating: bool = False
+    disruption: str = ""
+    failure: str = ""
     container: str = ""
     created_at: str = ""
     delete_by: str = ""
     unschedulable: bool = False
 
-
-def parse_pod(item: Object) -> Pod:
-    """Convert an API object to a `Pod`."""
-    status = item.get("status", {})
-    conditions = {entry["type"]: entry.get("reason", "") for entry in status.get("conditions", ()) if entry["status"] == "True"}
-    phase = status.get("phase", "Pending")
-    return Pod(
-        name=item["metadata"]["name"],
-        node=item["spec"].get("nodeName", ""),
-        phase=phase,
-        ready=phase == "Running" and "Ready" in conditions,
-        terminating="deletionTimestamp" in item["metadata"],
-        disruption=(conditions["DisruptionTarget"] or "DisruptionTarget") if "DisruptionTarget" in conditions else "",
-        failure=status.get("reason", "") if phase == "Failed" else "",
-        container=next((entry.get("containerID", "").rpartition("//")[2] for entry in status.get("containerStatuses", ())), ""),
-        created_at=item["metadata"].get("creationTimestamp", ""),
-        delete_by=item["metadata"].get("deletionTimestamp", ""),
-        unschedulable=any(entry.get("reason") == "Unschedulable" for entry in status.get("conditions", ())),
-    )
+    @property
+    def has_ended(self) -> bool:
+        return self.phase in ("Succeeded", "Failed")
 
 
-def pod_state_changes(old: Pod | None, new: Pod) -> list[tuple[str, str]]:
-    """Return the changes between two states of a pod as (change, reason), in the order in which they happened."""
-    happened = [("created", "")] if old is None else []
-    if new.unschedulable and not (old and old.unschedulable):
-        happened.append(("unschedulable", ""))
-    if new.node and not (old and old.node):
-        happened.append(("scheduled", ""))
-    if new.ready and not (old and old.ready):
-        happened.append(("running", ""))
-    if new.disruption and not (old and old.disruption):
-        happened.append(("evicting", new.disruption))
-    if new.terminating and not new.disruption and not (old and old.terminating):
-        happened.append(("terminating", ""))
-    if new.phase == "Failed" and not (old and old.phase == "Failed"):
-        happened.append(("failed", new.failure))
-    return happened
+@dataclass(frozen=True, slots=True)
+class _PodChange:
+    """Describes one step in a pod's life, as a `pod` event records it."""
+
+    name: str
+    reason: str = ""
+
+    @property
+    def is_eviction(self) -> bool:
+        """Return whether a taint or a kubelet has evicted the pod."""
+        return self.name == "evicting" or (self.name == "failed" and self.reason == "Evicted")
 
 
 class PodWatch(Reflector):
-    """Tracks the pods by uid, and counts evictions since the watch started. One thread writes, and readers get copies."""
+    """Caches the pods, and counts the evictions since the watch started.
+
+    Only the watch's thread writes to the cache, and readers get copies.
+    """
 
     name = "pods"
 
     def __init__(self, source: KubeCollection) -> None:
         super().__init__(source)
-        self._pods: dict[str, Pod] = {}
+        self._pods_by_uid: dict[str, Pod] = {}
+        self._has_listed = False
         self.evictions = 0
-        self._listed = False
 
     def pods(self) -> list[Pod]:
-        """Return all pods in the API, including terminating ones."""
-        return list(self._pods.values())
+        """Return all pods that the API has, including terminating ones."""
+        return list(self._pods_by_uid.values())
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
-        """Apply a fresh list. Evictions in the first list are not counted, because they happened before the run."""
-        listed = {item["metadata"]["uid"]: item for item in objects}
-        for uid in self._pods.keys() - listed.keys():
+        items_by_uid = {item["metadata"]["uid"]: item for item in objects}
+        for uid in self._pods_by_uid.keys() - items_by_uid.keys():
             self._remove(uid, emit)
-        for item in listed.values():
-            if self._listed:
-                self._update(item, emit)
+
+        for uid, item in items_by_uid.items():
+            pod = _parse_pod(item)
+            if self._has_listed:
+                self._update(uid, pod, emit)
             else:
-                pod = self._pods[item["metadata"]["uid"]] = parse_pod(item)
-                _emit_change(emit, pod, "running" if pod.ready else "created", "at start")
-        self._listed = True
+                # Whatever the first list shows, such as an eviction, happened before the run.
+                self._pods_by_uid[uid] = pod
+                state = "running" if pod.ready else "created"
+                _emit_change(emit, pod, _PodChange(state, "at start"))
+        self._has_listed = True
 
     def apply(self, change: str, item: Object, emit: Emit) -> None:
-        """Apply one change. The last state of a deleted pod may say why it was deleted."""
-        self._update(item, emit)
+        # A deleted pod is updated too, because its last state may say why it was deleted.
+        uid = item["metadata"]["uid"]
+        self._update(uid, _parse_pod(item), emit)
         if change == "DELETED":
-            self._remove(item["metadata"]["uid"], emit)
+            self._remove(uid, emit)
 
-    def _update(self, item: Object, emit: Emit) -> None:
-        uid, pod = item["metadata"]["uid"], parse_pod(item)
-        happened = pod_state_changes(self._pods.get(uid), pod)
-        self._pods[uid] = pod
-        self.evictions += any(change == "evicting" or (change, reason) == ("failed", "Evicted") for change, reason in happened)
-        for change, reason in happened:
-            _emit_change(emit, pod, change, reason)
+    def _update(self, uid: str, pod: Pod, emit: Emit) -> None:
+        changes = _changes_between(self._pods_by_uid.get(uid), pod)
+        self._pods_by_uid[uid] = pod
+
+        if any(change.is_eviction for change in changes):
+            self.evictions += 1
+        for change in changes:
+            _emit_change(emit, pod, change)
 
     def _remove(self, uid: str, emit: Emit) -> None:
-        pod = self._pods.pop(uid, None)
+        pod = self._pods_by_uid.pop(uid, None)
         if pod is not None:
-            _emit_change(emit, pod, "deleted", pod.disruption or pod.failure)
-
-
-def _emit_change(emit: Emit, pod: Pod, change: str, reason: str) -> None:
-    emit("pod", {"pod": pod.name, "node": pod.node, "change": change, "reason": reason})
+            _emit_change(emit, pod, _PodChange("deleted", pod.disruption or pod.failure))
 
 
 def pod_count_probe(watch: PodWatch) -> Probe:
-    """Return a probe that counts pods by state, and evictions by a taint or a kubelet. Evictions come in waves, seconds apart."""
+    """Return a probe of the pods by state, and of evictions, which come in waves seconds apart."""
 
     def sample() -> list[Reading]:
         if watch.problem:
             return missing(_POD_COUNT_SERIES, "lab", watch.problem)
+
         pods = watch.pods()
-        active = [pod for pod in pods if not pod.terminating]
-        counts = (
-            sum(pod.ready for pod in active),
-            sum(pod.phase == "Pending" for pod in active),
-            len(pods) - len(active),
-            watch.evictions,
-        )
-        return [Reading(series, "lab", count) for series, count in zip(_POD_COUNT_SERIES, counts, strict=True)]
+        staying = [pod for pod in pods if not pod.terminating]
+        return [
+            Reading("pods_running", "lab", sum(pod.ready for pod in staying)),
+            Reading("pods_pending", "lab", sum(pod.phase == "Pending" for pod in staying)),
+            Reading("pods_terminating", "lab", len(pods) - len(staying)),
+            Reading("evictions_total", "lab", watch.evictions),
+        ]
 
     return SimpleProbe("pods", interval_s=1.0, timeout_s=1.0, sample=sample)
+
+
+def _parse_pod(item: Object) -> Pod:
+    metadata = item["metadata"]
+    status = item.get("status", {})
+    phase = status.get("phase", "Pending")
+    conditions = status.get("conditions", ())
+    true_conditions = {entry["type"]: entry for entry in conditions if entry["status"] == "True"}
+
+    disruption = ""
+    if "DisruptionTarget" in true_conditions:
+        disruption = true_conditions["DisruptionTarget"].get("reason") or "DisruptionTarget"
+
+    # An id looks like "containerd://4f2a...".
+    containers = status.get("containerStatuses")
+    container_id = containers[0].get("containerID", "") if containers else ""
+
+    return Pod(
+        name=metadata["name"],
+        node=item["spec"].get("nodeName", ""),
+        phase=phase,
+        ready=phase == "Running" and "Ready" in true_conditions,
+        terminating="deletionTimestamp" in metadata,
+        disruption=disruption,
+        failure=status.get("reason", "") if phase == "Failed" else "",
+        container=container_id.rpartition("//")[2],
+        created_at=metadata.get("creationTimestamp", ""),
+        delete_by=metadata.get("deletionTimestamp", ""),
+        unschedulable=any(entry.get("reason") == "Unschedulable" for entry in conditions),
+    )
+
+
+def _changes_between(old: Pod | None, new: Pod) -> list[_PodChange]:
+    """Return the steps from one state of a pod to the next, in the order in which they happen."""
+    changes = []
+    if old is None:
+        changes.append(_PodChange("created"))
+        old = Pod(new.name)
+
+    if new.unschedulable and not old.unschedulable:
+        changes.append(_PodChange("unschedulable"))
+    if new.node and not old.node:
+        changes.append(_PodChange("scheduled"))
+    if new.ready and not old.ready:
+        changes.append(_PodChange("running"))
+    if new.disruption and not old.disruption:
+        changes.append(_PodChange("evicting", new.disruption))
+    if new.terminating and not old.terminating and not new.disruption:
+        changes.append(_PodChange("terminating"))
+    if new.phase == "Failed" and old.phase != "Failed":
+        changes.append(_PodChange("failed", new.failure))
+    return changes
+
+
+def _emit_change(emit: Emit, pod: Pod, change: _PodChange) -> None:
+    emit("pod", {"pod": pod.name, "node": pod.node, "change": change.name, "reason": change.reason})

@@ -1,13 +1,15 @@
-"""Helps probes to take measurements at a steady rate, even when some of them hang.
+"""Helps probes to measure at a steady rate, and to turn failures into readings without a value.
 
-Each probe has one thread, so a measurement that takes ten seconds would cost it ten samples just when they matter. Therefore each
-measurement runs in its own thread, and late results are returned when they arrive.
+Each probe has one thread, so a measurement that hangs for ten seconds would cost it ten samples,
+just when they matter. A `Poller` therefore runs each measurement in a thread of its own, and hands
+out late results when they arrive.
 """
 
 import queue
 import threading
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
+from typing import Generic, TypeVar
 
 from lab.adapters.clock import SystemClock
 from lab.core.clock import Clock
@@ -15,12 +17,17 @@ from lab.core.errors import LabError
 from lab.core.protocols import Reading
 
 Measure = Callable[[], Sequence[Reading]]
+Counters = TypeVar("Counters")
+
 FIRST_READING = "a rate needs two readings"
+"""This is the reason why the first reading of a rate has no value."""
+WAIT_SHARE = 0.8
+"""A probe waits for a result for this share of its interval, so that the next one is on time."""
 
 
 @dataclass(frozen=True, slots=True)
 class SimpleProbe:
-    """Wraps one function as a `Probe`."""
+    """Makes a `Probe` out of one function."""
 
     name: str
     interval_s: float
@@ -32,9 +39,9 @@ class Poller:
     """Runs measurements in the background, and never blocks for longer than `wait_s`.
 
     Args:
-        max_in_flight: limits the concurrent measurements. At the limit, no new one starts until another finishes.
-        wait_s: limits how long a call waits for its own result. Keep it below the probe's interval, so that a hanging measurement does
-            not delay the next.
+        max_in_flight: at this number of running measurements, no new one starts.
+        wait_s: how long a call waits for its own result. Keep it below the probe's interval, so
+            that a hanging measurement does not delay the next.
         clock: dates the start and the end of each measurement.
     """
 
@@ -46,18 +53,27 @@ class Poller:
         self._crashes: queue.SimpleQueue[Exception] = queue.SimpleQueue()
 
     def poll(self, measure: Measure, name: str) -> list[Reading]:
-        """Start a measurement, and return all readings that have arrived from it or from earlier ones.
+        """Start a measurement. Return the readings that have arrived, from it or from earlier ones.
 
         Raises:
-            Exception: whatever a measurement has raised, so that the history records it. The readings wait for the next call.
+            Exception: whatever a measurement has raised, so that the history records it. The
+                readings then wait for the next call.
         """
         if self._slots.acquire(blocking=False):
             done = threading.Event()
-            threading.Thread(target=self._run_measurement, args=(measure, done), name=f"poll-{name}", daemon=True).start()
+            thread = threading.Thread(
+                target=self._run_measurement, args=(measure, done), name=f"poll-{name}", daemon=True
+            )
+            thread.start()
             done.wait(self._wait_s)
+
         if not self._crashes.empty():
             raise self._crashes.get()
-        return [reading for _ in range(self._results.qsize()) for reading in self._results.get()]
+
+        readings: list[Reading] = []
+        for _ in range(self._results.qsize()):
+            readings += self._results.get()
+        return readings
 
     ask = poll  # Users' own probes may call the method by this name.
 
@@ -75,23 +91,42 @@ class Poller:
 
 
 def polling_probe(
-    name: str, measure: Measure, *, interval_s: float, timeout_s: float, max_in_flight: int, wait_share: float = 0.8
+    name: str,
+    measure: Measure,
+    *,
+    interval_s: float,
+    timeout_s: float,
+    max_in_flight: int,
+    wait_share: float = WAIT_SHARE,
 ) -> SimpleProbe:
-    """Return a probe whose measurement may hang. Each sample waits for at most `wait_share` of the interval."""
-    poller = Poller(max_in_flight, interval_s * wait_share)
+    """Return a probe whose measurement may hang. A sample waits `wait_share` of the interval."""
+    poller = Poller(max_in_flight, wait_s=interval_s * wait_share)
     return SimpleProbe(name, interval_s, timeout_s, lambda: poller.poll(measure, name))
 
 
-def latency(series: str, target: str, call: Callable[[], object], clock: Clock, *, interval_s: float, timeout_s: float) -> SimpleProbe:
-    """Return a probe that times the thread-safe `call`. It keeps its rate even if all calls hang until their time-out."""
+def latency(
+    series: str,
+    target: str,
+    call: Callable[[], object],
+    clock: Clock,
+    *,
+    interval_s: float,
+    timeout_s: float,
+) -> SimpleProbe:
+    """Return a probe that times `call`, which must be thread-safe."""
+
+    def measure() -> list[Reading]:
+        return [timed(clock, series, target, call)]
+
+    # The probe keeps its rate even if every call hangs until its time-out.
     max_in_flight = round(timeout_s / interval_s)
     return polling_probe(
-        series, lambda: [timed(clock, series, target, call)], interval_s=interval_s, timeout_s=timeout_s, max_in_flight=max_in_flight
+        series, measure, interval_s=interval_s, timeout_s=timeout_s, max_in_flight=max_in_flight
     )
 
 
 def timed(clock: Clock, series: str, target: str, call: Callable[[], object]) -> Reading:
-    """Return how many milliseconds `call` takes, or why it failed."""
+    """Return a reading of how many milliseconds `call` takes, or of why it failed."""
     start_s = clock.now_s()
     try:
         call()
@@ -101,7 +136,7 @@ def timed(clock: Clock, series: str, target: str, call: Callable[[], object]) ->
 
 
 def measured(series: str, target: str, read: Callable[[], float]) -> Reading:
-    """Return the result of `read`, rounded to three decimals, or why it failed."""
+    """Return a reading of what `read` returns, rounded to three decimals, or of why it failed."""
     try:
         return Reading(series, target, round(read(), 3))
     except LabError as error:
@@ -114,28 +149,44 @@ def missing(series: Iterable[str], target: str, why: str) -> list[Reading]:
 
 
 def reason(error: LabError) -> str:
-    """Return a short reason for a missing value."""
+    """Return the short text that explains a value which is missing because of this error."""
     return error.cause or str(error)
 
 
+@dataclass(frozen=True, slots=True)
+class Snapshot(Generic[Counters]):
+    """Holds counters together with the time at which they were read. Two snapshots give a rate."""
+
+    at_s: float
+    counters: Counters
+
+
 class Rate:
-    """Turns a counter into a rate per second.
+    """Turns one counter into a rate per second.
 
     Args:
         clock: measures the time between two values.
-        min_interval_s: sets the shortest time that gives a rate. Two late results may arrive within milliseconds, and such a rate is
-            noise.
+        min_interval_s: values that are no further apart give no rate. Two late results may arrive
+            within milliseconds, and their rate would be noise.
     """
 
     def __init__(self, clock: Clock, min_interval_s: float = 0.0) -> None:
         self._clock = clock
         self._min_interval_s = min_interval_s
-        self._last: tuple[float, float] | None = None
+        self._previous: Snapshot[float] | None = None
 
     def of(self, count: float) -> float | None:
-        """Return the rate since the last call. Return None on the first call, too soon after the last one, or after a counter reset."""
-        now_s, last = self._clock.now_s(), self._last
-        if last is not None and now_s - last[0] <= self._min_interval_s:
+        """Return the rate since the previous call.
+
+        The result is None on the first call, too soon after the previous one, and after a reset of
+        the counter.
+        """
+        now_s = self._clock.now_s()
+        previous = self._previous
+        if previous is not None and now_s - previous.at_s <= self._min_interval_s:
             return None
-        self._last = (now_s, count)
-        return None if last is None or count < last[1] else (count - last[1]) / (now_s - last[0])
+
+        self._previous = Snapshot(now_s, count)
+        if previous is None or count < previous.counters:
+            return None
+        return (count - previous.counters) / (now_s - previous.at_s)

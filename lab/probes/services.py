@@ -1,6 +1,9 @@
-"""Records the restarts of Kafka, Consul's servers, Vault and the load balancer, whose effects could pass for the cascade."""
+"""Records the restarts of Kafka, Consul's servers, Vault and the load balancer.
 
-from collections.abc import Iterable
+The effects of such a restart could pass for the cascade, so the verdict must know about it.
+"""
+
+from collections.abc import Iterable, Iterator
 
 from lab.adapters.kube import NAME_LABEL, KubeCollection, Object
 from lab.core.protocols import Emit
@@ -10,39 +13,61 @@ SERVICE_POD_SELECTOR = f"{NAME_LABEL} in (kafka,consul,vault,balancer)"
 
 
 def service_name(pod: Object, container: str) -> str:
-    """Return a short name of a container, such as `consul-1` or `balancer-users`."""
-    name = "balancer" if pod["metadata"]["labels"][NAME_LABEL] == "balancer" else str(pod["metadata"]["name"])
-    return name if len(pod["spec"]["containers"]) == 1 else f"{name}-{container}"
+    """Return a short name for a container of a service, such as `consul-1` or `balancer-users`."""
+    is_balancer = pod["metadata"]["labels"][NAME_LABEL] == "balancer"
+    name = "balancer" if is_balancer else str(pod["metadata"]["name"])
+    if len(pod["spec"]["containers"]) == 1:
+        return name
+    return f"{name}-{container}"
 
 
 class ServiceWatch(Reflector):
-    """Emits a `service_exit` event for each container that exits after the first list, and for each pod that is deleted."""
+    """Emits a `service_exit` event for each container that exits, and each pod that is deleted."""
 
     name = "services"
 
     def __init__(self, source: KubeCollection) -> None:
         super().__init__(source)
-        self._pods: dict[str, Object] = {}
-        self._exits: set[tuple[str, str, str]] = set()
+        self._pods_by_uid: dict[str, Object] = {}
+        self._known_exits: set[tuple[str, str, str]] = set()
         self._has_listed = False
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
-        listed = {pod["metadata"]["uid"]: pod for pod in objects}
-        for uid, pod in (self._pods | listed).items():
-            self.apply("MODIFIED" if uid in listed else "DELETED", pod, emit)
+        listed_pods = {pod["metadata"]["uid"]: pod for pod in objects}
+        known_and_listed_pods = self._pods_by_uid | listed_pods
+        for uid, pod in known_and_listed_pods.items():
+            self.apply("MODIFIED" if uid in listed_pods else "DELETED", pod, emit)
         self._has_listed = True
 
     def apply(self, change: str, item: Object, emit: Emit) -> None:
-        uid = item["metadata"]["uid"]
-        if change == "DELETED" or item["metadata"].get("deletionTimestamp"):
-            if self._pods.pop(uid, None):
-                emit("service_exit", {"service": item["metadata"]["name"], "reason": "Deleted"})
+        metadata = item["metadata"]
+        if change == "DELETED" or metadata.get("deletionTimestamp"):
+            # A deletion takes several changes, and only the first one is reported.
+            if self._pods_by_uid.pop(metadata["uid"], None):
+                emit("service_exit", {"service": metadata["name"], "reason": "Deleted"})
             return
-        self._pods[uid] = item
+
+        self._pods_by_uid[metadata["uid"]] = item
         for status in item.get("status", {}).get("containerStatuses", []):
-            for ended in filter(None, (status.get(state, {}).get("terminated") for state in ("lastState", "state"))):
-                key = (uid, status["name"], ended.get("containerID", ""))
-                if self._has_listed and key not in self._exits:
-                    service = service_name(item, status["name"])
-                    emit("service_exit", {"service": service, "reason": ended.get("reason") or "Error", "exit_code": ended["exitCode"]})
-                self._exits.add(key)
+            for termination in _terminations(status):
+                self._record_exit(item, status["name"], termination, emit)
+
+    def _record_exit(self, pod: Object, container: str, termination: Object, emit: Emit) -> None:
+        # An exit that the first list already shows happened before the run.
+        exit_id = (pod["metadata"]["uid"], container, termination.get("containerID", ""))
+        if self._has_listed and exit_id not in self._known_exits:
+            fields = {
+                "service": service_name(pod, container),
+                "reason": termination.get("reason") or "Error",
+                "exit_code": termination["exitCode"],
+            }
+            emit("service_exit", fields)
+        self._known_exits.add(exit_id)
+
+
+def _terminations(container_status: Object) -> Iterator[Object]:
+    """Yield how the previous and the current instance of a container ended, if they have."""
+    for state in ("lastState", "state"):
+        termination = container_status.get(state, {}).get("terminated")
+        if termination:
+            yield termination

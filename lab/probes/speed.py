@@ -1,27 +1,37 @@
-"""Measures the machine's speed, as the CPU time that it needs for a fixed piece of work."""
+"""Measures the machine's speed, as the CPU time that it needs for a fixed piece of work.
+
+Linux sets the clock of each core separately, and a CPU can have two kinds of cores. So the work
+runs on the cores of the app nodes, as soon as those are known.
+"""
 
 from collections import deque
 from collections.abc import Callable, Sequence
 
 from lab.core.protocols import Reading
-from lab.probes.polling import Poller, measured
+from lab.probes.polling import WAIT_SHARE, Poller, measured
 
 RECENT_SAMPLES = 15
-"""These cover the half minute in which the nodes are sized."""
+"""This many samples cover the half minute in which the nodes' caps are sized."""
 
 
 class SpeedProbe:
-    """Measures `host_work_ms`. `recent_ms` has the latest values.
+    """Measures `host_work_ms`, which is lower on a faster machine.
 
-    It measures on `cores`, which are set once the app nodes are pinned, or else on any core.
+    Args:
+        fixed_work_cpu_s: does the work on the given cores, and returns its CPU seconds.
+
+    Attributes:
+        cores: is set once the app nodes are pinned. Until then it is empty, which means any core.
+        recent_ms: the latest values.
     """
 
     name = "speed"
-    interval_s = timeout_s = 2.0
+    interval_s = 2.0
+    timeout_s = 2.0
 
     def __init__(self, fixed_work_cpu_s: Callable[[Sequence[int]], float]) -> None:
         self._fixed_work_cpu_s = fixed_work_cpu_s
-        self._poller = Poller(max_in_flight=1, wait_s=0.8 * self.interval_s)
+        self._poller = Poller(max_in_flight=1, wait_s=self.interval_s * WAIT_SHARE)
         self.cores: Sequence[int] = ()
         self.recent_ms: deque[float] = deque(maxlen=RECENT_SAMPLES)
 

@@ -1,11 +1,15 @@
-"""Lists all probes and watches of a run. To add one, write its file and add a line here."""
+"""Lists the probes and watches that every run has. To add one, write its file and add a line here.
+
+A backend creates one `ProbeContext` for a run, and gets from it first the watches and then the
+probes. Which ones there are depends on the parts of the platform that the run uses.
+"""
 
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from lab.adapters import balancer
+from lab.adapters.balancer import CANARY_ADDRESS, Balancer
 from lab.adapters.consul import Consul
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import PODS, Kube, KubeCollection
@@ -20,19 +24,22 @@ from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS, Storage
 from lab.logs.arrivals import TopicFollower
 from lab.logs.containers import SHIPPER_POD_SELECTOR
+from lab.logs.table import Shipper
 from lab.probes import consul, runtime
+from lab.probes.backlog import BacklogProbe
 from lab.probes.deploys import DeployProbe
 from lab.probes.gossip import MemberWatch, health_scores, member_counts
 from lab.probes.gossip_views import agent_views
 from lab.probes.handoff import dropped_messages
 from lab.probes.kafka import KafkaProbe
 from lab.probes.kube_events import EventWatch
-from lab.probes.lab import LabCpu
+from lab.probes.lab_cpu import LabCpuProbe, Processes
 from lab.probes.lb import balancer_answers, balancer_config
-from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, node_pressure, runtime_latency
+from lab.probes.node_health import LeaseWatch, NodeWatch, node_health, node_pressure
+from lab.probes.nodes import CpuProbe
 from lab.probes.pods import PodWatch, pod_count_probe
 from lab.probes.services import SERVICE_POD_SELECTOR, ServiceWatch
-from lab.probes.shippers import BacklogProbe, ShipperUsageProbe, ShipperWatch
+from lab.probes.shippers import ShipperUsageProbe, ShipperWatch
 from lab.probes.stolen import StealTimeProbe
 from lab.probes.tallies import TalliesProbe
 from lab.probes.vault import vault_health, vault_logins
@@ -40,21 +47,21 @@ from lab.probes.vault import vault_health, vault_logins
 
 @dataclass
 class ProbeContext:
-    """Holds what the probes of one run share. Create it once per run, because the watches fill the caches that the probes read.
+    """Holds what the probes of one run share, including the watches whose caches they read.
 
     Args:
-        all_nodes: names the nodes whose CPU is read.
-        app_nodes: names the nodes of the workload.
-        deployer: holds the credentials for Vault and the deploys, if the lab has any.
-        logging: says that Kafka runs.
-        consul_and_vault: says that Consul, Vault and the load balancer run.
+        all_nodes: the nodes whose CPU use is measured.
+        app_nodes: the nodes that run the workload.
+        deployer: the credentials for Vault and the deploys, if the lab has any.
+        logging: whether Kafka runs.
+        consul_and_vault: whether Consul, Vault and the load balancer run.
         topics: follows the shippers' topics. Without it, the pods' tallies give the backlog.
-        storage: gives Vault's storage, and so its number of instances.
-        runtime: gives the container runtime of the app nodes.
+        storage: Vault's storage, which decides its number of instances.
+        runtime: the container runtime of the app nodes.
         running_agents: returns the names of the Consul agents whose processes run.
-        canary: gives the address at which the balancer reaches the canaries.
+        canary: the address at which the balancer reaches the canaries.
         endpoints: the local ports of the cluster's services.
-        core_nodes: names the nodes that may have Consul's servers.
+        core_nodes: the nodes that may have Consul's servers.
     """
 
     clock: Clock
@@ -69,102 +76,147 @@ class ProbeContext:
     storage: Storage = DEFAULT_STORAGE
     runtime: NodeRuntime = CONTAINERD
     running_agents: Callable[[], set[str]] = set
-    canary: tuple[str, int] = balancer.CANARY_ADDRESS
+    canary: tuple[str, int] = CANARY_ADDRESS
     endpoints: Endpoints = DEFAULT_ENDPOINTS
     core_nodes: Sequence[str] = ()
 
     def __post_init__(self) -> None:
-        self.pods = PodWatch(self.kube.pods_collection())
-        self.ready = NodeWatch(self.kube.nodes_collection())
-        self.leases = [LeaseWatch(source) for source in self.kube.lease_collections()]
-        in_lab = KubeCollection(self.kube, PODS, {"labelSelector": SHIPPER_POD_SELECTOR})
-        is_deployed = self.topics and any(shipper.deployed for shipper in self.topics.shippers)  # A deployment has its own namespace.
-        self.shippers = ShipperWatch(KubeCollection(self.kube, "/api/v1/pods") if is_deployed else in_lab)
-        self.members = MemberWatch(Consul(self.endpoints.consul_servers, timeout_s=5.0), self.running_agents)
+        self.pod_watch = PodWatch(self.kube.pods_collection())
+        self.node_watch = NodeWatch(self.kube.nodes_collection())
+        self.lease_watches = [LeaseWatch(source) for source in self.kube.lease_collections()]
+
+        if any(shipper.deployed for shipper in self.shippers):
+            # A user's deployment has a namespace of its own.
+            shipper_pods = KubeCollection(self.kube, "/api/v1/pods")
+        else:
+            shipper_pods = KubeCollection(self.kube, PODS, {"labelSelector": SHIPPER_POD_SELECTOR})
+        self.shipper_watch = ShipperWatch(shipper_pods)
+
+        server = Consul(self.endpoints.consul_servers, timeout_s=5.0)
+        self.member_watch = MemberWatch(server, self.running_agents)
+
+    @property
+    def shippers(self) -> Sequence[Shipper]:
+        """Return the shippers whose topics are followed."""
+        return self.topics.shippers if self.topics else ()
 
 
 def standard_watches(context: ProbeContext) -> list[Watch]:
     """Return the watches of a run. Start them before the probes, which read their caches."""
-    events = EventWatch(context.kube.events_collection(), context.clock)
-    optional: list[Watch] = [*([context.members] if context.consul_and_vault else []), *([context.shippers] if context.topics else [])]
-    services = ServiceWatch(KubeCollection(context.kube, PODS, {"labelSelector": SERVICE_POD_SELECTOR}))
-    return [context.pods, context.ready, *context.leases, events, services, *optional]
+    service_pods = KubeCollection(context.kube, PODS, {"labelSelector": SERVICE_POD_SELECTOR})
+    watches = [*kubernetes_watches(context), ServiceWatch(service_pods)]
+    if context.consul_and_vault:
+        watches.append(context.member_watch)
+    if context.topics:
+        watches.append(context.shipper_watch)
+    return watches
+
+
+def kubernetes_watches(context: ProbeContext) -> list[Watch]:
+    """Return the watches that need none of the platform's services."""
+    event_watch = EventWatch(context.kube.events_collection(), context.clock)
+    return [context.pod_watch, context.node_watch, *context.lease_watches, event_watch]
 
 
 def standard_probes(context: ProbeContext) -> list[Probe]:
-    """Return the probes of links 0 to 9, and those of the lab itself."""
-    nodes, clock, topics = context.nodes, context.clock, context.topics
-    return [
-        *(
-            [KafkaProbe(Broker(clock, port=context.endpoints.kafka), clock, topics.count_lines if topics else None)]
-            if context.logging
-            else []
-        ),
-        node_health(context.ready, context.leases, clock),
-        pod_count_probe(context.pods),
-        *(_consul_and_vault_probes(context) if context.consul_and_vault else []),
-        CpuProbe(context.all_nodes, nodes.cpu, clock),
-        runtime_latency(context.app_nodes, partial(_runtime_latency_s, context)),
-        *_runtime_probes(context),
-        *_log_probes(context),
-        LabCpu(lambda: {**process_tree(os.getpid()), **nodes.agent_process_tree()}, clock),
-        StealTimeProbe(nodes.machine_cpu),
-    ]
+    """Return the probes of links 0 to 9, and those of the lab's own machine."""
+    nodes = context.nodes
+    clock = context.clock
+    probes: list[Probe] = []
+
+    if context.logging:
+        broker = Broker(clock, port=context.endpoints.kafka)
+        count_lines = context.topics.count_lines if context.topics else None
+        probes.append(KafkaProbe(broker, clock, count_lines))
+
+    probes.append(node_health(context.node_watch, context.lease_watches, clock))
+    probes.append(pod_count_probe(context.pod_watch))
+    if context.consul_and_vault:
+        probes += _consul_and_vault_probes(context)
+
+    probes.append(CpuProbe(context.all_nodes, nodes.cpu, clock))
+    probes += _runtime_probes(context)
+    probes += _log_probes(context)
+
+    probes.append(LabCpuProbe(partial(_read_lab_processes, nodes), clock))
+    probes.append(StealTimeProbe(nodes.machine_cpu))
+    return probes
 
 
 def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
-    """Return the probes of links 5 to 9.
+    """Return the probes of links 5 to 9."""
+    clock = context.clock
+    endpoints = context.endpoints
+    vault_numbers = range(INSTANCE_COUNTS[context.storage])
 
-    A client that keeps its connection serves one probe, so that none has to wait for another. A deploy consists of several requests, so
-    each of them has a shorter time-out than one that is measured alone.
-    """
-    nodes, clock, endpoints = context.nodes, context.clock, context.endpoints
     servers = Consul(endpoints.consul_servers, timeout_s=10.0, keep=False)
     agents = Consul(endpoints.consul_agents, timeout_s=10.0, keep=False)
+    login_vaults = [Vault(number, endpoints, timeout_s=10.0) for number in vault_numbers]
+
+    # A deploy makes several requests, so each has a shorter time-out than one measured alone.
     catalog = Consul(endpoints.consul_servers, timeout_s=5.0, keep=False)
-    vaults = [Vault(number, endpoints, timeout_s=5.0) for number in range(INSTANCE_COUNTS[context.storage])]
-    front = balancer.Balancer(endpoints, timeout_s=5.0)
-    return [
-        member_counts(context.members, clock),
+    vaults = [Vault(number, endpoints, timeout_s=5.0) for number in vault_numbers]
+    balancer = Balancer(endpoints, timeout_s=5.0)
+
+    # A client that keeps its connection serves only one probe, so that none waits for another.
+    probes = [
+        member_counts(context.member_watch, clock),
         consul.server_reads(servers, clock),
         consul.server_writes(servers, clock),
         consul.agent_reads(agents, clock),
         consul.leader_changes(Consul(endpoints.consul_servers, timeout_s=5.0)),
-        consul.open_queries(nodes, context.core_nodes),
+        consul.open_queries(context.nodes, context.core_nodes),
         health_scores(Consul(endpoints.consul_servers, timeout_s=10.0), agents),
         agent_views(agents, context.running_agents),
         vault_health(vaults),
-        vault_logins([Vault(number, endpoints, timeout_s=10.0) for number in range(len(vaults))], context.deployer, clock),
-        balancer_answers(balancer.Balancer(endpoints, timeout_s=10.0), clock),
-        balancer_config(front, catalog, clock),
-        DeployProbe(vaults, context.deployer, catalog, front, context.canary, clock),
-        *([dropped_messages(context.app_nodes, nodes.dropped_messages)] if context.runtime.logs_to_files else []),
+        vault_logins(login_vaults, context.deployer, clock),
+        balancer_answers(Balancer(endpoints, timeout_s=10.0), clock),
+        balancer_config(balancer, catalog, clock),
+        DeployProbe(vaults, context.deployer, catalog, balancer, context.canary, clock),
     ]
-
-
-def _runtime_latency_s(context: ProbeContext, node: str, timeout_s: float, container: str = "") -> float:
-    """Return how long the runtime of a node took to answer, in seconds."""
-    return context.nodes.runtime_latency_s(node, context.runtime.socket, timeout_s, container)
+    if context.runtime.logs_to_files:
+        probes.append(dropped_messages(context.app_nodes, context.nodes.dropped_messages))
+    return probes
 
 
 def _runtime_probes(context: ProbeContext) -> list[Probe]:
-    """Return the probes of runtimes and kubelets. To spare the nodes, there are none with containerd and sidecars."""
-    if context.runtime == CONTAINERD and not (context.topics and any(shipper.per_node for shipper in context.topics.shippers)):
-        return []
-    nodes, pods, clock = context.app_nodes, context.pods, context.clock
+    """Return the probes of the app nodes' container runtimes and kubelets."""
+    app_nodes = context.app_nodes
+    time_call_s = partial(_time_runtime_call_s, context)
+    latency_probe = runtime.runtime_latency(app_nodes, time_call_s)
+
+    # With containerd and sidecars the runtime has little work, so the nodes are spared the rest.
+    logs_to_stdout = any(shipper.per_node for shipper in context.shippers)
+    if context.runtime == CONTAINERD and not logs_to_stdout:
+        return [latency_probe]
+
     return [
-        runtime.stuck_pods(nodes, pods, clock),
-        runtime.container_status_latency(nodes, pods, partial(_runtime_latency_s, context)),
-        runtime.kubelet_relist_age(nodes, context.kube, clock),
-        runtime.runtime_cpu(nodes, context.nodes.cgroup_cpu_s, clock),
+        latency_probe,
+        runtime.stuck_pods(app_nodes, context.pod_watch, context.clock),
+        runtime.container_status_latency(app_nodes, context.pod_watch, time_call_s),
+        runtime.kubelet_relist_age(app_nodes, context.kube, context.clock),
+        runtime.runtime_cpu(app_nodes, context.nodes.cgroup_cpu_s, context.clock),
     ]
+
+
+def _time_runtime_call_s(
+    context: ProbeContext, node: str, timeout_s: float, container: str = ""
+) -> float:
+    return context.nodes.runtime_latency_s(node, context.runtime.socket, timeout_s, container)
 
 
 def _log_probes(context: ProbeContext) -> list[Probe]:
+    app_nodes = context.app_nodes
+    nodes = context.nodes
     if context.topics is None:
-        return [TalliesProbe(context.app_nodes, context.pods, context.nodes, context.clock)]
+        return [TalliesProbe(app_nodes, context.pod_watch, nodes, context.clock)]
+
     return [
-        BacklogProbe(context.app_nodes, context.pods, context.nodes, context.topics),
-        ShipperUsageProbe(context.topics.shippers, context.app_nodes, context.shippers, context.nodes, context.clock),
-        node_pressure(context.ready),
+        BacklogProbe(app_nodes, context.pod_watch, nodes, context.topics),
+        ShipperUsageProbe(context.shippers, app_nodes, context.shipper_watch, nodes, context.clock),
+        node_pressure(context.node_watch),
     ]
+
+
+def _read_lab_processes(nodes: Nodes) -> Processes:
+    return {**process_tree(os.getpid()), **nodes.agent_process_tree()}

@@ -1,4 +1,9 @@
-"""Measures the log backlog (link 1) and the CPU use of loggers that keep a tally. It puts no load on Kafka or the nodes."""
+"""Measures the log backlog (link 1) and the CPU use of the lab's own logging sidecars.
+
+Each of these *loggers* counts its shipped lines and its CPU time in the pod's *tally*, a small file
+that the lab reads from outside (`lab.logs.tally`). So this probe puts no load on Kafka or the
+nodes. Other shippers keep no such counts, and are measured by `backlog` and `shippers`.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -9,19 +14,59 @@ from lab.core.nodes import Nodes
 from lab.core.protocols import Reading
 from lab.logs.tally import Tally, parse_tallies
 from lab.probes.pods import Pod, PodWatch
-from lab.probes.polling import FIRST_READING, reason
+from lab.probes.polling import FIRST_READING, missing, reason
 
 MEAN_WINDOW_S = 10.0
-"""A logger counts its CPU time after each batch of lines, which takes seconds on a starved node. With a mean over this time, the
-loggers never seem to use more than their node."""
+"""A logger counts its CPU time after each batch of lines, which takes seconds on a starved node.
+With a mean over this time, the loggers never seem to use more than their node."""
+
+
+@dataclass(frozen=True, slots=True)
+class _CpuReport:
+    at_s: float
+    cpu_us: int
+
+
+class _CpuMovingAverage:
+    """Smooths the CPU time that a program reports now and then.
+
+    The result is the mean over the `MEAN_WINDOW_S` before the latest report. That window usually
+    begins between two reports, so the CPU time at its start is interpolated.
+    """
+
+    def __init__(self) -> None:
+        self._reports: list[_CpuReport] = []
+
+    def update(self, now_s: float, cpu_us: int) -> float:
+        """Take the program's present count, and return the cores that it uses.
+
+        The result is 0 after `MEAN_WINDOW_S` without a new count, and after a restart.
+        """
+        if not self._reports or cpu_us < self._reports[-1].cpu_us:
+            self._reports = [_CpuReport(now_s, cpu_us)]
+        elif cpu_us > self._reports[-1].cpu_us:
+            self._reports.append(_CpuReport(now_s, cpu_us))
+
+        # Of the reports up to the start of the window, only the last one is kept.
+        reports = self._reports
+        latest = reports[-1]
+        begin_s = max(latest.at_s - MEAN_WINDOW_S, reports[0].at_s)
+        while len(reports) > 1 and reports[1].at_s <= begin_s:
+            reports.pop(0)
+        if len(reports) == 1 or now_s - latest.at_s > MEAN_WINDOW_S:
+            return 0.0
+
+        first, second = reports[:2]
+        step_us = second.cpu_us - first.cpu_us
+        begin_us = first.cpu_us + step_us * (begin_s - first.at_s) / (second.at_s - first.at_s)
+        return (latest.cpu_us - begin_us) / 1e6 / (latest.at_s - begin_s)
 
 
 @dataclass(slots=True)
 class TalliesProbe:
-    """Reads the backlog and the loggers' CPU use of each node from the tallies.
+    """Measures the backlog and the loggers' CPU use of each node, and the worst pod's backlog.
 
-    A pod on a lost node counts until the API deletes it, because its log is still on that node.
-    The interval is short because a flood lasts seconds, and reading 60 files costs only 2 ms of CPU.
+    The interval is short because a flood lasts seconds, and reading 60 files costs 2 ms of CPU.
     """
 
     app_nodes: Sequence[str]
@@ -31,66 +76,58 @@ class TalliesProbe:
     interval_s: float = 1.0
     timeout_s: float = 1.0
     name: str = "tallies"
-    _counted: dict[str, "CpuMovingAverage"] | None = None
+    _averages_by_pod: dict[str, _CpuMovingAverage] | None = None
 
     def sample(self) -> Sequence[Reading]:
-        """Return `log_backlog_bytes` and `sidecar_cpu_cores` of each node, and `log_backlog_bytes_max` of the worst pod."""
         if self.watch.problem:
-            self._counted = None
-            return _missing_readings(self.app_nodes, self.watch.problem)
-        running = [pod for pod in self.watch.pods() if pod.phase not in ("Succeeded", "Failed")]
-        names = {pod.name for pod in running}
+            self._averages_by_pod = None
+            return self._missing_readings(self.watch.problem)
+
+        # A pod on a lost node counts until the API deletes it, because its log is still there.
+        pods = [pod for pod in self.watch.pods() if not pod.has_ended]
         try:
-            counted = {name: tally for name, tally in parse_tallies(self.nodes.read_counter_files()).items() if name in names}
+            all_tallies = parse_tallies(self.nodes.read_counter_files())
         except Unavailable as error:
-            return _missing_readings(self.app_nodes, reason(error))
-        before, now_s = self._counted, self.clock.now_s()
-        self._counted = {name: (before or {}).get(name, CpuMovingAverage()) for name in counted}
-        cores = {name: self._counted[name].cores(now_s, tally.logger_cpu_us) for name, tally in counted.items()}
-        worst = max((tally.backlog_bytes for tally in counted.values()), default=0)
-        return [
-            *(Reading("log_backlog_bytes", node, float(_node_backlog_bytes(running, counted, node))) for node in self.app_nodes),
-            Reading("log_backlog_bytes_max", "pod-max", float(worst)),
-            *(_logger_cpu_reading(running, None if before is None else cores, node) for node in self.app_nodes),
-        ]
+            return self._missing_readings(reason(error))
 
+        tallies = {pod.name: all_tallies[pod.name] for pod in pods if pod.name in all_tallies}
+        return self._backlog_readings(pods, tallies) + self._cpu_readings(pods, tallies)
 
-def _missing_readings(nodes: Sequence[str], why: str) -> list[Reading]:
-    """Return readings without values."""
-    per_node = [Reading(series, node, None, why) for node in nodes for series in ("log_backlog_bytes", "sidecar_cpu_cores")]
-    return [*per_node, Reading("log_backlog_bytes_max", "pod-max", None, why)]
+    def _backlog_readings(self, pods: Sequence[Pod], tallies: Mapping[str, Tally]) -> list[Reading]:
+        readings = []
+        for node in self.app_nodes:
+            names = [pod.name for pod in pods if pod.node == node]
+            node_bytes = sum(tallies[name].backlog_bytes for name in names if name in tallies)
+            readings.append(Reading("log_backlog_bytes", node, float(node_bytes)))
 
+        worst_bytes = max((tally.backlog_bytes for tally in tallies.values()), default=0)
+        return [*readings, Reading("log_backlog_bytes_max", "pod-max", float(worst_bytes))]
 
-def _node_backlog_bytes(running: Sequence[Pod], counted: Mapping[str, Tally], node: str) -> int:
-    return sum(counted[pod.name].backlog_bytes for pod in running if pod.node == node and pod.name in counted)
+    def _cpu_readings(self, pods: Sequence[Pod], tallies: Mapping[str, Tally]) -> list[Reading]:
+        is_first_sample = self._averages_by_pod is None
+        cores_by_pod = self._update_averages(tallies)
 
+        readings = []
+        for node in self.app_nodes:
+            if is_first_sample:
+                readings.append(Reading("sidecar_cpu_cores", node, None, FIRST_READING))
+            else:
+                cores = sum(cores_by_pod.get(pod.name, 0.0) for pod in pods if pod.node == node)
+                readings.append(Reading("sidecar_cpu_cores", node, round(cores, 4)))
+        return readings
 
-def _logger_cpu_reading(running: Sequence[Pod], cores: Mapping[str, float] | None, node: str) -> Reading:
-    """Return the cores used by the loggers of `node`."""
-    if cores is None:
-        return Reading("sidecar_cpu_cores", node, None, FIRST_READING)
-    return Reading("sidecar_cpu_cores", node, round(sum(cores.get(pod.name, 0.0) for pod in running if pod.node == node), 4))
+    def _update_averages(self, tallies: Mapping[str, Tally]) -> dict[str, float]:
+        """Return the cores that each pod's logger uses, and forget the pods that are gone."""
+        now_s = self.clock.now_s()
+        previous = self._averages_by_pod or {}
+        self._averages_by_pod = {pod: previous.get(pod, _CpuMovingAverage()) for pod in tallies}
+        return {
+            pod: average.update(now_s, tallies[pod].logger_cpu_us)
+            for pod, average in self._averages_by_pod.items()
+        }
 
-
-class CpuMovingAverage:
-    """Smooths the CPU time that a program reports now and then, as the mean over the `MEAN_WINDOW_S` before its last report."""
-
-    def __init__(self) -> None:
-        self._counts: list[tuple[float, int]] = []
-
-    def cores(self, now_s: float, cpu_us: int) -> float:
-        """Return the cores used. The result is 0 after `MEAN_WINDOW_S` without a new count, and after a restart."""
-        counts = self._counts
-        if not counts or cpu_us < counts[-1][1]:
-            counts[:] = [(now_s, cpu_us)]
-        elif cpu_us > counts[-1][1]:
-            counts.append((now_s, cpu_us))
-        end_s, end_us = counts[-1]
-        begin_s = max(end_s - MEAN_WINDOW_S, counts[0][0])
-        while len(counts) > 1 and counts[1][0] <= begin_s:
-            counts.pop(0)
-        if len(counts) == 1 or now_s - end_s > MEAN_WINDOW_S:
-            return 0.0
-        (first_s, first_us), (next_s, next_us) = counts[:2]
-        begin_us = first_us + (next_us - first_us) * (begin_s - first_s) / (next_s - first_s)
-        return (end_us - begin_us) / 1e6 / (end_s - begin_s)
+    def _missing_readings(self, why: str) -> list[Reading]:
+        readings = []
+        for node in self.app_nodes:
+            readings += missing(("log_backlog_bytes", "sidecar_cpu_cores"), node, why)
+        return [*readings, Reading("log_backlog_bytes_max", "pod-max", None, why)]

@@ -1,4 +1,7 @@
-"""Measures link 7: which Vault instance is active or sealed, and the latency of a login."""
+"""Measures which Vault instances are active or sealed, and the latency of a login (link 7).
+
+The probes cannot interrupt a request, so the clients must have the time-out of their probe.
+"""
 
 import contextlib
 import itertools
@@ -15,24 +18,26 @@ from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
 from lab.core.reasons import ReasonCode
 from lab.experiments.vault import ACTIVE_STATUS
-from lab.probes.polling import Poller, SimpleProbe, missing, reason, timed
+from lab.probes.polling import WAIT_SHARE, Poller, SimpleProbe, missing, reason, timed
 
 NO_CREDENTIALS_REASON = "this lab has no credentials for Vault"
+HEALTH_SERIES = ("vault_health_code", "vault_sealed", "vault_leader")
 
 
 def vault_health(instances: Sequence[Vault]) -> Probe:
-    """Return a probe of `vault_health_code`, `vault_sealed` and `vault_leader` (1 or 0) of each instance.
-
-    The interval is well below the lock delay of 15 s, which a leader change takes at least. The time-out, which the clients must share,
-    is short because an instance does not answer at all while Consul is frozen.
-    """
-    interval_s = 2.0
-    pollers = [(instance, Poller(3, interval_s * 0.8 / len(instances))) for instance in instances]
+    """Return a probe of each instance's status code, and whether it is sealed or active."""
+    interval_s = 2.0  # A change of the leader takes at least the lock delay of 15 s.
+    timeout_s = 5.0  # This is short, because Vault does not answer at all while Consul is frozen.
+    wait_s = interval_s * WAIT_SHARE / len(instances)
+    pollers = [Poller(max_in_flight=3, wait_s=wait_s) for _ in instances]
 
     def sample() -> list[Reading]:
-        return [reading for instance, poller in pollers for reading in poller.poll(partial(_health_readings, instance), instance.name)]
+        readings = []
+        for instance, poller in zip(instances, pollers, strict=True):
+            readings += poller.poll(partial(_health_readings, instance), instance.name)
+        return readings
 
-    return SimpleProbe("vault", interval_s, timeout_s=5.0, sample=sample)
+    return SimpleProbe("vault", interval_s, timeout_s, sample)
 
 
 def _health_readings(instance: Vault) -> Sequence[Reading]:
@@ -40,39 +45,56 @@ def _health_readings(instance: Vault) -> Sequence[Reading]:
     try:
         health = instance.health()
     except Unavailable as error:
-        return missing(("vault_health_code", "vault_sealed", "vault_leader"), target, reason(error))
-    problem = None if health.sealed is not None else f"status {health.status} does not say"
+        return missing(HEALTH_SERIES, target, reason(error))
+
+    if health.sealed is None:
+        sealed = Reading("vault_sealed", target, None, f"status {health.status} does not say")
+    else:
+        sealed = Reading("vault_sealed", target, float(health.sealed))
     return [
         Reading("vault_health_code", target, float(health.status)),
-        Reading("vault_sealed", target, None if health.sealed is None else float(health.sealed), problem),
+        sealed,
         Reading("vault_leader", target, float(health.status == ACTIVE_STATUS)),
     ]
 
 
-def vault_logins(instances: Sequence[Vault], deployer: AppRoleCredentials | None, clock: Clock) -> Probe:
-    """Return a probe that times a login at each instance in rotation. A standby forwards the login to the leader.
+def vault_logins(
+    instances: Sequence[Vault], deployer: AppRoleCredentials | None, clock: Clock
+) -> Probe:
+    """Return a probe that times a login at one instance after another.
 
-    The interval allows nine logins in the shortest steady phase, and each makes about ten writes to Consul. The time-out, which the clients
-    must share, matches that of Consul reads. `deployer` is None if the lab has no credentials.
+    A standby forwards the login to the leader, and each login makes about ten writes to Consul.
+    `deployer` is None if the lab has no credentials.
     """
-    interval_s = 3.0
-    rotation, poller = itertools.cycle(instances), Poller(4, interval_s * 0.8)
+    interval_s = 3.0  # The shortest steady phase then has nine logins.
+    timeout_s = 10.0  # Reads of Consul have the same time-out.
+    rotation = itertools.cycle(instances)
+    poller = Poller(max_in_flight=4, wait_s=interval_s * WAIT_SHARE)
 
     def sample() -> list[Reading]:
         instance = next(rotation)
         if deployer is None:
-            return [Reading("vault_login_ms", instance.name, None, NO_CREDENTIALS_REASON, code=ReasonCode.NOT_ASKED)]
+            why = NO_CREDENTIALS_REASON
+            return [Reading("vault_login_ms", instance.name, None, why, code=ReasonCode.NOT_ASKED)]
         return poller.poll(lambda: [_time_login(instance, deployer, clock)], "vault_login")
 
-    return SimpleProbe("vault_login", interval_s, timeout_s=10.0, sample=sample)
+    return SimpleProbe("vault_login", interval_s, timeout_s, sample)
 
 
 def _time_login(instance: Vault, deployer: AppRoleCredentials, clock: Clock) -> Reading:
-    tokens: list[SecretStr] = []
-    reading = timed(clock, "vault_login_ms", instance.name, lambda: tokens.append(instance.login(deployer)))
-    for token in tokens:
-        # Waiting for this would record a successful login among later failures, and link 7 counts failures in a row.
-        threading.Thread(target=_revoke, args=(instance, token), name="vault-revoke", daemon=True).start()
+    token: SecretStr | None = None
+
+    def log_in() -> None:
+        nonlocal token
+        token = instance.login(deployer)
+
+    reading = timed(clock, "vault_login_ms", instance.name, log_in)
+
+    # Waiting for the revocation would put this success among later failures, and link 7 counts
+    # failures in a row.
+    if token is not None:
+        revoke = partial(_revoke, instance, token)
+        threading.Thread(target=revoke, name="vault-revoke", daemon=True).start()
     return reading
 
 

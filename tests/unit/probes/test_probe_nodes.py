@@ -8,8 +8,9 @@ from probe_fakes import Events, answers, listed, over_time, pod, sampled
 
 from lab.core.nodes import CpuCounters, MachineCpu
 from lab.probes import runtime
-from lab.probes.lab import LabCpu
-from lab.probes.nodes import CpuProbe, LeaseWatch, NodeWatch, node_health, runtime_latency
+from lab.probes.lab_cpu import LabCpuProbe
+from lab.probes.node_health import LeaseWatch, NodeWatch, node_health
+from lab.probes.nodes import CpuProbe
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING
 from lab.probes.stolen import StealTimeProbe
@@ -71,7 +72,7 @@ def test_nodes_that_are_not_ready_and_ages_of_leases_each_depend_on_their_own_wa
 
 
 def test_runtimes_are_asked_in_turn():
-    probe = runtime_latency(["n1", "n2"], answers(0.05, silent, 1))
+    probe = runtime.runtime_latency(["n1", "n2"], answers(0.05, silent, 1))
     assert [sampled(probe) for _ in range(3)] == [
         {"cri_latency_ms n1": 50},
         {"cri_latency_ms n2": "timed out"},
@@ -118,7 +119,7 @@ def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_co
         "kubectl get",
     ]
     before, after = (dict(enumerate(zip(commands, used_s, strict=False))) for used_s in ([10, 50, 1, 5], [10.1, 51, 2, 6, 0.5]))
-    probe = LabCpu(answers(silent, before, {}, after), clock)
+    probe = LabCpuProbe(answers(silent, before, {}, after), clock)
     assert over_time(probe, clock, 3, "lab_cpu_cores lab") == ["timed out", FIRST_READING, 0]
     clock.sleep(5)
     assert sampled(probe) == {"lab_cpu_cores lab": 0.12, "locust_cpu_cores locust": 0.4}

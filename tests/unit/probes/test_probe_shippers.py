@@ -11,8 +11,9 @@ from lab.experiments.experiment import Workload
 from lab.experiments.load import load_experiment
 from lab.logs.arrivals import TopicFollower
 from lab.logs.containers import refuse_crashing_shipper
+from lab.probes.backlog import BacklogProbe
 from lab.probes.pods import PodWatch
-from lab.probes.shippers import BacklogProbe, ShipperUsageProbe, ShipperWatch
+from lab.probes.shippers import ShipperUsageProbe, ShipperWatch
 from tests.support.fakes import FakeCluster, silent
 from tests.support.topics import FakeTopics, line, tally_file
 
