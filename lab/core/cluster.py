@@ -1,4 +1,9 @@
-"""Defines what faults, probes and the runner may know about a cluster of any kind."""
+"""Defines what faults, probes and the runner may know about a cluster.
+
+They work with the `Cluster` protocol alone, so the same code runs on kind, on an existing cluster
+and on the fake cluster of the tests. Every cluster has a control-plane node, one *core node* with
+the shared services, and the *app nodes* with the workload's pods.
+"""
 
 from dataclasses import dataclass
 from typing import Literal, Protocol
@@ -8,16 +13,21 @@ from lab.core.nodes import Nodes
 
 
 class Redeployment(Protocol):
-    """Replaces all Consul agents and servers in a rolling update. Its progress is stored in the cluster itself."""
+    """Replaces all Consul agents and servers in a rolling update.
 
-    def begin(self, mark: str, key: Literal["new", "unchanged"], share: float, *, verify: bool) -> None:
-        """Start the redeployment. The call is idempotent for one `mark`.
+    The progress is stored in the cluster, so another process can ask for it or stop the update.
+    """
+
+    def begin(
+        self, mark: str, key: Literal["new", "unchanged"], share: float, *, verify: bool
+    ) -> None:
+        """Start the redeployment. A second call with the same `mark` changes nothing.
 
         Args:
-            mark: identifies this redeployment.
-            key: is `new` to switch to an unused gossip key, unless the overlay uses one key everywhere.
-            share: limits the share of pods that may be down at the same time.
-            verify: makes the agents reject unencrypted gossip.
+            mark: a name that identifies this redeployment.
+            key: `new` switches to an unused gossip key, unless the overlay uses one key everywhere.
+            share: the largest share of the pods that may be down at the same time.
+            verify: whether the agents reject unencrypted gossip.
 
         Raises:
             Aborted: the servers did not get the key in time.
@@ -28,34 +38,37 @@ class Redeployment(Protocol):
         """Return whether pods are still being replaced."""
 
     def stop(self) -> None:
-        """Stop the redeployment, if it is running. Replaced pods stay."""
+        """Stop the redeployment, if it is running. Pods that were replaced stay."""
 
     def count_replaced_pods(self) -> int:
-        """Return the number of pods replaced so far."""
+        """Return the number of pods that were replaced so far."""
 
 
 @dataclass(frozen=True, slots=True)
 class Producers:
-    """Holds the client ids of the shipper that sends the most per id, and the normal rate of one of them."""
+    """Holds the client ids of the shipper that sends most per id, and one id's normal rate."""
 
     client_ids: tuple[str, ...]
     bytes_per_s: float
 
 
 class BrokerQuota(Protocol):
-    """Controls Kafka's default produce quota for each client id. All methods raise `Unavailable` if the broker does not answer."""
+    """Controls Kafka's default produce quota, which applies to each client id separately.
+
+    All methods raise `Unavailable` if the broker does not answer.
+    """
 
     def start_measuring(self) -> None:
-        """Make the broker record its producers."""
+        """Make the broker record the rates of its producers."""
 
     def finish_measuring(self) -> Producers | None:
-        """Return the producers since `start_measuring`, or None if they sent too rarely to have a rate."""
+        """Return the producers since `start_measuring`, or None if they sent too rarely to tell."""
 
     def set(self, bytes_per_s: int) -> None:
         """Set the quota. The broker applies it shortly afterwards."""
 
     def read(self) -> float | None:
-        """Return the quota that the broker has, in bytes per second, or None."""
+        """Return the broker's quota in bytes per second, or None if it has none."""
 
     def remove(self) -> None:
         """Remove the quota and end the measurement. The call is idempotent."""
@@ -66,7 +79,7 @@ class BrokerQuota(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ListedPod:
-    """Holds what a fault may know about a pod. A pod that is terminating is not ready."""
+    """Holds what a fault may know about a pod. A terminating pod does not count as ready."""
 
     name: str
     uid: str
@@ -77,12 +90,7 @@ class ListedPod:
 
 
 class Cluster(Protocol):
-    """Represents a cluster that runs the lab's platform.
-
-    Attributes:
-        nodes: reads and acts on its nodes.
-        clock: tells the time of the machine that its nodes run on.
-    """
+    """Represents a cluster that runs the lab's platform. `clock` is that of its nodes' machine."""
 
     nodes: Nodes
     clock: Clock
@@ -93,7 +101,7 @@ class Cluster(Protocol):
 
     @property
     def core(self) -> str:
-        """Return the name of the node that runs Kafka, Consul's servers, Vault and the load balancer."""
+        """Return the name of the node with Kafka, Consul's servers, Vault and the load balancer."""
 
     @property
     def app_nodes(self) -> list[str]:
@@ -109,7 +117,11 @@ class Cluster(Protocol):
         """Return whether Kafka answers a metadata request within `timeout_s`."""
 
     def consul_leader(self) -> str:
-        """Return the leader's IP:PORT as one of Consul's servers knows it, or "". Raise `Unavailable` if the server does not answer."""
+        """Ask one of Consul's servers for the leader. Return IP:PORT, or "" if it knows none.
+
+        Raises:
+            Unavailable: the server does not answer.
+        """
 
     def broker_quota(self) -> BrokerQuota:
         """Return the object that controls Kafka's quota."""

@@ -1,10 +1,10 @@
 """Defines the lab's errors, grouped by what the caller should do about them.
 
-LabError                 any failure that the lab expects                      exit 4
-|- Refused               correct the request: it is wrong or unsafe            exit 2
-|- Unavailable           retry later: a service does not answer                exit 4
-|- Aborted               run again: the run ended before it had a verdict      exit 4
-`- NotHealed             do not reuse the cluster: a fault is still active     exit 5
+LabError        any failure that the lab expects                   exit 4
+|- Refused      correct the request: it is wrong or unsafe         exit 2
+|- Unavailable  retry later: a service does not answer             exit 4
+|- Aborted      run again: the run ended before it had a verdict   exit 4
+`- NotHealed    do not reuse the cluster: a fault is still active  exit 5
 """
 
 from typing import ClassVar
@@ -13,9 +13,15 @@ from typing import ClassVar
 class LabError(Exception):
     """Reports what failed, why, and what to try.
 
+    For example, `LabError("reach worker9", "there is no such node", "lab status")` prints:
+
+        could not reach worker9
+          cause: there is no such node
+          try: lab status
+
     Args:
-        tried: the failed action and its object, as a phrase that follows "could not" ("start the engine").
-        cause: why it failed, such as the system's error message, shortened by the caller.
+        tried: the action that failed, as a phrase that follows "could not".
+        cause: why the action failed, such as the system's message. The caller shortens a long one.
         next_step: what to try, as a command that can be pasted or as one sentence.
     """
 
@@ -29,7 +35,7 @@ class LabError(Exception):
 
     @property
     def failure(self) -> str:
-        """Return what failed, as a clause."""
+        """Return the first line of the message, which says what failed."""
         return f"could not {self.tried}"
 
     def __str__(self) -> str:
@@ -42,13 +48,13 @@ class LabError(Exception):
 
 
 class Refused(LabError):
-    """The request is wrong or unsafe; nothing was changed."""
+    """The request is wrong or unsafe, and nothing was changed."""
 
     exit_code = 2
 
 
 class Unavailable(LabError):
-    """A service does not answer; the same call may work later."""
+    """A service does not answer. The same call may work later."""
 
 
 class Aborted(LabError):
@@ -56,7 +62,10 @@ class Aborted(LabError):
 
 
 class TimedOut(Aborted):
-    """Something did not happen in time; `tried` reads "after 480 s waiting for 25 workload pods"."""
+    """Something did not happen in time.
+
+    Here `tried` follows "timed out", as in "after 480 s waiting for 25 workload pods".
+    """
 
     @property
     def failure(self) -> str:

@@ -1,4 +1,7 @@
-"""Writes files that others may read at the same time."""
+"""Writes files that other processes may read at the same time.
+
+The content goes into a temporary file beside the target, which then replaces it in one rename.
+"""
 
 import os
 from pathlib import Path
@@ -6,29 +9,32 @@ from uuid import uuid4
 
 
 def write_atomically(path: Path, content: str | bytes, *, mode: int = 0o666) -> None:
-    """Write or replace a file atomically: readers see the old or the new content, never a part of it.
+    """Write or replace a file, so that readers see either the old or the whole new content.
 
-    After a failure the old file is unchanged and no temporary file remains. Pipes and devices such as `/dev/stdout` are written directly.
-
-    Args:
-        path: must be in an existing folder.
-        content: is written as UTF-8 if it is text.
-        mode: sets the permissions, before the umask.
+    Text is written as UTF-8, and `mode` is subject to the umask. The folder must exist. After a
+    failure, the old file is unchanged and no temporary file remains.
 
     Raises:
         OSError: the file cannot be written.
     """
     raw = content.encode() if isinstance(content, str) else content
+
+    # A pipe or a device, such as /dev/stdout, cannot be replaced.
     if path.exists() and not path.is_file():
         path.write_bytes(raw)
         return
-    target = path.resolve() if path.is_symlink() else path  # A symbolic link stays a link.
-    temporary = target.with_name(f".{uuid4().hex}.draft")  # The name is unique, because writers may be concurrent.
+
+    # Replace the file that a symbolic link points to, so that the link stays a link.
+    target = path.resolve() if path.is_symlink() else path
+    # The name is unique, because several writers may be at work on the same target.
+    temporary = target.with_name(f".{uuid4().hex}.draft")
+
     try:
-        with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+        descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
+        with os.fdopen(descriptor, "wb") as file:
             file.write(raw)
             file.flush()
-            os.fsync(file.fileno())  # Some file systems only report a full disk here.
+            os.fsync(file.fileno())  # Some file systems report a full disk only here.
         temporary.replace(target)
     finally:
         temporary.unlink(missing_ok=True)

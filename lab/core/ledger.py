@@ -1,7 +1,10 @@
-"""The ledger is a file of all faults that must be healed. Each fault is recorded before it is injected.
+"""Keeps the *ledger*, a file that lists every fault that has yet to be healed.
 
-It has one JSON object per line, synced to disk. An `open` line has everything that another process needs to heal the fault, and a
-`closed` line confirms that the fault is healed.
+A fault is written to the ledger before it is injected. If the run dies, the watchdog or the next
+run reads the ledger and heals what is still open. The file only grows, by one JSON object per line:
+
+    {"change": "open", "id": "RUN/0", "fault": "pause-broker", "record": {...}, "heal_by_s": 912.5}
+    {"change": "closed", "id": "RUN/0"}
 """
 
 import errno
@@ -11,18 +14,20 @@ from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
 
+_OPEN_FLAGS = os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC
 _GIVEN_UP_SUFFIX = "/given-up"
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """Describes one open fault.
+    """Holds everything that another process needs to heal one fault.
 
     Args:
-        id: is unique in the ledger.
-        fault: the fault's class in the fault table.
+        id: unique in the ledger.
+        fault: the name of the fault's class in `lab.faults.table`.
         record: the settings of the fault.
-        heal_by_s: the monotonic time after which the watchdog heals the fault, even if the runner is alive.
+        heal_by_s: the monotonic time after which the watchdog heals the fault, even if the runner
+            is still alive.
     """
 
     id: str
@@ -41,13 +46,13 @@ class Entry:
 
 
 class Ledger:
-    """Reads and writes the append-only file of opened and closed faults."""
+    """Reads and appends to the file of opened and closed faults. Each line is synced to disk."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
 
     def open(self, entry: Entry) -> None:
-        """Write `entry` to disk. Inject the fault only after this returns.
+        """Record a fault. The caller must inject it only after this returns.
 
         Raises:
             OSError: the entry cannot be written, so nothing may be injected.
@@ -55,7 +60,9 @@ class Ledger:
         self._append_line({"change": "open", **asdict(entry)})
 
     def close(self, entry_id: str) -> None:
-        """Record that a fault is confirmed as healed. The call is idempotent, because the runner and the watchdog may both heal it.
+        """Record that a fault is confirmed as healed.
+
+        The call is idempotent, because the runner and the watchdog may both heal the fault.
 
         Raises:
             OSError: the line cannot be written, so the fault stays open until the next heal.
@@ -63,42 +70,54 @@ class Ledger:
         self._append_line({"change": "closed", "id": entry_id})
 
     def open_entries(self) -> list[Entry]:
-        """Return the open faults, oldest first.
-
-        An incomplete line is skipped: its `open` call never returned, so its fault was not injected.
-        """
-        entries: dict[str, Entry] = {}
+        """Return the faults that were opened and not closed, oldest first."""
         if not self._path.exists():
             return []
+
+        entries_by_id: dict[str, Entry] = {}
         for line in self._path.read_text(encoding="utf-8", errors="replace").splitlines():
             try:
-                raw = json.loads(line)
-                if raw.pop("change") == "open":
-                    entries[raw["id"]] = Entry(**raw)
+                fields = json.loads(line)
+                change = fields.pop("change")
+                if change == "open":
+                    entries_by_id[fields["id"]] = Entry(**fields)
                 else:
-                    entries.pop(raw["id"], None)
+                    entries_by_id.pop(fields["id"], None)
             except (ValueError, KeyError, TypeError, AttributeError):
+                # The line is incomplete, so `open` never returned and the fault was not injected.
                 continue
-        return list(entries.values())
+        return list(entries_by_id.values())
 
-    def _append_line(self, line: dict[str, Any]) -> None:
+    def _append_line(self, fields: dict[str, Any]) -> None:
         self._path.parent.mkdir(parents=True, exist_ok=True)
-        file = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
-        try:
-            size = os.fstat(file).st_size
-            ends_mid_line = size > 0 and os.pread(file, 1, size - 1) != b"\n"
-            text = ("\n" if ends_mid_line else "") + json.dumps(line) + "\n"
-            written = os.write(file, text.encode())
-            if written < len(text):
-                raise OSError(errno.ENOSPC, f"only {written} of {len(text)} bytes reached {self._path}")
-            os.fsync(file)
-        finally:
-            os.close(file)
-        self._sync_folder()
 
-    def _sync_folder(self) -> None:
-        folder = os.open(self._path.parent, os.O_RDONLY)
+        descriptor = os.open(self._path, _OPEN_FLAGS, 0o644)
         try:
-            os.fsync(folder)
+            line = json.dumps(fields) + "\n"
+            if _ends_mid_line(descriptor):
+                # An earlier write was cut short, and its rest must not spoil this line.
+                line = "\n" + line
+
+            written_bytes = os.write(descriptor, line.encode())
+            if written_bytes < len(line):
+                message = f"only {written_bytes} of {len(line)} bytes reached {self._path}"
+                raise OSError(errno.ENOSPC, message)
+            os.fsync(descriptor)
         finally:
-            os.close(folder)
+            os.close(descriptor)
+
+        # A new file survives a crash only once its folder is on disk too.
+        _sync_folder(self._path.parent)
+
+
+def _ends_mid_line(descriptor: int) -> bool:
+    size = os.fstat(descriptor).st_size
+    return size > 0 and os.pread(descriptor, 1, size - 1) != b"\n"
+
+
+def _sync_folder(folder: Path) -> None:
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

@@ -1,7 +1,9 @@
-"""Locates the lab's folders: a cache, which is kept, and a state folder, which `lab down` removes.
+"""Locates the three folders in which the lab keeps its files.
 
-The cache has downloads, builds and the images of the lab's own engine. The state folder has what a running cluster needs: ledger, lock,
-secrets, counters.
+* The *state folder* has what a running cluster needs: the ledger, the lock, secrets and counters.
+  `lab down` removes it.
+* The *cache* has downloads, builds and the images of the lab's own Docker daemon. It is kept.
+* The *project* has manifests/, images/ and kind-config.yaml. It is part of the installation.
 """
 
 import json
@@ -12,57 +14,93 @@ from importlib.util import find_spec
 from pathlib import Path
 
 STATE = Path("/var/tmp/cascade-lab")
-"""This path is fixed because there is one lab per machine. /var/tmp survives a reboot, as open faults do."""
+"""The state folder is fixed, because a machine has only one lab. It is in /var/tmp, which survives
+a reboot as open faults do."""
 
 FAULT_LEDGER_FILE = STATE / "ledger.jsonl"
 LOCK = STATE / "run.lock"
 KUBECONFIG = STATE / "kubeconfig"
+
 VAULT_KEYS = STATE / "vault.json"
-"""This file holds Vault's unseal key, root token and deployer credentials, with mode 0600."""
+"""The file holds Vault's unseal key, root token and deployer credentials, with mode 0600."""
+
 CLUSTER_GROUP_MARKER = STATE / "cluster-group"
-"""This file exists from before the first cluster of a run with several clusters is created until the last one is removed."""
+"""A run with several clusters creates this file before its first cluster, and removes it after the
+last one is gone."""
+
 CLUSTER_STAMP = STATE / "whole"
-"""This file records the nodes' configuration, container ids and start times after a complete bring-up. If it does not match, the cluster
-is incomplete, restarted or outdated."""
+"""After a complete start, this file records the nodes' configuration, container ids and start
+times. A cluster that does not match it is incomplete, restarted or outdated."""
+
+PACKAGED_PROJECT_DIR = Path(__file__).resolve().parents[1] / "project"
+"""An installed package has a copy of the project here (pyproject.toml). A checkout has none."""
 
 
 def cache() -> Path:
     """Return the cache folder: `CASCADE_LAB_CACHE`, or else `~/.cache/cascade-lab` (XDG)."""
-    chosen = os.environ.get("CASCADE_LAB_CACHE")
-    return expand_user(chosen) if chosen else expand_user(os.environ.get("XDG_CACHE_HOME") or "~/.cache") / "cascade-lab"
+    chosen_cache = os.environ.get("CASCADE_LAB_CACHE")
+    if chosen_cache:
+        return expand_user(chosen_cache)
+
+    cache_home = os.environ.get("XDG_CACHE_HOME") or "~/.cache"
+    return expand_user(cache_home) / "cascade-lab"
 
 
 def contexts_dir() -> Path:
-    """Return the folder that has a state folder for each existing cluster on which the lab is installed."""
+    """Return the folder that has a state folder for each existing cluster that runs the lab."""
     return cache() / "contexts"
 
 
-PACKAGED_PROJECT_DIR = Path(__file__).resolve().parents[1] / "project"
-"""This folder exists only in an installed package (pyproject.toml)."""
+def project() -> Path:
+    """Return the root of the checkout, or the copy of it in an installed package."""
+    if PACKAGED_PROJECT_DIR.is_dir():
+        return PACKAGED_PROJECT_DIR
+    return PACKAGED_PROJECT_DIR.parents[1]
 
 
 def expand_user(path: str | Path) -> Path:
-    """Expand `~` in a path from the user; shells do not do it in `--out=~/x`, nor CI files in variables."""
-    return Path(path).expanduser() if Path(path).parts[:1] == ("~",) else Path(path)
+    """Expand a leading `~` in a path from the user.
 
-
-def project() -> Path:
-    """Return the folder with manifests/, images/ and kind-config.yaml: the checkout, or its copy in an installed package."""
-    return PACKAGED_PROJECT_DIR if PACKAGED_PROJECT_DIR.is_dir() else PACKAGED_PROJECT_DIR.parents[1]
+    Shells do not expand it in `--out=~/x`, and CI systems do not expand it in variables.
+    """
+    path = Path(path)
+    starts_at_home = path.parts[:1] == ("~",)
+    return path.expanduser() if starts_at_home else path
 
 
 def resolve_in_project(path: str) -> Path:
-    """Resolve `path` against the current folder, or else against the project, so that the lab's manifests work from any folder."""
-    local = Path(path).expanduser()
-    return local if local.exists() or not (project() / path).exists() else project() / path
+    """Look for `path` in the current folder, and then in the project.
+
+    So the lab's own manifests can be named from any folder.
+    """
+    in_current_folder = Path(path).expanduser()
+    if in_current_folder.exists():
+        return in_current_folder
+
+    in_project = project() / path
+    return in_project if in_project.exists() else in_current_folder
 
 
 def package_install_command(uv_option: str, package: str) -> str:
-    """Return the command that installs an optional package. In a checkout, `uv_option` selects its extra or group."""
-    if not PACKAGED_PROJECT_DIR.is_dir():
+    """Return the command that adds an optional package, in the way that the lab was installed.
+
+    In a checkout, `uv_option` selects the package's extra or dependency group.
+    """
+    is_checkout = not PACKAGED_PROJECT_DIR.is_dir()
+    if is_checkout:
         return f"cd {project()} && scripts/bootstrap {cache()} --inexact {uv_option}"
-    if (Path(sys.prefix) / "uv-receipt.toml").exists():  # The next `uv tool install` recreates this environment.
-        source = json.loads(distribution("cascade-lab").read_text("direct_url.json") or "{}").get("url", "cascade-lab")
-        return f"uv tool install --with {package} {source}"
-    pip = f"{sys.executable} -m pip install" if find_spec("pip") else f"uv pip install --python {sys.executable}"
-    return f"{pip} {package}"
+
+    # A package that pip adds to a uv tool is lost, because `uv tool install` recreates the tool.
+    is_uv_tool = (Path(sys.prefix) / "uv-receipt.toml").exists()
+    if is_uv_tool:
+        return f"uv tool install --with {package} {_installation_source()}"
+
+    if find_spec("pip"):
+        return f"{sys.executable} -m pip install {package}"
+    return f"uv pip install --python {sys.executable} {package}"
+
+
+def _installation_source() -> str:
+    """Return the URL that the lab was installed from, or else the name of its package."""
+    origin = distribution("cascade-lab").read_text("direct_url.json") or "{}"
+    return str(json.loads(origin).get("url", "cascade-lab"))

@@ -1,6 +1,9 @@
-"""Defines the interface for reporting progress.
+"""Defines how slow work reports its progress, without knowing about the terminal.
 
-The command line implements it with Rich, and tests with a list.
+    with progress.step("start the cluster", allowed_s=300) as step:
+        step.set_detail("3 of 7 nodes are ready")
+
+The command line implements these protocols with Rich, and tests implement them with a list.
 """
 
 from contextlib import AbstractContextManager
@@ -8,17 +11,21 @@ from typing import Protocol
 
 
 class Step(Protocol):
-    """Represents a running step."""
+    """Represents a step that is being shown as running."""
 
     def set_detail(self, text: str) -> None:
-        """Replace the step's detail, such as its last state or its log file. The last detail is shown as the step's result."""
+        """Replace the text beside the step's title, such as its latest state or its log file.
+
+        The last detail stays as the step's result.
+        """
 
 
 class Progress(Protocol):
-    """Opens steps. If the block raises an exception, the step is shown as failed.
-
-    A step that succeeds within another one leaves no line, so an outer step sums up many small ones.
-    """
+    """Shows the steps of a command while they run."""
 
     def step(self, title: str, allowed_s: float | None = None) -> AbstractContextManager[Step]:
-        """Show `title` with the elapsed time, and the time limit if there is one."""
+        """Show `title` while the block runs, with the elapsed time and any time limit.
+
+        If the block raises an exception, the step is shown as failed. A step that succeeds within
+        another step leaves no line, so an outer step can sum up many small ones.
+        """

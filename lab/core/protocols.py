@@ -1,4 +1,9 @@
-"""Defines the interfaces between the runner and its probes, watches and load generators."""
+"""Defines what the runner expects of the three things that work in the background of a run.
+
+* A *probe* is asked for measurements at a fixed interval (`lab.probes`).
+* A *watch* reports events as they happen, such as the eviction of a pod (`lab.probes`).
+* A *load generator* sends the users' requests (`lab.workload`).
+"""
 
 import threading
 from collections.abc import Callable, Sequence
@@ -10,11 +15,17 @@ from lab.core.reasons import ReasonCode
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """Holds one value of a series, or None and the reason why the value is missing.
+    """Holds one measured value, or None and the reason why the value is missing.
 
-    `span_s` has the start and the end of a measurement that ran in the background, on the system's monotonic clock. `code`
-    is what verdicts read instead of the reason; without it, the lab chooses one by the text. `step` names the part that failed, if the
-    measurement has several.
+    Args:
+        series: the name of what was measured, such as `lease_gap_s`.
+        target: where it was measured, such as the name of a node.
+        value: the result, or None if the measurement failed.
+        reason: why the value is missing, for people to read.
+        span_s: the start and end of a measurement that ran in the background, on the system's
+            monotonic clock.
+        code: the reason as verdicts read it. Without a code, the lab derives one from `reason`.
+        step: the step that failed, if the measurement has several.
     """
 
     series: str
@@ -27,10 +38,9 @@ class Reading:
 
 
 class Probe(Protocol):
-    """Takes a read-only measurement every `interval_s`.
+    """Takes a measurement that changes nothing, once in every `interval_s`.
 
-    `sample` never raises and returns within `timeout_s`; a failed measurement is a `Reading` without a value. One call can return several
-    series. Each probe has its own thread, so a slow one delays no other.
+    Each probe has its own thread, so a slow probe delays no other.
     """
 
     @property
@@ -40,37 +50,44 @@ class Probe(Protocol):
     @property
     def timeout_s(self) -> float: ...
 
-    def sample(self) -> Sequence[Reading]: ...
+    def sample(self) -> Sequence[Reading]:
+        """Measure once, and return the readings of any number of series within `timeout_s`.
+
+        This method never raises. A failed measurement is a `Reading` without a value.
+        """
 
 
 Emit = Callable[[str, dict[str, Any]], None]
-"""A watch calls `emit(kind, fields)` from its own thread to record an event."""
+"""A watch calls `emit(kind, fields)` from its own thread to add an event to the history."""
 
 
 class Watch(Protocol):
-    """Streams events from the cluster."""
+    """Streams events from the cluster, and reconnects by itself if the stream breaks."""
 
     @property
     def name(self) -> str: ...
 
     def run(self, emit: Emit, stop: threading.Event) -> None:
-        """Emit events until `stop` is set, then return within 2 s. A watch reconnects on its own."""
+        """Emit events until `stop` is set, and then return within 2 s."""
 
 
 class LoadGenerator(Protocol):
-    """Runs user traffic and other clients in separate processes, each with its own process group."""
+    """Runs the users' traffic and other clients, each in a process group of its own.
+
+    A *profile* is a pattern of requests: `steady` requests pages, and `flood` adds a log burst.
+    """
 
     def start(self, profile: str, duration_s: float) -> None:
-        """Start `profile` (steady or flood) for `duration_s`, and stop the running one."""
+        """Stop the running profile, and start `profile` for `duration_s`."""
 
     def start_backlog(self, lines: int, duration_s: float) -> None:
-        """Make the pods write this many extra log lines within `duration_s`, while the profile keeps running."""
+        """Make the pods write this many extra log lines within `duration_s`, beside the profile."""
 
     def stop_backlog(self) -> None:
         """Stop the writing of extra lines, if it is still going on."""
 
     def stop(self) -> None:
-        """Stop the processes, if they are running, and wait for them."""
+        """Stop all processes that are running, and wait for them to exit."""
 
     def problem(self) -> str | None:
-        """Return why a process exited early, if one did."""
+        """Return why a process exited early, or None if none did."""

@@ -1,4 +1,9 @@
-"""Defines the codes that a history stores beside its reasons. Verdicts read the code, and people read the text."""
+"""Classifies why a value is missing, or why a run ended early.
+
+A history stores each reason twice: as text for people, and as a `ReasonCode` for the verdict, which
+must not depend on the wording. Some reasons come without a code: a library's error message, the
+reading of a user's probe, or any reason in an older history. Their code is derived from the text.
+"""
 
 import functools
 import re
@@ -9,7 +14,7 @@ from typing import Any
 class ReasonCode(StrEnum):
     """Says why a value is missing, or why a run ended early."""
 
-    NOT_ASKED = "not_asked"
+    NOT_ASKED = "not_asked"  # No request was sent, so the service is not to blame.
     PROBE_FAILED = "probe_failed"
     STOPPED_EARLY = "stopped_early"
     TIMED_OUT = "timed_out"
@@ -18,36 +23,49 @@ class ReasonCode(StrEnum):
     OTHER = "other"
 
 
-CODES_BY_PATTERN = {
+_CODE_BY_PATTERN = {
     "^not asked|^this lab has no": ReasonCode.NOT_ASKED,
     "^the probe raised": ReasonCode.PROBE_FAILED,
     "^stopped early": ReasonCode.STOPPED_EARLY,
     "timed out|timeout|time-out": ReasonCode.TIMED_OUT,
     "connection refused": ReasonCode.REFUSED,
-    "connection reset|closed connection|no route to host|unreachable|broken pipe": ReasonCode.DISCONNECTED,
+    "connection reset|closed connection|broken pipe": ReasonCode.DISCONNECTED,
+    "no route to host|unreachable": ReasonCode.DISCONNECTED,
 }
-"""The first match gives the code of a reason that has none: an error message, a user's probe, or a history without codes."""
+"""The first pattern that occurs in a reason gives its code."""
 
 
 @functools.lru_cache(maxsize=1024)
 def code_of(reason: str) -> ReasonCode:
-    """Return the code that fits this text."""
-    return next((code for pattern, code in CODES_BY_PATTERN.items() if re.search(pattern, reason, re.IGNORECASE)), ReasonCode.OTHER)
+    """Derive the code of a reason from its text."""
+    for pattern, code in _CODE_BY_PATTERN.items():
+        if re.search(pattern, reason, re.IGNORECASE):
+            return code
+    return ReasonCode.OTHER
 
 
-def named_timeout_s(reason: str) -> float | None:
-    """Return the time-out in a text such as "timed out after 10 s"."""
-    named = re.search(r"after ([0-9]+(?:\.[0-9]+)?) s\b", reason)
-    return float(named[1]) if named else None
+def parse_timeout_s(reason: str) -> float | None:
+    """Return the time-out that a reason names, such as 10 for "timed out after 10 s"."""
+    match = re.search(r"after ([0-9]+(?:\.[0-9]+)?) s\b", reason)
+    return float(match[1]) if match else None
 
 
-def named_step(reason: str) -> str:
-    """Return the step in a text such as "failed at token: no answer"."""
-    return reason.removeprefix("failed at ").partition(":")[0]
+def parse_failed_step(reason: str) -> str:
+    """Return the step that a reason names, such as "token" for "failed at token: no answer"."""
+    step, _, _ = reason.removeprefix("failed at ").partition(":")
+    return step
 
 
 def reason_fields(reason: str, code: ReasonCode | None = None) -> dict[str, Any]:
-    """Return the fields with which a sample stores its reason."""
+    """Return the fields in which a sample stores its reason.
+
+    For example: {"reason": "timed out after 10 s", "reason_code": "timed_out", "timeout_s": 10.0}.
+    """
     code = code or code_of(reason)
-    timeout_s = named_timeout_s(reason) if code == ReasonCode.TIMED_OUT else None
-    return {"reason": reason, "reason_code": code.value, **({} if timeout_s is None else {"timeout_s": timeout_s})}
+    fields: dict[str, Any] = {"reason": reason, "reason_code": code.value}
+
+    if code == ReasonCode.TIMED_OUT:
+        timeout_s = parse_timeout_s(reason)
+        if timeout_s is not None:
+            fields["timeout_s"] = timeout_s
+    return fields

@@ -1,38 +1,52 @@
-"""Reads the users' requests of a run, as written by the load generator, the simulator or a spreadsheet.
+"""Reads the table of the users' requests, which has one row for each request of a run.
 
-At its end a run copies them into its history. The file is only judged if that has none, as in older or killed runs.
-Spreadsheets change separators, decimal marks, letter case and empty cells. Ambiguous values are errors, not skipped.
+The load generator or the simulator writes the table to requests.csv. At its end, a run copies the
+rows into its history. The file itself is judged only if the history has no such copy, as in older
+or killed runs.
+
+By then a user may have saved the file with a spreadsheet, which changes separators, decimal marks,
+letter case and empty cells. The parser accepts all of that. A value that remains ambiguous is an
+error, and is never skipped.
 """
 
 import csv
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from math import isfinite
 from pathlib import Path
 from typing import NamedTuple
 
 from lab.core.stored import find_stored, open_stored
 
-CSV_COLUMNS = ("at_s", "profile", "name", "latency_ms", "status", "error")
-REQUIRED_COLUMNS = frozenset({"at_s", "latency_ms"})
-CSV_SEPARATORS = ",;\t|"
-TIMEOUT_MS = 10_000.0
-"""A user waits this long for a response (loadtests/shared.py)."""
-HEADER_ROWS_MAX = 20
-"""The column names must be within this many rows, which allows for a title, a date and some empty rows."""
-BLANK_CELL_TEXTS = frozenset({"", "-", "na", "n/a", "nan", "null", "none", "inf", "-inf", "infinity", "-infinity"})
-"""These texts count as an empty cell."""
-_THOUSANDS_SEPARATOR = re.compile(r"(?<=\d)[\s'](?=\d)")
 REQUESTS_FILES = ("requests.csv", "locust.csv")
 """A run's folder stores the users' requests under the first name. Older runs use the second."""
 
+TIMEOUT_MS = 10_000.0
+"""A user waits this long for a response (loadtests/shared.py)."""
 
 HISTORY_REQUESTS_MAX = 1_000_000
-"""Beyond this number, requests are not copied into the history. They would take over 40 MB, a tenth of the largest readable history."""
+"""More requests are not copied into the history. They would take over 40 MB, which is a tenth of
+the largest history that the lab reads."""
+
+_REQUIRED_COLUMNS = frozenset({"at_s", "latency_ms"})
+_SEPARATORS = ",;\t|"
+_HEADER_ROWS_MAX = 20
+"""The header must be within this many rows, which allows for a title, a date and empty rows."""
+
+_BLANK_CELL_TEXTS = frozenset(
+    {"", "-", "na", "n/a", "nan", "null", "none", "inf", "-inf", "infinity", "-infinity"}
+)
+_SUCCESS_WORDS = frozenset({"ok", "success", "true"})
+_THOUSANDS_SEPARATOR = re.compile(r"(?<=\d)[\s'](?=\d)")
 
 
 class LoadRequest(NamedTuple):
-    """Describes one request. `latency_ms` is None without a response, and `at_s` is as in the file (run clock or Unix time)."""
+    """Describes one request, such as (12.5, "steady", "page", 8.1, False).
+
+    `at_s` is as in the file, on the run clock or in Unix time. `latency_ms` is None if there was no
+    response.
+    """
 
     at_s: float
     profile: str
@@ -47,7 +61,10 @@ class LoadRequest(NamedTuple):
 
     @property
     def waited_ms(self) -> float:
-        """Return the latency. A failed or unanswered request counts as at least the time-out, because nothing is slower for a user."""
+        """Return the latency as a user feels it.
+
+        A failed or unanswered request counts as at least the time-out, because nothing is slower.
+        """
         if self.latency_ms is None or self.failed:
             return max(TIMEOUT_MS, self.latency_ms or 0.0)
         return self.latency_ms
@@ -55,11 +72,14 @@ class LoadRequest(NamedTuple):
 
 def find_requests(folder: Path) -> Path | None:
     """Return the path of a run's requests file, if it exists in plain or compressed form."""
-    return next((folder / name for name in REQUESTS_FILES if find_stored(folder / name)), None)
+    for name in REQUESTS_FILES:
+        if find_stored(folder / name):
+            return folder / name
+    return None
 
 
 def requests_for_history(folder: Path) -> list[LoadRequest] | None:
-    """Return the rows for the history's `requests` event from a run's folder, or None if the file is unreadable or too long."""
+    """Return a run's requests for its history, or None if the file is unreadable or too long."""
     try:
         requests = read_requests(folder / REQUESTS_FILES[0])
     except (OSError, EOFError, ValueError, MemoryError):
@@ -75,103 +95,171 @@ def read_requests(path: Path) -> list[LoadRequest]:
         ValueError: the file is not a valid table of requests.
     """
     with open_stored(path) as file:
-        return parse_requests(file.read().decode(errors="replace").splitlines())
+        lines = file.read().decode(errors="replace").splitlines()
+    return parse_requests(lines)
 
 
 def parse_requests(lines: Iterable[str]) -> list[LoadRequest]:
-    """Parse a table with the columns at_s, profile, name, latency_ms, status and error, in any order. An incomplete last line is ignored.
+    """Parse a table with the columns at_s, profile, name, latency_ms, status and error.
+
+    The columns may have any order, and only at_s and latency_ms are required.
 
     Raises:
-        ValueError: it is not such a table, or a value is invalid; the message names the row.
+        ValueError: the lines are not such a table, or a value is invalid. The message has its row.
     """
     lines = list(lines)
     if not any(map(str.strip, lines)):
         return []
-    rows, begin, columns = _find_header(lines)
-    at, profile, name, latency, status, error = (columns.index(column) if column in columns else len(columns) for column in CSV_COLUMNS)
-    filled = [(number, row) for number, row in enumerate(rows[begin:], begin + 1) if "".join(row).strip()]
-    if (len(filled) > 1 and len(filled[-1][1]) < min(len(filled[-2][1]), len(columns))) or (
-        len(filled) == 1 and len(filled[0][1]) < len(columns)
-    ):
-        filled.pop()  # The load generator was killed in the middle of this line.
-    comma = _has_decimal_commas([cell for _, row in filled for index in (at, latency) if index < len(row) and "," in (cell := row[index])])
-    found: list[LoadRequest] = []
-    for number, cells in filled:
-        row = cells[: len(columns)]
-        row += [""] * (len(columns) + 1 - len(row))  # The last cell stands for every missing column.
-        try:
-            at_s = _parse_number(row[at], comma=comma)
-            latency_ms = _parse_number(row[latency], comma=comma)
-        except ValueError as invalid:
-            raise ValueError(f"row {number}: {invalid} is not a number") from invalid
-        if at_s is None:
-            raise ValueError(f"row {number}: at_s is empty")
-        failed = not (row[error] == "" or _is_blank(row[error])) or not (
-            row[status] == "200" or _is_success_status(row[status], comma=comma)
-        )
-        found.append(LoadRequest(at_s, row[profile].strip().lower() or "steady", row[name], latency_ms, failed))
-    return found
+
+    table = _read_table(lines)
+    if table.ends_mid_row():  # The load generator was killed while it wrote this row.
+        table.rows.pop()
+    return _parse_rows(table, decimal_comma=_has_decimal_commas(table))
 
 
-def _find_header(lines: Sequence[str]) -> tuple[list[list[str]], int, list[str]]:
-    """Return all rows, the index of the first row below the header, and the column names."""
-    for separator in CSV_SEPARATORS:
+@dataclass(frozen=True, slots=True)
+class _Table:
+    """Holds the column names of a CSV file, and the number and cells of each non-empty row."""
+
+    columns: list[str]
+    rows: list[tuple[int, list[str]]]
+
+    def index_of(self, column: str) -> int:
+        """Return the index of a column. A missing column gets the index after the last one."""
+        return self.columns.index(column) if column in self.columns else len(self.columns)
+
+    def ends_mid_row(self) -> bool:
+        """Return whether the last row has fewer cells than both the header and the row before."""
+        if not self.rows:
+            return False
+
+        expected_count = len(self.columns)
+        if len(self.rows) > 1:
+            _, previous_cells = self.rows[-2]
+            expected_count = min(expected_count, len(previous_cells))
+
+        _, last_cells = self.rows[-1]
+        return len(last_cells) < expected_count
+
+
+def _read_table(lines: Sequence[str]) -> _Table:
+    """Split the lines with the first separator that reveals a header with the required columns."""
+    for separator in _SEPARATORS:
         try:
             rows = list(csv.reader(lines, delimiter=separator))
         except csv.Error:  # A quote is not closed.
             continue
-        for index, row in enumerate(rows[:HEADER_ROWS_MAX], 1):
-            columns = [cell.strip().lower().replace(" ", "_") for cell in row]
-            if set(columns) >= REQUIRED_COLUMNS:
-                return rows, index, columns
-    raise ValueError(f"none of its first rows names the columns {' and '.join(sorted(REQUIRED_COLUMNS))}")
+
+        for header_number, header in enumerate(rows[:_HEADER_ROWS_MAX], start=1):
+            columns = [cell.strip().lower().replace(" ", "_") for cell in header]
+            if _REQUIRED_COLUMNS.issubset(columns):
+                below = enumerate(rows[header_number:], start=header_number + 1)
+                filled = [(number, cells) for number, cells in below if "".join(cells).strip()]
+                return _Table(columns, filled)
+
+    required = " and ".join(sorted(_REQUIRED_COLUMNS))
+    raise ValueError(f"none of its first rows names the columns {required}")
 
 
-def _has_decimal_commas(cells: Sequence[str]) -> bool:
-    """Return whether the comma in these numbers is a decimal mark.
+def _has_decimal_commas(table: _Table) -> bool:
+    """Return whether the commas in the table's times are decimal marks, not thousands marks.
+
+    The first number that can be read in only one way decides for the whole table.
 
     Raises:
-        ValueError: all have three digits after the comma, so it may be a thousands separator.
+        ValueError: all numbers with a comma look like "1,234", which can be read in both ways.
     """
-    for cell in cells:
-        integer, _, last = cell.strip().rpartition(",")
-        if "." in last or "," in integer:
+    ambiguous = []
+    for number in _times_with_comma(table):
+        before_comma, _, after_comma = number.rpartition(",")
+        if "." in after_comma or "," in before_comma:  # 1,234.5 or 1,234,567
             return False
-        if "." in integer or len(last) != 3:
+        if "." in before_comma or len(after_comma) != 3:  # 1.234,5 or 1,5
             return True
-    if cells:
-        raise ValueError(f"{cells[0].strip()} may be a decimal number or thousands: save the file with decimal points")
+        ambiguous.append(number)
+
+    if ambiguous:
+        problem = f"{ambiguous[0]} may be a decimal number or thousands"
+        raise ValueError(f"{problem}: save the file with decimal points")
     return False
 
 
-def _parse_number(cell: str, *, comma: bool) -> float | None:
-    """Parse the number in a cell, or return None if the cell is empty.
+def _times_with_comma(table: _Table) -> Iterator[str]:
+    time_columns = (table.index_of("at_s"), table.index_of("latency_ms"))
+    for _, cells in table.rows:
+        for column in time_columns:
+            if column < len(cells) and "," in cells[column]:
+                yield cells[column].strip()
+
+
+def _parse_rows(table: _Table, *, decimal_comma: bool) -> list[LoadRequest]:
+    width = len(table.columns)
+    at_column = table.index_of("at_s")
+    profile_column = table.index_of("profile")
+    name_column = table.index_of("name")
+    latency_column = table.index_of("latency_ms")
+    status_column = table.index_of("status")
+    error_column = table.index_of("error")
+
+    requests = []
+    for row_number, cells in table.rows:
+        # Pad the row to one cell more than the header. That cell stands for every missing column.
+        row = cells[:width]
+        row += [""] * (width + 1 - len(row))
+
+        try:
+            at_s = _parse_number(row[at_column], decimal_comma)
+            latency_ms = _parse_number(row[latency_column], decimal_comma)
+        except ValueError as invalid_cell:
+            raise ValueError(f"row {row_number}: {invalid_cell} is not a number") from invalid_cell
+        if at_s is None:
+            raise ValueError(f"row {row_number}: at_s is empty")
+
+        profile = row[profile_column].strip().lower() or "steady"
+        failed = _has_failed(row[status_column], row[error_column], decimal_comma)
+        requests.append(LoadRequest(at_s, profile, row[name_column], latency_ms, failed))
+    return requests
+
+
+def _parse_number(cell: str, decimal_comma: bool) -> float | None:
+    """Return the number in a cell, or None if the cell is blank.
 
     Raises:
-        ValueError: it is not a number; the message quotes it.
+        ValueError: the cell holds something else. The message is the quoted cell.
     """
-    try:
-        if not comma and isfinite(number := float(cell)):
-            return number
-    except ValueError:
-        pass
+    # A file can have a million rows, so the lab's own format is tried first.
+    if not decimal_comma:
+        try:
+            number = float(cell)
+            if isfinite(number):
+                return number
+        except ValueError:
+            pass
+
     if _is_blank(cell):
         return None
+
     text = _THOUSANDS_SEPARATOR.sub("", cell.strip())
+    text = text.replace(".", "").replace(",", ".") if decimal_comma else text.replace(",", "")
     try:
-        return float(text.replace(".", "").replace(",", ".") if comma else text.replace(",", ""))
+        return float(text)
     except ValueError:
         raise ValueError(repr(cell[:40])) from None
 
 
-def _is_blank(cell: str) -> bool:
-    return cell.strip().lower() in BLANK_CELL_TEXTS
+def _has_failed(status: str, error: str, decimal_comma: bool) -> bool:
+    """Return whether a request has an error or a bad status. A blank status is not a bad one."""
+    if error and not _is_blank(error):
+        return True
+    if status == "200":
+        return False
 
-
-def _is_success_status(status: str, *, comma: bool) -> bool:
-    """Return whether the HTTP status is below 400. Without a status, only the error column counts."""
     try:
-        number = _parse_number(status, comma=comma)
+        code = _parse_number(status, decimal_comma)
     except ValueError:
-        return status.strip().lower() in {"ok", "success", "true"}
-    return number is None or 0 < number < 400
+        return status.strip().lower() not in _SUCCESS_WORDS
+    return code is not None and not 0 < code < 400
+
+
+def _is_blank(cell: str) -> bool:
+    return cell.strip().lower() in _BLANK_CELL_TEXTS

@@ -1,131 +1,239 @@
-"""Lays out text for one screen of a terminal. Each command ends with at most `LINES` lines of `COLUMNS` columns."""
+"""Lays out text for a terminal: wrapped paragraphs, tables and suggested commands.
+
+Each command of the lab ends with one screen of at most `LINES` lines and `COLUMNS` columns. The
+functions here return lines and print nothing. Messages often suggest a shell command, so wrapping
+looks for commands and breaks them only in a way that still lets the user paste them.
+"""
 
 import re
 import textwrap
 from collections.abc import Sequence
+from itertools import zip_longest
 
 from lab.core.invocation import with_program
 
+# The size of a screen is chosen so that a result fits into a laptop's terminal without scrolling.
 COLUMNS = 100
 LINES = 40
-"""These sizes are chosen so that a result fits into a laptop's terminal without scrolling."""
+
 COMMAND_COLUMNS = 48
 """The purposes of suggested commands are aligned after this many columns."""
+
+_CELL_GAP = "  "
 
 _PROGRAMS = (
     "lab make git helm helmfile kustomize kubectl kind docker sudo systemctl apt-get pip uv export "
     "unset cp rm less iconv expand ss lsof brew colima powerprofilesctl echo"
 )
+"""The commands in the lab's messages begin with one of these words."""
 _LAB_BY_PATH = r"\S*/lab|'[^']*/lab'"
-_TRAILING_COMMAND = re.compile(rf"(?:^|(?<=[:;,] ))(?:{_LAB_BY_PATH}|{_PROGRAMS.replace(' ', '|')})(?!.*(?:[;,.] | the | an? )) .*$")
-"""This matches a command that ends a line. Punctuation or an article shows that the words are a sentence instead."""
-_QUOTED_OR_PLAIN_WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\S)+""")
+_TRAILING_COMMAND = re.compile(
+    r"(?:^|(?<=[:;,] ))"  # A command begins a line or a clause,
+    rf"(?:{_LAB_BY_PATH}|{_PROGRAMS.replace(' ', '|')})"  # with the name of a program.
+    r"(?!.*(?:[;,.] | the | an? ))"  # Punctuation or an article would make it a sentence.
+    r" .*$"
+)
+_CLAUSE_END = re.compile(r"(?<=[;,.]) ")
+_SHELL_WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\S)+""")
 
 
 def wrap(text: str, hang: int = 2, columns: int = COLUMNS) -> list[str]:
-    """Break each line of `text` at spaces. A continuation is indented by `hang` more than its line.
+    """Break each line of `text` at spaces. Words stay whole, and commands can still be pasted.
 
-    Words are never broken, and a command can still be pasted.
+    A continuation is indented by `hang` more spaces than its line.
     """
-    return [part for line in with_program(text).split("\n") for part in _wrap_line(line, hang, columns)]
+    lines = []
+    for line in with_program(text).split("\n"):
+        lines += _wrap_line(line, hang, columns)
+    return lines
+
+
+def _wrap_line(line: str, hang: int, columns: int) -> list[str]:
+    if len(line) <= columns:
+        return [line]
+
+    text = line.lstrip(" ")
+    indent = " " * (len(line) - len(text))
+    hanging_indent = indent + " " * hang
+
+    # A command in the middle of the text must end a line too, so the text is split after it.
+    for clause_end in _CLAUSE_END.finditer(text):
+        before = text[: clause_end.start()]
+        after = text[clause_end.end() :]
+        if _TRAILING_COMMAND.search(before):
+            up_to_command = _wrap_line(indent + before, hang, columns)
+            return up_to_command + _wrap_line(hanging_indent + after, 0, columns)
+
+    match = _TRAILING_COMMAND.search(text)
+    if match is None:
+        return _wrap_prose(text, indent, hanging_indent, columns)
+
+    command = match[0]
+    lines = _wrap_prose(text[: match.start()].rstrip(), indent, hanging_indent, columns)
+    if not lines:
+        return wrap_command(command, indent, columns)
+
+    with_command = f"{lines[-1]} {command}"
+    if len(with_command) <= columns:
+        return [*lines[:-1], with_command]
+
+    command_indent = hanging_indent if hang else f"{indent}  "
+    return lines + wrap_command(command, command_indent, columns)
+
+
+def _wrap_prose(text: str, indent: str, hanging_indent: str, columns: int) -> list[str]:
+    return textwrap.wrap(
+        text,
+        columns,
+        initial_indent=indent,
+        subsequent_indent=hanging_indent,
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
 
 
 def wrap_command(command: str, indent: str = "", columns: int = COLUMNS) -> list[str]:
-    """Break a shell command with backslashes, so that it can be pasted. An option stays on the line of its value."""
+    """Break a shell command with backslashes. An option stays on the line of its value."""
     command = with_program(command)
-    groups: list[str] = []
-    for word in _QUOTED_OR_PLAIN_WORD.findall(command):
-        if groups and groups[-1].startswith("-") and " " not in groups[-1] and not word.startswith("-"):
-            groups[-1] += f" {word}"
-        else:
-            groups.append(word)
-    if len(indent + command) <= columns or not groups:
+    parts = _unbreakable_parts(command)
+    if not parts or len(indent + command) <= columns:
         return [indent + command]
-    lines = [indent + groups[0]]
-    for group in groups[1:]:
-        if len(f"{lines[-1]} {group} \\") <= columns:
-            lines[-1] += f" {group}"
+
+    lines = [indent + parts[0]]
+    for part in parts[1:]:
+        # Leave room for a backslash, in case the next part does not fit.
+        if len(f"{lines[-1]} {part} \\") <= columns:
+            lines[-1] += f" {part}"
         else:
             lines[-1] += " \\"
-            lines.append(f"{indent}  {group}")
+            lines.append(f"{indent}  {part}")
     return lines
+
+
+def _unbreakable_parts(command: str) -> list[str]:
+    """Split a command into words, and join each option to its value: ["lab", "run", "--out x"]."""
+    parts: list[str] = []
+    for word in _SHELL_WORD.findall(command):
+        previous = parts[-1] if parts else ""
+        follows_bare_option = previous.startswith("-") and " " not in previous
+        if follows_bare_option and not word.startswith("-"):
+            parts[-1] += f" {word}"
+        else:
+            parts.append(word)
+    return parts
 
 
 def shorten(text: str, columns: int = COLUMNS) -> str:
-    """Cut a text to one line, at a space if there is one near the end, and mark the cut with an ellipsis."""
+    """Cut a text to one line, and mark the cut with an ellipsis.
+
+    The cut is made between two words, unless that would waste a third of the line.
+    """
     text = text.replace("\n", " ")
     if len(text) <= columns:
         return text
-    cut = text[: max(columns - 1, 0)]
-    at_space = text[:columns].rpartition(" ")[0].rstrip(" ,;:")
-    return (at_space if len(at_space) > columns * 2 // 3 else cut) + "…"
+
+    whole_words, _, _ = text[:columns].rpartition(" ")
+    whole_words = whole_words.rstrip(" ,;:")
+    if len(whole_words) > columns * 2 // 3:
+        return whole_words + "…"
+    return text[: max(columns - 1, 0)] + "…"
 
 
 def shorten_middle(text: str, length: int) -> str:
-    """Replace the middle of a longer text with an ellipsis. The errors of kubelets and container runtimes end with their cause."""
+    """Cut a text to `length` characters by replacing its middle with an ellipsis.
+
+    Use this for the errors of kubelets and container runtimes, which end with their cause.
+    """
     if len(text) <= length:
         return text
-    tail = length // 2
-    return f"{text[: length - tail - 1]}…{text[len(text) - tail :]}"
+
+    tail_length = length // 2
+    head = text[: length - tail_length - 1]
+    tail = text[len(text) - tail_length :]
+    return f"{head}…{tail}"
 
 
 def table(rows: Sequence[Sequence[str]], indent: str = "", columns: int = COLUMNS) -> list[str]:
-    """Align the cells in columns. If the table is too wide, the widest columns get narrower and their cells wrap, if possible at spaces."""
+    """Align the cells of the rows below each other. In a table that is too wide, cells wrap."""
     if not rows:
         return []
-    count = max(map(len, rows))
-    cells = [[*row, *[""] * (count - len(row))] for row in rows]
-    widths = [max(len(row[column]) for row in cells) or 1 for column in range(count)]
-    words = [max((len(word) for row in cells for word in row[column].split(" ")), default=1) for column in range(count)]
-    while sum(widths) > max(columns - len(indent) - 2 * (count - 1), count):
-        widths[max(range(count), key=lambda column: (widths[column] > max(words[column], 1), widths[column]))] -= 1
+
+    # Rows with fewer cells are filled up with empty ones.
+    cells_by_column = list(zip_longest(*rows, fillvalue=""))
+    gaps_width = len(_CELL_GAP) * (len(cells_by_column) - 1)
+    widths = _fit_widths(cells_by_column, available=columns - len(indent) - gaps_width)
+
     lines = []
-    for row in cells:
-        parts = [_wrap_cell(cell, width) for cell, width in zip(row, widths, strict=True)]
-        for place in range(max(map(len, parts))):
-            padded = ((part[place] if place < len(part) else "").ljust(width) for part, width in zip(parts, widths, strict=True))
-            lines.append((indent + "  ".join(padded)).rstrip())
+    for row in zip(*cells_by_column, strict=True):
+        wrapped_cells = [_wrap_cell(cell, width) for cell, width in zip(row, widths, strict=True)]
+        for pieces in zip_longest(*wrapped_cells, fillvalue=""):
+            padded = [piece.ljust(width) for piece, width in zip(pieces, widths, strict=True)]
+            lines.append((indent + _CELL_GAP.join(padded)).rstrip())
     return lines
+
+
+def _fit_widths(cells_by_column: Sequence[Sequence[str]], available: int) -> list[int]:
+    """Return a width for each column, so that all together are at most `available` wide.
+
+    Each column starts with the width of its longest cell. Then the widest column is narrowed, one
+    character at a time. Columns that can still wrap at spaces go first, so that a word is broken
+    only if nothing else helps.
+    """
+    widths = [max(1, *map(len, cells)) for cells in cells_by_column]
+    word_widths = [_longest_word_length(cells) for cells in cells_by_column]
+    all_columns = range(len(widths))
+
+    # Each column keeps at least one character, even if the table then does not fit.
+    while sum(widths) > max(available, len(widths)):
+        wrappable = [column for column in all_columns if widths[column] > word_widths[column]]
+        widest = max(wrappable or all_columns, key=lambda column: widths[column])
+        widths[widest] -= 1
+    return widths
+
+
+def _longest_word_length(cells: Sequence[str]) -> int:
+    words = " ".join(cells).split(" ")
+    return max(1, *map(len, words))
+
+
+def _wrap_cell(cell: str, width: int) -> list[str]:
+    if len(cell) <= width and "\n" not in cell:
+        return [cell]
+    return textwrap.wrap(cell, width, break_on_hyphens=False)
 
 
 def first_lines(lines: Sequence[str], count: int, indent: str = "  ") -> list[str]:
     """Return at most `count` lines. If there are more, the last one says how many are left out."""
     if len(lines) <= count:
         return list(lines)
-    kept = max(count - 1, 0)
-    return [*lines[:kept], f"{indent}… {len(lines) - kept} more lines; --verbose prints them"]
+
+    kept = lines[: max(count - 1, 0)]
+    return [*kept, f"{indent}… {len(lines) - len(kept)} more lines; --verbose prints them"]
 
 
 def next_steps(*steps: tuple[str, str], columns: int = COLUMNS) -> list[str]:
-    """Return the last lines of a screen. Each step is a command and its purpose, which is shown as a shell comment."""
-    lines = ["Next:"] if steps else []
-    for written, purpose in steps:
-        command = with_program(written)
-        candidates = (f"  {command:<{COMMAND_COLUMNS}}  # {purpose}", f"  {command}  # {purpose}")
-        fitting = [line for line in candidates if len(line) <= columns]
-        lines += fitting[:1] or [shorten(f"  # {purpose}", columns), *wrap_command(command, "  ", columns)]
+    """Return the end of a screen, which suggests commands.
+
+    Each step is a command and its purpose. The purpose becomes a shell comment, so that the user
+    can paste the whole line.
+    """
+    if not steps:
+        return []
+
+    lines = ["Next:"]
+    for command, purpose in steps:
+        lines += _step_lines(with_program(command), purpose, columns)
     return lines
 
 
-def _wrap_cell(cell: str, width: int) -> list[str]:
-    return [cell] if len(cell) <= width and "\n" not in cell else textwrap.wrap(cell, width, break_on_hyphens=False)
+def _step_lines(command: str, purpose: str, columns: int) -> list[str]:
+    """Put the purpose beside the command if it fits there, and otherwise above it."""
+    aligned = f"  {command:<{COMMAND_COLUMNS}}  # {purpose}"
+    if len(aligned) <= columns:
+        return [aligned]
 
+    compact = f"  {command}  # {purpose}"
+    if len(compact) <= columns:
+        return [compact]
 
-def _wrap_line(line: str, hang: int, columns: int) -> list[str]:
-    if len(line) <= columns:
-        return [line]
-    text = line.lstrip(" ")
-    indent = line[: len(line) - len(text)]
-    hanging = indent + " " * hang
-    for clause_end in re.finditer(r"(?<=[;,.]) ", text):
-        first, rest = text[: clause_end.start()], text[clause_end.end() :]
-        if _TRAILING_COMMAND.search(first):  # A command in the middle of the text gets the end of a line too.
-            return [*_wrap_line(indent + first, hang, columns), *_wrap_line(hanging + rest, 0, columns)]
-    command = _TRAILING_COMMAND.search(text)
-    prose = text[: command.start()].rstrip() if command else text
-    lines = textwrap.wrap(prose, columns, initial_indent=indent, subsequent_indent=hanging, break_long_words=False, break_on_hyphens=False)
-    if not command:
-        return lines
-    if lines and len(f"{lines[-1]} {command[0]}") <= columns:
-        return [*lines[:-1], f"{lines[-1]} {command[0]}"]
-    return [*lines, *wrap_command(command[0], (hanging if hang else f"{indent}  ") if lines else indent, columns)]
+    return [shorten(f"  # {purpose}", columns), *wrap_command(command, "  ", columns)]

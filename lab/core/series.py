@@ -1,390 +1,569 @@
-"""Lists every series that the lab measures or computes. Limits, checks, reports, exports and the reference read this table."""
+"""Lists every series that the lab measures or computes.
+
+Limits, checks, reports, exports and the reference manual all read this table, so they agree on what
+a series means. To add a series, put it into the list for its subject; `lab.core.series_types`
+explains the fields. Users see the help texts, and the series in this order.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import Any
 
 from lab.core.series_types import Need, Series, Unit
 
-STATISTICS = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p99": 0.99, "p99.9": 0.999, "max": 1.0, "mean": None}
-"""A limit can append one of these statistics to a series name. Each maps to its quantile, or to None for the mean."""
+STATISTICS = {
+    "p50": 0.5,
+    "p90": 0.9,
+    "p95": 0.95,
+    "p99": 0.99,
+    "p99.9": 0.999,
+    "max": 1.0,
+    "mean": None,
+}
+"""A limit can append one of these statistics to the name of a series. Each maps to its quantile."""
+
+_UNIT_BY_SUFFIX = {
+    "_ms": Unit.MS,
+    "_bytes": Unit.BYTES,
+    "_per_s": Unit.PER_S,  # The first match wins, so a rate is not taken for a time.
+    "_s": Unit.S,
+    "_cores": Unit.CORES,
+    "_ratio": Unit.SHARE,
+}
+
+# Several probes need the same kind of run.
+_SHIPPERS_ON_CONTAINERS = (Need.SHIPPERS, Need.CONTAINERS)
+_RUNTIME_ON_CONTAINERS = (Need.RUNTIME_PROBES, Need.CONTAINERS)
+_CAPPED_KIND_NODES = (Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS)
+_CONSUL_ON_CONTAINERS = (Need.CONSUL, Need.CONTAINERS)
+_CONSUL_IN_ONE_CLUSTER = (Need.CONSUL, Need.ONE_CLUSTER)
+_CONSUL_IN_ONE_KIND_CLUSTER = (Need.CONSUL, Need.ONE_CLUSTER, Need.OWN_CLUSTER, Need.CONTAINERS)
 
 
-def _group(probes: Sequence[str], needs: Sequence[Need], *series: Series) -> list[Series]:
-    """Return these series with the probes and the needs that they share."""
-    return [replace(one, probes=tuple(probes), needs=tuple(needs)) for one in series]
+def _unit_in_name(name: str) -> Unit:
+    for suffix, unit in _UNIT_BY_SUFFIX.items():
+        if name.endswith(suffix):
+            return unit
+    return Unit.COUNT
 
 
-_TABLE = (
+def _series(name: str, meaning: str, **details: Any) -> Series:
+    """Return a `Series`. Unless `details` has a unit, the end of the name gives it."""
+    details.setdefault("unit", _unit_in_name(name))
+    return Series(name, help=meaning, **details)
+
+
+def _group(*members: Series, probes: Sequence[str], needs: Sequence[Need] = ()) -> list[Series]:
+    """Return the series with the probes and the needs that they have in common."""
+    return [replace(series, probes=tuple(probes), needs=tuple(needs)) for series in members]
+
+
+_REQUEST_SERIES = [
+    _series(
+        "request_latency_ms",
+        "Duration of the users' requests; one that failed or got no answer counts with the "
+        "time-out, 10 s.",
+        origin="requests",
+        timeout_ms=10_000,
+    ),
+    _series(
+        "requests_failed_ratio", "Share of the users' requests that failed.", origin="requests"
+    ),
+    _series(
+        "requests_failed",
+        "Users' requests that failed or got no answer.",
+        origin="requests",
+        is_counter=True,
+        sources=("requests_failed_ratio",),
+    ),
+]
+
+_COMPUTED_SERIES = [
+    _series(
+        "nodes_lost",
+        "Nodes that became NotReady, other than through a fault that takes them away.",
+        origin="computed",
+        is_counter=True,
+        sources=("nodes_not_ready",),
+    ),
+    _series(
+        "consul_p99_ms",
+        "Consul's p99 of the last 20 s, through the agents or at the servers, whichever is higher; "
+        "a failed read counts as 10 s.",
+        origin="computed",
+        timeout_ms=10_000,
+        sources=("agent_read_ms", "consul_read_ms"),
+        needs=(Need.CONSUL,),
+    ),
+    _series(
+        "pod_log_backlog_bytes",
+        "The largest log backlog of a single pod.",
+        origin="computed",
+        sources=("log_backlog_bytes_max",),
+        needs=(Need.LOGGING,),
+    ),
+    _series(
+        "vault_outage_s",
+        "Time in which Vault had no active instance or its logins failed, in periods that are long "
+        "enough to fire link 7.",
+        origin="computed",
+        is_counter=True,
+        sources=("vault_health_code", "vault_login_ms"),
+        needs=_CONSUL_IN_ONE_CLUSTER,
+    ),
+]
+
+_SHIPPER_TOTALS = [
+    _series(
+        "shipper_lost_lines",
+        "Lines that a shipper dropped, or that were deleted with their pod.",
+        unit=Unit.LINES,
+        origin="total",
+        needs=_SHIPPERS_ON_CONTAINERS,
+    ),
+    _series(
+        "shipper_duplicate_lines",
+        "Lines that a shipper delivered again.",
+        unit=Unit.LINES,
+        origin="total",
+        needs=_SHIPPERS_ON_CONTAINERS,
+    ),
+    _series(
+        "shipper_catch_up_s",
+        "Time from Kafka's return until a shipper's backlog had arrived.",
+        origin="total",
+        needs=_SHIPPERS_ON_CONTAINERS,
+    ),
+]
+
+_FAILOVER_SERIES = [
+    _series(
+        "pod_replacement_s",
+        "Time from the kill of a pod until its replacement was Ready.",
+        origin="failover",
+        needs=(Need.POD_KILLS,),
+    ),
+    _series(
+        "node_detection_s",
+        "Time from the stop of nodes until they were NotReady.",
+        origin="failover",
+        needs=(Need.NODE_STOPS,),
+    ),
+    _series(
+        "pod_move_s",
+        "Time from the stop of a pod's node until its replacement was Ready elsewhere.",
+        origin="failover",
+        needs=(Need.NODE_STOPS,),
+    ),
+    _series(
+        "node_return_s",
+        "Time from the restart of stopped nodes until they were Ready.",
+        origin="failover",
+        needs=(Need.NODE_STOPS,),
+    ),
+    _series(
+        "consul_leaderless_s",
+        "Time from the kill of Consul's leader until a leader answered.",
+        origin="failover",
+        needs=(Need.LEADER_KILLS,),
+    ),
+]
+
+_KAFKA_SERIES = [
     *_group(
-        [],
-        [],
-        Series(
-            "request_latency_ms",
-            Unit.MS,
-            "Duration of the users' requests; one that failed or got no answer counts with the time-out, 10 s.",
-            timeout_ms=10_000,
-            origin="requests",
+        _series(
+            "kafka_answer_ms",
+            "Duration of a metadata request to the Kafka broker.",
+            timeout_ms=1_800,
         ),
-        Series("requests_failed_ratio", Unit.SHARE, "Share of the users' requests that failed.", origin="requests"),
-        Series(
-            "requests_failed",
-            Unit.COUNT,
-            "Users' requests that failed or got no answer.",
-            origin="requests",
+        _series(
+            "kafka_end_offset", "End offset of the log topic.", is_counter=True, is_request=True
+        ),
+        _series(
+            "shipped_lines_per_s", "Log lines per second that reached the broker.", is_request=True
+        ),
+        probes=["kafka"],
+        needs=[Need.LOGGING],
+    ),
+    _series(
+        "kafka_throttle_s",
+        "Delay that Kafka's quota imposes on a producer; the samples take the client ids in turn.",
+        probes=("quota",),
+        needs=(Need.QUOTA, Need.CONTAINERS),
+    ),
+]
+
+_SHIPPER_SERIES = [
+    *_group(
+        _series(
+            "log_backlog_bytes",
+            "Log bytes on a node that have not reached the broker yet.",
+            targets="sum",
+        ),
+        _series(
+            "log_backlog_bytes_max", "The largest log backlog of a single pod.", unit=Unit.BYTES
+        ),
+        _series("sidecar_cpu_cores", "CPU cores used by the logging sidecars of a node."),
+        probes=["tallies", "backlog"],
+        needs=[Need.LOGGING],
+    ),
+    *_group(
+        _series(
+            "log_written_lines",
+            "Log lines that the pods have written since the start of the run.",
+            unit=Unit.LINES,
             is_counter=True,
-            sources=("requests_failed_ratio",),
         ),
-        Series(
-            "nodes_lost",
-            Unit.COUNT,
-            "Nodes that became NotReady, other than through a fault that takes them away.",
-            origin="computed",
-            is_counter=True,
-            sources=("nodes_not_ready",),
-        ),
-    ),
-    *_group(
-        [],
-        [Need.CONSUL],
-        Series(
-            "consul_p99_ms",
-            Unit.MS,
-            "Consul's p99 of the last 20 s, through the agents or at the servers, whichever is higher; a failed read counts as 10 s.",
-            origin="computed",
-            timeout_ms=10_000,
-            sources=("agent_read_ms", "consul_read_ms"),
-        ),
-    ),
-    *_group(
-        [],
-        [Need.LOGGING],
-        Series(
-            "pod_log_backlog_bytes",
-            Unit.BYTES,
-            "The largest log backlog of a single pod.",
-            origin="computed",
-            sources=("log_backlog_bytes_max",),
-        ),
-    ),
-    *_group(
-        [],
-        [Need.CONSUL, Need.ONE_CLUSTER],
-        Series(
-            "vault_outage_s",
-            Unit.S,
-            "Time in which Vault had no active instance or its logins failed, in periods that are long enough to fire link 7.",
-            origin="computed",
-            is_counter=True,
-            sources=("vault_health_code", "vault_login_ms"),
-        ),
-    ),
-    *_group(
-        [],
-        [Need.SHIPPERS, Need.CONTAINERS],
-        Series("shipper_lost_lines", Unit.LINES, "Lines that a shipper dropped, or that were deleted with their pod.", origin="total"),
-        Series("shipper_duplicate_lines", Unit.LINES, "Lines that a shipper delivered again.", origin="total"),
-        Series("shipper_catch_up_s", Unit.S, "Time from Kafka's return until a shipper's backlog had arrived.", origin="total"),
-    ),
-    *_group(
-        [],
-        [Need.POD_KILLS],
-        Series("pod_replacement_s", Unit.S, "Time from the kill of a pod until its replacement was Ready.", origin="failover"),
-    ),
-    *_group(
-        [],
-        [Need.NODE_STOPS],
-        Series("node_detection_s", Unit.S, "Time from the stop of nodes until they were NotReady.", origin="failover"),
-        Series("pod_move_s", Unit.S, "Time from the stop of a pod's node until its replacement was Ready elsewhere.", origin="failover"),
-        Series("node_return_s", Unit.S, "Time from the restart of stopped nodes until they were Ready.", origin="failover"),
-    ),
-    *_group(
-        [],
-        [Need.LEADER_KILLS],
-        Series("consul_leaderless_s", Unit.S, "Time from the kill of Consul's leader until a leader answered.", origin="failover"),
-    ),
-    *_group(
-        ["kafka"],
-        [Need.LOGGING],
-        Series("kafka_answer_ms", Unit.MS, "Duration of a metadata request to the Kafka broker.", timeout_ms=1_800),
-        Series("kafka_end_offset", Unit.COUNT, "End offset of the log topic.", is_counter=True, is_request=True),
-        Series("shipped_lines_per_s", Unit.PER_S, "Log lines per second that reached the broker.", is_request=True),
-    ),
-    *_group(
-        ["quota"],
-        [Need.QUOTA, Need.CONTAINERS],
-        Series("kafka_throttle_s", Unit.S, "Delay that Kafka's quota imposes on a producer; the samples take the client ids in turn."),
-    ),
-    *_group(
-        ["tallies", "backlog"],
-        [Need.LOGGING],
-        Series("log_backlog_bytes", Unit.BYTES, "Log bytes on a node that have not reached the broker yet.", targets="sum"),
-        Series("log_backlog_bytes_max", Unit.BYTES, "The largest log backlog of a single pod."),
-        Series("sidecar_cpu_cores", Unit.CORES, "CPU cores used by the logging sidecars of a node."),
-    ),
-    *_group(
-        ["backlog"],
-        [Need.SHIPPERS, Need.CONTAINERS],
-        Series("log_written_lines", Unit.LINES, "Log lines that the pods have written since the start of the run.", is_counter=True),
-        Series(
+        _series(
             "shipper_undelivered_lines",
-            Unit.LINES,
-            "Lines of running pods that are not in a shipper's topic, whether they are waiting or lost.",
+            "Lines of running pods that are not in a shipper's topic, whether they are waiting or "
+            "lost.",
+            unit=Unit.LINES,
         ),
+        probes=["backlog"],
+        needs=_SHIPPERS_ON_CONTAINERS,
     ),
     *_group(
-        ["shippers"],
-        [Need.SHIPPERS, Need.CONTAINERS],
-        Series("shipper_cpu_cores", Unit.CORES, "CPU cores used by all containers of a shipper."),
-        Series("shipper_memory_bytes", Unit.BYTES, "Anonymous memory of a shipper's largest container."),
-        Series("shipper_disk_bytes", Unit.BYTES, "Size of the largest state folder of a shipper's containers."),
-        Series("shipper_restarts_total", Unit.COUNT, "Restarts of a shipper's containers.", is_counter=True),
-        Series(
+        _series("shipper_cpu_cores", "CPU cores used by all containers of a shipper."),
+        _series("shipper_memory_bytes", "Anonymous memory of a shipper's largest container."),
+        _series(
+            "shipper_disk_bytes", "Size of the largest state folder of a shipper's containers."
+        ),
+        _series("shipper_restarts_total", "Restarts of a shipper's containers.", is_counter=True),
+        _series(
             "shipper_oom_kills_total",
-            Unit.COUNT,
             "Containers of a shipper that were killed for exceeding their memory limit.",
             is_counter=True,
         ),
+        probes=["shippers"],
+        needs=_SHIPPERS_ON_CONTAINERS,
+    ),
+]
+
+_NODE_SERIES = [
+    *_group(
+        _series("nodes_memory_pressure", "Nodes with the condition MemoryPressure."),
+        _series("nodes_disk_pressure", "Nodes with the condition DiskPressure."),
+        probes=["pressure"],
+        needs=_SHIPPERS_ON_CONTAINERS,
     ),
     *_group(
-        ["pressure"],
-        [Need.SHIPPERS, Need.CONTAINERS],
-        Series("nodes_memory_pressure", Unit.COUNT, "Nodes with the condition MemoryPressure."),
-        Series("nodes_disk_pressure", Unit.COUNT, "Nodes with the condition DiskPressure."),
-    ),
-    *_group(
-        ["node_cpu"],
-        [],
-        Series("node_cpu_cores", Unit.CORES, "CPU cores used by a node."),
-        Series("node_throttled_ratio", Unit.SHARE, "Share of scheduler periods in which a node was CPU-throttled."),
-    ),
-    *_group(
-        ["node_cpu"],
-        [Need.CONTAINERS],
-        Series(
-            "system_services_cpu_cores",
-            Unit.CORES,
-            "CPU cores used by a node's kubelet and container runtime; on kind, by all but its pods.",
+        _series("node_cpu_cores", "CPU cores used by a node."),
+        _series(
+            "node_throttled_ratio", "Share of scheduler periods in which a node was CPU-throttled."
         ),
+        probes=["node_cpu"],
+    ),
+    _series(
+        "system_services_cpu_cores",
+        "CPU cores used by a node's kubelet and container runtime; on kind, by all but its pods.",
+        probes=("node_cpu",),
+        needs=(Need.CONTAINERS,),
+    ),
+    _series(
+        "node_core_wait_ratio",
+        "Share of the time in which an app node waited for a core within its cap; needs PSI.",
+        probes=("core_wait",),
+        needs=_CAPPED_KIND_NODES,
+    ),
+    _series(
+        "pods_cpu_weight",
+        "CPU weight of all pods of an app node, where the kubelet has 100.",
+        probes=("cpu_weights",),
+        needs=_CAPPED_KIND_NODES,
     ),
     *_group(
-        ["core_wait"],
-        [Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS],
-        Series("node_core_wait_ratio", Unit.SHARE, "Share of the time in which an app node waited for a core within its cap; needs PSI."),
+        _series("lease_gap_s", "Time since the kubelet last renewed its node's lease."),
+        _series("nodes_not_ready", "Nodes that are not Ready."),
+        probes=["nodes"],
+    ),
+]
+
+_RUNTIME_SERIES = [
+    _series(
+        "cri_latency_ms",
+        "Duration of a call to a node's container runtime.",
+        timeout_ms=10_000,
+        probes=("cri",),
+    ),
+    _series(
+        "container_status_ms",
+        "Time that the runtime of a node took to tell the state of a container that is being "
+        "stopped.",
+        timeout_ms=10_000,
+        is_sparse=True,
+        probes=("container_status",),
+        needs=_RUNTIME_ON_CONTAINERS,
+    ),
+    _series(
+        "kubelet_list_age_s",
+        "Time since the kubelet of a node last began to list its containers.",
+        probes=("container_list",),
+        needs=(Need.RUNTIME_PROBES, Need.OWN_CLUSTER, Need.CONTAINERS),
     ),
     *_group(
-        ["cpu_weights"],
-        [Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS],
-        Series("pods_cpu_weight", Unit.COUNT, "CPU weight of all pods of an app node, where the kubelet has 100."),
+        _series("runtime_cpu_cores", "Cores used by the container runtime of a node."),
+        _series("kubelet_cpu_cores", "Cores used by the kubelet of a node."),
+        probes=["runtime_cpu"],
+        needs=_RUNTIME_ON_CONTAINERS,
     ),
+]
+
+_POD_SERIES = [
     *_group(
-        ["nodes"],
-        [],
-        Series("lease_gap_s", Unit.S, "Time since the kubelet last renewed its node's lease."),
-        Series("nodes_not_ready", Unit.COUNT, "Nodes that are not Ready."),
-    ),
-    *_group(["cri"], [], Series("cri_latency_ms", Unit.MS, "Duration of a call to a node's container runtime.", timeout_ms=10_000)),
-    *_group(
-        ["container_status"],
-        [Need.RUNTIME_PROBES, Need.CONTAINERS],
-        Series(
-            "container_status_ms",
-            Unit.MS,
-            "Time that the runtime of a node took to tell the state of a container that is being stopped.",
-            timeout_ms=10_000,
-            is_sparse=True,
+        _series("pods_not_stopped", "Workload pods of a node that are half a minute late to stop."),
+        _series(
+            "pods_not_started", "Workload pods of a node that are half a minute late to start."
         ),
+        probes=["stuck_pods"],
+        needs=_RUNTIME_ON_CONTAINERS,
     ),
     *_group(
-        ["container_list"],
-        [Need.RUNTIME_PROBES, Need.OWN_CLUSTER, Need.CONTAINERS],
-        Series("kubelet_list_age_s", Unit.S, "Time since the kubelet of a node last began to list its containers."),
+        _series("pods_running", "Running workload pods."),
+        _series("pods_pending", "Workload pods that are pending."),
+        _series("pods_terminating", "Workload pods that are terminating."),
+        _series(
+            "evictions_total", "Workload pods evicted since the start of the run.", is_counter=True
+        ),
+        probes=["pods"],
     ),
+]
+
+_GOSSIP_SERIES = [
     *_group(
-        ["runtime_cpu"],
-        [Need.RUNTIME_PROBES, Need.CONTAINERS],
-        Series("runtime_cpu_cores", Unit.CORES, "Cores used by the container runtime of a node."),
-        Series("kubelet_cpu_cores", Unit.CORES, "Cores used by the kubelet of a node."),
-    ),
-    *_group(
-        ["stuck_pods"],
-        [Need.RUNTIME_PROBES, Need.CONTAINERS],
-        Series("pods_not_stopped", Unit.COUNT, "Workload pods of a node that are half a minute late to stop."),
-        Series("pods_not_started", Unit.COUNT, "Workload pods of a node that are half a minute late to start."),
-    ),
-    *_group(
-        ["pods"],
-        [],
-        Series("pods_running", Unit.COUNT, "Running workload pods."),
-        Series("pods_pending", Unit.COUNT, "Workload pods that are pending."),
-        Series("pods_terminating", Unit.COUNT, "Workload pods that are terminating."),
-        Series("evictions_total", Unit.COUNT, "Workload pods evicted since the start of the run.", is_counter=True),
-    ),
-    *_group(
-        ["gossip"],
-        [Need.CONSUL],
-        Series("members_alive", Unit.COUNT, "Members of the gossip pool that are alive."),
-        Series("members_failed", Unit.COUNT, "Members of the gossip pool marked as failed."),
-        Series("members_left", Unit.COUNT, "Members that left the gossip pool."),
-        Series("joins_per_s", Unit.PER_S, "Members that joined the gossip pool per second."),
-        Series("gossip_false_positives", Unit.COUNT, "Members marked as failed although their process is running."),
-        Series("gossip_missing", Unit.COUNT, "Running agents that a Consul server does not see as alive."),
-        Series(
+        _series("members_alive", "Members of the gossip pool that are alive."),
+        _series("members_failed", "Members of the gossip pool marked as failed."),
+        _series("members_left", "Members that left the gossip pool."),
+        _series("joins_per_s", "Members that joined the gossip pool per second."),
+        _series(
+            "gossip_false_positives", "Members marked as failed although their process is running."
+        ),
+        _series("gossip_missing", "Running agents that a Consul server does not see as alive."),
+        _series(
             "members_returned",
-            Unit.COUNT,
             "Members that returned after they were marked as failed, since the start of the run.",
             is_counter=True,
         ),
-        Series("gossip_phantoms", Unit.COUNT, "Members marked as alive although their process has ended."),
+        _series("gossip_phantoms", "Members marked as alive although their process has ended."),
+        probes=["gossip"],
+        needs=[Need.CONSUL],
+    ),
+    _series(
+        "memberlist_health_score",
+        "Health score of memberlist: 0 is healthy, 7 is worst.",
+        probes=("gossip_stats",),
+        needs=(Need.CONSUL,),
+    ),
+    _series(
+        "serf_queue_intent",
+        "Length of Serf's intent queue.",
+        probes=("gossip_stats",),
+        needs=_CONSUL_ON_CONTAINERS,
     ),
     *_group(
-        ["gossip_stats"],
-        [Need.CONSUL],
-        Series("memberlist_health_score", Unit.COUNT, "Health score of memberlist: 0 is healthy, 7 is worst."),
+        _series("gossip_fp", "Running members that a random agent sees as failed."),
+        _series("gossip_fp_minus", "Running members that a healthy agent sees as failed."),
+        probes=["gossip_views"],
+        needs=_CONSUL_ON_CONTAINERS,
     ),
-    *_group(["gossip_stats"], [Need.CONSUL, Need.CONTAINERS], Series("serf_queue_intent", Unit.COUNT, "Length of Serf's intent queue.")),
-    *_group(
-        ["gossip_views"],
-        [Need.CONSUL, Need.CONTAINERS],
-        Series("gossip_fp", Unit.COUNT, "Running members that a random agent sees as failed."),
-        Series("gossip_fp_minus", Unit.COUNT, "Running members that a healthy agent sees as failed."),
+    _series(
+        "gossip_handoff_dropped",
+        "Messages that the agents of a node dropped because their hand-off queue was full, since "
+        "their pods started.",
+        is_counter=True,
+        targets="sum",
+        probes=("handoff",),
+        needs=(Need.CONSUL, Need.LOG_FILES, Need.CONTAINERS),
+    ),
+]
+
+_CONSUL_SERIES = [
+    _series(
+        "consul_read_ms",
+        "Duration of a consistent read from the Consul servers.",
+        timeout_ms=10_000,
+        probes=("consul_read_ms",),
+        needs=(Need.CONSUL,),
+    ),
+    _series(
+        "consul_write_ms",
+        "Duration of a write to the Consul servers.",
+        timeout_ms=10_000,
+        probes=("consul_write_ms",),
+        needs=(Need.CONSUL,),
+    ),
+    _series(
+        "agent_read_ms",
+        "Duration of a read through a pod's own Consul agent.",
+        timeout_ms=10_000,
+        probes=("agent_read_ms",),
+        needs=(Need.CONSUL,),
+    ),
+    _series(
+        "leader_changes",
+        "Elections of a Consul leader since the start of the run, also if the same server won "
+        "again.",
+        is_counter=True,
+        probes=("consul_leader",),
+        needs=(Need.CONSUL,),
+    ),
+    _series(
+        "consul_open_queries",
+        "Open HTTP connections at the Consul servers: one per blocking query, and a few of other "
+        "clients.",
+        probes=("consul_queries",),
+        needs=_CONSUL_ON_CONTAINERS,
     ),
     *_group(
-        ["handoff"],
-        [Need.CONSUL, Need.LOG_FILES, Need.CONTAINERS],
-        Series(
-            "gossip_handoff_dropped",
-            Unit.COUNT,
-            "Messages that the agents of a node dropped because their hand-off queue was full, since their pods started.",
-            is_counter=True,
-            targets="sum",
+        _series("consul_cpu_cores", "CPU cores used by a Consul server."),
+        _series(
+            "consul_throttled_ratio",
+            "Share of scheduler periods in which a Consul server's own cap throttled it.",
         ),
+        probes=["consul_cpu"],
+        needs=_CONSUL_IN_ONE_KIND_CLUSTER,
     ),
-    *_group(
-        ["consul_read_ms"],
-        [Need.CONSUL],
-        Series("consul_read_ms", Unit.MS, "Duration of a consistent read from the Consul servers.", timeout_ms=10_000),
+    _series(
+        "consul_applied_index",
+        "Raft index of the latest probe write that a Consul server has applied.",
+        needs=_CONSUL_IN_ONE_KIND_CLUSTER,
     ),
+]
+
+_VAULT_SERIES = [
     *_group(
-        ["consul_write_ms"],
-        [Need.CONSUL],
-        Series("consul_write_ms", Unit.MS, "Duration of a write to the Consul servers.", timeout_ms=10_000),
-    ),
-    *_group(
-        ["agent_read_ms"],
-        [Need.CONSUL],
-        Series("agent_read_ms", Unit.MS, "Duration of a read through a pod's own Consul agent.", timeout_ms=10_000),
-    ),
-    *_group(
-        ["consul_leader"],
-        [Need.CONSUL],
-        Series(
-            "leader_changes",
-            Unit.COUNT,
-            "Elections of a Consul leader since the start of the run, also if the same server won again.",
-            is_counter=True,
-        ),
-    ),
-    *_group(
-        ["consul_queries"],
-        [Need.CONSUL, Need.CONTAINERS],
-        Series(
-            "consul_open_queries",
-            Unit.COUNT,
-            "Open HTTP connections at the Consul servers: one per blocking query, and a few of other clients.",
-        ),
-    ),
-    *_group(
-        ["consul_cpu"],
-        [Need.CONSUL, Need.ONE_CLUSTER, Need.OWN_CLUSTER, Need.CONTAINERS],
-        Series("consul_cpu_cores", Unit.CORES, "CPU cores used by a Consul server."),
-        Series("consul_throttled_ratio", Unit.SHARE, "Share of scheduler periods in which a Consul server's own cap throttled it."),
-    ),
-    *_group(
-        [],
-        [Need.CONSUL, Need.ONE_CLUSTER, Need.OWN_CLUSTER, Need.CONTAINERS],
-        Series("consul_applied_index", Unit.COUNT, "Raft index of the latest probe write that a Consul server has applied."),
-    ),
-    *_group(
-        ["vault"],
-        [Need.CONSUL, Need.ONE_CLUSTER],
-        Series(
+        _series(
             "vault_health_code",
-            Unit.COUNT,
-            "HTTP status of a Vault instance's health check: 200 is active, 429 standby, 503 sealed.",
+            "HTTP status of a Vault instance's health check: "
+            "200 is active, 429 standby, 503 sealed.",
             is_request=True,
         ),
-        Series("vault_sealed", Unit.COUNT, "1 if a Vault instance is sealed.", targets="max"),
-        Series("vault_leader", Unit.COUNT, "1 if a Vault instance is active.", targets="max"),
+        _series("vault_sealed", "1 if a Vault instance is sealed.", targets="max"),
+        _series("vault_leader", "1 if a Vault instance is active.", targets="max"),
+        probes=["vault"],
+        needs=_CONSUL_IN_ONE_CLUSTER,
     ),
-    *_group(
-        ["vault_login"],
-        [Need.CONSUL, Need.ONE_CLUSTER],
-        Series("vault_login_ms", Unit.MS, "Duration of a login to Vault.", timeout_ms=10_000),
+    _series(
+        "vault_login_ms",
+        "Duration of a login to Vault.",
+        timeout_ms=10_000,
+        probes=("vault_login",),
+        needs=_CONSUL_IN_ONE_CLUSTER,
     ),
+]
+
+_BALANCER_SERIES = [
     *_group(
-        ["lb"],
-        [Need.CONSUL, Need.ONE_CLUSTER],
-        Series("lb_config_age_s", Unit.S, "Time since the load balancer last had the same backends as Consul's catalog."),
-        Series("lb_config_differs", Unit.COUNT, "Backends that differ between the load balancer and Consul's catalog."),
-        Series("lb_backends_live", Unit.COUNT, "Healthy backends of the load balancer."),
-        Series("lb_rerenders", Unit.COUNT, "How often the load balancer's configuration was rendered.", is_counter=True),
-    ),
-    *_group(
-        ["lb_answer_ms"],
-        [Need.CONSUL, Need.ONE_CLUSTER],
-        Series("lb_answer_ms", Unit.MS, "Duration of a page request through the load balancer.", timeout_ms=10_000),
-    ),
-    *_group(
-        ["deploys"],
-        [Need.CONSUL, Need.ONE_CLUSTER],
-        Series("deploy_ms", Unit.MS, "Duration of a canary deploy until its first answer.", timeout_ms=15_000),
-        Series(
-            "deploys_failed",
-            Unit.COUNT,
-            "Failed canary deploys since the start of the run, by the step at which they failed.",
+        _series(
+            "lb_config_age_s",
+            "Time since the load balancer last had the same backends as Consul's catalog.",
+        ),
+        _series(
+            "lb_config_differs",
+            "Backends that differ between the load balancer and Consul's catalog.",
+        ),
+        _series("lb_backends_live", "Healthy backends of the load balancer."),
+        _series(
+            "lb_rerenders",
+            "How often the load balancer's configuration was rendered.",
             is_counter=True,
-            targets="sum",
-            sources=("deploy_ms",),
         ),
+        probes=["lb"],
+        needs=_CONSUL_IN_ONE_CLUSTER,
     ),
-    *_group(
-        ["idle_cpu"],
-        [Need.OWN_CLUSTER, Need.CONTAINERS],
-        Series("host_idle_ratio", Unit.SHARE, "Idle share of this machine's CPU time, in all and on each core that a node is pinned to."),
+    _series(
+        "lb_answer_ms",
+        "Duration of a page request through the load balancer.",
+        timeout_ms=10_000,
+        probes=("lb_answer_ms",),
+        needs=_CONSUL_IN_ONE_CLUSTER,
     ),
-    *_group(
-        ["stolen"],
-        [Need.CONTAINERS],
-        Series(
-            "host_stolen_ratio", Unit.SHARE, "Share of this machine's CPU time that the hypervisor gave to other machines (steal time)."
-        ),
+]
+
+_DEPLOY_SERIES = _group(
+    _series("deploy_ms", "Duration of a canary deploy until its first answer.", timeout_ms=15_000),
+    _series(
+        "deploys_failed",
+        "Failed canary deploys since the start of the run, by the step at which they failed.",
+        is_counter=True,
+        targets="sum",
+        sources=("deploy_ms",),
     ),
-    *_group(
-        ["speed"],
-        [Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS],
-        Series("host_work_ms", Unit.MS, "CPU time that this machine needs for a fixed piece of work."),
-    ),
+    probes=["deploys"],
+    needs=_CONSUL_IN_ONE_CLUSTER,
 )
-SERIES = {series.name: series for series in _TABLE}
-TIMED_OUT_MS = {series.name: series.timeout_ms for series in _TABLE if series.timeout_ms}
-APP_NODE_SERIES = ("cri_latency_ms", "log_backlog_bytes", "sidecar_cpu_cores", "gossip_handoff_dropped")
+
+_HOST_SERIES = [
+    _series(
+        "host_idle_ratio",
+        "Idle share of this machine's CPU time, in all and on each core that a node is pinned to.",
+        probes=("idle_cpu",),
+        needs=(Need.OWN_CLUSTER, Need.CONTAINERS),
+    ),
+    _series(
+        "host_stolen_ratio",
+        "Share of this machine's CPU time that the hypervisor gave to other machines (steal time).",
+        probes=("stolen",),
+        needs=(Need.CONTAINERS,),
+    ),
+    _series(
+        "host_work_ms",
+        "CPU time that this machine needs for a fixed piece of work.",
+        probes=("speed",),
+        needs=_CAPPED_KIND_NODES,
+    ),
+]
+
+_ALL_SERIES = [
+    *_REQUEST_SERIES,
+    *_COMPUTED_SERIES,
+    *_SHIPPER_TOTALS,
+    *_FAILOVER_SERIES,
+    *_KAFKA_SERIES,
+    *_SHIPPER_SERIES,
+    *_NODE_SERIES,
+    *_RUNTIME_SERIES,
+    *_POD_SERIES,
+    *_GOSSIP_SERIES,
+    *_CONSUL_SERIES,
+    *_VAULT_SERIES,
+    *_BALANCER_SERIES,
+    *_DEPLOY_SERIES,
+    *_HOST_SERIES,
+]
+
+SERIES = {series.name: series for series in _ALL_SERIES}
+
+TIMED_OUT_MS = {series.name: series.timeout_ms for series in _ALL_SERIES if series.timeout_ms}
+"""A sample of one of these series counts as this long if its request timed out."""
+
+APP_NODE_SERIES = (
+    "cri_latency_ms",
+    "log_backlog_bytes",
+    "sidecar_cpu_cores",
+    "gossip_handoff_dropped",
+)
 """The targets of these series are the app nodes."""
-_UNITS_BY_SUFFIX = {"_ms": Unit.MS, "_bytes": Unit.BYTES, "_per_s": Unit.PER_S, "_s": Unit.S, "_cores": Unit.CORES, "_ratio": Unit.SHARE}
-"""The first match wins."""
 
 
 def find_series(name: str) -> Series:
-    """Return the entry of a series. One that is not in the table, such as that of a user's probe, gets the unit that its name ends with."""
+    """Return the table's entry for a series.
+
+    Any other series, such as that of a user's probe, gets an entry with the unit in its name.
+    """
     if name in SERIES:
         return SERIES[name]
-    unit = next((unit for suffix, unit in _UNITS_BY_SUFFIX.items() if name.endswith(suffix)), Unit.COUNT)
-    return Series(name, unit, f"The series {name} of the lab.")
+    return _series(name, f"The series {name} of the lab.")
 
 
 def split_statistic(name: str) -> tuple[str, str | None]:
-    """Split a name such as `agent_read_ms_p99` into its series and one of `STATISTICS`. Without one, a limit applies to every sample.
+    """Split the name in a limit, such as `agent_read_ms_p99`, into its series and its statistic.
 
-    A statistic wins over a series of the same name, so `log_backlog_bytes_max` is the maximum of `log_backlog_bytes`.
+    The statistic is None if the name ends with none of `STATISTICS`. The limit then applies to
+    every sample. A statistic wins over a series of the same name, so `log_backlog_bytes_max` is the
+    maximum of `log_backlog_bytes`.
     """
     series, _, statistic = name.rpartition("_")
-    return (series, statistic) if statistic in STATISTICS else (name, None)
+    if statistic in STATISTICS:
+        return series, statistic
+    return name, None

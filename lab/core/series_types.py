@@ -1,4 +1,9 @@
-"""Defines what the table in `lab.core.series` says about each series."""
+"""Defines the entries of the table in `lab.core.series`.
+
+A *series* is one quantity that is measured again and again during a run, such as `lease_gap_s`.
+Each value is a *sample*, and belongs to a *target*, such as a node. A *limit* is a threshold that
+an experiment sets on a series.
+"""
 
 from dataclasses import dataclass
 from enum import StrEnum
@@ -6,7 +11,10 @@ from typing import Literal
 
 
 class Unit(StrEnum):
-    """Names the unit of a series, as `lab.core.formatting.number` takes it. The name of the series ends with it too."""
+    """Names the unit of a series, in the form that `lab.core.formatting.number` takes.
+
+    The name of the series ends with its unit too, as in `agent_read_ms`.
+    """
 
     COUNT = ""
     MS = "ms"
@@ -19,7 +27,10 @@ class Unit(StrEnum):
 
 
 class Need(StrEnum):
-    """Names what a run needs to have a series. Each value completes the sentence "it needs ..."."""
+    """Names a condition that a run must meet to have a series.
+
+    Users read the values in messages and in the manual, as the end of the sentence "it needs ...".
+    """
 
     LOGGING = "workload.logging"
     SHIPPERS = "workload.logging, to measure the shippers from outside"
@@ -38,22 +49,25 @@ class Need(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """Describes one series.
+    """Describes one series: what its samples mean, where they come from, and how to judge them.
 
     Args:
-        name: in histories, limits and exports.
-        unit: of its values.
-        help: says what one sample is.
-        is_counter: it counts up, so a limit judges its increase within the period.
-        targets: says how a limit combines targets such as nodes. It judges `each` by itself, their `sum`, or their `max`.
-        origin: a `probe` writes it into the history, or it is `computed` from other series, or it comes from the users' `requests`, or
-            it is a `total` with one value for each shipper and run, or it has one value for each `failover`.
-        sources: the series that a limit on it reads, if it is not read itself.
-        timeout_ms: a sample without an answer counts as this, because it took at least as long.
-        is_request: a sample without a value shows that a service did not answer. A time-out implies this.
-        is_sparse: it has no samples while all is well.
-        probes: the names of the probes that can write it.
-        needs: all of these must be true of a run that has it.
+        name: the name in histories, limits and exports.
+        unit: the unit of the values.
+        help: a sentence for users that says what one sample is.
+        is_counter: whether the values only count up. A limit then judges their increase.
+        targets: whether a limit judges `each` target by itself, their `sum`, or their `max`.
+        origin: where the values come from.
+            `probe`: a probe writes them into the history.
+            `computed`, `requests`: they follow from other series, or from the users' requests.
+            `total`, `failover`: there is one for each shipper and run, or for each failover.
+        sources: the series that a limit on this one reads instead.
+        timeout_ms: the value of a sample without an answer, which took at least this long.
+        is_request: whether a sample without a value shows that a service did not answer. A series
+            with a `timeout_ms` need not set this.
+        is_sparse: whether the series has no samples while all is well.
+        probes: the names of the probes that can write the series.
+        needs: the conditions that a run must all meet to have the series.
     """
 
     name: str

@@ -1,25 +1,39 @@
-"""Writes CSV text in which a spreadsheet finds no formula, whatever names and messages the cells contain."""
+"""Writes CSV files that are safe to open in a spreadsheet.
+
+A spreadsheet runs a cell that begins with =, +, - or @ as a formula. The lab's tables contain names
+and messages that it did not choose, so such text gets an apostrophe in front.
+"""
 
 import csv
 import io
 import re
 from collections.abc import Iterable, Sequence
 
-_FORMULA_START = re.compile(r"""(?:^|(?<=[;\t\r\n]))(?=[ "]*[=+\-@])""")
-"""This matches in front of a formula. In many locales a spreadsheet also starts a cell after a semicolon, a tab or a line break."""
+# In many locales, a spreadsheet also starts a new cell after a semicolon, a tab or a line break.
+_CELL_START = r"(?:^|(?<=[;\t\r\n]))"
+_BEFORE_FORMULA = re.compile(_CELL_START + r'(?=[ "]*[=+\-@])')
+
 _NUMBER = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?", re.IGNORECASE)
 
 
-def csv_text(header: Sequence[str], rows: Iterable[Sequence[object]], line_end: str = "\r\n") -> str:
-    """Return a table as CSV. None becomes an empty field, and text such as `=cmd()` or `+1 pod` gets an apostrophe in front."""
-    text = io.StringIO(newline="")
-    writer = csv.writer(text, lineterminator=line_end)
+def csv_text(
+    header: Sequence[str], rows: Iterable[Sequence[object]], line_end: str = "\r\n"
+) -> str:
+    """Return a table as CSV. None becomes an empty field, and `=cmd()` becomes `'=cmd()`."""
+    buffer = io.StringIO(newline="")
+    writer = csv.writer(buffer, lineterminator=line_end)
+
     writer.writerow(map(_escape_formula, header))
-    writer.writerows(map(_escape_formula, row) for row in rows)
-    return text.getvalue()
+    for row in rows:
+        writer.writerow(map(_escape_formula, row))
+    return buffer.getvalue()
 
 
 def _escape_formula(cell: object) -> object:
-    if cell is None or isinstance(cell, int | float) or _NUMBER.fullmatch(str(cell)):
+    if cell is None or isinstance(cell, int | float):
         return cell
-    return _FORMULA_START.sub("'", str(cell))
+
+    text = str(cell)
+    if _NUMBER.fullmatch(text):  # A number such as "-1.5" begins with a sign, but is no formula.
+        return cell
+    return _BEFORE_FORMULA.sub("'", text)

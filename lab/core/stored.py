@@ -1,4 +1,9 @@
-"""Opens files of a stored run, plain or compressed, such as `history.jsonl` or `history.jsonl.gz`."""
+"""Opens the files in the folder of a stored run, even if they were compressed or saved again.
+
+Callers always name the plain file, such as history.jsonl. If only history.jsonl.gz exists, that
+file is read instead. A file that an editor saved as UTF-16, or with a byte order mark, reads like
+the original.
+"""
 
 import codecs
 import gzip
@@ -11,12 +16,16 @@ GZIP_SUFFIX = ".gz"
 
 
 def find_stored(path: Path) -> Path | None:
-    """Return the path of the file or of its compressed form, if either exists."""
-    return next((candidate for candidate in (path, path.with_name(path.name + GZIP_SUFFIX)) if candidate.is_file()), None)
+    """Return `path` if that file exists, else the path of its compressed form, or else None."""
+    compressed = path.with_name(path.name + GZIP_SUFFIX)
+    for candidate in (path, compressed):
+        if candidate.is_file():
+            return candidate
+    return None
 
 
 def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
-    """Open the file, decompressed and converted to UTF-8 without a byte order mark.
+    """Open a file for reading its bytes: decompressed, in UTF-8 and without a byte order mark.
 
     Raises:
         OSError: neither the file nor its compressed form exists, or it cannot be read.
@@ -24,17 +33,20 @@ def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
     """
     stored = find_stored(path) or path
     file = gzip.open(stored) if stored.suffix == GZIP_SUFFIX else stored.open("rb")  # noqa: SIM115  # The caller closes it.
-    prefix = file.peek(4)
-    if prefix.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+    first_bytes = file.peek(4)
+
+    if first_bytes.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         with file:
-            return BufferedReader(BytesIO(file.read().decode("utf-16").encode()))
-    if prefix.startswith(codecs.BOM_UTF8):
+            text = file.read().decode("utf-16")
+        return BufferedReader(BytesIO(text.encode()))
+
+    if first_bytes.startswith(codecs.BOM_UTF8):
         file.read(len(codecs.BOM_UTF8))
     return file
 
 
 def uncompressed_bytes(path: Path) -> int:
-    """Return the decompressed size of the file. For a compressed file it comes from the gzip trailer, modulo 4 GiB.
+    """Return the size of a file's content without reading it. For gzip, the size is modulo 4 GiB.
 
     Raises:
         OSError: the file does not exist, or cannot be read.
@@ -42,18 +54,26 @@ def uncompressed_bytes(path: Path) -> int:
     stored = find_stored(path) or path
     if stored.suffix != GZIP_SUFFIX:
         return stored.stat().st_size
+
+    # The last four bytes of a gzip file are the size of its content.
     with stored.open("rb") as file:
         file.seek(-4, os.SEEK_END)
         return int.from_bytes(file.read(), "little")
 
 
 def subfolders_with_file(name: str, folder: Path) -> Iterator[Path]:
-    """Yield the subfolders that have the file `name`, plain or compressed, sorted by name. Unreadable subfolders are included."""
-    candidates = sorted(folder.iterdir()) if folder.is_dir() else []
-    for candidate in candidates:
+    """Yield the subfolders that have the file `name`, plain or compressed, in order of name.
+
+    A subfolder that cannot be read is included, so that the caller can report its problem.
+    """
+    if not folder.is_dir():
+        return
+
+    for subfolder in sorted(folder.iterdir()):
         try:
-            stored = find_stored(candidate / name)
+            may_have_file = find_stored(subfolder / name) is not None
         except OSError:
-            stored = candidate
-        if stored:
-            yield candidate
+            may_have_file = True
+
+        if may_have_file:
+            yield subfolder

@@ -1,9 +1,15 @@
-"""Defines the base class of all models for experiment files."""
+"""Defines the base class of the pydantic models for the files that users write.
+
+A typing error must be refused, or the run would test something other than the user believes.
+"""
 
 from pydantic import BaseModel, ConfigDict
 
 
 class Strict(BaseModel):
-    """Rejects unknown fields and converts nothing: `"50"` and `true` are not numbers, `.nan` and `.inf` are not durations."""
+    """Makes a model immutable, and makes it reject unknown fields and values of another type.
+
+    So `"50"` and `true` are not numbers, and YAML's `.nan` and `.inf` are not durations.
+    """
 
     model_config = ConfigDict(extra="forbid", frozen=True, strict=True, allow_inf_nan=False)

@@ -19,7 +19,7 @@ from pydantic_core import from_json
 
 from lab.core.clock import Clock
 from lab.core.errors import Refused
-from lab.core.reasons import ReasonCode, code_of, named_step, named_timeout_s
+from lab.core.reasons import ReasonCode, code_of, parse_failed_step, parse_timeout_s
 from lab.core.series import find_series
 from lab.core.stored import find_stored, open_stored, uncompressed_bytes
 from lab.history import older
@@ -97,12 +97,12 @@ class Sample:
     @property
     def timeout_s(self) -> float | None:
         """Return the time-out of a request that timed out, if the history has it."""
-        return self.stored_timeout_s if self.stored_code else named_timeout_s(self.reason or "")
+        return self.stored_timeout_s if self.stored_code else parse_timeout_s(self.reason or "")
 
     @property
     def failed_step(self) -> str:
         """Return the step at which a measurement of several steps has failed, such as a deploy."""
-        return self.stored_step or named_step(self.reason or "")
+        return self.stored_step or parse_failed_step(self.reason or "")
 
     @property
     def timed_out(self) -> bool:
