@@ -1,8 +1,12 @@
-"""Raises the CPU caps of nodes and of Consul's servers, which stands for moving them to larger machines."""
+"""Defines the actions that give nodes more CPU, which stands for moving to larger machines.
+
+A *cap* is the CPU quota of a node, or of a cgroup in it. The baseline of these actions maps each
+*place*, written NODE or NODE/CGROUP, to its cap in cores and the cap's period in seconds.
+"""
 
 import math
 from abc import abstractmethod
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Literal
 
 from pydantic import Field
@@ -13,43 +17,57 @@ from lab.core.nodes import CpuSettings
 from lab.faults.operator_action import Baseline, OperatorAction, Targets
 
 CAP_TOLERANCE_SHARE = 0.001
-"""The kernel stores a cap in whole microseconds per period."""
+"""A cap reads back only this exactly, because the kernel stores whole microseconds per period."""
 
 
 class _AddCpu(OperatorAction):
+    """Multiplies the caps of the nodes and cgroups that a subclass chooses."""
+
     needs = "shape.capped"
-    factor: float = Field(2, ge=1.01, le=20, description="new CPU cap, as a multiple of the cap at that time")
+
+    factor: float = Field(
+        2, ge=1.01, le=20, description="new CPU cap, as a multiple of the cap at that time"
+    )
 
     @abstractmethod
-    def _nodes(self, cluster: Cluster) -> list[str]: ...
+    def _nodes(self, cluster: Cluster) -> list[str]:
+        """Return the nodes whose caps are raised."""
 
-    def _cgroups(self, cluster: Cluster) -> list[str]:  # A subclass uses it.
-        """Return the cgroups in the nodes whose caps are raised too, as NODE/PATH."""
+    def _cgroups(self, cluster: Cluster) -> list[str]:
+        """Return the cgroups whose caps are raised too, as NODE/CGROUP."""
         return []
 
     def read_baseline(self, targets: Targets) -> Baseline:
-        """Return the cap and its period of each node, and then of each cgroup that has one."""
-        nodes = self._nodes(targets.cluster)
-        settings = {place: _read_cap(targets, place) for place in (*nodes, *self._cgroups(targets.cluster))}
-        if uncapped := [node for node in nodes if not settings[node].cap_cores]:
+        cluster = targets.cluster
+        nodes = self._nodes(cluster)
+        caps = {place: _read_cap(cluster, place) for place in nodes + self._cgroups(cluster)}
+
+        uncapped = [node for node in nodes if not caps[node].cap_cores]
+        if uncapped:
             raise Unavailable(f"add CPU to {', '.join(uncapped)}", "there is no CPU cap to raise")
-        return {place: [found.cap_cores, found.period_s] for place, found in settings.items() if found.cap_cores}
+
+        # A cgroup without a cap of its own is left alone.
+        return {
+            place: [cap.cap_cores, cap.period_s] for place, cap in caps.items() if cap.cap_cores
+        }
 
     def apply(self, targets: Targets, baseline: Baseline) -> None:
-        """Raise the nodes' caps first, because cgroup v1 refuses a cap above that of its parent."""
-        _write_caps(self.factor, targets, sorted(baseline.items()))
+        # A node sorts before its cgroups. cgroup v1 refuses a cap above that of its parent.
+        _write_caps(targets.cluster, sorted(baseline), baseline, self.factor)
 
     def undo(self, targets: Targets, baseline: Baseline) -> None:
-        _write_caps(1, targets, sorted(baseline.items(), reverse=True))
+        _write_caps(targets.cluster, sorted(baseline, reverse=True), baseline, factor=1)
 
     def is_active(self, targets: Targets, baseline: Baseline) -> bool:
-        return not _caps_are(1, targets, baseline)
+        return not _caps_match(targets.cluster, baseline, factor=1)
 
     def prove_effect(self, targets: Targets, baseline: Baseline) -> str | None:
-        if not _caps_are(self.factor, targets, baseline):
+        if not _caps_match(targets.cluster, baseline, self.factor):
             return None
-        inner = [cap_cores for place, (cap_cores, _) in baseline.items() if "/" in place]
-        cores = sum(inner or [cap_cores for cap_cores, _ in baseline.values()])
+
+        # The cgroups lie within the nodes, so the sum must not count both.
+        cgroups = [place for place in baseline if "/" in place]
+        cores = sum(baseline[place][0] for place in cgroups or baseline)
         return f"the kernel allows {cores * self.factor:.3g} cores instead of {cores:.3g}"
 
 
@@ -64,7 +82,9 @@ class AddAppCpu(_AddCpu):
 
 
 class AddConsulCpu(_AddCpu):
-    """Give Consul's servers more CPU: raise their own caps, and that of the node that they share with Kafka, Vault and the balancer."""
+    """Give Consul's servers more CPU: raise their own caps, and that of the node that they share
+    with Kafka, Vault and the balancer.
+    """
 
     action: Literal["add-consul-cpu"]
     title = "Add CPU to Consul's servers"
@@ -73,23 +93,27 @@ class AddConsulCpu(_AddCpu):
         return [cluster.core]
 
     def _cgroups(self, cluster: Cluster) -> list[str]:
-        return [f"{cluster.core}/{group}" for group in cluster.nodes.consul_cgroups(cluster.core).values()]
+        cgroup_by_server = cluster.nodes.consul_cgroups(cluster.core)
+        return [f"{cluster.core}/{cgroup}" for cgroup in cgroup_by_server.values()]
 
 
-def _read_cap(targets: Targets, place: str) -> CpuSettings:
-    node, _, group = place.partition("/")
-    return targets.cluster.nodes.cpu_settings(node, group)
+def _read_cap(cluster: Cluster, place: str) -> CpuSettings:
+    node, _, cgroup = place.partition("/")
+    return cluster.nodes.cpu_settings(node, cgroup)
 
 
-def _write_caps(factor: float, targets: Targets, caps: Iterable[tuple[str, Sequence[float]]]) -> None:
-    for place, (cap_cores, period_s) in caps:
-        node, _, group = place.partition("/")
-        targets.cluster.nodes.write_cap(node, cap_cores * factor, period_s, group)
+def _write_caps(cluster: Cluster, places: Iterable[str], baseline: Baseline, factor: float) -> None:
+    """Set the cap of each place, in this order, to `factor` times its baseline."""
+    for place in places:
+        node, _, cgroup = place.partition("/")
+        cap_cores, period_s = baseline[place]
+        cluster.nodes.write_cap(node, cap_cores * factor, period_s, cgroup)
 
 
-def _caps_are(factor: float, targets: Targets, baseline: Baseline) -> bool:
-    """Return whether every cap is this multiple of its baseline."""
-    return all(
-        math.isclose(_read_cap(targets, place).cap_cores, cap_cores * factor, rel_tol=CAP_TOLERANCE_SHARE)
-        for place, (cap_cores, _) in baseline.items()
-    )
+def _caps_match(cluster: Cluster, baseline: Baseline, factor: float) -> bool:
+    """Return whether every cap is `factor` times its baseline."""
+    for place, (baseline_cores, _) in baseline.items():
+        actual_cores = _read_cap(cluster, place).cap_cores
+        if not math.isclose(actual_cores, baseline_cores * factor, rel_tol=CAP_TOLERANCE_SHARE):
+            return False
+    return True

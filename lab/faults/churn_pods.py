@@ -1,6 +1,9 @@
-"""Start and stop pods while no node fails: shows what scaling alone does to the gossip pool."""
+"""Defines the fault `churn-pods`, which starts and stops pods while no node fails.
 
-from typing import Literal
+Each pod has a Consul agent, so this shows what scaling alone does to the gossip pool.
+"""
+
+from typing import Literal, Self
 
 from pydantic import Field, model_validator
 
@@ -8,10 +11,9 @@ from lab.core.cluster import Cluster
 from lab.core.nodes import BackgroundScript
 from lab.faults.effects import Effect
 from lab.faults.fault import Fault, Period
+from lab.faults.kubectl import count_replicas_command, scale_app_command
 
-CHURN_LOOP = "lab-churn-pods"
-KUBECTL = "kubectl --kubeconfig /etc/kubernetes/admin.conf --namespace lab"
-"""This command works in the control-plane node."""
+SCRIPT_NAME = "lab-churn-pods"
 
 
 class ChurnPods(Fault):
@@ -23,14 +25,23 @@ class ChurnPods(Fault):
     effects = (Effect.PODS_SCALED,)
     agents_lost = "Pods were scaled up and down"
     only_on_kind = "it acts as the cluster's administrator"
+
     pods_low: int = Field(ge=0, le=110, description="number of pods after scaling down")
-    pods_high: int = Field(ge=1, le=110, description="number of pods after scaling up, and after the heal; must be workload.pods")
-    half_period_s: Period = Field(15, description="seconds between scaling up and down; pods start within 10 s")
+    pods_high: int = Field(
+        ge=1,
+        le=110,
+        description="number of pods after scaling up, and after the heal; must be workload.pods",
+    )
+    half_period_s: Period = Field(
+        15, description="seconds between scaling up and down; pods start within 10 s"
+    )
 
     @model_validator(mode="after")
-    def _require_low_below_high(self) -> "ChurnPods":
+    def _require_low_below_high(self) -> Self:
         if self.pods_low >= self.pods_high:
-            raise ValueError(f"pods_low ({self.pods_low}) must be less than pods_high ({self.pods_high})")
+            raise ValueError(
+                f"pods_low ({self.pods_low}) must be less than pods_high ({self.pods_high})"
+            )
         return self
 
     @property
@@ -38,23 +49,24 @@ class ChurnPods(Fault):
         return f"{self.pods_high - self.pods_low} of {self.pods_high} workload pods at a time"
 
     def inject(self, cluster: Cluster) -> None:
-        halves = [f"{_scale_command(pods)}; sleep {self.half_period_s:g}" for pods in (self.pods_low, self.pods_high)]
-        cluster.nodes.start(BackgroundScript(CHURN_LOOP, [cluster.control], f"while :; do {'; '.join(halves)}; done"))
+        scale_down = scale_app_command(self.pods_low)
+        scale_up = scale_app_command(self.pods_high)
+        wait = f"sleep {self.half_period_s:g}"
+
+        script = f"while :; do {scale_down}; {wait}; {scale_up}; {wait}; done"
+        cluster.nodes.start(BackgroundScript(SCRIPT_NAME, [cluster.control], script))
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.end(CHURN_LOOP)
-        cluster.nodes.shell(cluster.control, _scale_command(self.pods_high))
+        cluster.nodes.end(SCRIPT_NAME)
+        cluster.nodes.shell(cluster.control, scale_app_command(self.pods_high))
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(CHURN_LOOP) or _read_replicas(cluster) != self.pods_high
+        # The script may have ended while the app was scaled down.
+        return cluster.nodes.runs(SCRIPT_NAME) or _wanted_pods(cluster) != self.pods_high
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return _read_replicas(cluster) < self.pods_high
+        return _wanted_pods(cluster) < self.pods_high
 
 
-def _scale_command(pods: int) -> str:
-    return f"{KUBECTL} scale deployment/app --replicas={pods}"
-
-
-def _read_replicas(cluster: Cluster) -> int:
-    return int(cluster.nodes.shell(cluster.control, f"{KUBECTL} get deployment/app --output=jsonpath='{{.spec.replicas}}'"))
+def _wanted_pods(cluster: Cluster) -> int:
+    return int(cluster.nodes.shell(cluster.control, count_replicas_command("spec")))

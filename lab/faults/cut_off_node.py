@@ -1,4 +1,7 @@
-"""Keeps the shippers of one node from their destinations, while all other nodes still reach them."""
+"""Defines a fault of the shipper test that keeps one node's shippers from their destinations.
+
+All other nodes still reach the destinations, so they can run other scenarios at the same time.
+"""
 
 from typing import Annotated, Literal
 
@@ -6,16 +9,13 @@ from pydantic import Field
 
 from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
+from lab.faults.firewall import Chain
 
-CHAIN = "LAB-CUT-OFF"
-_HOOKS = "FORWARD OUTPUT"
-"""The packets of a pod pass FORWARD, and those of a hostNetwork pod OUTPUT."""
-_HEAL_SCRIPT = f"""
-iptables -w -S {CHAIN} >/dev/null 2>&1 || exit 0
-for hook in {_HOOKS}; do while iptables -w -D $hook -j {CHAIN} 2>/dev/null; do :; done; done
-iptables -w -F {CHAIN}
-iptables -w -X {CHAIN}
-"""
+CHAIN = Chain("LAB-CUT-OFF", hooks=("FORWARD", "OUTPUT"))
+"""The packets of an ordinary pod pass FORWARD, and those of a hostNetwork pod pass OUTPUT."""
+
+PortRange = Annotated[str, Field(pattern=r"^[0-9]+(:[0-9]+)?$")]
+"""iptables takes a single port, such as "9092", or a range, such as "9100:9199"."""
 
 
 class CutOffNode(Fault):
@@ -25,26 +25,30 @@ class CutOffNode(Fault):
     target = "destination"
     title = "Destination cut off"
     only_on_kind = "it changes the firewall of a node"
+
     node: str
-    ports: list[Annotated[str, Field(pattern=r"^[0-9]+(:[0-9]+)?$")]]
-    refuses: bool = Field(False, description="answers each packet with a reset, as a host does on which the server is not running")
+    ports: list[PortRange]
+    refuses: bool = Field(
+        False,
+        description="answers each packet with a reset, as a host does on which the server is not "
+        "running",
+    )
 
     @property
     def blast_radius(self) -> str:
         return "the connections from one app node to the shippers' destinations"
 
     def inject(self, cluster: Cluster) -> None:
-        verdict = "REJECT --reject-with tcp-reset" if self.refuses else "DROP"
-        rules = [f"iptables -w -A {CHAIN} -o eth0 -p tcp --dport {port} -j {verdict}" for port in self.ports]
-        begin = [f"iptables -w -S {CHAIN} >/dev/null 2>&1 && exit 0", f"iptables -w -N {CHAIN}"]
-        cluster.nodes.shell(self.node, "\n".join([*begin, *rules, f"for hook in {_HOOKS}; do iptables -w -I $hook -j {CHAIN}; done"]))
+        treatment = "REJECT --reject-with tcp-reset" if self.refuses else "DROP"
+        rules = [f"-o eth0 -p tcp --dport {port} -j {treatment}" for port in self.ports]
+        CHAIN.install(cluster, self.node, rules)
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.shell(self.node, _HEAL_SCRIPT)
+        CHAIN.remove(cluster, self.node)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.run(self.node, ["iptables", "-w", "-S", CHAIN]).code == 0
+        return CHAIN.exists(cluster, self.node)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        """Return whether the rules are in place. The scenario proves the effect, by the lines that do not arrive."""
+        # The scenario proves the effect itself, by the lines that do not arrive.
         return self.is_active(cluster)

@@ -1,4 +1,15 @@
-"""Defines the base classes of faults and remedies: their settings in an experiment, and how they are injected, checked and healed."""
+"""Defines the base classes of faults and remedies.
+
+An instance holds the settings of one entry in an experiment, and no state: another process must be
+able to heal the fault from those settings alone. The runner calls the methods in this order:
+
+1. `require_support`, before the run.
+2. `inject`, and then `is_active` until it is true.
+3. `hit_pods` at each of the `hit_times_s`, and `has_effect` until it is true.
+4. `measure` and `heal`, and then `is_active` until it is false.
+
+docs/developing/extending.md says how to write a fault.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping, Sequence
@@ -14,65 +25,97 @@ from lab.faults.effects import NODE_LOSSES, Effect
 from lab.faults.reach import ClusterSize, format_percent
 
 Period = Annotated[float, Field(ge=1, le=600)]
-"""A period is at least a second, because finding the processes can take that long."""
+"""The period of a repeating fault is at least a second, because finding its processes can take that
+long."""
+
 _UNIT_SYMBOLS = {SECONDS: "s", MILLISECONDS: "ms", BYTES: "B"}
+_EFFECT_CHECK_NAMES = ("has_effect", "witness")
 
 
 class Action(Strict, ABC):
     """Defines the settings and methods that faults and remedies share.
 
-    `inject` and `heal` must be idempotent. `heal` must also work when nothing was injected, because another process may call it.
+    `inject` and `heal` must be idempotent. `heal` must also work when nothing was injected, because
+    another process may call it.
     """
 
     target: ClassVar[str]
-    """This names the affected component in one word."""
+    """One word names the affected component, such as "broker"."""
+
     title: ClassVar[str]
-    """Charts show this label for the time in which the action is active."""
+    """Charts show the title for the time in which the action is active."""
+
     agents_lost: ClassVar[str] = ""
-    """This clause says how the action removes agents from the gossip pool, if it does. The pool's recovery is then measured."""
+    """If the action removes agents from the gossip pool, this clause says how. The pool's recovery
+    is then measured."""
+
     only_on_kind: ClassVar[str] = ""
-    """This clause says why the action is refused on an existing cluster. It is empty if the action works there."""
+    """If the action is refused on an existing cluster, this clause says why."""
 
     acts_once: ClassVar[bool] = False
-    """If this is true, `inject` does all the damage, as a kill does. `heal` then only allows the next injection of this kind."""
+    """If this is true, `inject` does all the damage, as a kill does. `heal` then only allows the
+    next injection of this kind."""
 
     effects: ClassVar[Collection[Effect]] = ()
-    """The action does this on purpose. The checks excuse it on the nodes of `hit_nodes`, and only for the time of the action."""
+    """The checks excuse these effects, but only on the `hit_nodes` and during the action."""
 
     inject_at_s: Seconds = 0
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s")
 
     _seed: int = PrivateAttr(0)
 
+    def __init_subclass__(cls, **kwargs: Any) -> None:
+        """Keep `witness` as a second name of `has_effect`, which users' faults define and call."""
+        super().__init_subclass__(**kwargs)
+
+        # The nearest class that defines either name decides what both names mean.
+        nearest = next(base for base in cls.__mro__ if vars(base).keys() & _EFFECT_CHECK_NAMES)
+        method = vars(nearest).get("has_effect") or vars(nearest)["witness"]
+        for name in _EFFECT_CHECK_NAMES:
+            setattr(cls, name, method)
+
     @model_validator(mode="after")
-    def _require_heal_after_inject(self) -> "Action":
+    def _require_heal_after_inject(self) -> Self:
         if self.heal_at_s <= self.inject_at_s and not self.has_default_heal:
-            raise ValueError(f"heal_at_s ({self.heal_at_s:g}) must be greater than inject_at_s ({self.inject_at_s:g})")
+            raise ValueError(
+                f"heal_at_s ({self.heal_at_s:g}) must be greater than "
+                f"inject_at_s ({self.inject_at_s:g})"
+            )
         return self
 
-    @property
-    def has_default_heal(self) -> bool:
-        """Return whether the experiment has yet to set `heal_at_s`, because the file does not."""
-        return False
+    def with_seed(self, seed: int) -> Self:
+        """Return a copy whose random choices follow this seed."""
+        copy = self.model_copy()
+        copy._seed = seed
+        return copy
+
+    # What the action declares about itself
 
     @property
     @abstractmethod
     def name(self) -> str:
-        """Return the name that experiment files use."""
+        """Return the name that experiment files use, such as "pause-broker"."""
+
+    @property
+    def has_default_heal(self) -> bool:
+        """Return whether the file leaves out `heal_at_s`, so that the experiment must set it."""
+        return False
 
     @property
     @abstractmethod
     def blast_radius(self) -> str:
-        """Describe the most that the action can affect on any cluster. This is recorded before it is injected."""
+        """Describe the most that the action can affect on any cluster, for the history."""
 
     def blast_radius_on(self, size: ClusterSize) -> str:
         """Describe the most that the action can affect on a cluster of this size, for the plan."""
         return self.blast_radius
 
     def describe_amounts(self) -> str:
-        """Return the action's own times and shares with their units, such as `delay_ms: 80 ms, loss_ratio: 1 %`, for the plan."""
+        """Describe the action's own times and shares for the plan, as in "delay_ms: 80 ms"."""
+        settings = self.model_dump(exclude={"inject_at_s", "heal_at_s"}, exclude_none=True)
+
         amounts = []
-        for name, value in self.model_dump(exclude={"inject_at_s", "heal_at_s"}, exclude_none=True).items():
+        for name, value in settings.items():
             unit = unit_of_name(name)
             if unit is SHARE:
                 amounts.append(f"{name}: {format_percent(value)}")
@@ -82,11 +125,14 @@ class Action(Strict, ABC):
 
     @property
     def resources(self) -> set[str]:
-        """Return names for what the action changes. An injection waits for the heal of an earlier action with one of these names."""
+        """Return names for what the action changes.
+
+        An injection waits for the heal of any earlier action that shares one of these names.
+        """
         return {self.name}
 
     def hit_nodes(self, app_nodes: Sequence[str]) -> Sequence[str]:
-        """Return those of the app nodes that the action is aimed at, or none if it is not aimed at nodes."""
+        """Return the app nodes that the action is aimed at, or none if it is not aimed at nodes."""
         return ()
 
     @property
@@ -99,21 +145,46 @@ class Action(Strict, ABC):
         """Return whether the action acts once, and does not repeat that by itself."""
         return self.acts_once and len(self.hit_times_s) <= 1
 
-    def hit_pods(self, cluster: Cluster, number: int) -> Sequence[str]:
-        """Act on pods, for the time with this index in `hit_times_s`, and return their names for the history."""
-        return ()
+    def history_fields(self, app_nodes: Sequence[str]) -> dict[str, Any]:
+        """Return what the history records about the action before it is injected."""
+        effects = set(self.effects)
+        if self.target == "broker":
+            effects.add(Effect.KAFKA_AWAY)
+        if self.agents_lost:
+            effects.add(Effect.AGENTS_LOST)
 
-    def with_seed(self, seed: int) -> Self:
-        """Return a copy whose random choices follow this seed."""
-        copy = self.model_copy()
-        copy._seed = seed
-        return copy
+        return {
+            "effects": sorted(map(str, effects)),
+            "nodes": list(self.hit_nodes(app_nodes)),
+            "is_remedy": isinstance(self, Remedy),
+        }
+
+    # What the action does on a cluster
 
     def require_support(self, cluster: Cluster) -> None:
-        """Raise `Refused` if this cluster cannot have the action. This is called before the run, and must change nothing."""
+        """Raise `Refused` if the action cannot work on this cluster. This must change nothing."""
+
+    @abstractmethod
+    def inject(self, cluster: Cluster) -> None:
+        """Start the action."""
+
+    @abstractmethod
+    def is_active(self, cluster: Cluster) -> bool:
+        """Ask the cluster whether the action is in place. Never rely on what this process did."""
+
+    def hit_pods(self, cluster: Cluster, number: int) -> Sequence[str]:
+        """Act on pods at the time `hit_times_s[number]`, and return their names for the history."""
+        return ()
+
+    @abstractmethod
+    def has_effect(self, cluster: Cluster) -> bool:
+        """Return whether the effect is visible from outside, such as a silent broker.
+
+        If it never is, the run's verdict is unknown.
+        """
 
     def measure(self, cluster: Cluster) -> dict[str, float | str]:
-        """Return figures on what the action did, just before its heal. An error makes the verdict unknown."""
+        """Return figures on what the action did. An error makes the run's verdict unknown."""
         return {}
 
     @classmethod
@@ -121,69 +192,49 @@ class Action(Strict, ABC):
         """Return a sentence on the figures of `measure`, for the summary."""
         return ""
 
-    def history_fields(self, app_nodes: Sequence[str]) -> dict[str, Any]:
-        """Return what the history records about the action before it is injected."""
-        implied = {Effect.KAFKA_AWAY: self.target == "broker", Effect.AGENTS_LOST: bool(self.agents_lost)}
-        effects = {*self.effects, *(effect for effect, applies in implied.items() if applies)}
-        return {"effects": sorted(map(str, effects)), "nodes": list(self.hit_nodes(app_nodes)), "is_remedy": isinstance(self, Remedy)}
-
-    @abstractmethod
-    def inject(self, cluster: Cluster) -> None:
-        """Start the action."""
-
     @abstractmethod
     def heal(self, cluster: Cluster) -> None:
         """End the action."""
 
-    @abstractmethod
-    def is_active(self, cluster: Cluster) -> bool:
-        """Return whether the action is in place. Ask the cluster itself, rather than remembering what was done."""
-
-    @abstractmethod
-    def has_effect(self, cluster: Cluster) -> bool:
-        """Return whether the effect is visible from outside, such as a silent broker. If it never is, the verdict is unknown."""
-
-    def __init_subclass__(cls, **kwargs: Any) -> None:
-        """Accept `witness` as another name for `has_effect`, because users' own faults define and call it."""
-        super().__init_subclass__(**kwargs)
-        names = ("has_effect", "witness")
-        method = next(vars(base)[name] for base in cls.__mro__ for name in names if name in vars(base))
-        for name in names:
-            setattr(cls, name, method)
-
 
 class Fault(Action):
-    """A fault is damage that the node agent can undo by itself.
+    """A fault is damage that the node agent can undo by itself, even if the lab is killed.
 
-    `heal` may only send commands through `cluster.nodes`, and must not use their replies: the agent stores them before the injection.
+    For that, the agent stores the commands of `heal` before the injection. So `heal` may only send
+    commands through `cluster.nodes`, and must not use their replies.
     """
 
     own_links: ClassVar[tuple[int, ...]] = ()
-    """These links only show the fault itself, so a hypothesis that names no links leaves them out."""
+    """These links of the cascade only show the fault itself, so a hypothesis that names no links
+    leaves them out."""
 
     heal_at_s: Seconds = Field(
-        default_factory=lambda: 45,  # An experiment replaces this value, and a factory keeps it out of the schema.
+        # The experiment replaces this value, and a factory keeps it out of the schema.
+        default_factory=lambda: 45,
         description="must be after inject_at_s, and within the outage phase",
         json_schema_extra={"x-default-from": "outage_s"},
     )
     fault: str
 
     @property
-    def has_default_heal(self) -> bool:
-        return "heal_at_s" not in self.model_fields_set
-
-    @property
     def name(self) -> str:
         return self.fault
 
     @property
+    def has_default_heal(self) -> bool:
+        return "heal_at_s" not in self.model_fields_set
+
+    @property
     def exclusive_name(self) -> str:
-        """Return a name that no two faults may have at the same time, because healing one would end both."""
+        """Return a name that no two faults may have at once, because one heal would end both."""
         return self.fault
 
     @property
     def stopped_program(self) -> str:
-        """Return the program that this fault freezes or stops, if any. Faults on the same one would undo each other if they overlap."""
+        """Return the program that the fault freezes or stops, or "".
+
+        Two faults on the same program must not overlap, because they would undo each other.
+        """
         return ""
 
     @property
@@ -195,12 +246,15 @@ class Fault(Action):
 
     @property
     def needs_node_not_ready(self) -> bool:
-        """Return whether the verdict is unknown unless Kubernetes marks a node NotReady, so the fault must outlast the grace period."""
+        """Return whether the verdict is unknown unless Kubernetes marks a node NotReady.
+
+        Such a fault must last longer than the nodes' grace period.
+        """
         return not NODE_LOSSES.isdisjoint(self.effects)
 
 
 class Remedy(Action):
-    """A remedy helps the system, in any phase. Healing a remedy ends it."""
+    """A remedy helps the system, and may be applied in any phase. To heal a remedy is to end it."""
 
     remedy: str
 

@@ -1,4 +1,8 @@
-"""Make Kafka come and go, as the network upgrade did for hours. At each return all loggers flush at once."""
+"""Defines the fault `flap-broker`, which makes Kafka come and go.
+
+In the incident that the lab reproduces, a network upgrade did that for hours. Each time Kafka
+returns, all log shippers flush at once.
+"""
 
 from signal import SIGCONT
 from typing import Literal
@@ -10,7 +14,7 @@ from lab.core.nodes import BackgroundScript
 from lab.faults.fault import Fault, Period
 from lab.faults.pause_broker import BROKER, is_broker_silent
 
-FLAP_LOOP = "lab-flap-broker"
+SCRIPT_NAME = "lab-flap-broker"
 
 
 class FlapBroker(Fault):
@@ -18,11 +22,18 @@ class FlapBroker(Fault):
 
     fault: Literal["flap-broker"]
     target = "broker"
-    own_links = (0, 1)
+    own_links = (0, 1)  # Kafka is away, and the logs pile up.
     title = "Kafka flapping"
-    away_s: Period = Field(15, description="seconds frozen; the default is longer than the 5 s of silence that count as an outage")
+
+    away_s: Period = Field(
+        15,
+        description="seconds frozen; the default is longer than the 5 s of silence that count as "
+        "an outage",
+    )
     back_s: Period = Field(
-        5, description="seconds running in between; the default is enough for a burst from every logger, but not for its complete backlog"
+        5,
+        description="seconds running in between; the default is enough for a burst from every "
+        "logger, but not for its complete backlog",
     )
 
     @property
@@ -34,15 +45,18 @@ class FlapBroker(Fault):
         return "Kafka"
 
     def inject(self, cluster: Cluster) -> None:
-        script = f"while :; do pkill -STOP -x {BROKER}; sleep {self.away_s:g}; pkill -CONT -x {BROKER}; sleep {self.back_s:g}; done"
-        cluster.nodes.start(BackgroundScript(FLAP_LOOP, [cluster.core], script))
+        freeze = f"pkill -STOP -x {BROKER}; sleep {self.away_s:g}"
+        resume = f"pkill -CONT -x {BROKER}; sleep {self.back_s:g}"
+        script = f"while :; do {freeze}; {resume}; done"
+        cluster.nodes.start(BackgroundScript(SCRIPT_NAME, [cluster.core], script))
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.end(FLAP_LOOP)
+        cluster.nodes.end(SCRIPT_NAME)
+        # The script may have ended while the broker was frozen.
         cluster.nodes.signal([cluster.core], BROKER, SIGCONT)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.runs(FLAP_LOOP) or cluster.nodes.stopped([cluster.core], BROKER)
+        return cluster.nodes.runs(SCRIPT_NAME) or cluster.nodes.stopped([cluster.core], BROKER)
 
     def has_effect(self, cluster: Cluster) -> bool:
         return is_broker_silent(self, cluster)

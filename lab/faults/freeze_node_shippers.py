@@ -1,11 +1,14 @@
-"""Freezes the shippers of one node, so that they find what was written in the meantime all at once."""
+"""Defines a fault of the shipper test that freezes the log shippers of one node.
+
+The pods go on writing. When the shippers resume, they find everything from that time at once.
+"""
 
 from signal import SIGCONT, SIGSTOP
 from typing import Literal
 
 from lab.core.cluster import Cluster
+from lab.core.nodes import STOPPED_STATE
 from lab.faults.fault import Fault
-from lab.faults.pause_shippers import STOPPED
 
 
 class FreezeNodeShippers(Fault):
@@ -15,6 +18,7 @@ class FreezeNodeShippers(Fault):
     target = "shippers"
     title = "Shippers frozen"
     only_on_kind = "it signals the processes of a node"
+
     node: str
 
     @property
@@ -28,7 +32,8 @@ class FreezeNodeShippers(Fault):
         cluster.nodes.signal_shippers([self.node], SIGCONT)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return any(STOPPED in states for states in cluster.nodes.shipper_states([self.node]).values())
+        states_by_pod = cluster.nodes.shipper_states([self.node])
+        return any(STOPPED_STATE in states for states in states_by_pod.values())
 
     def has_effect(self, cluster: Cluster) -> bool:
         return self.is_active(cluster)

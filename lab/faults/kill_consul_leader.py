@@ -1,4 +1,7 @@
-"""Kills Consul's leader once, as an OOM kill would. The other servers hold an election, and the kubelet restarts the killed one."""
+"""Defines the fault `kill-consul-leader`, which kills Consul's leader once, as an OOM kill would.
+
+The other two servers hold an election, and the kubelet restarts the killed one.
+"""
 
 import re
 from typing import Literal
@@ -8,20 +11,24 @@ from lab.core.errors import Unavailable
 from lab.core.polling import poll
 from lab.faults.effects import Effect
 from lab.faults.fault import Fault
+from lab.faults.kill_record import NOBODY, KillRecord
 
-KILLED_FILE = "/run/lab-kill-consul-leader.address"
-"""While the fault is active, this file on the core node has the killed server's address, or `NOBODY`. Otherwise it is empty or missing."""
-NOBODY = "nobody"
-LEADER_TIMEOUT_S, LEADER_POLL_S = 10.0, 0.1
-"""After an earlier kill, a request may reach the dead server or an election may be under way. An election takes up to 6 s."""
+KILLED_ADDRESS = KillRecord("/run/lab-kill-consul-leader.address")
+
+LEADER_TIMEOUT_S = 10.0
+"""The fault looks this long for a leader to kill. After an earlier kill, a request may reach the
+dead server, or an election may be under way, which takes up to 6 s."""
+LEADER_POLL_S = 0.1
 
 
 class KillConsulLeader(Fault):
-    """Kill the Consul server that leads at inject_at_s, once, with SIGKILL. Kubernetes restarts it with its data."""
+    """Kill the Consul server that leads at inject_at_s, once, with SIGKILL. Kubernetes restarts it
+    with its data.
+    """
 
     fault: Literal["kill-consul-leader"]
     target = "consul"
-    own_links = (6,)
+    own_links = (6,)  # Consul is slow.
     title = "Consul's leader killed"
     acts_once = True
     effects = (Effect.LEADER_KILLED,)
@@ -29,38 +36,49 @@ class KillConsulLeader(Fault):
 
     @property
     def blast_radius(self) -> str:
-        return "one of the three Consul servers, and all clients of Consul until there is a new leader"
+        return (
+            "one of the three Consul servers, and all clients of Consul until there is a new leader"
+        )
 
     def inject(self, cluster: Cluster) -> None:
         if self.is_active(cluster):
             return
-        cluster.nodes.write(cluster.core, KILLED_FILE, NOBODY)
-        poll(cluster.clock, lambda: _kill_leader(cluster), LEADER_TIMEOUT_S, LEADER_POLL_S)
+
+        # If no leader turns up in time, the record stays like this, and the fault has no effect.
+        KILLED_ADDRESS.write(cluster, NOBODY)
+        poll(cluster.clock, lambda: _try_to_kill_leader(cluster), LEADER_TIMEOUT_S, LEADER_POLL_S)
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.write(cluster.core, KILLED_FILE, "")
+        KILLED_ADDRESS.clear(cluster)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.run(cluster.core, ["test", "-s", KILLED_FILE]).code == 0
+        return KILLED_ADDRESS.exists(cluster)
 
     def has_effect(self, cluster: Cluster) -> bool:
         """Return whether a server was killed, and Consul no longer names it as the leader."""
-        return cluster.nodes.read(cluster.core, KILLED_FILE) not in (NOBODY, _leader_address(cluster))
+        return KILLED_ADDRESS.read(cluster) not in (NOBODY, _leader_address(cluster))
 
 
-def _kill_leader(cluster: Cluster) -> str | None:
-    """Kill the leader and record its address. Return the reason if nothing was killed."""
-    if not (address := _leader_address(cluster)):
+def _try_to_kill_leader(cluster: Cluster) -> str | None:
+    """Kill the leader and record its address. If nothing was killed, return the reason."""
+    address = _leader_address(cluster)
+    if not address:
         return "there is no leader"
-    if cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-f", f"^[^ ]*consul agent .*-advertise={re.escape(address)}( |$)"]).code:
+
+    # All servers run on the core node, and the address in their command lines tells them apart.
+    command_line = f"^[^ ]*consul agent .*-advertise={re.escape(address)}( |$)"
+    pkill = cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-f", command_line])
+    if pkill.code != 0:
         return f"no server runs at {address}"
-    cluster.nodes.write(cluster.core, KILLED_FILE, address)
+
+    KILLED_ADDRESS.write(cluster, address)
     return None
 
 
 def _leader_address(cluster: Cluster) -> str:
-    """Return the leader's IP address, or "" if the server that was asked knows none or does not answer."""
+    """Return the leader's IP address, or "" if the server that was asked is silent or has none."""
     try:
-        return cluster.consul_leader().rpartition(":")[0]
+        address, _, _port = cluster.consul_leader().rpartition(":")
     except Unavailable:
         return ""
+    return address

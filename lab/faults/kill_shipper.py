@@ -1,12 +1,17 @@
-"""Kills every log shipper once, as an OOM kill would. The kubelet restarts the containers, and their state folders remain."""
+"""Defines the fault `kill-shipper`, which kills every log shipper once, as an OOM kill would.
+
+The kubelet restarts the containers. A shipper loses what it held in memory, but keeps its state
+folder.
+"""
 
 from typing import Literal
 
 from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
+from lab.faults.kill_record import KillRecord
 
-KILL_COUNT_FILE = "/run/lab-kill-shipper.count"
-"""While the fault is active, this file on the core node has the number of killed processes. Otherwise it is empty or missing."""
+KILL_COUNT = KillRecord("/run/lab-kill-shipper.count")
+"""The record has the number of killed processes."""
 
 
 class KillShipper(Fault):
@@ -14,7 +19,7 @@ class KillShipper(Fault):
 
     fault: Literal["kill-shipper"]
     target = "shippers"
-    own_links = (1,)
+    own_links = (1,)  # The logs pile up.
     title = "Shippers killed"
     acts_once = True
 
@@ -24,13 +29,15 @@ class KillShipper(Fault):
 
     def inject(self, cluster: Cluster) -> None:
         if not self.is_active(cluster):
-            cluster.nodes.write(cluster.core, KILL_COUNT_FILE, str(cluster.nodes.kill_shippers(cluster.app_nodes)))
+            killed_processes = cluster.nodes.kill_shippers(cluster.app_nodes)
+            KILL_COUNT.write(cluster, str(killed_processes))
 
     def heal(self, cluster: Cluster) -> None:
-        cluster.nodes.write(cluster.core, KILL_COUNT_FILE, "")
+        KILL_COUNT.clear(cluster)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.run(cluster.core, ["test", "-s", KILL_COUNT_FILE]).code == 0
+        return KILL_COUNT.exists(cluster)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        return int(cluster.nodes.read(cluster.core, KILL_COUNT_FILE) or 0) > 0
+        killed_processes = int(KILL_COUNT.read(cluster) or 0)
+        return killed_processes > 0

@@ -1,9 +1,15 @@
-"""Defines the base classes of the actions that an operator takes during an incident, in a runbook or by hand."""
+"""Defines the base classes of the actions that an operator takes during an incident.
 
+Unlike a fault, an action has no fixed time. The user starts it by hand, or it is a step of a
+runbook and follows a *trigger*, such as a link that fires. Each action first reads a *baseline*,
+the state that it must restore. Then it changes one thing, proves its effect, and is undone.
+"""
+
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, ClassVar, Protocol, runtime_checkable
+from typing import Any, ClassVar, Protocol, Self, runtime_checkable
 
 from pydantic import Field, model_validator
 
@@ -12,7 +18,7 @@ from lab.core.durations import Seconds
 from lab.core.strict import Strict
 
 Baseline = Mapping[str, Any]
-"""A baseline holds, as JSON values, what an action found before it changed anything. It is stored in the ledger."""
+"""A baseline, such as {"replicas": 25}, has only JSON values, because the ledger stores it."""
 
 TRIGGER_FIELDS = ("after_link", "after_action", "after_end_of")
 TIMING_FIELDS = (*TRIGGER_FIELDS, "wait_s")
@@ -31,11 +37,12 @@ class BlockingQueries(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Targets:
-    """Holds what an action can change.
+    """Holds the things that an action can change.
 
     Args:
         cluster: the cluster of the run.
-        queries: the clients of Consul, or None in a process that only heals. They exit with the run's process.
+        queries: the clients of Consul. A process that only heals has none, because they exit with
+            the run's process.
         queries_total: the number of blocking queries at full load.
     """
 
@@ -47,14 +54,18 @@ class Targets:
 class OperatorAction(Strict, ABC):
     """Defines the trigger and the methods that all actions share.
 
-    `apply` and `undo` must be idempotent. `undo` may reach the cluster only through `cluster.nodes`, and must not use the replies,
-    because the node agent stores its commands before the action starts.
+    `apply` and `undo` must be idempotent. The node agent stores the commands of `undo` before the
+    action starts. So `undo` may reach the cluster only through `cluster.nodes`, and must not use
+    the replies.
     """
 
     title: ClassVar[str]
-    """Buttons and charts show this label."""
+    """Buttons and charts show the title."""
+
     needs: ClassVar[str] = ""
-    """This names a field of the experiment, such as `workload.watches`, that must not be 0 or false."""
+    """The action requires that this field of the experiment, such as `workload.watches`, is neither
+    0 nor false."""
+
     is_reapplied: ClassVar[bool] = False
     """If this is true, `apply` is repeated until the release, so that it also reaches new pods."""
 
@@ -62,22 +73,33 @@ class OperatorAction(Strict, ABC):
     """If this is true, the action creates and deletes the app's pods."""
 
     action: str
-    after_link: int | None = Field(None, ge=0, description="count wait_s from the time at which this link fired")
-    after_action: str = Field("", description="count wait_s from the start of this earlier action")
-    after_end_of: str = Field("", description="count wait_s from the time at which this earlier action was completely undone")
-    wait_s: Seconds = Field(
-        0, description="delay after the trigger; without one, after the start of the previous step, or else the end of the steady phase"
+    after_link: int | None = Field(
+        None, ge=0, description="count wait_s from the time at which this link fired"
     )
-    for_s: Seconds | None = Field(None, description="time until the action is undone; null for the rest of the run")
+    after_action: str = Field("", description="count wait_s from the start of this earlier action")
+    after_end_of: str = Field(
+        "",
+        description="count wait_s from the time at which this earlier action was completely undone",
+    )
+    wait_s: Seconds = Field(
+        0,
+        description="delay after the trigger; without one, after the start of the previous step, "
+        "or else the end of the steady phase",
+    )
+    for_s: Seconds | None = Field(
+        None, description="time until the action is undone; null for the rest of the run"
+    )
 
     @model_validator(mode="after")
-    def _require_one_trigger(self) -> "OperatorAction":
-        if len(given := [name for name in TRIGGER_FIELDS if getattr(self, name) not in (None, "")]) > 1:
-            raise ValueError(f"a step has one trigger, but this one has {' and '.join(given)}")
+    def _require_one_trigger(self) -> Self:
+        # Link 0 is a trigger too, so a test for truth would not do.
+        triggers = [name for name in TRIGGER_FIELDS if getattr(self, name) not in (None, "")]
+        if len(triggers) > 1:
+            raise ValueError(f"a step has one trigger, but this one has {' and '.join(triggers)}")
         return self
 
     def read_baseline(self, targets: Targets) -> Baseline:
-        """Read the state that `undo` restores."""
+        """Read the state that `undo` restores. The other methods get it as `baseline`."""
         return {}
 
     @abstractmethod
@@ -94,16 +116,33 @@ class OperatorAction(Strict, ABC):
 
     @abstractmethod
     def prove_effect(self, targets: Targets, baseline: Baseline) -> str | None:
-        """Describe the effect as measured on the system, or return None if it is not visible yet."""
+        """Describe the effect as measured on the system, or return None until it is visible."""
 
 
 class LoadShedding(OperatorAction):
-    """Takes load away, and lets it back in equal steps. The platform does not count as recovered before the last step."""
+    """Takes load away, and later lets it back in equal steps.
 
-    for_s: Seconds | None = Field(60, description="time until the first part of the load returns; null for the rest of the run")
-    steps: int = Field(5, ge=1, le=100, description="number of equal parts in which the load returns")
+    The platform does not count as recovered before the last step.
+    """
+
+    for_s: Seconds | None = Field(
+        60,
+        description="time until the first part of the load returns; null for the rest of the run",
+    )
+    steps: int = Field(
+        5, ge=1, le=100, description="number of equal parts in which the load returns"
+    )
     step_s: Seconds = Field(10, description="time between two of these parts")
 
     @abstractmethod
     def readmit(self, targets: Targets, baseline: Baseline, share: float) -> None:
-        """Let this share of the shed load back, counted in total. It is more than 0 and less than 1. The call is idempotent."""
+        """Let a part of the shed load back. The call is idempotent.
+
+        `share` includes the earlier steps, and is strictly between 0 and 1.
+        """
+
+
+def floor_share(share: float, total: int) -> int:
+    """Return this share of a count, rounded down."""
+    # Floats make 0.29 * 100 a little less than 29, which must not become 28.
+    return math.floor(round(share * total, 6))

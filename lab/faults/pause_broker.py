@@ -1,4 +1,8 @@
-"""Make Kafka unreachable as the network upgrade did: the broker keeps its connections and answers nobody."""
+"""Defines the fault `pause-broker`, which starts the cascade by making Kafka unreachable.
+
+A frozen broker keeps its connections and answers nobody, as during the incident's network upgrade.
+The other faults on the broker share the check in this file.
+"""
 
 from signal import SIGCONT, SIGSTOP
 from typing import Literal
@@ -7,14 +11,10 @@ from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
 
 BROKER = "java"
-"""Kafka is the only Java program on the core node."""
+"""The broker is found by this program name, since it is the only Java program on the core node."""
+
 WITNESS_TIMEOUT_S = 2.0
-"""`has_effect` waits this long for the broker. A running broker answers a metadata request within 10 ms."""
-
-
-def is_broker_silent(fault: Fault, cluster: Cluster) -> bool:
-    """Return whether the broker gives no answer. The wait must end before a short fault does."""
-    return not cluster.broker_answers(min(WITNESS_TIMEOUT_S, (fault.heal_at_s - fault.inject_at_s) / 2))
+"""A broker counts as silent after this time. A running one answers within 10 ms."""
 
 
 class PauseBroker(Fault):
@@ -22,7 +22,7 @@ class PauseBroker(Fault):
 
     fault: Literal["pause-broker"]
     target = "broker"
-    own_links = (0, 1)
+    own_links = (0, 1)  # Kafka is away, and the logs pile up.
     title = "Kafka away"
 
     @property
@@ -44,3 +44,10 @@ class PauseBroker(Fault):
 
     def has_effect(self, cluster: Cluster) -> bool:
         return is_broker_silent(self, cluster)
+
+
+def is_broker_silent(fault: Fault, cluster: Cluster) -> bool:
+    """Return whether the broker leaves a metadata request unanswered during this fault."""
+    # The wait must end before a short fault does, or the healed broker would answer.
+    duration_s = fault.heal_at_s - fault.inject_at_s
+    return not cluster.broker_answers(min(WITNESS_TIMEOUT_S, duration_s / 2))

@@ -1,4 +1,7 @@
-"""Freeze the proxy in front of the HTTP servers of a shipper test: it keeps its connections and answers nobody."""
+"""Defines a fault of the shipper test that makes its HTTP and gRPC destinations unreachable.
+
+These servers are behind one proxy. A frozen proxy keeps its connections and answers nobody.
+"""
 
 from signal import SIGCONT, SIGSTOP
 from typing import Literal
@@ -7,7 +10,7 @@ from lab.core.cluster import Cluster
 from lab.faults.fault import Fault
 
 PROXY = "shipper-proxy"
-"""HAProxy runs under this name, so that the lab's load balancer gets no signal."""
+"""The proxy is an HAProxy that runs under this name, so that the load balancer gets no signal."""
 
 
 class PauseProxy(Fault):
@@ -32,5 +35,5 @@ class PauseProxy(Fault):
         return cluster.nodes.stopped([cluster.core], PROXY)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        """Return whether the proxy is stopped. The destination's `answers` proves the silence from outside."""
+        # The test proves the silence from outside, with the destination's method `answers`.
         return self.is_active(cluster)

@@ -1,17 +1,23 @@
-"""Pauses the log shippers with SIGSTOP. The node agent sends the signals, because the kubelet of a starved node does not respond."""
+"""Defines the action `pause-shippers`, which takes the log shippers' CPU load off the nodes.
 
+It freezes the shippers with SIGSTOP. The node agent sends the signals, because the kubelet of a
+starved node does not respond.
+"""
+
+from collections.abc import Iterable, Mapping
 from itertools import chain, zip_longest
 from signal import SIGCONT, SIGSTOP
 from typing import Literal
 
 from lab.core.formatting import pluralize
+from lab.core.nodes import STOPPED_STATE
 from lab.faults.operator_action import Baseline, LoadShedding, Targets
-
-STOPPED = "T"
 
 
 class PauseShippers(LoadShedding):
-    """Pause all log shippers, also those of new pods, and then resume them a few at a time. Their backlog grows in the meantime."""
+    """Pause all log shippers, also those of new pods, and then resume them a few at a time. Their
+    backlog grows in the meantime.
+    """
 
     action: Literal["pause-shippers"]
     title = "Pause the log shippers"
@@ -19,33 +25,48 @@ class PauseShippers(LoadShedding):
     is_reapplied = True
 
     def read_baseline(self, targets: Targets) -> Baseline:
-        return {"pods": sorted(_states(targets))}
+        return {"pods": sorted(_states_by_pod(targets))}
 
     def apply(self, targets: Targets, baseline: Baseline) -> None:
         targets.cluster.nodes.signal_shippers(targets.cluster.app_nodes, SIGSTOP)
 
     def readmit(self, targets: Targets, baseline: Baseline, share: float) -> None:
-        """Resume shippers until this share of them runs. The nodes take turns, so that no node gets all the load of a step."""
+        """Resume shippers until this share of them runs."""
         cluster = targets.cluster
-        by_node = [cluster.nodes.shipper_states([node]) for node in cluster.app_nodes]
-        paused_by_node = [[pod for pod, states in sorted(pods.items()) if STOPPED in states] for pods in by_node]
-        paused = [pod for pod in chain.from_iterable(zip_longest(*paused_by_node)) if pod is not None]
-        stay_paused = round((1 - share) * sum(map(len, by_node)))
-        cluster.nodes.signal_shippers(cluster.app_nodes, SIGCONT, paused[: max(0, len(paused) - stay_paused)])
+        states_of_nodes = [cluster.nodes.shipper_states([node]) for node in cluster.app_nodes]
+        pod_count = sum(map(len, states_of_nodes))
+
+        # The nodes take turns, so that no node gets all the load of a step.
+        paused = _interleave(map(_paused_pods, states_of_nodes))
+        resume_count = max(0, len(paused) - round((1 - share) * pod_count))
+        cluster.nodes.signal_shippers(cluster.app_nodes, SIGCONT, paused[:resume_count])
 
     def undo(self, targets: Targets, baseline: Baseline) -> None:
         targets.cluster.nodes.signal_shippers(targets.cluster.app_nodes, SIGCONT)
 
     def is_active(self, targets: Targets, baseline: Baseline) -> bool:
-        return any(STOPPED in states for states in _states(targets).values())
+        return bool(_paused_pods(_states_by_pod(targets)))
 
     def prove_effect(self, targets: Targets, baseline: Baseline) -> str | None:
-        """Require that the shippers from before the action have stopped. Those of new pods run until the next `apply`."""
-        is_paused = {pod: set(states) == {STOPPED} for pod, states in _states(targets).items()}
-        if not any(is_paused.values()) or not all(is_paused.get(pod, True) for pod in baseline["pods"]):
+        states_by_pod = _states_by_pod(targets)
+        stopped = {pod for pod, states in states_by_pod.items() if set(states) == {STOPPED_STATE}}
+        running = states_by_pod.keys() - stopped
+
+        # Only the pods from before the action must have stopped. New ones run until the next apply.
+        if not stopped or not running.isdisjoint(baseline["pods"]):
             return None
-        return f"the shippers of {pluralize(sum(is_paused.values()), 'pod')} are stopped"
+        return f"the shippers of {pluralize(len(stopped), 'pod')} are stopped"
 
 
-def _states(targets: Targets) -> dict[str, str]:
+def _states_by_pod(targets: Targets) -> dict[str, str]:
     return targets.cluster.nodes.shipper_states(targets.cluster.app_nodes)
+
+
+def _paused_pods(states_by_pod: Mapping[str, str]) -> list[str]:
+    """Return the pods in which any process of a shipper is stopped."""
+    return sorted(pod for pod, states in states_by_pod.items() if STOPPED_STATE in states)
+
+
+def _interleave(lists: Iterable[list[str]]) -> list[str]:
+    """Return the first item of each list, then the second item of each, and so on."""
+    return [item for item in chain.from_iterable(zip_longest(*lists)) if item is not None]

@@ -1,11 +1,14 @@
-"""Delays or drops the packets of one path. Every path passes the core node, whose rules send its packets to `lab.agent.packet_queue`.
+"""Defines the fault `slow-network`, which delays or drops the packets between two services.
 
-The rules are in the FORWARD chain, which sees the pods' own addresses behind any Service, and none of the kubelet's health checks.
+Many kernels lack netem. So iptables rules send the packets of the chosen *path* to a netfilter
+queue, where `lab.agent.packet_queue` holds or drops them. Every path passes the core node. The
+rules are in its FORWARD chain, which sees the pods' own addresses behind any Service, and none of
+the kubelet's health checks.
 """
 
 from collections.abc import Mapping
-from itertools import permutations
-from typing import Literal, get_args
+from itertools import permutations, product
+from typing import Literal, Self, get_args
 
 from pydantic import Field, model_validator
 
@@ -14,55 +17,79 @@ from lab.core.cluster import Cluster
 from lab.core.errors import Refused, Unavailable
 from lab.core.formatting import number, pluralize
 from lab.faults.fault import Fault
+from lab.faults.firewall import Chain
 from lab.faults.partition_broker import BROKER_PORTS
 from lab.faults.reach import format_percent
 
-NetworkPath = Literal["clients-to-kafka", "clients-to-consul", "between-consul-servers", "balancer-to-app"]
+NetworkPath = Literal[
+    "clients-to-kafka", "clients-to-consul", "between-consul-servers", "balancer-to-app"
+]
 PATH_WORDS = {
     "clients-to-kafka": "between Kafka and its clients",
     "clients-to-consul": "between Consul's servers and their clients",
     "between-consul-servers": "between Consul's servers",
     "balancer-to-app": "between the load balancer and the app",
 }
-_TARGETS = {
+_TARGET_BY_PATH = {
     "clients-to-kafka": "shippers",
     "clients-to-consul": "agents",
     "between-consul-servers": "consul",
     "balancer-to-app": "balancer",
 }
-_OWN_LINKS = {"clients-to-kafka": (0, 1), "balancer-to-app": (8,)}
-_CONSUL_PORTS = "-m multiport --ports 8300,8301,8302,8500"
-_APP_PORT = 8080
-_IPTABLES = "iptables -w -t mangle"
+
 KERNEL_OPTION = "CONFIG_NETFILTER_XT_TARGET_NFQUEUE"
+_CONSUL_PORTS = "8300,8301,8302,8500"
+_APP_PORT = 8080
 
 
 class SlowNetwork(Fault):
-    """Add a round-trip time to one path, or drop its packets. Each direction gets half of the time, and all of the loss."""
+    """Add a round-trip time to one path, or drop its packets. Each direction gets half of the time,
+    and all of the loss.
+    """
 
     fault: Literal["slow-network"]
     title = "Network slow"
     only_on_kind = "it changes the firewall of a node"
-    path: NetworkPath = Field(description="the clients include the lab's own probes; two faults on different paths may overlap")
+
+    path: NetworkPath = Field(
+        description="the clients include the lab's own probes; two faults on different paths may "
+        "overlap"
+    )
     delay_ms: float = Field(0, ge=0, le=10_000, description="time that is added to each round trip")
-    jitter_ms: float = Field(0, ge=0, le=10_000, description="the added time varies by up to this much, and packets keep their order")
-    loss_ratio: float = Field(0, ge=0, le=1, description="share of the packets to drop; 1 partitions the path")
+    jitter_ms: float = Field(
+        0,
+        ge=0,
+        le=10_000,
+        description="the added time varies by up to this much, and packets keep their order",
+    )
+    loss_ratio: float = Field(
+        0, ge=0, le=1, description="share of the packets to drop; 1 partitions the path"
+    )
 
     @model_validator(mode="after")
-    def _require_an_effect(self) -> "SlowNetwork":
+    def _require_an_effect(self) -> Self:
         if not self.delay_ms and not self.loss_ratio:
             raise ValueError("slow-network needs delay_ms or loss_ratio, such as delay_ms: 100 ms")
         if self.jitter_ms > self.delay_ms:
-            raise ValueError(f"jitter_ms ({self.jitter_ms:g}) must be at most delay_ms ({self.delay_ms:g})")
+            raise ValueError(
+                f"jitter_ms ({self.jitter_ms:g}) must be at most delay_ms ({self.delay_ms:g})"
+            )
         return self
 
     @property
-    def target(self) -> str:  # type: ignore[override]  # Other faults have one target whatever their settings.
-        return "broker" if (self.path, self.loss_ratio) == ("clients-to-kafka", 1) else _TARGETS[self.path]
+    def target(self) -> str:  # type: ignore[override]  # Here it varies by setting.
+        # A fault on the broker counts as an outage of Kafka, which only a total loss is.
+        if self.path == "clients-to-kafka" and self.loss_ratio == 1:
+            return "broker"
+        return _TARGET_BY_PATH[self.path]
 
     @property
     def own_links(self) -> tuple[int, ...]:  # type: ignore[override]
-        return _OWN_LINKS.get(self.path, (6,))
+        if self.path == "clients-to-kafka":
+            return (0, 1)  # Kafka is away, and the logs pile up.
+        if self.path == "balancer-to-app":
+            return (8,)  # The load balancer fails.
+        return (6,)  # Consul is slow.
 
     @property
     def exclusive_name(self) -> str:
@@ -73,89 +100,118 @@ class SlowNetwork(Fault):
         return f"the packets {PATH_WORDS[self.path]}"
 
     @property
-    def _queue(self) -> int:
+    def _queue_number(self) -> int:
+        """Each path has a queue and a chain of its own, so that faults on two paths can overlap."""
         return get_args(NetworkPath).index(self.path) + 1
 
     @property
-    def _chain(self) -> str:
-        return f"LAB-SLOW-{self._queue}"
+    def _chain(self) -> Chain:
+        return Chain(f"LAB-SLOW-{self._queue_number}", hooks=("FORWARD",), table="mangle")
 
     def require_support(self, cluster: Cluster) -> None:
-        """Try a rule in a network namespace that ends with the command."""
-        tried = cluster.nodes.run(cluster.core, ["unshare", "--net", *_IPTABLES.split(), "-A", "FORWARD", "-j", "NFQUEUE"])
-        if tried.code:
-            cause = f"the kernel of Docker's machine has no netfilter queue: {tried.output.strip()[-200:]}"
-            raise Refused("use the fault slow-network", cause, f"use a kernel with {KERNEL_OPTION}; lab doctor checks this machine")
+        # The trial changes nothing, because its network namespace ends with the command.
+        add_rule = f"{self._chain.iptables} -A FORWARD -j NFQUEUE"
+        trial = cluster.nodes.run(cluster.core, ["unshare", "--net", *add_rule.split()])
+        if trial.code != 0:
+            output = trial.output.strip()[-200:]
+            raise Refused(
+                "use the fault slow-network",
+                f"the kernel of Docker's machine has no netfilter queue: {output}",
+                f"use a kernel with {KERNEL_OPTION}; lab doctor checks this machine",
+            )
 
     def inject(self, cluster: Cluster) -> None:
-        one_way = {"delay_s": self.delay_ms / 2000, "jitter_s": self.jitter_ms / 2000, "loss_ratio": self.loss_ratio, "seed": self._seed}
-        cluster.nodes.send_to(cluster.core, Handlers.start_delay, self._queue, one_way)
-        begin = [f"{_IPTABLES} -S {self._chain} >/dev/null 2>&1 && exit 0", f"{_IPTABLES} -N {self._chain}"]
-        rules = [f"{_IPTABLES} -A {self._chain} {rule}" for rule in self._rules(cluster)]
-        cluster.nodes.shell(cluster.core, "\n".join([*begin, *rules, f"{_IPTABLES} -I FORWARD -j {self._chain}"]))
+        one_way = {
+            "delay_s": self.delay_ms / 2 / 1000,
+            "jitter_s": self.jitter_ms / 2 / 1000,
+            "loss_ratio": self.loss_ratio,
+            "seed": self._seed,
+        }
+        cluster.nodes.send_to(cluster.core, Handlers.start_delay, self._queue_number, one_way)
+        self._chain.install(cluster, cluster.core, self._rules(cluster))
 
     def _rules(self, cluster: Cluster) -> list[str]:
-        hold = f"-j NFQUEUE --queue-num {self._queue} --queue-bypass"
+        """Return the iptables rules that send both directions of the path to its queue."""
+        # With the bypass, packets flow again as soon as the program that holds them is gone.
+        to_queue = f"-j NFQUEUE --queue-num {self._queue_number} --queue-bypass"
+
         if self.path == "clients-to-kafka":
-            return [f"-p tcp -m multiport --ports {','.join(BROKER_PORTS)} {hold}"]
-        if self.path == "balancer-to-app":  # The app's pods are on other nodes, unlike the canaries.
-            (balancer,) = _addresses(cluster, "balancer")
-            directions = (f"-s {balancer} -o eth0 -p tcp --dport {_APP_PORT}", f"-d {balancer} -i eth0 -p tcp --sport {_APP_PORT}")
-            return [f"{direction} {hold}" for direction in directions]
-        servers = _addresses(cluster, "consul")
-        among_servers = [f"-s {first} -d {second}" for first, second in permutations(servers, 2)]
+            return [f"-p tcp -m multiport --ports {','.join(BROKER_PORTS)} {to_queue}"]
+
+        if self.path == "balancer-to-app":
+            # The app's pods are on other nodes, unlike the canaries, so their packets pass eth0.
+            (balancer,) = _pod_addresses(cluster, "balancer")
+            return [
+                f"-s {balancer} -o eth0 -p tcp --dport {_APP_PORT} {to_queue}",
+                f"-d {balancer} -i eth0 -p tcp --sport {_APP_PORT} {to_queue}",
+            ]
+
+        servers = _pod_addresses(cluster, "consul")
+        pairs = [f"-s {sender} -d {receiver}" for sender, receiver in permutations(servers, 2)]
         if self.path == "between-consul-servers":
-            return [f"{pair} {hold}" for pair in among_servers]
-        with_clients = [f"-{end} {','.join(servers)} -p {protocol} {_CONSUL_PORTS} {hold}" for end in "sd" for protocol in ("tcp", "udp")]
-        return [*(f"{pair} -j RETURN" for pair in among_servers), *with_clients]
+            return [f"{pair} {to_queue}" for pair in pairs]
+
+        # The clients' path is all of the servers' traffic, except that among themselves.
+        rules = [f"{pair} -j RETURN" for pair in pairs]
+        for direction, protocol in product(("-s", "-d"), ("tcp", "udp")):
+            match = f"{direction} {','.join(servers)} -p {protocol}"
+            rules.append(f"{match} -m multiport --ports {_CONSUL_PORTS} {to_queue}")
+        return rules
 
     def heal(self, cluster: Cluster) -> None:
-        steps = (
-            f"{_IPTABLES} -S {self._chain} >/dev/null 2>&1 || exit 0",
-            f"while {_IPTABLES} -D FORWARD -j {self._chain} 2>/dev/null; do :; done",
-            f"{_IPTABLES} -F {self._chain}",
-            f"{_IPTABLES} -X {self._chain}",
-        )
-        cluster.nodes.shell(cluster.core, "\n".join(steps))
-        cluster.nodes.send(Handlers.end_delay, self._queue)
+        self._chain.remove(cluster, cluster.core)
+        cluster.nodes.send(Handlers.end_delay, self._queue_number)
 
     def is_active(self, cluster: Cluster) -> bool:
-        return cluster.nodes.run(cluster.core, [*_IPTABLES.split(), "-S", self._chain]).code == 0
+        return self._chain.exists(cluster, cluster.core)
 
     def has_effect(self, cluster: Cluster) -> bool:
-        """Return whether the path has had a packet."""
-        counted = cluster.nodes.send(Handlers.delay_counters, self._queue)
-        return bool(counted.get("held") or counted.get("dropped"))
+        """Return whether any packet was held or dropped."""
+        counters = cluster.nodes.send(Handlers.delay_counters, self._queue_number)
+        return bool(counters.get("held") or counters.get("dropped"))
 
     def measure(self, cluster: Cluster) -> dict[str, float | str]:
-        if not (counted := cluster.nodes.send(Handlers.delay_counters, self._queue)):
-            raise Unavailable("read the counters of the delay", "the program that holds the packets ended before the heal")
-        round_trip_ms = 2000 * counted["held_s"] / max(1, counted["held"])
-        packets = {name: counted[name] for name in ("held", "dropped", "not_held")}
+        counters = cluster.nodes.send(Handlers.delay_counters, self._queue_number)
+        if not counters:
+            cause = "the program that holds the packets ended before the heal"
+            raise Unavailable("read the counters of the delay", cause)
+
+        # A round trip is held twice, once in each direction.
+        round_trip_ms = 2 * 1000 * counters["held_s"] / max(1, counters["held"])
         return {
             "path": self.path,
             "delay_ms": round(round_trip_ms, 2),
-            **packets,
-            "cpu_cores": round(counted["cpu_s"] / counted["active_s"], 4),
+            "held": counters["held"],
+            "dropped": counters["dropped"],
+            "not_held": counters["not_held"],
+            "cpu_cores": round(counters["cpu_s"] / counters["active_s"], 4),
         }
 
     @classmethod
     def describe_measured(cls, figures: Mapping[str, float | str]) -> str:
-        held, dropped, not_held = (int(figures[name]) for name in ("held", "dropped", "not_held"))
+        held = int(figures["held"])
+        dropped = int(figures["dropped"])
+        not_held = int(figures["not_held"])
         total = held + dropped + not_held
-        deeds = []
+
+        clauses = []
         if held and figures["delay_ms"]:
-            deeds.append(f"added {number(float(figures['delay_ms']), 'ms')} to each round trip")
+            delay = number(float(figures["delay_ms"]), "ms")
+            clauses.append(f"added {delay} to each round trip")
         if dropped:
-            deeds.append(f"dropped {dropped:,} of them ({format_percent(round(dropped / total, 3))})")
+            loss = format_percent(round(dropped / total, 3))
+            clauses.append(f"dropped {dropped:,} of them ({loss})")
         if not_held:
-            deeds.append(f"could not hold {not_held:,} of them")
+            clauses.append(f"could not hold {not_held:,} of them")
         if not dropped and not not_held:
-            deeds.append("held all of them")
-        return f"On {pluralize(total, 'packet')} {PATH_WORDS[str(figures['path'])]}, the lab {', and '.join(deeds)}."
+            clauses.append("held all of them")
+
+        path = PATH_WORDS[str(figures["path"])]
+        return f"On {pluralize(total, 'packet')} {path}, the lab {', and '.join(clauses)}."
 
 
-def _addresses(cluster: Cluster, component: str) -> list[str]:
-    if not (addresses := [pod.address for pod in cluster.list_pods(component) if pod.address]):
+def _pod_addresses(cluster: Cluster, component: str) -> list[str]:
+    addresses = [pod.address for pod in cluster.list_pods(component) if pod.address]
+    if not addresses:
         raise Unavailable(f"find the pods of {component}", "none has an address")
     return addresses

@@ -1,4 +1,9 @@
-"""Shuts Kafka down, so that its connections close and new ones are refused."""
+"""Defines the fault `stop-broker`, which closes Kafka's connections and refuses new ones.
+
+For this fault, the broker runs under a shell that restarts it (manifests/factors/stoppable-kafka).
+Freezing that shell keeps the broker down, and resuming it brings the broker back without the delay
+of the kubelet's restart back-off.
+"""
 
 from signal import SIGCONT, SIGSTOP, SIGTERM
 from typing import Literal
@@ -8,7 +13,6 @@ from lab.faults.fault import Fault
 from lab.faults.pause_broker import BROKER, is_broker_silent
 
 RESTARTER_PROGRAM = "kafka-restarter"
-"""This shell restarts the broker unless it is frozen (manifests/factors/stoppable-kafka)."""
 
 
 class StopBroker(Fault):
@@ -16,7 +20,7 @@ class StopBroker(Fault):
 
     fault: Literal["stop-broker"]
     target = "broker"
-    own_links = (0, 1)
+    own_links = (0, 1)  # Kafka is away, and the logs pile up.
     title = "Kafka stopped"
 
     @property
@@ -28,7 +32,9 @@ class StopBroker(Fault):
         return "Kafka"
 
     def inject(self, cluster: Cluster) -> None:
-        if cluster.nodes.signal([cluster.core], RESTARTER_PROGRAM, SIGSTOP):
+        frozen_restarters = cluster.nodes.signal([cluster.core], RESTARTER_PROGRAM, SIGSTOP)
+        # Without a restarter, the heal could not bring the broker back.
+        if frozen_restarters:
             cluster.nodes.signal([cluster.core], BROKER, SIGTERM)
 
     def heal(self, cluster: Cluster) -> None:

@@ -1,4 +1,9 @@
-"""Lists every fault, remedy and operator's action. To add one, create a file in this folder and add its class here."""
+"""Lists every fault, remedy and operator's action.
+
+The unions are the types of an experiment's fields, from which its schema and the reference manual
+are made. The dictionaries find a class by the name that experiments, histories and the ledger use.
+To add a class, give it a file in this folder and add it to its union.
+"""
 
 from typing import Any, get_args
 
@@ -47,19 +52,35 @@ AnyFault = (
     | KillPod
     | SlowNetwork
 )
+
 AnyRemedy = RedeployAgents
-AnyOperatorAction = AddAppCpu | AddConsulCpu | StopEvictions | PauseShippers | ScaleApp | ShedQueries | DoNothing
+
+AnyOperatorAction = (
+    AddAppCpu | AddConsulCpu | StopEvictions | PauseShippers | ScaleApp | ShedQueries | DoNothing
+)
+
+_AnyShipperTestFault = LineWriters | CutOffNode | FreezeNodeShippers | PauseProxy | RejectRequests
 
 
-def _classes_by_name(union: Any, field: str) -> dict[str, Any]:
-    return {get_args(kind.model_fields[field].annotation)[0]: kind for kind in get_args(union) or [union]}
+def _classes_by_name(union: Any, name_field: str) -> dict[str, Any]:
+    """Map the name of each class in a union to the class, as in {"pause-broker": PauseBroker}."""
+    classes = get_args(union) or [union]  # A single class is no union.
+
+    classes_by_name = {}
+    for model in classes:
+        # A class states its name as the type of a field, as in `fault: Literal["pause-broker"]`.
+        name = get_args(model.model_fields[name_field].annotation)[0]
+        classes_by_name[name] = model
+    return classes_by_name
 
 
 FAULTS: dict[str, type[Fault]] = _classes_by_name(AnyFault, "fault")
 REMEDIES: dict[str, type[Remedy]] = _classes_by_name(AnyRemedy, "remedy")
-ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
-SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(
-    LineWriters | CutOffNode | FreezeNodeShippers | PauseProxy | RejectRequests, "fault"
-)
-"""Only a shipper test injects these. They are in the ledger like the others, but an experiment cannot name them."""
 OPERATOR_ACTIONS: dict[str, type[OperatorAction]] = _classes_by_name(AnyOperatorAction, "action")
+
+ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
+"""An experiment injects and heals these at fixed times, unlike the `OPERATOR_ACTIONS`."""
+
+SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(_AnyShipperTestFault, "fault")
+"""Only a shipper test injects these faults. The ledger has them like any other, but an experiment
+cannot name them."""

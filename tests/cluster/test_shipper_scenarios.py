@@ -16,14 +16,14 @@ pytestmark = pytest.mark.cluster
 def active_faults():
     """Ask Kafka, the nodes and the API server for what the scenarios change."""
     cluster = open_clusters()[0]
-    script = f"iptables -w -S | grep -o {CHAIN}; ls -d {ORDERS_FOLDER} 2>/dev/null; true"
+    script = f"iptables -w -S | grep -o {CHAIN.name}; ls -d {ORDERS_FOLDER} 2>/dev/null; true"
     on_nodes = {word for node in cluster.app_nodes for word in docker("exec", node, "sh", "-c", script).split()}
     writers = {WRITER_NAME} if cluster.kube().pods(f"{WRITER_LABEL}={WRITER_NAME}") else set()
     return on_nodes | writers | (set() if cluster.broker_answers(2.0) else {"Kafka away"})
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("scenario", "label", "fault"), [("backlog", "Kafka away", "Kafka away"), ("refused", "Refused", CHAIN)])
+@pytest.mark.parametrize(("scenario", "label", "fault"), [("backlog", "Kafka away", "Kafka away"), ("refused", "Refused", CHAIN.name)])
 def test_faults_of_a_test_that_is_killed_in_the_outage_are_healed_without_a_command(up, tmp_path, scenario, label, fault):
     up()
     history = tmp_path / "run" / "history.jsonl"

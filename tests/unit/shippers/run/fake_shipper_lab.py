@@ -29,7 +29,7 @@ class Agent(FakeAgent):
         words = argv[-1].replace(";", " ").split()
         if argv[0] == "iptables":
             return [int(node not in self.cut_off), ""]
-        if CHAIN in words:
+        if CHAIN.name in words:
             self.cut_off = self.cut_off - {node} if "-X" in words else self.cut_off | {node}
         if argv[0] == "test":
             return [int((node, argv[-1]) not in self.markers), ""]
