@@ -1,13 +1,19 @@
-"""Validates the fields of each kind of event while a history is read, so that errors name the damaged line."""
+"""Validates the fields of each event while a history is read.
 
-from collections.abc import Mapping
+A damaged event is then reported with the number of its line, instead of crashing a checker later.
+Unknown kinds and fields pass. Types are compared exactly, so that true and false are no numbers.
+"""
+
+from collections.abc import Callable, Mapping
 from math import isfinite
 from typing import Any
 
+_Fields = dict[str, Any]
+
 CLOCK_S_MAX = 1e6
-"""The run clock ends at 11 days. A larger number is a date or an error."""
+"""The run clock ends after 11 days. A larger number is a date or an error."""
 COUNT_MAX = 10**18
-"""No count exceeds this, which is more bytes than a disk has."""
+"""No count exceeds this number, which is more bytes than a disk has."""
 
 TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "phase": ("phase", "state"),
@@ -29,9 +35,18 @@ TEXT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "quota": ("change",),
     "end": ("status",),
 }
-"""Each kind of event requires these text fields."""
+"""Each kind of event must have these fields, as text."""
+
 COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
-    "accounting": ("written", "delivered", "backlog", "gone_with_pod", "unaccounted", "duplicates", "dropped"),
+    "accounting": (
+        "written",
+        "delivered",
+        "backlog",
+        "gone_with_pod",
+        "unaccounted",
+        "duplicates",
+        "dropped",
+    ),
     "sample": ("timeout_s",),
     "log_file": ("lines", "lines_left_out", "restarts", "oom_kills"),
     "backlog": ("written",),
@@ -39,58 +54,164 @@ COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
     "sidecar_limit": ("use_cores", "limit_cores"),
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
 }
-"""These optional fields must be numbers of at least 0."""
-NAME_LIST_FIELDS: Mapping[str, tuple[str, ...]] = {"quota": ("client_ids",), "probes": ("names",), "fault": ("effects", "nodes", "pods")}
-"""These optional fields must be lists of names."""
+"""These fields are optional, but must be numbers of at least 0."""
+
+NAME_LIST_FIELDS: Mapping[str, tuple[str, ...]] = {
+    "quota": ("client_ids",),
+    "probes": ("names",),
+    "fault": ("effects", "nodes", "pods"),
+}
+"""These fields are optional, but must be lists of names."""
+
+_ACTION_FIELD_TYPES = {"number": int, "step": int, "settings": dict, "evidence": str, "reason": str}
 
 
-def validation_error(kind: object, at_s: object, fields: dict[str, Any]) -> str | None:
-    """Describe what is wrong with an event, or return None. A sample's value that is not finite becomes a missing value."""
-    if not (type(at_s) is float or type(at_s) is int) or not 0 <= at_s <= CLOCK_S_MAX:
+def validation_error(kind: object, at_s: Any, fields: _Fields) -> str | None:
+    """Describe what is wrong with an event, or return None if it is valid.
+
+    This may change `fields`: a sample whose value is absent or not finite gets the value None.
+    """
+    if type(at_s) not in (float, int) or not 0 <= at_s <= CLOCK_S_MAX:
         return f"at_s must be a number from 0 to {CLOCK_S_MAX:,.0f}"
     if type(kind) is not str:
         return "kind must be text"
+
     for name in TEXT_FIELDS.get(kind, ()):
         if type(fields.get(name)) is not str:
             return f"{kind} events need {name}, as text"
+
     for name in COUNT_FIELDS.get(kind, ()):
-        if (value := fields.get(name)) is not None and not (_is_number(value) and value >= 0):
+        count = fields.get(name)
+        if count is not None and not (_is_number(count) and count >= 0):
             return f"{name} must be a number of at least 0"
-    return _sample_error(fields) if kind == "sample" else _lists_and_numbers_error(kind, fields) or _nested_fields_error(kind, fields)
 
-
-def _lists_and_numbers_error(kind: str, fields: Mapping[str, Any]) -> str | None:
     for name in NAME_LIST_FIELDS.get(kind, ()):
-        if not _is_list_of_names(fields.get(name, [])):
+        if not _is_list_of(fields.get(name, []), _is_name):
             return f"the {name} of a {kind} must be a list of names"
-    return "the number of a fault must be a whole number" if kind == "fault" and type(fields.get("number", 0)) is not int else None
+
+    find_further_error = _FURTHER_CHECKS.get(kind)
+    return find_further_error(fields) if find_further_error else None
 
 
-def _sample_error(fields: dict[str, Any]) -> str | None:
+def _sample_error(fields: _Fields) -> str | None:
     value = fields.setdefault("value", None)
     if value is not None and not _is_number(value):
         if not isinstance(value, int | float):
             return "the value of a sample must be a number or null"
         fields["value"] = None
         fields.setdefault("reason", "not a number")
-    return None if type(fields.get("reason") or "") is str else "the reason of a sample must be text"
+
+    reason = fields.get("reason")
+    if reason and type(reason) is not str:
+        return "the reason of a sample must be text"
+    return None
+
+
+def _run_error(fields: _Fields) -> str | None:
+    if error := _experiment_error(fields):
+        return error
+
+    # Only a run with several clusters has this setting.
+    settings = fields.get("settings")
+    clusters = settings.get("app_nodes_by_cluster", []) if isinstance(settings, dict) else []
+    if not _is_list_of(clusters, lambda nodes: _is_list_of(nodes, _is_name)):
+        return "settings.app_nodes_by_cluster of a run must have a list of names for each cluster"
+    return None
+
+
+def _experiment_error(fields: _Fields) -> str | None:
+    experiment = fields.get("experiment", {})
+    if isinstance(experiment, dict):
+        times = [value for name, value in experiment.items() if name.endswith("_s")]
+        if _is_list_of(times, _is_number):
+            return None
+    return "the experiment of a run must be an object whose times are numbers"
+
+
+def _phase_error(fields: _Fields) -> str | None:
+    match fields.get("settings") or {}:
+        case {"caps": {"app_cap_cores": cores}} if _is_number(cores):
+            return None
+        case dict(settings) if "caps" not in settings:
+            return None
+    return "the settings of a phase must be an object, and its caps.app_cap_cores a number"
+
+
+def _fault_error(fields: _Fields) -> str | None:
+    if type(fields.get("number", 0)) is not int:
+        return "the number of a fault must be a whole number"
+    return None
+
+
+def _action_error(fields: _Fields) -> str | None:
+    for name, expected_type in _ACTION_FIELD_TYPES.items():
+        value = fields.get(name)
+        if value is not None and type(value) is not expected_type:
+            return f"the {name} of an action has the wrong type"
+    return None
+
+
+def _accounting_error(fields: _Fields) -> str | None:
+    if not _is_list_of(fields.get("shippers", []), _is_shipper_row):
+        return (
+            "each of the shippers of an accounting must have a name, whole counts, "
+            "and missing_periods of three numbers"
+        )
+    return None
+
+
+def _requests_error(fields: _Fields) -> str | None:
+    if not _is_list_of(fields.get("rows"), _is_request_row):
+        return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
+    return None
+
+
+def _answers_error(fields: _Fields) -> str | None:
+    if not _is_list_of(fields.get("pods"), _is_name):
+        return "the pods of an answers event must be a list of names"
+    return None
+
+
+_FURTHER_CHECKS: Mapping[str, Callable[[_Fields], str | None]] = {
+    "sample": _sample_error,
+    "run": _run_error,
+    "correction": _experiment_error,
+    "phase": _phase_error,
+    "fault": _fault_error,
+    "action": _action_error,
+    "accounting": _accounting_error,
+    "requests": _requests_error,
+    "answers": _answers_error,
+}
+
+
+def _is_list_of(value: object, is_valid_item: Callable[[object], bool]) -> bool:
+    return isinstance(value, list) and all(map(is_valid_item, value))
+
+
+def _is_name(value: object) -> bool:
+    return type(value) is str
 
 
 def _is_number(value: object) -> bool:
-    return (type(value) is float and isfinite(value)) or (type(value) is int and abs(value) <= COUNT_MAX)
+    if type(value) is float:
+        return isfinite(value)
+    return type(value) is int and abs(value) <= COUNT_MAX
 
 
 def _is_shipper_row(row: object) -> bool:
     match row:
-        case {"shipper": str(), "missing_periods": list(periods), **counts}:
-            are_periods = all(type(period) is list and len(period) == 3 and all(map(_is_number, period)) for period in periods)
-            numbers = [*map(counts.get, COUNT_FIELDS["accounting"]), counts.get("unsent_at_pod_end", 0)]
-            return are_periods and all(type(count) is int and _is_number(count) for count in numbers)
+        case {"shipper": str(), "missing_periods": periods, **other_fields}:
+            counts = [other_fields.get(name) for name in COUNT_FIELDS["accounting"]]
+            counts.append(other_fields.get("unsent_at_pod_end", 0))
+            are_whole = all(type(count) is int and _is_number(count) for count in counts)
+            return are_whole and _is_list_of(periods, _is_missing_period)
     return False
 
 
-def _is_list_of_names(value: object) -> bool:
-    return isinstance(value, list) and all(type(name) is str for name in value)
+def _is_missing_period(period: object) -> bool:
+    # A period has a begin, an end, and the share of its lines that are missing.
+    return type(period) is list and len(period) == 3 and all(map(_is_number, period))
 
 
 def _is_request_row(row: object) -> bool:
@@ -98,35 +219,3 @@ def _is_request_row(row: object) -> bool:
         case [at_s, str(), str(), latency_ms, bool()]:
             return _is_number(at_s) and (latency_ms is None or _is_number(latency_ms))
     return False
-
-
-def _nested_fields_error(kind: str, fields: Mapping[str, Any]) -> str | None:
-    """Check the nested settings that the lab uses."""
-    settings = (fields.get("settings") or {}) if kind == "phase" else {}
-    caps = settings.get("caps", {"app_cap_cores": 0}) if isinstance(settings, dict) else None
-    if not isinstance(caps, dict) or not _is_number(caps.get("app_cap_cores")):
-        return "the settings of a phase must be an object, and its caps.app_cap_cores a number"
-    experiment = fields.get("experiment", {}) if kind in ("run", "correction") else {}
-    if not isinstance(experiment, dict) or not all(_is_number(value) for name, value in experiment.items() if name.endswith("_s")):
-        return "the experiment of a run must be an object whose times are numbers"
-    if kind == "accounting" and not (isinstance(rows := fields.get("shippers", []), list) and all(map(_is_shipper_row, rows))):
-        return "each of the shippers of an accounting must have a name, whole counts, and missing_periods of three numbers"
-    if kind == "requests" and not (isinstance(rows := fields.get("rows"), list) and all(map(_is_request_row, rows))):
-        return "each of the rows of requests must be at_s, profile, name, latency_ms and failed"
-    return _action_error(fields) if kind == "action" else _cluster_group_error(kind, fields)
-
-
-def _action_error(fields: Mapping[str, Any]) -> str | None:
-    types = {"number": int, "step": int, "settings": dict, "evidence": str, "reason": str}
-    wrong = next((name for name, kind in types.items() if fields.get(name) is not None and type(fields[name]) is not kind), None)
-    return wrong and f"the {wrong} of an action has the wrong type"
-
-
-def _cluster_group_error(kind: str, fields: Mapping[str, Any]) -> str | None:
-    """Check the fields that only runs with several clusters have."""
-    layout = fields["settings"].get("app_nodes_by_cluster", []) if kind == "run" and isinstance(fields.get("settings"), dict) else []
-    if not (isinstance(layout, list) and all(map(_is_list_of_names, layout))):
-        return "settings.app_nodes_by_cluster of a run must have a list of names for each cluster"
-    if kind == "answers" and not _is_list_of_names(fields.get("pods")):
-        return "the pods of an answers event must be a list of names"
-    return None

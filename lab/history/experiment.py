@@ -1,4 +1,9 @@
-"""Defines the experiment of a stored run as the checks read it. Unlike `Experiment`, it accepts what any version of the lab has stored."""
+"""Defines the experiment of a stored run, as the checks read it.
+
+`Experiment` rejects whatever today's lab cannot run, but a history may come from any version of the
+lab. So these models name only the settings that the checks need, and accept all others unchecked.
+`lab.experiments.experiment` explains what each setting means.
+"""
 
 from typing import Any, Literal
 
@@ -18,40 +23,40 @@ class LenientModel(BaseModel):
     model_config = ConfigDict(extra="allow", frozen=True, allow_inf_nan=False)
 
 
-def _default(model: type[BaseModel], name: str, **constraints: Any) -> Any:
-    """Return a field with the default that it has in an experiment file."""
+def _default_from(model: type[BaseModel], name: str, **constraints: Any) -> Any:
+    """Return a field with the same default as the field `name` of an experiment's model."""
     return Field(model.model_fields[name].default, **constraints)
 
 
 class StoredWorkload(LenientModel):
-    """Holds the settings of the workload that the checks read."""
+    """Describes the pods, and the load on them."""
 
-    pods: int = _default(Workload, "pods")
+    pods: int = _default_from(Workload, "pods")
     logging: bool = True
     consul_and_vault: bool = True
-    requests_per_s: _Number = _default(Workload, "requests_per_s")
-    lines_per_request: int = _default(Workload, "lines_per_request")
+    requests_per_s: _Number = _default_from(Workload, "requests_per_s")
+    lines_per_request: int = _default_from(Workload, "lines_per_request")
     flood_lines_per_s: _Number = 0
     backlog_s: _Number = Field(0, exclude_if=lambda seconds: not seconds)
 
 
 class StoredShape(LenientModel):
-    """Holds the settings of the nodes that the checks read."""
+    """Describes the nodes: their CPU caps and weights, and how soon they count as lost."""
 
-    cap_multiple: _Number = _default(Shape, "cap_multiple", gt=0)
-    cap_period_s: _Number = _default(Shape, "cap_period_s")
-    pods_weight: _Number = _default(Shape, "pods_weight")
-    node_grace_period_s: _Number = _default(Shape, "node_grace_period_s")
+    cap_multiple: _Number = _default_from(Shape, "cap_multiple", gt=0)
+    cap_period_s: _Number = _default_from(Shape, "cap_period_s")
+    pods_weight: _Number = _default_from(Shape, "pods_weight")
+    node_grace_period_s: _Number = _default_from(Shape, "node_grace_period_s")
 
 
 class StoredVault(LenientModel):
-    """Holds where Vault keeps its data."""
+    """Says where Vault keeps its data."""
 
     storage: str = "consul"
 
 
 class StoredNeighbour(LenientModel):
-    """Holds the settings of the clusters without faults."""
+    """Describes the clusters that run beside the lab's own, without faults."""
 
     pods: int = 0
     pool: Literal["shared", "own"] = "shared"
@@ -59,25 +64,25 @@ class StoredNeighbour(LenientModel):
 
 
 class StoredClusters(LenientModel):
-    """Holds the number of clusters that share the workload."""
+    """Says how many clusters share the workload."""
 
     count: int = 1
 
 
 class StoredFault(LenientModel):
-    """Holds a fault, whose other settings only its own class knows."""
+    """Names a fault. Only the fault's own class knows its other settings."""
 
     fault: str
 
 
 class StoredRemedy(LenientModel):
-    """Holds a remedy, whose other settings only its own class knows."""
+    """Names a remedy. Only the remedy's own class knows its other settings."""
 
     remedy: str
 
 
 class StoredStep(LenientModel):
-    """Holds a step of the runbook and its trigger."""
+    """Names the action of one step in the runbook, and its trigger."""
 
     action: str
     after_link: int | None = None
@@ -86,31 +91,36 @@ class StoredStep(LenientModel):
 
 
 class StoredExperiment(LenientModel):
-    """Holds the settings that the checks read. `Experiment` describes them."""
+    """Describes the experiment of a stored run. Only its name and `expected` are required."""
 
     name: str = Field(pattern=NAME_PATTERN)
     title: str = ""
     hypothesis: str = ""
     hypothesis_links: list[int] = Field(default_factory=list)
-    steady_s: _Number = _default(Experiment, "steady_s")
-    outage_s: _Number = _default(Experiment, "outage_s")
-    recovery_s: _Number = _default(Experiment, "recovery_s")
-    recovery_stable_s: _Number = _default(Experiment, "recovery_stable_s")
-    metastable_after_s: _Number = _default(Experiment, "metastable_after_s")
+
+    steady_s: _Number = _default_from(Experiment, "steady_s")
+    outage_s: _Number = _default_from(Experiment, "outage_s")
+    recovery_s: _Number = _default_from(Experiment, "recovery_s")
+    recovery_stable_s: _Number = _default_from(Experiment, "recovery_stable_s")
+    metastable_after_s: _Number = _default_from(Experiment, "metastable_after_s")
     stop_early: bool = False
     hold: bool = False
+
     workload: StoredWorkload = StoredWorkload()
     shape: StoredShape = StoredShape()
     vault: StoredVault = StoredVault()
     neighbour: StoredNeighbour | None = None
     clusters: StoredClusters = StoredClusters()
+
     faults: list[StoredFault] = Field(default_factory=list)
     remedies: list[StoredRemedy] = Field(default_factory=list)
     runbook: list[StoredStep] = Field(default_factory=list)
+
     limits: list[Limit] = Field(default_factory=list)
     expected: Expected
 
     @property
     def unmeasured_links(self) -> frozenset[int]:
-        """Return the links that a run of this experiment has no probes for."""
-        return unmeasured_links(has_consul=self.workload.consul_and_vault, clusters=self.clusters.count)
+        """Return the links of the cascade for which a run of this experiment has no probes."""
+        has_consul = self.workload.consul_and_vault
+        return unmeasured_links(has_consul=has_consul, clusters=self.clusters.count)

@@ -1,27 +1,37 @@
-"""Joins the events of each fault of a run: what it does, what it hit, and when."""
+"""Joins the events of each fault into one record of what it did, what it hit, and when.
+
+A fault leaves one event for each *change* in its life: `open` (it is in the ledger), `injected`,
+`hit` (it acted on pods), `witnessed` (its effect was seen), `healed` and `closed`. The events of
+faults that overlap are mixed in the history.
+"""
 
 import math
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from lab.history.events import Event
+
 
 @dataclass(slots=True)
 class InjectedFault:
-    """Describes one injection of a fault or remedy. Times are on the run clock, and infinite for what did not happen.
+    """Describes one injection of a fault or remedy.
+
+    Times are on the run clock, and are infinite for what did not happen.
 
     Args:
-        name: as in the experiment.
-        effects: its values of `lab.faults.effects.Effect`.
-        nodes: the nodes that it hit, or none if it is not aimed at nodes.
-        is_remedy: it helps the platform, and is no damage.
-        number: its place in the experiment's faults and remedies, unless the history is older or simulated.
-        changes: the time of each change, such as `injected`.
-        heal_seq: the number of the event that records its heal.
-        pods: when it hit each of its pods.
-        hits: how many of its hits found a pod.
-        measured: its own figures on what it did.
-        problem: why it has none, if it should have.
+        name: the fault's name in the experiment.
+        effects: what the fault does on purpose, as values of `lab.faults.effects.Effect`.
+        nodes: the nodes that the fault hit, or none if it is not aimed at nodes.
+        is_remedy: whether it helps the platform instead of damaging it.
+        number: its index among the experiment's faults and remedies, or None in an older or
+            simulated history.
+        changes: the first time of each change, as in {"open": 30.0, "injected": 30.1}.
+        heal_seq: the `seq` of the event that records the heal.
+        pods: the time at which each pod was hit.
+        hits: the number of hits that found a pod.
+        measured: the fault's own figures on what it did.
+        problem: why those figures are missing, if the fault should have them.
     """
 
     name: str
@@ -48,39 +58,70 @@ class InjectedFault:
 
     @property
     def witnessed_s(self) -> float:
-        """Return when its effect was seen from outside."""
+        """Return when the fault's effect was seen from outside."""
         return self.changes.get("witnessed", math.inf)
 
     @property
     def healed_s(self) -> float:
-        """Return when it was confirmed as healed."""
+        """Return when the fault was confirmed as healed."""
         return self.changes.get("healed", math.inf)
 
 
 def join_fault_events(
-    events: Iterable[tuple[int, float, Mapping[str, Any]]], fill_in: Callable[[str, int], Mapping[str, Any]]
+    events: Iterable[Event], fill_in: Callable[[str, int], Mapping[str, Any]]
 ) -> list[InjectedFault]:
     """Return the faults in the order of their injection.
 
-    Args:
-        events: the `seq`, time and fields of each fault event. Those without a `number` are joined by name, as they never overlapped.
-        fill_in: returns the fields that a first event lacks, given the fault's name and the number of its earlier injections.
+    If a fault's first event does not record its effects and nodes, `fill_in` returns them. It gets
+    the fault's name, and the number of earlier injections with that name.
     """
     faults: list[InjectedFault] = []
-    latest: dict[tuple[str, object], InjectedFault] = {}
-    for seq, at_s, fields in events:
-        name, change = fields["fault"], fields["change"]
-        number = fields.get("number")
-        key = name, number
-        if key not in latest or (change in ("open", "injected") and latest[key].changes.keys() & {change, "injected"}):
-            hit = fields if "effects" in fields else fill_in(name, sum(fault.name == name for fault in faults))
-            latest[key] = InjectedFault(name, frozenset(hit["effects"]), list(hit.get("nodes", ())), bool(hit.get("is_remedy")), number)
+    latest: dict[tuple[str, int | None], InjectedFault] = {}
+
+    for event in events:
+        # Events without a number are joined by name alone, because such faults never overlapped.
+        name = event["fault"]
+        key = (name, event.get("number"))
+
+        if key not in latest or _begins_next_injection(event, latest[key]):
+            declared = event.fields
+            if "effects" not in declared:
+                declared = fill_in(name, sum(fault.name == name for fault in faults))
+            latest[key] = _new_fault(event, declared)
             faults.append(latest[key])
-        fault = latest[key]
-        fault.changes.setdefault(change, at_s)
-        fault.pods |= dict.fromkeys(fields.get("pods", ()), at_s)
-        if change == "hit" and fields.get("pods"):
-            fault.hits += 1
-        if change == "healed":
-            fault.heal_seq, fault.measured, fault.problem = seq, fields.get("measured") or {}, str(fields.get("problem") or "")
+
+        _add_change(latest[key], event)
     return faults
+
+
+def _begins_next_injection(event: Event, fault: InjectedFault) -> bool:
+    """Return whether the event is a start that `fault` has already been through."""
+    change = event["change"]
+    if change not in ("open", "injected"):
+        return False
+    return change in fault.changes or "injected" in fault.changes
+
+
+def _new_fault(first_event: Event, declared: Mapping[str, Any]) -> InjectedFault:
+    return InjectedFault(
+        name=first_event["fault"],
+        effects=frozenset(declared["effects"]),
+        nodes=list(declared.get("nodes", ())),
+        is_remedy=bool(declared.get("is_remedy")),
+        number=first_event.get("number"),
+    )
+
+
+def _add_change(fault: InjectedFault, event: Event) -> None:
+    change = event["change"]
+    fault.changes.setdefault(change, event.at_s)
+
+    pods = event.get("pods", ())
+    fault.pods |= dict.fromkeys(pods, event.at_s)
+    if change == "hit" and pods:
+        fault.hits += 1
+
+    if change == "healed":
+        fault.heal_seq = event.seq
+        fault.measured = event.get("measured") or {}
+        fault.problem = str(event.get("problem") or "")

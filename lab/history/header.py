@@ -1,7 +1,10 @@
-"""Validates the parts of a history's first event that checkers and reports use."""
+"""Validates and completes the *header* of a history, which is its first event.
+
+The header records the experiment, the machine and the versions of the programs. Another version of
+the lab may have written it, so missing settings get today's defaults.
+"""
 
 from collections.abc import Mapping
-from contextlib import suppress
 from datetime import datetime
 from typing import Annotated, Any
 
@@ -13,7 +16,11 @@ from lab.experiments.fixes import is_command_of_fix, whole_platform_links
 from lab.history.experiment import LenientModel, StoredExperiment
 
 FORMAT = 1
-"""The lab writes and reads this format. A history whose first event names no format has format 1."""
+"""The lab writes and reads this format of history. A header that names no format has format 1."""
+
+_SECTIONS_WITHOUT_DEFAULT = {"clusters", "neighbour", "limits", "runbook"}
+"""These sections of the experiment are not added to a header that lacks them."""
+_SECTIONS_KEPT_AS_WRITTEN = ("expected", "limits")
 
 
 def _require_iso_date(text: str) -> str:
@@ -22,6 +29,8 @@ def _require_iso_date(text: str) -> str:
 
 
 class _Header(LenientModel):
+    """Gives the types of the fields that checkers and reports use."""
+
     experiment: StoredExperiment
     settings: dict[str, Any] | None = None
     versions: dict[str, Any] | None = None
@@ -32,34 +41,62 @@ class _Header(LenientModel):
 
 
 def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
-    """Return the fields of a first event, with defaults for missing ones. `name` identifies the history in messages.
+    """Return the fields of a header, with defaults for what its experiment leaves out.
 
     Raises:
-        Refused: it is from a newer version of the lab, or damaged.
+        Refused: the header is damaged, or from a newer lab. The message calls the history `name`.
     """
-    form = fields.get("format", FORMAT)
-    if form != FORMAT:
-        raise Refused(f"read {name}", f"it has format {form}; this lab reads format {FORMAT}", "install a newer lab")
+    header = _validate(fields, name)
+
+    written = fields["experiment"]
+    absent_sections = _SECTIONS_WITHOUT_DEFAULT - written.keys()
+    experiment = header.experiment.model_dump(mode="json", exclude=absent_sections)
+    for section in _SECTIONS_KEPT_AS_WRITTEN:
+        if section in written:
+            experiment[section] = written[section]
+
+    # An older run of a fix has stored only the hypothesis of the experiment that it fixes.
+    links_of_fix = _hypothesis_links_of_fix(fields)
+    if links_of_fix is not None:
+        experiment["hypothesis_links"] = links_of_fix
+
+    return {**fields, "experiment": experiment}
+
+
+def _validate(fields: Mapping[str, Any], name: str) -> _Header:
+    what = f"read {name}"
+
+    stored_format = fields.get("format", FORMAT)
+    if stored_format != FORMAT:
+        cause = f"it has format {stored_format}; this lab reads format {FORMAT}"
+        raise Refused(what, cause, "install a newer lab")
+
     try:
-        header = _Header.model_validate(dict(fields))
+        return _Header.model_validate(dict(fields))
     except ValidationError as error:
-        first = error.errors()[0]
-        where = ".".join(map(str, first["loc"]))
-        problem = f"{first['input']!r} is not a valid name of an experiment" if first["type"] == "string_pattern_mismatch" else first["msg"]
-        if first["type"] == "extra_forbidden":
-            raise Refused(f"read {name}", f"this version of the lab does not support {where}", "install a newer lab") from error
-        raise Refused(
-            f"read {name}", f"{where} in its opening event: {problem}", "restore the file, or run the experiment again"
-        ) from error
-    own = fields["experiment"]
-    completed = header.experiment.model_dump(mode="json", exclude={"clusters", "neighbour", "limits", "runbook"} - own.keys())
-    as_written = {field: own[field] for field in ("expected", "limits") if field in own}
-    return {**fields, "experiment": {**completed, **as_written, **_hypothesis_of_fix(fields)}}
+        raise _explain_first_problem(error, what) from error
 
 
-def _hypothesis_of_fix(fields: Mapping[str, Any]) -> dict[str, list[int]]:
-    """Return the links that a fix must keep quiet. An older run of a fix has stored only those of its experiment."""
-    with suppress(ValueError):  # The experiment may have a fault that this installation lacks.
-        if is_command_of_fix(str(fields.get("command"))):
-            return {"hypothesis_links": whole_platform_links(Experiment.model_validate(fields["experiment"]))}
-    return {}
+def _explain_first_problem(error: ValidationError, what: str) -> Refused:
+    problem = error.errors()[0]
+    field = ".".join(map(str, problem["loc"]))
+
+    if problem["type"] == "extra_forbidden":
+        cause = f"this version of the lab does not support {field}"
+        return Refused(what, cause, "install a newer lab")
+
+    message = problem["msg"]
+    if problem["type"] == "string_pattern_mismatch":
+        message = f"{problem['input']!r} is not a valid name of an experiment"
+    cause = f"{field} in its opening event: {message}"
+    return Refused(what, cause, "restore the file, or run the experiment again")
+
+
+def _hypothesis_links_of_fix(fields: Mapping[str, Any]) -> list[int] | None:
+    """Return the links that a fix must keep quiet, or None if the run tested no fix."""
+    try:
+        if not is_command_of_fix(str(fields.get("command"))):
+            return None
+        return whole_platform_links(Experiment.model_validate(fields["experiment"]))
+    except ValueError:  # The experiment may have a fault that this installation lacks.
+        return None

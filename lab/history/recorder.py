@@ -1,24 +1,31 @@
-"""Writes the history of a run: adds the cause of each event, and remembers a failed write."""
+"""Records the events of a run, from all of its threads.
+
+The `Recorder` adds two things to the plain `HistoryWriter`. It gives each event its likely cause.
+And it remembers a failed write, so that a full disk stops the run even if a probe's thread is the
+first to notice.
+"""
 
 import threading
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
 from lab.core.errors import Aborted
 from lab.history.causes import CauseTracker
-from lab.history.history import HistoryWriter
+from lab.history.writer import HistoryWriter
 
 
 class Recorder:
-    """Writes events from any thread.
+    """Writes events with their causes. All methods are thread-safe.
 
-    Args:
-        history: where they go.
-        shield: delays signals while a line is written.
+    `shield` returns a context that delays signals, such as Ctrl-C, while a line is written.
     """
 
-    def __init__(self, history: HistoryWriter, shield: Callable[[], AbstractContextManager[None]] = nullcontext) -> None:
+    def __init__(
+        self,
+        history: HistoryWriter,
+        shield: Callable[[], AbstractContextManager[None]] = nullcontext,
+    ) -> None:
         self._history = history
         self._shield = shield
         self._causes = CauseTracker()
@@ -26,42 +33,48 @@ class Recorder:
         self._first_write_error: OSError | None = None
 
     def now_s(self) -> float:
-        """Return the run clock."""
+        """Return the time on the run clock."""
         return self._history.now_s()
 
-    def record(self, kind: str, *, cause: int | None = None, sync: bool = False, at_s: float | None = None, **fields: Any) -> int:
-        """Write one event. Without a `cause` the most likely one is added.
+    def record(
+        self,
+        kind: str,
+        *,
+        cause: int | None = None,
+        sync: bool = False,
+        at_s: float | None = None,
+        **fields: Any,
+    ) -> int:
+        """Write one event like `HistoryWriter.append`. Without a `cause`, the likeliest is added.
 
         Raises:
             Aborted: the history cannot be written.
         """
         with self._shield(), self._lock:
-            likely = self._causes.likely_cause(kind, fields) if cause is None else cause
+            if cause is None:
+                cause = self._causes.likely_cause(kind, fields)
+
             try:
-                seq = self._history.append(kind, cause=likely, sync=sync, at_s=at_s, **fields)
+                seq = self._history.append(kind, cause=cause, sync=sync, at_s=at_s, **fields)
             except OSError as error:
                 self._first_write_error = self._first_write_error or error
-                raise self._write_error(error) from error
+                raise _unwritable_history_error(error) from error
+
             self._causes.remember_event(seq, kind, fields)
             return seq
 
     def emit(self, kind: str, fields: dict[str, Any]) -> None:
-        """Write an event for a watch. A failed write is not raised here; `raise_if_write_failed` raises it in the main thread."""
+        """Write an event from a background thread, and leave errors to `raise_if_write_failed`."""
         if self._first_write_error is None:
-            try:
+            with suppress(Aborted):
                 self.record(kind, **fields)
-            except Aborted:
-                return
 
     def raise_if_write_failed(self) -> None:
-        """Raise if a write failed in any thread.
-
-        Raises:
-            Aborted: the history cannot be written.
-        """
+        """Raise `Aborted` in the calling thread if a write has failed in any thread."""
         if self._first_write_error is not None:
-            raise self._write_error(self._first_write_error) from self._first_write_error
+            raise _unwritable_history_error(self._first_write_error) from self._first_write_error
 
-    @staticmethod
-    def _write_error(error: OSError) -> Aborted:
-        return Aborted("write the history", f"{error.strerror or error}", "free disk space, then run again")
+
+def _unwritable_history_error(error: OSError) -> Aborted:
+    cause = str(error.strerror or error)
+    return Aborted("write the history", cause, "free disk space, then run again")

@@ -1,4 +1,9 @@
-"""Defines the record of a run's sizing. The history stores its fields among the settings with which the steady phase ended."""
+"""Defines the record of a run's *sizing*, in which `lab.sizing` fits the run to the machine.
+
+The sizing gives each node a *cap*, the most CPU that it may use. The cap is a *multiple* of the
+node's use at rest. The history stores the record among the settings with which the steady phase
+ended (docs/developing/sizing.md).
+"""
 
 import json
 from collections.abc import Mapping
@@ -13,7 +18,7 @@ from lab.core.stored import open_stored
 
 @dataclass(frozen=True, slots=True)
 class CpuCaps:
-    """Holds the CPU caps of an app node, of the core node and of each Consul server, in cores. A cap of 0 is none."""
+    """Holds the caps of each app node, the core node and each Consul server. 0 means no cap."""
 
     app_cap_cores: float
     core_cap_cores: float = 0.0
@@ -21,15 +26,25 @@ class CpuCaps:
 
 
 class SizingFigures(BaseModel, frozen=True):
-    """Holds the caps and the steady use under them. They are `fixed` if the run kept the caps of another one."""
+    """Holds the caps, and the CPU use that was measured under them in the steady phase.
+
+    Attributes:
+        asked_multiple: the multiple that the sizing aimed at for the app nodes.
+        achieved_multiple: an app node's cap divided by its measured use.
+        fixed: whether the run kept the caps of another run.
+        line_cpu_s: the CPU time that the shipper needs for one log line.
+        planned_flood_s: how long the shippers should need for their backlog under these caps.
+    """
 
     app_cap_cores: float = 0.0
     core_cap_cores: float = 0.0
     consul_cap_cores: float = 0.0
+
     app_use_cores: float = 0.0
     core_use_cores: float = 0.0
     consul_use_cores: float = 0.0
     consul_leader_use_cores: float = 0.0
+
     asked_multiple: float = 0.0
     achieved_multiple: float = 0.0
     core_throttled_share: float = 0.0
@@ -39,7 +54,7 @@ class SizingFigures(BaseModel, frozen=True):
 
 
 class NodeLimits(BaseModel, frozen=True):
-    """Holds the limits of a node or a Consul server, as its cgroup has them."""
+    """Holds the cap of a node or a Consul server, and the cores that it is pinned to."""
 
     cap_cores: float = 0.0
     period_s: float = 0.0
@@ -47,7 +62,10 @@ class NodeLimits(BaseModel, frozen=True):
 
 
 class MachineCheck(BaseModel, frozen=True):
-    """Holds the limits that were read back. Only older histories have the kubelet's share of CPU on a full node."""
+    """Holds the limits as they were read back from the cgroups.
+
+    Only older histories have the last two fields, on the kubelet's share of CPU on a full node.
+    """
 
     nodes: dict[str, NodeLimits] = {}
     system_cpu_share: float | None = None
@@ -55,20 +73,20 @@ class MachineCheck(BaseModel, frozen=True):
 
 
 class SizingRecord(BaseModel, frozen=True):
-    """Holds the result of a run's sizing. A run that is compared with that one starts from the same record.
+    """Holds the result of a run's sizing. Runs that are compared start from the same record.
 
     Args:
-        caps: those of the nodes. A run that starts from a record with caps keeps them.
+        caps: a run that starts from a record with caps keeps them.
         sizing: the use that was measured under the caps.
         machine_check: the limits that were read back.
-        cpu_weights: the weights in an app node, by cgroup.
+        cpu_weights: the CPU weights in an app node, by cgroup.
         calibrated_values: the values for this machine by field, such as `workload.backlog_s`.
-        corrections: those of them that changed the experiment.
-        correction_reasons: a clause for each change.
-        caps_host_work_ms: the machine's speed when another run set the caps.
-        caps_flood_host_work_ms: its speed in that run's flood.
+        corrections: the calibrated values that changed the experiment.
+        correction_reasons: a clause that explains each correction.
+        caps_host_work_ms: the machine's speed at the time when another run set the caps.
+        caps_flood_host_work_ms: the machine's speed in the flood of that other run.
         control_flood_slowdown: how many times as slow that run was in its flood as before it.
-        is_compared: the result is compared with that of another run.
+        is_compared: whether this run's result is compared with that of another run.
     """
 
     caps: CpuCaps | None = None
@@ -85,7 +103,7 @@ class SizingRecord(BaseModel, frozen=True):
 
     @property
     def values_for_machine(self) -> dict[str, int | float]:
-        """Return `calibrated_values`. Older histories have only the corrections."""
+        """Return the `calibrated_values`, or the corrections of an older history without them."""
         return self.calibrated_values or self.corrections
 
     @classmethod
@@ -95,19 +113,30 @@ class SizingRecord(BaseModel, frozen=True):
             return cls.model_validate(settings)
         except ValidationError as error:
             damaged = {problem["loc"][0] for problem in error.errors()}
-            return cls.model_validate({name: value for name, value in settings.items() if name not in damaged})
+            intact = {name: value for name, value in settings.items() if name not in damaged}
+            return cls.model_validate(intact)
 
     def to_settings(self) -> dict[str, Any]:
-        """Return the fields for the history, which are none before the sizing."""
+        """Return the fields for the history. Before the sizing, there are none."""
         return self.model_dump(mode="json", exclude_none=True, exclude_unset=True)
 
 
 def read_sizing(history_file: Path) -> tuple[SizingRecord, float]:
-    """Return a stored run's record and the end of its steady phase, which is 0 if it has none. The rest of the history is not read."""
+    """Return a stored run's record, and the end of its steady phase or else 0.
+
+    Unlike `History.read`, this parses only the phases, and stops after the steady one.
+    """
     settings: dict[str, Any] = {}
-    with open_stored(history_file) as lines:
-        for event in (json.loads(line) for line in lines if b'"phase"' in line):
+    steady_end_s = 0.0
+
+    with open_stored(history_file) as file:
+        for line in file:
+            if b'"phase"' not in line:
+                continue
+            event = json.loads(line)
             settings = event.get("settings") or settings
-            if (event.get("phase"), event.get("state")) == ("steady", "end"):
-                return SizingRecord.from_settings(settings), event.get("at_s", 0.0)
-    return SizingRecord.from_settings(settings), 0.0
+            if event.get("phase") == "steady" and event.get("state") == "end":
+                steady_end_s = event.get("at_s", 0.0)
+                break
+
+    return SizingRecord.from_settings(settings), steady_end_s

@@ -1,63 +1,76 @@
-"""Reads new events from a history that is still being written."""
+"""Follows a history that is still being written, as `tail -f` follows a log.
+
+The live views and the metrics use this. Each call reads only what was appended since the last one.
+"""
 
 from pathlib import Path
 
 from lab.core.errors import Refused
 from lab.core.stored import find_stored, open_stored
-from lab.history.history import HISTORY_FILE, Event, parse_event, refuse_too_large
+from lab.history.history import HISTORY_FILE, Event
+from lab.history.reader import parse_event, refuse_too_large, unreadable_history_error
 
 
 class HistoryTail:
-    """Reads one history file from its beginning. It is not thread-safe. With `skip_damaged`, invalid lines are ignored."""
+    """Reads one history from its beginning, in portions. It is not thread-safe.
+
+    With `skip_damaged`, an invalid line is ignored instead of being an error.
+    """
 
     def __init__(self, path: Path, *, skip_damaged: bool = False) -> None:
         self._path = path
         self._skip_damaged = skip_damaged
         self._offset = 0
         self._partial_line = b""
-        self._lines_read = 0
+        self._line_number = 0
 
     @classmethod
     def for_run(cls, run: Path) -> "HistoryTail":
-        """Open the history of the run in this folder.
+        """Follow the history of the run in this folder.
 
         Raises:
-            Refused: it holds no history.
+            Refused: the folder has no history, or one that is unreadable or too large.
         """
         path = run / HISTORY_FILE
         try:
             if find_stored(path) is None:
-                raise Refused(f"watch the run {run}", f"it has no {HISTORY_FILE}", "name the folder of a run: lab watch runs/RUN")
+                advice = "name the folder of a run: lab watch runs/RUN"
+                raise Refused(f"watch the run {run}", f"it has no {HISTORY_FILE}", advice)
             refuse_too_large(path)
         except OSError as error:
-            raise _unreadable_history_error(path, error) from error
+            raise unreadable_history_error(path, error) from error
         return cls(path)
 
     def read_new_events(self) -> list[Event]:
-        """Return the events written since the last call. An incomplete line is left for the next call.
+        """Return the events that were written since the last call.
 
         Raises:
             Refused: a complete line is not an event, or the file cannot be read.
         """
-        try:
-            with open_stored(self._path) as file:
-                if self._offset:
-                    file.seek(self._offset)
-                *lines, self._partial_line = (self._partial_line + file.read()).split(b"\n")
-                self._offset = file.tell()
-        except (OSError, EOFError) as error:
-            raise _unreadable_history_error(self._path, error) from error
         events = []
-        for line in lines:
-            self._lines_read += 1
+        for line in self._read_new_lines():
+            self._line_number += 1
             try:
                 events.append(parse_event(line))
             except ValueError as error:
-                if line.strip() and not self._skip_damaged:
-                    cause = f"line {self._lines_read} is not an event: {error}"
-                    raise Refused(f"read the history {self._path}", cause, "restore the file") from error
+                if self._skip_damaged or not line.strip():
+                    continue
+                what = f"read the history {self._path}"
+                cause = f"line {self._line_number} is not an event: {error}"
+                raise Refused(what, cause, "restore the file") from error
         return events
 
+    def _read_new_lines(self) -> list[bytes]:
+        """Return the new complete lines, and keep an incomplete last one for the next call."""
+        try:
+            with open_stored(self._path) as file:
+                # The first read must not seek to 0, because that would return to a byte order mark.
+                if self._offset:
+                    file.seek(self._offset)
+                appended = file.read()
+                self._offset = file.tell()
+        except (OSError, EOFError) as error:
+            raise unreadable_history_error(self._path, error) from error
 
-def _unreadable_history_error(path: Path, error: OSError | EOFError) -> Refused:
-    return Refused(f"read the history {path}", getattr(error, "strerror", None) or str(error), "restore the file, or make it readable")
+        *lines, self._partial_line = (self._partial_line + appended).split(b"\n")
+        return lines

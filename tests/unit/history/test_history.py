@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 
 from lab.core.errors import Refused
-from lab.history.history import HISTORY_BYTES_MAX, PARSE_BATCH_LINES, Event, History, HistoryWriter
+from lab.history.history import Event, History, HistoryWriter
+from lab.history.reader import HISTORY_BYTES_MAX, PARSE_BATCH_LINES
 from tests.support.fakes import FakeClock, largest_file
 
 
@@ -88,7 +89,7 @@ def test_a_line_that_is_completed_during_the_read_is_left_for_the_next_read(comp
             return size
 
     path.write_text(text[:-10])
-    monkeypatch.setattr("lab.history.history.open_stored", lambda file: io.BufferedReader(GrowsAtItsEnd(file)))
+    monkeypatch.setattr("lab.history.reader.open_stored", lambda file: io.BufferedReader(GrowsAtItsEnd(file)))
     assert len(History.read(path).events) == complete
     assert len(History.read(path).events) == complete + 1
 
