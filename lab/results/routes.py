@@ -1,10 +1,15 @@
-"""Maps the addresses of `lab serve` to pages. The HTTP server is in `lab.adapters.site`."""
+"""Maps the addresses of `lab serve` to pages. The HTTP server itself is `lab.adapters.site`.
 
-import math
+A finished run is served from its files. A run in progress gets a *live page*, which the browser
+polls for updates. A *replay* shows a finished run on such a page, as if it were happening now.
+"""
+
 import re
 import threading
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 from urllib.parse import parse_qsl, unquote, urlsplit
 
 from prometheus_client.core import Metric
@@ -20,14 +25,30 @@ from lab.report.serve.growing_run import REPLAY_CPU_FACTOR, GrowingRun, Replay
 from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
 from lab.report.template import render_template
-from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, RunIndex
+from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, REPORT_FILE, RunIndex
 from lab.results.table import kind_of, open_pair, open_result
 
 METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
-REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MIN, REPLAY_SPEED_MAX = 5.0, 0.1, 1000.0
-"""At the default speed, the replay of a cascade takes about a minute."""
+LOG_CONTENT_TYPE = "text/plain; charset=utf-8"
+_LOG_FILE_NAME = re.compile(r"[\w.-]+\.log")
+
+REPLAY_SPEED_DEFAULT = 5.0
+"""At this speed, the replay of a cascade takes about a minute."""
+REPLAY_SPEED_MIN = 0.1
+REPLAY_SPEED_MAX = 1000.0
+
 LIVE_PAGES_MAX = 4
 """Each live page holds a history in memory, so only this many are kept."""
+
+
+class _PageKey(NamedTuple):
+    run: str
+    replay_speed: float | None = None
+
+
+class _CachedPage(NamedTuple):
+    page: LivePage
+    replay: Replay | None = None
 
 
 class ReportSite:
@@ -35,140 +56,186 @@ class ReportSite:
 
     Args:
         index: lists the runs.
-        replay: the name and speed of a replay that the first scrape of `/metrics` starts, unless a viewer has started one.
+        replay: the name and speed of a replay that the first scrape of `/metrics` starts, unless a
+            viewer has started one before.
     """
 
     def __init__(self, index: RunIndex, replay: tuple[str, float] | None = None) -> None:
         self._index = index
-        self._first_replay = replay
-        self._replayed: tuple[Replay, LiveMetrics] | None = None
         self._clock = index.clock
         self._lock = threading.Lock()
-        self._live: dict[tuple[str, float | None], tuple[LivePage, Replay | None]] = {}
+        self._pages: dict[_PageKey, _CachedPage] = {}
+        self._pending_replay = replay
+        self._replay_for_metrics: tuple[Replay, LiveMetrics] | None = None
 
     def answer(self, address: str) -> HttpReply:
-        """Return the page at `/path?query`. An unknown path gives 404 with a link to the runs."""
+        """Return the reply to `/path?query`. An error becomes a page that links to the runs."""
         try:
-            parts = urlsplit(address)
-            query = dict(parse_qsl(parts.query))
+            url = urlsplit(address)
+            query = dict(parse_qsl(url.query))
             with self._lock:
-                found = self._route(parts.path, query)
-            return found.answer(query) if isinstance(found, LivePage) else found  # A long poll must not hold the lock.
+                target = self._route(url.path, query)
+            # A live page may wait for its next update, and must not hold the lock meanwhile.
+            return target.answer(query) if isinstance(target, LivePage) else target
         except LabError as error:
             return _error_page(str(error))
         except Exception as error:  # noqa: BLE001  # One damaged run must not stop the site.
-            return _error_page(f"This page cannot be created: {type(error).__name__}: {error}", status=500)
+            problem = f"{type(error).__name__}: {error}"
+            return _error_page(f"This page cannot be created: {problem}", status=500)
 
     def _route(self, path: str, query: Mapping[str, str]) -> HttpReply | LivePage:  # noqa: PLR0911  # Each route returns.
-        match [unquote(step, errors="surrogateescape") for step in path.split("/")[1:]]:
+        segments = [unquote(segment, errors="surrogateescape") for segment in path.split("/")[1:]]
+        is_poll = "have" in query  # A live page sends the version that it already has.
+
+        match segments:
             case [""]:
-                return HttpReply(200, HTML_CONTENT_TYPE, render_template("site.html.j2", None, entries=self._index.list_runs()).encode())
+                page = render_template("site.html.j2", None, entries=self._index.list_runs())
+                return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
             case ["metrics"]:
-                return HttpReply(200, METRICS_CONTENT_TYPE, prometheus_text(self._metric_families()))
+                return HttpReply(200, METRICS_CONTENT_TYPE, prometheus_text(self._metrics()))
             case ["dashboard.json"]:
                 return HttpReply(200, JSON_CONTENT_TYPE, live_dashboard())
             case ["diff"]:
                 return self._diff_reply(query)
             case ["runs", name, "replay"]:
-                return self._replay_page_for(name, _parse_replay_speed(query), is_poll="have" in query)
-            case ["runs", name, "report.html"] if "have" in query or self._index.is_in_progress(name):
-                return self._live_page_for(name)
+                return self._replay_page(name, _parse_replay_speed(query), is_poll=is_poll)
+            case ["runs", name, "report.html"] if is_poll or self._index.is_in_progress(name):
+                return self._live_page(name)
             case ["runs", name, file] if file in CONTENT_TYPE_BY_RUN_FILE:
-                return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], _read_run_file(self._run_folder(name), file))
-            case ["runs", name, part, file] if part == LOGS_FOLDER and re.fullmatch(r"[\w.-]+\.log", file):
-                return HttpReply(200, "text/plain; charset=utf-8", _read_run_file(self._run_folder(name), f"{part}/{file}"))
+                content = _read_run_file(self._run_folder(name), file)
+                return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], content)
+            case ["runs", name, part, log] if part == LOGS_FOLDER and _LOG_FILE_NAME.fullmatch(log):
+                content = _read_run_file(self._run_folder(name), f"{LOGS_FOLDER}/{log}")
+                return HttpReply(200, LOG_CONTENT_TYPE, content)
             case ["runs", name, part, "report.html"]:
-                return HttpReply(200, HTML_CONTENT_TYPE, _read_run_file(self._inner_folder(name, part), "report.html"))
+                content = _read_run_file(self._inner_folder(name, part), REPORT_FILE)
+                return HttpReply(200, HTML_CONTENT_TYPE, content)
             case _:
                 return _error_page(f"There is no page {path}.")
 
-    def _metric_families(self) -> Iterator[Metric]:
-        """Return the metrics of the active run, or else of the replay that began last."""
-        if (active := self._index.live_metrics()) and not active.ended:
-            return active.metric_families()
-        if self._first_replay:
-            self._replay_page_for(*self._first_replay, is_poll=True)
-        if self._replayed:
-            replay, metrics = self._replayed
-            metrics.observe(replay.read_due_events())
-            if metrics.ended or not replay.finished:  # The history of a killed run has no end.
-                return metrics.metric_families()
-        return no_active_run_metrics()
-
     def _run_folder(self, name: str) -> Path:
-        if (folder := self._index.folder_of(name)) is None:
-            raise Refused(f"show the run {name}", "there is no such run", "choose one from the list")
+        folder = self._index.folder_of(name)
+        if folder is None:
+            what = f"show the run {name}"
+            raise Refused(what, "there is no such run", "choose one from the list")
         return folder
 
     def _inner_folder(self, name: str, part: str) -> Path:
         """Return the folder of a result within another one, such as a test of a shipper fix."""
-        if (folder := RunIndex(self._run_folder(name), self._clock).folder_of(part)) is None:
-            raise Refused(f"show {part} of {name}", "it has no such test", f"choose one on the page of {name}")
+        folder = RunIndex(self._run_folder(name), self._clock).folder_of(part)
+        if folder is None:
+            advice = f"choose one on the page of {name}"
+            raise Refused(f"show {part} of {name}", "it has no such test", advice)
         return folder
 
-    def _live_page_for(self, name: str) -> LivePage:
-        """Return the page of a run in progress. It becomes the report when the run has ended or was killed."""
-        if (name, None) not in self._live:
-            folder = self._run_folder(name)
-            run = GrowingRun(HistoryTail.for_run(folder).read_new_events, self._clock, render=kind_of(folder).render_live)
-            live = LivePage(run, lambda: None if self._index.is_in_progress(name) else _read_run_file(folder, "report.html"))
-            self._cache_live_page((name, None), live, None)
-        return self._live[name, None][0]
-
-    def _replay_page_for(self, name: str, speed: float, *, is_poll: bool) -> LivePage:
-        """Return the replay that all viewers at this speed share. Loading the page after its end starts it again."""
-        live, replay = self._live.get((name, speed), (None, None))
-        if live and replay and not is_poll:
-            live.answer({})  # A replay only advances when it is asked, so it may have ended unwatched.
-        if live and replay and (is_poll or not replay.finished):
-            return live
-        folder = self._run_folder(name)
-        started = Replay(History.read(folder / HISTORY_FILE).events, self._clock, speed)
-        run = GrowingRun(started.read_due_events, self._clock, REPLAY_CPU_FACTOR, render=kind_of(folder).render_live)
-        live = LivePage(run, lambda: _read_run_file(folder, "report.html") if started.finished else None, f"replay, {speed:g}\u00d7")
-        self._cache_live_page((name, speed), live, started)
-        self._first_replay = None
-        self._replayed = None if run.render else (started.second_reader(), LiveMetrics(display_name(name)))
-        return live
-
-    def _cache_live_page(self, key: tuple[str, float | None], live: LivePage, replay: Replay | None) -> None:
-        self._live.pop(key, None)
-        self._live[key] = (live, replay)
-        if len(self._live) > LIVE_PAGES_MAX:
-            del self._live[next(iter(self._live))]
-
     def _diff_reply(self, query: Mapping[str, str]) -> HttpReply:
-        first, second = (self._index.folder_of(query.get(letter, "")) for letter in "ab")
-        if first is None or second is None:
+        folder_a = self._index.folder_of(query.get("a", ""))
+        folder_b = self._index.folder_of(query.get("b", ""))
+        if folder_a is None or folder_b is None:
             return _error_page("To compare two runs use /diff?a=RUN&b=RUN.")
-        one, other = open_pair(first, second)
-        _, page = one.compare(other)
+
+        result_a, result_b = open_pair(folder_a, folder_b)
+        _, page = result_a.compare(result_b)
         return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
+
+    def _metrics(self) -> Iterator[Metric]:
+        """Return the metrics of the active run, or else of the replay that began last."""
+        active = self._index.live_metrics()
+        if active and not active.ended:
+            return active.metric_families()
+
+        if self._pending_replay:
+            name, speed = self._pending_replay
+            self._replay_page(name, speed, is_poll=True)
+
+        if self._replay_for_metrics:
+            replay, metrics = self._replay_for_metrics
+            metrics.observe(replay.read_due_events())
+            was_killed = replay.finished and not metrics.ended  # Such a history has no end event.
+            if not was_killed:
+                return metrics.metric_families()
+        return no_active_run_metrics()
+
+    def _live_page(self, name: str) -> LivePage:
+        """Return the page of a run in progress. It turns into the report once the run is over."""
+        if cached := self._pages.get(_PageKey(name)):
+            return cached.page
+
+        folder = self._run_folder(name)
+        tail = HistoryTail.for_run(folder)
+        run = GrowingRun(tail.read_new_events, self._clock, render=kind_of(folder).render_live)
+
+        def final_report() -> bytes | None:
+            return None if self._index.is_in_progress(name) else _read_run_file(folder, REPORT_FILE)
+
+        page = LivePage(run, final_report)
+        self._cache_page(_PageKey(name), _CachedPage(page))
+        return page
+
+    def _replay_page(self, name: str, speed: float, *, is_poll: bool) -> LivePage:
+        """Return the replay that viewers at this speed share. A reload restarts it once it ends."""
+        cached = self._pages.get(_PageKey(name, speed))
+        if cached and cached.replay:
+            if is_poll:
+                return cached.page
+
+            # A replay advances only when it is asked, so it may be over without knowing it.
+            cached.page.answer({})
+            if not cached.replay.finished:
+                return cached.page
+        return self._start_replay(name, speed)
+
+    def _start_replay(self, name: str, speed: float) -> LivePage:
+        folder = self._run_folder(name)
+        replay = Replay(History.read(folder / HISTORY_FILE).events, self._clock, speed)
+        render = kind_of(folder).render_live
+        run = GrowingRun(replay.read_due_events, self._clock, REPLAY_CPU_FACTOR, render=render)
+
+        def final_report() -> bytes | None:
+            return _read_run_file(folder, REPORT_FILE) if replay.finished else None
+
+        page = LivePage(run, final_report, f"replay, {speed:g}\N{MULTIPLICATION SIGN}")
+        self._cache_page(_PageKey(name, speed), _CachedPage(page, replay))
+
+        self._pending_replay = None
+        if render:  # A result with its own renderer is not an experiment's run, and has no metrics.
+            self._replay_for_metrics = None
+        else:
+            self._replay_for_metrics = (replay.second_reader(), LiveMetrics(display_name(name)))
+        return page
+
+    def _cache_page(self, key: _PageKey, cached: _CachedPage) -> None:
+        # The dictionary stays in order of age, so a replaced page must move to its end.
+        self._pages.pop(key, None)
+        self._pages[key] = cached
+        if len(self._pages) > LIVE_PAGES_MAX:
+            oldest_key = next(iter(self._pages))
+            del self._pages[oldest_key]
 
 
 def _read_run_file(folder: Path, file: str) -> bytes:
-    """Return a file of a run. A missing report is rendered."""
+    """Return the content of a run's file. A missing report is rendered instead."""
     if find_stored(folder / file):
         with open_stored(folder / file) as stored:
             return stored.read()
-    if file != "report.html":
-        raise Refused(f"show {file}", f"the run {display_name(folder.name)} has no such file", "choose one from the list")
-    return open_result(folder).page().encode()
+
+    if file == REPORT_FILE:
+        return open_result(folder).page().encode()
+
+    cause = f"the run {display_name(folder.name)} has no such file"
+    raise Refused(f"show {file}", cause, "choose one from the list")
 
 
 def _parse_replay_speed(query: Mapping[str, str]) -> float:
-    try:
+    with suppress(ValueError):
         speed = float(query.get("speed", REPLAY_SPEED_DEFAULT))
-    except ValueError:
-        speed = math.nan
-    if not REPLAY_SPEED_MIN <= speed <= REPLAY_SPEED_MAX:
-        raise Refused(
-            "replay the run",
-            f"speed must be a number from {REPLAY_SPEED_MIN:g} to {REPLAY_SPEED_MAX:g}",
-            f"replay?speed={REPLAY_SPEED_DEFAULT:g}",
-        )
-    return speed
+        if REPLAY_SPEED_MIN <= speed <= REPLAY_SPEED_MAX:
+            return speed
+
+    cause = f"speed must be a number from {REPLAY_SPEED_MIN:g} to {REPLAY_SPEED_MAX:g}"
+    raise Refused("replay the run", cause, f"replay?speed={REPLAY_SPEED_DEFAULT:g}")
 
 
 def _error_page(why: str, status: int = 404) -> HttpReply:
-    return HttpReply(status, HTML_CONTENT_TYPE, render_template("nothing.html.j2", None, why=why).encode(errors="replace"))
+    page = render_template("nothing.html.j2", None, why=why)
+    return HttpReply(status, HTML_CONTENT_TYPE, page.encode(errors="replace"))

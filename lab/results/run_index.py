@@ -1,4 +1,8 @@
-"""Lists the stored runs in a folder, latest first, and the active run."""
+"""Lists the stored results in a folder for `lab serve`, and follows the run that is active.
+
+Here a *run* is any kind of stored result. Runs may start, end or be deleted while the site is up,
+so the folder is read again for each request.
+"""
 
 import os
 from collections.abc import Callable, Collection
@@ -19,11 +23,13 @@ from lab.report.serve.live_metrics import LiveMetrics
 from lab.results import table
 from lab.shippers.fixes.results import RESULT_FILE
 
+REPORT_FILE = "report.html"
+
 ACTIVE_HISTORY_AGE_S_MAX = 15.0
-"""A run is active if its history was written to within this time. The slowest probe writes every 10 s."""
+"""A run is active if its history changed within this time. The slowest probe writes every 10 s."""
 
 CONTENT_TYPE_BY_RUN_FILE = {
-    "report.html": "text/html; charset=utf-8",
+    REPORT_FILE: "text/html; charset=utf-8",
     "verdict.json": "application/json",
     "experiment.json": "application/json",
     RESULT_FILE: "application/json",
@@ -32,12 +38,12 @@ CONTENT_TYPE_BY_RUN_FILE = {
     HISTORY_FILE: "application/x-ndjson",
     **dict.fromkeys(REQUESTS_FILES, "text/csv; charset=utf-8"),
 }
-"""The site serves these files of a run, with these content types. The patch of a fix is not among them, because it may quote secrets."""
+"""The site serves these files of a run. A fix's patch is left out, as it may quote secrets."""
 
 
 @dataclass(frozen=True, slots=True)
 class ListedRun:
-    """Holds a row of the list. `problem` says why the folder cannot be read."""
+    """Holds one row of the list of runs. If the folder cannot be read, `problem` says why."""
 
     name: str
     listing: Listing = field(default_factory=Listing)
@@ -56,74 +62,98 @@ class ListedRun:
         return quote(os.fsencode(self.name), safe="")
 
 
+@dataclass(frozen=True, slots=True)
+class _FollowedRun:
+    name: str
+    tail: HistoryTail
+    metrics: LiveMetrics
+
+
 class RunIndex:
-    """Lists the runs in a folder, which it reads again for each request. Only `live_metrics` is not thread-safe.
+    """Finds the runs in a folder. All methods except `live_metrics` are thread-safe.
 
     Args:
-        folder: has the runs.
+        folder: the folder that has a subfolder for each run.
         clock: tells how old a history is.
-        locked_runs: returns the folders of the runs that hold a lock. Such a run is active even while it writes nothing.
+        locked_runs: returns the folders of the runs that hold the lab's lock. Such a run is in
+            progress even while it writes nothing.
     """
 
-    def __init__(self, folder: Path, clock: Clock, locked_runs: Callable[[], Collection[Path]] = tuple) -> None:
-        self._folder = folder
+    def __init__(
+        self, folder: Path, clock: Clock, locked_runs: Callable[[], Collection[Path]] = tuple
+    ) -> None:
         self.clock = clock
+        self._folder = folder
         self._locked_runs = locked_runs
-        self._followed: tuple[str, HistoryTail, LiveMetrics] | None = None
+        self._followed: _FollowedRun | None = None
 
     def list_runs(self) -> list[ListedRun]:
-        """Return the runs in progress, then the others, latest first. Folder names start with the time."""
-        entries = [self._read_listed_run(folder, self.is_in_progress(folder.name)) for folder in reversed(self._run_folders())]
-        return sorted(entries, key=lambda entry: not entry.in_progress)
-
-    def is_in_progress(self, name: str) -> bool:
-        """Return whether the run is being written and has no report yet."""
-        folder = self._folder / name
-        with suppress(OSError, ValueError):
-            if (folder / "report.html").exists():
-                return False
-            age_s = self.clock.utc().timestamp() - (folder / HISTORY_FILE).stat().st_mtime
-            return age_s <= ACTIVE_HISTORY_AGE_S_MAX or folder.absolute() in self._locked_runs()
-        return False
+        """Return the runs in progress, and then the others, latest first."""
+        # The name of a run's folder begins with its time.
+        runs = [self._describe_run(folder) for folder in reversed(self._run_folders())]
+        return sorted(runs, key=lambda run: not run.in_progress)
 
     def folder_of(self, name: str) -> Path | None:
         """Return the folder of a run, or None. A name with a path separator matches no run."""
         return next((folder for folder in self._run_folders() if folder.name == name), None)
 
+    def is_in_progress(self, name: str) -> bool:
+        """Return whether a run is still being written, and has no report yet."""
+        folder = self._folder / name
+        try:
+            if (folder / REPORT_FILE).exists():
+                return False
+            age_s = self.clock.utc().timestamp() - (folder / HISTORY_FILE).stat().st_mtime
+            return age_s <= ACTIVE_HISTORY_AGE_S_MAX or folder.absolute() in self._locked_runs()
+        except (OSError, ValueError):
+            return False
+
     def live_metrics(self) -> LiveMetrics | None:
-        """Return the metrics of the active run, or None. Only new events are read."""
+        """Update the metrics of the active run with its new events. Return None without one."""
         name = self._active_run_name()
         if name is None:
             self._followed = None
             return None
-        if self._followed is None or self._followed[0] != name:
-            self._followed = (name, HistoryTail(self._folder / name / HISTORY_FILE, skip_damaged=True), LiveMetrics(display_name(name)))
-        _, tail, live_metrics = self._followed
+
+        if self._followed is None or self._followed.name != name:
+            tail = HistoryTail(self._folder / name / HISTORY_FILE, skip_damaged=True)
+            self._followed = _FollowedRun(name, tail, LiveMetrics(display_name(name)))
+
         try:
-            live_metrics.observe(tail.read_new_events())
+            self._followed.metrics.observe(self._followed.tail.read_new_events())
         except Refused:  # The run was deleted in the meantime.
             return None
-        return live_metrics
+        return self._followed.metrics
 
     def _run_folders(self) -> list[Path]:
-        return sorted({folder for name in {kind.main_file for kind in table.KINDS} for folder in subfolders_with_file(name, self._folder)})
+        main_files = {kind.main_file for kind in table.KINDS}
+
+        folders: set[Path] = set()
+        for main_file in main_files:
+            folders.update(subfolders_with_file(main_file, self._folder))
+        return sorted(folders)
 
     def _active_run_name(self) -> str | None:
-        """Return the name of the active run. Unreadable runs are skipped."""
+        """Return the name of the active run that wrote last, if any run is active."""
         now_s = self.clock.utc().timestamp()
-        fresh = []
+
+        active_runs = []
         for folder in self._run_folders():
-            with suppress(OSError, LabError):  # A compressed history is complete.
+            # This skips unreadable runs, and compressed ones, which are complete.
+            with suppress(OSError, LabError):
                 written_s = (folder / HISTORY_FILE).stat().st_mtime
                 if now_s - written_s <= ACTIVE_HISTORY_AGE_S_MAX and read_header(folder):
-                    fresh.append((written_s, folder.name))
-        return max(fresh)[1] if fresh else None
+                    active_runs.append((written_s, folder.name))
 
-    @staticmethod
-    def _read_listed_run(folder: Path, in_progress: bool) -> ListedRun:
+        _, name = max(active_runs, default=(0.0, None))
+        return name
+
+    def _describe_run(self, folder: Path) -> ListedRun:
+        in_progress = self.is_in_progress(folder.name)
         try:
             listing = table.kind_of(folder).listing(folder)
             files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if find_stored(folder / name))
         except (LabError, OSError) as error:
-            return ListedRun(folder.name, problem=str(getattr(error, "cause", error)))
+            problem = error.cause if isinstance(error, LabError) else str(error)
+            return ListedRun(folder.name, problem=problem)
         return ListedRun(folder.name, listing, in_progress and not listing.outcome, files)

@@ -1,4 +1,9 @@
-"""Lists the kinds of stored result. To add one, write a subclass of `StoredResult` and add it to `KINDS`."""
+"""Lists the kinds of stored result, and opens a folder as the kind that it holds.
+
+A result is the run of an experiment, a shipper test, or a shipper fix. Commands such as `lab judge`
+and `lab report` open all of them through this module, and never ask for the kind. To add a kind,
+write a subclass of `StoredResult` and add it to `KINDS`.
+"""
 
 from pathlib import Path
 
@@ -9,36 +14,40 @@ from lab.shippers.proof.stored import JudgedFix
 from lab.shippers.scorecard.stored import JudgedShipperTest
 
 KINDS: list[type[StoredResult]] = [JudgedFix, JudgedShipperTest, JudgedRun]
-"""The first kind that is in a folder opens it. The run comes last: it takes every folder, and explains what is wrong with it."""
+"""The first kind that recognizes a folder opens it. `JudgedRun` must come last, because it accepts
+every folder, and explains what is wrong with one that holds no result."""
 
 
 def kind_of(folder: Path) -> type[StoredResult]:
-    """Return the kind of the result in a folder."""
+    """Return the class that can read the result in a folder."""
     return next(kind for kind in KINDS if kind.is_in(folder))
 
 
 def open_result(folder: Path) -> StoredResult:
-    """Read and judge the result in a folder without writing files.
+    """Read and judge the result in a folder, without writing any file.
 
     Raises:
-        Refused: it is missing or damaged.
+        Refused: the result is missing or damaged.
     """
     return kind_of(folder).read(folder)
 
 
 def require_run(folder: Path) -> None:
-    """Refuse every result but the run of an experiment, which alone has phases and links."""
-    if (kind := kind_of(folder)) is not JudgedRun:
-        raise Refused(f"read {folder} as the run of an experiment", f"it is a {kind.title}", kind.next_step(folder))
+    """Raise `Refused` unless the result is an experiment's run, the only kind that has links."""
+    kind = kind_of(folder)
+    if kind is not JudgedRun:
+        what = f"read {folder} as the run of an experiment"
+        raise Refused(what, f"it is a {kind.title}", kind.next_step(folder))
 
 
 def open_pair(first: Path, second: Path) -> tuple[StoredResult, StoredResult]:
-    """Open two results to compare them.
+    """Open two results of the same kind, to compare them.
 
     Raises:
-        Refused: one cannot be read, or their kinds differ.
+        Refused: one of them cannot be read, or their kinds differ.
     """
     if kind_of(first) is not kind_of(second):
+        # At least one of the two is no run, so one of these calls refuses it.
         require_run(first)
         require_run(second)
     return open_result(first), open_result(second)
