@@ -1,1 +1,5 @@
-"""Generates the load: Locust's requests and the blocking queries. The app and its sidecars are in images/workload."""
+"""Starts and stops the load of a run: the users' requests, and the blocking queries at Consul.
+
+The programs are in loadtests/. `locust.py` runs them on this machine, and `in_pods.py` in the pods
+of an existing cluster. The app that receives the requests is in images/workload.
+"""

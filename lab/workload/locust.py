@@ -1,7 +1,9 @@
-"""Generates the load in separate processes: Locust sends the requests, and the watchers keep blocking queries open at Consul.
+"""Generates the load with processes on this machine, and defines the settings of any load.
 
-`lab` never imports `locust`, which patches the process. Locust stops after its duration; both stop on request, and when the lab ends.
-A Locust that is stopped still waits for its open requests, so that the slowest ones are recorded too.
+*Locust* sends the users' requests, and the *watchers* keep blocking queries open at Consul. Both
+are separate programs (loadtests/), because importing Locust would patch the lab's own process. They
+exit on request or when the lab ends, and Locust also after its duration. A Locust that is asked to
+stop still waits for its open requests, so that the slowest ones are recorded too.
 """
 
 import os
@@ -19,11 +21,14 @@ from lab.core.requests import REQUESTS_FILES, TIMEOUT_MS
 from lab.experiments.experiment import Workload
 
 KILL_GRACE_S = 5.0
-"""SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s; more would delay healing."""
+"""SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s, and waiting longer would
+delay the healing."""
+
 STOP_SENDING = b"!"
-"""On this input, Locust sends no more requests, and exits once the open ones have ended (loadtests/shared.py)."""
+"""On this input, Locust sends no more requests, and exits once the open ones have ended."""
+
 LAST_REQUESTS_S = TIMEOUT_MS / 1000 + 2.0
-"""A stopped Locust gets this long: the time-out of its last request, and a margin for a busy machine."""
+"""A stopped Locust gets the time-out of its last request, and a margin for a busy machine."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,16 +36,17 @@ class LoadSettings:
     """Defines what the load generator requests, how often, and where it records the results.
 
     Args:
-        csv: each request is appended here: at_s, epoch_s, profile, name, latency_ms, status, error.
-        requests_per_s: page requests over all pods, in both profiles.
-        flood_lines_per_s: log lines requested over all pods, in the flood.
-        zero_s: monotonic clock at the start of the run; `at_s` counts from there.
-        host: URL of the app or of the load balancer.
-        lines_each: log lines per flood request. Larger requests load the pods unevenly, smaller ones cost more CPU.
-        watches: blocking queries kept open at Consul's servers while the load runs.
-        workloads: the number of services that the queries are spread over, or 0 for only the service `app`.
-        consul: address of Consul's servers.
-        further_hosts: URLs of the app in further clusters. Each host gets an equal share of the load.
+        csv: the file to which each request is appended (`lab.core.requests`).
+        requests_per_s: the page requests to all pods together, in both profiles.
+        flood_lines_per_s: the log lines that the flood requests from all pods together.
+        zero_s: the monotonic clock at the start of the run. A request's `at_s` counts from there.
+        host: the URL of the app or of the load balancer.
+        lines_each: the log lines per request of the flood. Larger requests load the pods unevenly,
+            and smaller ones cost more CPU.
+        watches: the number of blocking queries that are kept open at Consul's servers.
+        consul: the address of Consul's servers.
+        further_hosts: the app's URLs in further clusters. All hosts get equal shares of the load.
+        workloads: the number of services that the queries are spread over, or 0 for only `app`.
     """
 
     csv: Path
@@ -55,112 +61,132 @@ class LoadSettings:
     workloads: int = 0
 
     @classmethod
-    def for_workload(cls, workload: Workload, folder: Path, zero_s: float, endpoints: Endpoints = DEFAULT_ENDPOINTS) -> "LoadSettings":
-        """Return the settings of an experiment's workload, with the requests recorded in `folder`."""
-        host = f"http://{HOST}:{endpoints.balancer if workload.through == 'balancer' else endpoints.app}"
-        file, consul = folder / REQUESTS_FILES[0], f"{HOST}:{endpoints.consul_servers}"
-        further_hosts = tuple(f"http://{HOST}:{port}" for port in endpoints.further_apps)
-        rates = workload.requests_per_s, workload.flood_lines_per_s
+    def for_workload(
+        cls,
+        workload: Workload,
+        folder: Path,
+        zero_s: float,
+        endpoints: Endpoints = DEFAULT_ENDPOINTS,
+    ) -> "LoadSettings":
+        """Return the settings for an experiment's workload, with its requests file in `folder`."""
+        app_port = endpoints.balancer if workload.through == "balancer" else endpoints.app
         return cls(
-            file,
-            *rates,
-            zero_s,
-            host,
+            csv=folder / REQUESTS_FILES[0],
+            requests_per_s=workload.requests_per_s,
+            flood_lines_per_s=workload.flood_lines_per_s,
+            zero_s=zero_s,
+            host=f"http://{HOST}:{app_port}",
             watches=workload.watches,
-            consul=consul,
-            further_hosts=further_hosts,
+            consul=f"{HOST}:{endpoints.consul_servers}",
+            further_hosts=tuple(f"http://{HOST}:{port}" for port in endpoints.further_apps),
             workloads=workload.own_services,
         )
 
 
 class LocalLoadGenerator:
-    """Runs one profile at a time, and the watchers, which keep running when the profile changes."""
+    """Implements `LoadGenerator` and `BlockingQueries` with child processes.
+
+    One profile runs at a time. The watchers keep running when the profile changes.
+    """
 
     def __init__(self, settings: LoadSettings) -> None:
         self._settings = settings
         self._log = settings.csv.with_name("locust.log")
-        self._running: ChildProcess | None = None
-        self._stopping: list[ChildProcess] = []
-        self._watchers: ChildProcess | None = None
+        self._profile: ChildProcess | None = None
         self._backlog: ChildProcess | None = None
+        self._watchers: ChildProcess | None = None
+        self._stopped_profiles: list[ChildProcess] = []
 
     def start(self, profile: str, duration_s: float) -> None:
-        """Start `profile` (steady or flood) for `duration_s`, after stopping the current one.
+        """Stop the running profile, and start `profile` (steady or flood) for `duration_s`.
 
         Raises:
             Unavailable: Locust or the watchers cannot be started.
         """
         self._stop_sending()
-        self._running = self._start_child(locust_argv(profile, self._settings.host), locust_environment(self._settings, duration_s))
+
+        argv = locust_argv(profile, self._settings.host)
+        self._profile = self._start_child(argv, locust_environment(self._settings, duration_s))
         self.start_watchers(self._settings.watches)
 
     def start_watchers(self, queries: int) -> None:
-        """Start the watchers with this many of their blocking queries, unless they are running."""
+        """Start the watchers with this many of their queries open, unless they are running."""
         if self._settings.watches and self._watchers is None:
-            self._watchers = self._start_child(watchers_argv(self._settings), {"LOAD_FIRST_QUERIES": str(queries)})
+            argv = watchers_argv(self._settings)
+            self._watchers = self._start_child(argv, {"LOAD_FIRST_QUERIES": str(queries)})
 
     def start_backlog(self, lines: int, duration_s: float) -> None:
         """Start a second Locust, which makes the pods write these lines within `duration_s`."""
-        self._backlog = self._start_child(
-            locust_argv("backlog", self._settings.host), backlog_environment(self._settings, lines, duration_s)
-        )
+        argv = locust_argv("backlog", self._settings.host)
+        variables = backlog_environment(self._settings, lines, duration_s)
+        self._backlog = self._start_child(argv, variables)
 
     def stop_backlog(self) -> None:
-        """Stop the second Locust; safe if it is not running."""
+        """Stop the second Locust, if it is running."""
         if self._backlog:
             self._backlog.end(KILL_GRACE_S)
             self._backlog = None
 
     def stop(self) -> None:
-        """Stop Locust and the watchers, and wait for the open requests; safe if none is running."""
+        """Stop all programs that are running, and wait until the open requests are recorded."""
         self._stop_sending()
         self.stop_backlog()
         if self._watchers:
             self._watchers.end(KILL_GRACE_S)
             self._watchers = None
-        while self._stopping:
-            self._stopping[-1].wait(LAST_REQUESTS_S)
-            self._stopping.pop().end(KILL_GRACE_S)
+
+        while self._stopped_profiles:
+            self._stopped_profiles[-1].wait(LAST_REQUESTS_S)
+            self._stopped_profiles.pop().end(KILL_GRACE_S)
 
     def limit_queries(self, number: int) -> None:
-        """Keep only this many blocking queries open. The others are closed at once, and return when the limit is raised."""
+        """Keep only this many queries open. The others close at once, until the limit is raised."""
         if self._watchers:
             self._watchers.send(f"{number}\n".encode())
 
     def count_open_queries(self) -> int:
-        """Return the number of connections that the watchers have to Consul, according to the operating system."""
+        """Ask the operating system how many connections the watchers have to Consul."""
         return count_tcp_connections(self._watchers.pid) if self._watchers else 0
 
     def problem(self) -> str | None:
-        """Return why Locust or the watchers stopped early, with the end of the log, or None."""
-        for name, running in (("Locust", self._running), ("Locust", self._backlog), ("the program that watches Consul", self._watchers)):
-            if running is not None and running.code:
-                return f"{name} stopped with exit code {running.code}: {read_log_tail(self._log)}"
+        """Return which program has failed, with the end of the log, or None if none has."""
+        programs = [
+            ("Locust", self._profile),
+            ("Locust", self._backlog),
+            ("the program that watches Consul", self._watchers),
+        ]
+        for name, program in programs:
+            if program is not None and program.code:
+                return f"{name} stopped with exit code {program.code}: {read_log_tail(self._log)}"
         return None
 
-    def _start_child(self, command: Sequence[str], env: Mapping[str, str]) -> ChildProcess:
-        return ChildProcess(command, self._log, {**env, "LOAD_PARENT_FD": "0"})
+    def _start_child(self, argv: Sequence[str], variables: Mapping[str, str]) -> ChildProcess:
+        # The program watches its standard input, and exits when the lab's end of it closes.
+        return ChildProcess(argv, self._log, {**variables, "LOAD_PARENT_FD": "0"})
 
     def _stop_sending(self) -> None:
-        if self._running:
-            self._running.send(STOP_SENDING)
-            self._stopping.append(self._running)
-            self._running = None
+        """Ask the running profile to stop, and leave it to wait for its open requests."""
+        if self._profile:
+            self._profile.send(STOP_SENDING)
+            self._stopped_profiles.append(self._profile)
+            self._profile = None
 
 
 def locust_argv(profile: str, host: str) -> list[str]:
-    """Return the command that sends a profile's requests."""
+    """Return the command that sends a profile's requests to `host`."""
     return [sys.executable, str(project() / "loadtests" / f"{profile}.py"), host]
 
 
 def watchers_argv(settings: LoadSettings) -> list[str]:
     """Return the command that keeps the blocking queries open."""
-    return [sys.executable, str(project() / "loadtests" / "watchers.py"), str(settings.watches), settings.consul, str(settings.workloads)]
+    program = str(project() / "loadtests" / "watchers.py")
+    arguments = [str(settings.watches), settings.consul, str(settings.workloads)]
+    return [sys.executable, program, *arguments]
 
 
 def locust_environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:
     """Return the settings as the environment variables that loadtests/shared.py reads."""
-    return {
+    variables = {
         "LOAD_CSV": str(settings.csv),
         "LOAD_REQUESTS": f"{settings.requests_per_s:g}",
         "LOAD_LINES": f"{settings.flood_lines_per_s:g}",
@@ -168,10 +194,15 @@ def locust_environment(settings: LoadSettings, duration_s: float) -> dict[str, s
         "LOAD_DURATION_S": f"{duration_s:g}",
         "LOAD_ZERO_S": f"{settings.zero_s:.6f}",
         "PYTHONDONTWRITEBYTECODE": "1",
-        **({"LOAD_FURTHER_HOSTS": " ".join(settings.further_hosts)} if settings.further_hosts else {}),
     }
+    if settings.further_hosts:
+        variables["LOAD_FURTHER_HOSTS"] = " ".join(settings.further_hosts)
+    return variables
 
 
 def backlog_environment(settings: LoadSettings, lines: int, duration_s: float) -> dict[str, str]:
-    """Return the variables of loadtests/backlog.py. Its requests are not recorded, because they are not the users'."""
-    return {**locust_environment(settings, duration_s), "LOAD_CSV": os.devnull, "LOAD_BACKLOG_LINES": str(lines)}
+    """Return the environment variables that loadtests/backlog.py reads."""
+    variables = locust_environment(settings, duration_s)
+    variables["LOAD_CSV"] = os.devnull  # These requests are not the users', so they do not count.
+    variables["LOAD_BACKLOG_LINES"] = str(lines)
+    return variables
