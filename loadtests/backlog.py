@@ -1,4 +1,8 @@
-"""Makes the pods write `LOAD_BACKLOG_LINES` extra log lines, at an even rate within `LOAD_DURATION_S`."""
+"""Makes the pods write `LOAD_BACKLOG_LINES` extra log lines, evenly within `LOAD_DURATION_S`.
+
+In this way, a short pause of Kafka leaves the backlog of a long outage. The total must be exact, so
+each request asks for all lines that are due by now, which makes up for slow and failed requests.
+"""
 
 import math
 import os
@@ -6,39 +10,51 @@ import time
 
 from locust import task
 from locust.exception import StopUser
-from shared import DURATION_S, FURTHER_HOSTS, Paced, run, users_for
+from shared import DURATION_S, HOST_COUNT, PacedUser, run, users_for
 
-LINES = math.ceil(int(os.environ["LOAD_BACKLOG_LINES"]) / (1 + len(FURTHER_HOSTS)))
-"""This number is per host."""
-REQUESTS = 2520
-"""Each pod then gets many small requests, so that all get about the same number of lines. More would take CPU from the shippers."""
-REQUESTS_PER_S = min(60.0, max(10.0, REQUESTS / DURATION_S))
-LINES_EACH_MAX = 50_000
-"""The app refuses more (images/workload/app.py)."""
+LINES_PER_HOST = math.ceil(int(os.environ["LOAD_BACKLOG_LINES"]) / HOST_COUNT)
+
+PLANNED_REQUESTS = 2520
+"""With many small requests, all pods get about the same number of lines. More requests would take
+CPU from the shippers."""
+REQUESTS_PER_S = min(60.0, max(10.0, PLANNED_REQUESTS / DURATION_S))
+
+APP_LINES_EACH_MAX = 50_000
+"""The app refuses a request for more lines (images/workload/app.py)."""
+CATCH_UP_LINES_MAX = math.ceil(3 * LINES_PER_HOST / (REQUESTS_PER_S * DURATION_S))
+"""A request asks for three times its share at most, so that no pod gets all overdue lines."""
+
 MARGIN_S = 4.0
-"""The writing ends this long before the deadline, which leaves time for this program's start and for repeating failed requests."""
-BEGUN_S = time.monotonic()
+"""The writing ends this early, to allow for this program's start and for repeated requests."""
+WRITING_S = max(1.0, DURATION_S - MARGIN_S)
+STARTED_S = time.monotonic()
 
 
-class BacklogUser(Paced):
-    """A BacklogUser asks for the lines that are due and that no other user has asked for, so slow and failed requests are made up for."""
+class BacklogUser(PacedUser):
+    """Asks for the lines that are due and that no other user of the same host has asked for."""
 
     fixed_count = users_for(REQUESTS_PER_S)
     period_s = fixed_count / REQUESTS_PER_S
-    asked = 0
+    lines_asked = 0
 
     @task
-    def log(self) -> None:
-        """Request the lines that are due."""
-        users = type(self)
-        if users.asked >= LINES:
+    def request_due_lines(self) -> None:
+        # Each host has a class of its own, whose users share the count.
+        host_users = type(self)
+        if host_users.lines_asked >= LINES_PER_HOST:
             raise StopUser
-        due = math.ceil(LINES * min(1.0, (time.monotonic() - BEGUN_S) / max(1.0, DURATION_S - MARGIN_S)))
-        # After a delay, no single pod gets all the lines that are overdue.
-        lines = min(due - users.asked, LINES_EACH_MAX, math.ceil(3 * LINES / (REQUESTS_PER_S * DURATION_S)))
-        users.asked += lines
-        if lines and self.client.get(f"/log?lines={lines}", name="log").status_code != 200:
-            users.asked -= lines
+
+        progress = min(1.0, (time.monotonic() - STARTED_S) / WRITING_S)
+        lines_due = math.ceil(LINES_PER_HOST * progress) - host_users.lines_asked
+        lines = min(lines_due, APP_LINES_EACH_MAX, CATCH_UP_LINES_MAX)
+        if not lines:
+            return
+
+        # The lines are counted before the request, because other users run while it waits.
+        host_users.lines_asked += lines
+        response = self.client.get(f"/log?lines={lines}", name="log")
+        if response.status_code != 200:
+            host_users.lines_asked -= lines
 
 
 run("backlog", BacklogUser)

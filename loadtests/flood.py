@@ -1,21 +1,27 @@
-"""Runs the flood profile: the steady page requests, and a synthetic log burst of `LOAD_LINES` lines a second."""
+"""Runs the flood profile: the page requests of the steady profile, and a synthetic log burst.
+
+The burst consists of requests that each make a pod log `LOAD_LINES_EACH` lines at once. Together
+they ask for `LOAD_LINES` lines a second.
+"""
 
 from locust import task
-from shared import LINES_EACH, LINES_PER_S, Paced, PageUser, run, users_for
+from shared import LINES_EACH, LINES_PER_S, PacedUser, PageUser, run, users_for
 
-BURSTS_PER_S = LINES_PER_S / LINES_EACH
+BURST_REQUESTS_PER_S = LINES_PER_S / LINES_EACH
 
 
-class LogBurstUser(Paced):
-    """A LogBurstUser sends requests that make a pod log many lines at once."""
+class LogBurstUser(PacedUser):
+    """Sends the requests of the log burst."""
 
-    fixed_count = users_for(BURSTS_PER_S)
-    period_s = fixed_count / BURSTS_PER_S if fixed_count else 1.0
+    fixed_count = users_for(BURST_REQUESTS_PER_S)
+    period_s = fixed_count / BURST_REQUESTS_PER_S if fixed_count else 1.0
 
     @task
-    def log(self) -> None:
-        """Request one burst of log lines."""
+    def request_lines(self) -> None:
         self.send(f"/log?lines={LINES_EACH}", "log")
 
 
-run("flood", PageUser, *([LogBurstUser] if LogBurstUser.fixed_count else []))
+if LogBurstUser.fixed_count:
+    run("flood", PageUser, LogBurstUser)
+else:
+    run("flood", PageUser)

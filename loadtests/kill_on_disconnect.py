@@ -1,8 +1,9 @@
-"""Runs a program of this folder in a pod, and kills it as soon as the lab is gone: when standard input ends, or is silent for 10 s.
+"""Runs a program of this folder in a pod, and kills it as soon as the lab is gone.
 
     python loadtests/kill_on_disconnect.py PROGRAM ARGUMENT...
 
-Locust's workers alone would go on for a minute without their master. The lab's request to stop sending is passed on to the program.
+Without this, Locust's workers would go on for a minute. The lab sends heartbeats to this process's
+standard input, and counts as gone when that input ends or falls silent.
 """
 
 import contextlib
@@ -12,28 +13,43 @@ import sys
 import time
 from select import select
 
+STDIN = 0
+POLL_INTERVAL_S = 0.5
+
 SILENCE_S = 10.0
-"""This equals five missed heartbeats from the lab."""
+"""After this time, the lab has missed five heartbeats."""
+
 STOP_SENDING = b"!"
-"""No heartbeat contains this byte (lab/workload/locust.py)."""
+"""The lab's request to stop sending (lab/workload/locust.py) is a byte that no heartbeat has."""
 
 
 def main() -> int:
-    """Run the program and return its exit code, or 0 if it was killed."""
-    with subprocess.Popen([sys.executable, *sys.argv[1:]], stdin=subprocess.PIPE, env={**os.environ, "LOAD_PARENT_FD": "0"}) as program:
-        heard_s = time.monotonic()
-        while program.poll() is None and time.monotonic() - heard_s < SILENCE_S:
-            if select([0], [], [], 0.5)[0]:
-                heard = os.read(0, 4096)
-                if not heard:
-                    break
-                if STOP_SENDING in heard:
-                    with contextlib.suppress(BrokenPipeError):
-                        os.write(program.stdin.fileno(), STOP_SENDING)
-                heard_s = time.monotonic()
-        code = program.poll() or 0
+    """Run the program and return its exit code, or 0 if it had to be killed."""
+    command = [sys.executable, *sys.argv[1:]]
+    environment = {**os.environ, "LOAD_PARENT_FD": "0"}
+
+    with subprocess.Popen(command, stdin=subprocess.PIPE, env=environment) as program:
+        wait_for_exit_or_disconnect(program)
+        exit_code = program.poll() or 0
         program.kill()
-    return code
+    return exit_code
+
+
+def wait_for_exit_or_disconnect(program: subprocess.Popen) -> None:
+    """Listen to the lab's heartbeats, and pass its request to stop sending on to the program."""
+    last_heard_s = time.monotonic()
+    while program.poll() is None and time.monotonic() - last_heard_s < SILENCE_S:
+        readable, _, _ = select([STDIN], [], [], POLL_INTERVAL_S)
+        if not readable:
+            continue
+
+        message = os.read(STDIN, 4096)
+        if not message:
+            return
+        if STOP_SENDING in message:
+            with contextlib.suppress(BrokenPipeError):
+                os.write(program.stdin.fileno(), STOP_SENDING)
+        last_heard_s = time.monotonic()
 
 
 if __name__ == "__main__":

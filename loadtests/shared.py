@@ -1,23 +1,25 @@
-"""Provides what both load profiles share: settings from the environment, Locust users, and the request log.
+"""Provides what the load profiles share: their settings, Locust's users, and the request log.
 
-Locust rounds its percentiles to two digits, so each request is written to a CSV file, and percentiles are computed from that.
+The users send at fixed times and never wait for an answer, so an app that hangs still gets the full
+rate. Each request is written to a CSV file, because Locust rounds its own percentiles to two
+digits. The lab (lab/workload) passes the settings in these environment variables:
 
-    LOAD_CSV            file to which each request is appended; - for standard output
-    LOAD_REQUESTS       page requests per second over all pods
-    LOAD_LINES          log lines per second over all pods (flood)
+    LOAD_CSV            the file to which each request is appended, or - for standard output
+    LOAD_REQUESTS       page requests per second, over all pods
+    LOAD_LINES          log lines per second, over all pods (flood)
     LOAD_LINES_EACH     log lines per request (flood)
     LOAD_DURATION_S     seconds to run
-    LOAD_ZERO_S         monotonic clock at the start of the run; `at_s` counts from there
-    LOAD_FURTHER_HOSTS  URLs of further clusters, separated by spaces; each host gets an equal share of the load
-    LOAD_PARENT_FD      file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
-                        Any input on it ends the sending, and the process exits once the open requests are recorded.
+    LOAD_ZERO_S         the monotonic clock at the start of the run; `at_s` counts from there
+    LOAD_FURTHER_HOSTS  URLs of further clusters, separated by spaces; all hosts get equal shares
+    LOAD_PARENT_FD      a pipe from the parent. Any input ends the sending, and the process exits
+                        once the open requests are recorded. If the pipe closes, it exits at once.
 
 In pods, Locust runs as a master and workers:
 
     LOAD_ROLE           master or worker
-    LOAD_MASTER         address of the master
-    LOAD_WORKERS        number of workers
-    LOAD_ZERO_EPOCH_S   instead of LOAD_ZERO_S: wall clock at the start of the run
+    LOAD_MASTER         the address of the master
+    LOAD_WORKERS        the number of workers
+    LOAD_ZERO_EPOCH_S   instead of LOAD_ZERO_S: the Unix time at the start of the run
 """
 
 import csv
@@ -26,6 +28,7 @@ import os
 import resource
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 import gevent
@@ -44,156 +47,220 @@ import geventhttpclient.client
 geventhttpclient.client.IDEMPOTENT_METHODS = frozenset()
 
 FURTHER_HOSTS = os.environ.get("LOAD_FURTHER_HOSTS", "").split()
-REQUESTS_PER_S = float(os.environ.get("LOAD_REQUESTS", "10")) / (1 + len(FURTHER_HOSTS))
-LINES_PER_S = float(os.environ.get("LOAD_LINES", "0")) / (1 + len(FURTHER_HOSTS))
-"""Both rates are per host."""
+HOST_COUNT = 1 + len(FURTHER_HOSTS)
+
+# Both rates are per host.
+REQUESTS_PER_S = float(os.environ.get("LOAD_REQUESTS", "10")) / HOST_COUNT
+LINES_PER_S = float(os.environ.get("LOAD_LINES", "0")) / HOST_COUNT
+
 LINES_EACH = int(os.environ.get("LOAD_LINES_EACH", "200"))
-"""Larger bursts would load the pods unevenly, and smaller ones would cost more CPU."""
+"""Larger requests would load the pods unevenly, and smaller ones would cost more CPU."""
 DURATION_S = float(os.environ.get("LOAD_DURATION_S", "60"))
-SINCE_ZERO_S = time.time() - float(os.environ.get("LOAD_ZERO_EPOCH_S") or time.time())
-ZERO_S = float(os.environ.get("LOAD_ZERO_S") or time.monotonic() - SINCE_ZERO_S)
+
+_SINCE_ZERO_S = time.time() - float(os.environ.get("LOAD_ZERO_EPOCH_S") or time.time())
+ZERO_S = float(os.environ.get("LOAD_ZERO_S") or time.monotonic() - _SINCE_ZERO_S)
+"""The run began at this time on the monotonic clock. Without either variable, it begins now."""
+
 ROLE = os.environ.get("LOAD_ROLE", "")
 WORKERS = int(os.environ.get("LOAD_WORKERS", "1"))
-MASTER = os.environ.get("LOAD_MASTER", ""), int(os.environ.get("LOAD_PORT", "5557"))
+MASTER_HOST = os.environ.get("LOAD_MASTER", "")
+MASTER_PORT = int(os.environ.get("LOAD_PORT", "5557"))
 
 USER_PERIOD_S = 2.0
-"""Each user sends a request at about this interval. After a shorter stall of this process, the users make up for all missed requests."""
+"""Each user sends at about this interval. So after a shorter stall of this process, the users make
+up for all the requests that they missed."""
 TIMEOUT_S = 10.0
-"""A real user would wait about this long."""
+"""A real user would wait about this long for an answer."""
 USERS_MAX = 400
-"""This limits a worker's memory to 20 MB. The limit is reached at 200 requests a second."""
-COLUMNS = ("at_s", "epoch_s", "profile", "name", "latency_ms", "status", "error")
+"""This many users take 20 MB of a worker's memory, and send 200 requests a second."""
 SPARE_FILES = 64
 """Python, gevent and ZeroMQ keep about 20 files open."""
 
+COLUMNS = ("at_s", "epoch_s", "profile", "name", "latency_ms", "status", "error")
+
 open_requests = Group()
-open_requests_max = math.inf
-"""This is set from the limit on open files."""
+open_requests_max = math.inf  # `run` lowers this to fit the limit on open files.
 
 
 def users_for(rate_per_s: float) -> int:
-    """Return the number of users that share `rate_per_s`; 0 if the rate is 0."""
-    return min(USERS_MAX * WORKERS, max(2, round(rate_per_s * USER_PERIOD_S))) if rate_per_s > 0 else 0
+    """Return the number of users that share a rate of requests."""
+    if rate_per_s <= 0:
+        return 0
+    wanted = max(2, round(rate_per_s * USER_PERIOD_S))
+    return min(wanted, USERS_MAX * WORKERS)
 
 
-class Paced(FastHttpUser):
-    """A Paced user sends requests at fixed times, each on a new connection, so that the NodePort spreads them over the pods."""
+class PacedUser(FastHttpUser):
+    """Runs its task once in every `period_s`, in a time slot of its own.
+
+    A subclass sets `period_s`, and `fixed_count`, which is Locust's name for its number of users.
+    """
 
     abstract = True
     connection_timeout = TIMEOUT_S
     network_timeout = TIMEOUT_S
+    # Each request has a new connection, so that the NodePort spreads the requests over the pods.
     default_headers = {"Connection": "close"}  # noqa: RUF012 (as Locust has it)
+
     period_s = 1.0
-    started = 0
+    users_started = 0
 
     def __init__(self, environment: Environment) -> None:
         # A request must never wait for a connection of the pool.
         self.concurrency = max(self.concurrency, math.ceil(TIMEOUT_S / self.period_s) + 2)
         super().__init__(environment)
 
-    def send(self, path: str, name: str) -> None:
-        """Send a request without waiting for its answer.
+    def on_start(self) -> None:
+        """Take a slot, so that the requests of all users on all workers are evenly spaced."""
+        user_class = type(self)
+        slot = user_class.users_started * WORKERS + self.environment.runner.worker_index
+        user_class.users_started += 1
 
-        If no file is left for a connection, the request is skipped, because its error would count against the app.
-        """
+        self._first_slot_s = ZERO_S + slot / self.fixed_count * self.period_s
+        self._last_send_s = time.monotonic()
+        gevent.sleep(self.wait_time())
+
+    def wait_time(self) -> float:
+        """Tell Locust the time until this user's next slot, or 0 if the user has missed it."""
+        now_s = time.monotonic()
+
+        # The last send was usually exactly on a slot, and rounding must not put it before that.
+        periods_passed = math.floor((self._last_send_s - self._first_slot_s) / self.period_s + 1e-6)
+        next_slot_s = self._first_slot_s + (periods_passed + 1) * self.period_s
+
+        self._last_send_s = max(now_s, next_slot_s)
+        return self._last_send_s - now_s
+
+    def send(self, path: str, name: str) -> None:
+        """Send a request without waiting for its answer. `name` is its kind in the CSV file."""
+        # Skip a request for which no file is left, because its error would count against the app.
         if len(open_requests) < open_requests_max:
             open_requests.spawn(self._request, path, name)
 
     def _request(self, path: str, name: str) -> None:
-        with gevent.Timeout(TIMEOUT_S):  # The client's own time-outs apply to each step, and not to the name lookup.
+        # The client's own time-outs apply to each step separately, and not to the name lookup.
+        with gevent.Timeout(TIMEOUT_S):
             self.client.get(path, name=name)
 
-    def on_start(self) -> None:
-        """Take this user's own moment in each period, so that the requests of all users, on all workers, are evenly spaced."""
-        number = type(self).started * WORKERS + self.environment.runner.worker_index
-        type(self).started += 1
-        self._first_s = ZERO_S + number / self.fixed_count * self.period_s
-        self._sent_s = time.monotonic()
-        gevent.sleep(self.wait_time())
 
-    def wait_time(self) -> float:
-        """Return the time until this user's next moment. If that has passed, the next request follows at once."""
-        now_s = time.monotonic()
-        periods = math.floor((self._sent_s - self._first_s) / self.period_s + 1e-6) + 1
-        self._sent_s = max(now_s, self._first_s + periods * self.period_s)
-        return self._sent_s - now_s
-
-
-class PageUser(Paced):
-    """A PageUser requests the app's page."""
+class PageUser(PacedUser):
+    """Requests the app's page, for which the app logs a few lines."""
 
     fixed_count = users_for(REQUESTS_PER_S)
     period_s = fixed_count / REQUESTS_PER_S
 
     @task
-    def page(self) -> None:
-        """Request one page, for which the app logs a few lines."""
+    def request_page(self) -> None:
         self.send("/", "page")
 
 
-def run(profile: str, *users: type[Paced]) -> None:
-    """Start all users at once, and stop after `LOAD_DURATION_S` or at the parent's request.
+def run(profile: str, *user_classes: type[PacedUser]) -> None:
+    """Start all users at once, and exit after `LOAD_DURATION_S` or at the parent's request.
 
-    This avoids Locust's own command, which would also read the user's locust.conf, pyproject.toml and LOCUST_* variables.
+    This avoids Locust's own command, which would also obey the user's locust.conf, pyproject.toml
+    and LOCUST_* variables.
     """
-    if FURTHER_HOSTS:
-        hosts = list(enumerate([sys.argv[1], *FURTHER_HOSTS]))
-        users = tuple(type(f"{user.__name__}{index}", (user,), {"host": host}) for user in users for index, host in hosts)
-    environment = Environment(user_classes=list(users), host=None if FURTHER_HOSTS else sys.argv[1])
+    environment = _create_environment(user_classes, first_host=sys.argv[1])
     _record_requests(profile, environment)
-    _raise_open_file_limit(sum(user.fixed_count / user.period_s for user in users))
-    stopped = Event()
+    rate_per_s = sum(user.fixed_count / user.period_s for user in environment.user_classes)
+    _raise_open_file_limit(rate_per_s)
+
+    stop_requested = Event()
     if parent_fd := os.environ.get("LOAD_PARENT_FD"):
-        gevent.spawn(_follow_the_parent, int(parent_fd), stopped)
-    runners.HEARTBEAT_LIVENESS = 60  # The default drops a worker after 3 s, which a busy node can exceed.
-    if ROLE == "worker":
-        runner = environment.create_worker_runner(*MASTER)
-    else:
-        runner = environment.create_master_runner(*MASTER) if ROLE else environment.create_local_runner()
-        while ROLE and len(runner.clients.ready) < WORKERS:
-            gevent.sleep(0.1)
-        count = sum(user.fixed_count for user in users)
-        runner.start(count, spawn_rate=count)
+        gevent.spawn(_listen_to_parent, int(parent_fd), stop_requested)
+
+    runner = _start_runner(environment)
     gevent.spawn_later(DURATION_S, runner.quit)
-    gevent.wait([stopped, gevent.spawn(runner.greenlet.join)], count=1)
+    runner_ended = gevent.spawn(runner.greenlet.join)
+    gevent.wait([stop_requested, runner_ended], count=1)
+
     runner.greenlet.kill()
     runner.user_greenlets.kill()
     open_requests.join()
     os._exit(0)  # A normal exit would take CPU from the next profile's start.
 
 
+def _create_environment(user_classes: Sequence[type[PacedUser]], first_host: str) -> Environment:
+    if not FURTHER_HOSTS:
+        return Environment(user_classes=list(user_classes), host=first_host)
+
+    # Each host gets its own subclass of each kind of user.
+    subclasses = []
+    for user_class in user_classes:
+        for index, host in enumerate([first_host, *FURTHER_HOSTS]):
+            subclasses.append(type(f"{user_class.__name__}{index}", (user_class,), {"host": host}))
+    return Environment(user_classes=subclasses)
+
+
+def _start_runner(environment: Environment) -> runners.Runner:
+    # By default, the master drops a worker after 3 s of silence, which a busy node can exceed.
+    runners.HEARTBEAT_LIVENESS = 60
+
+    if ROLE == "worker":  # The master tells a worker which users to start.
+        return environment.create_worker_runner(MASTER_HOST, MASTER_PORT)
+
+    if ROLE:
+        runner = environment.create_master_runner(MASTER_HOST, MASTER_PORT)
+        while len(runner.clients.ready) < WORKERS:
+            gevent.sleep(0.1)
+    else:
+        runner = environment.create_local_runner()
+
+    user_count = sum(user.fixed_count for user in environment.user_classes)
+    runner.start(user_count, spawn_rate=user_count)
+    return runner
+
+
 def _raise_open_file_limit(rate_per_s: float) -> None:
-    """Allow a connection for each request of one time-out, as far as the hard limit permits."""
+    """Allow enough connections for all requests to time out, as far as the hard limit permits."""
     global open_requests_max  # noqa: PLW0603
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if soft == resource.RLIM_INFINITY:
+    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft_limit == resource.RLIM_INFINITY:
         return
+
     needed = math.ceil(rate_per_s * (TIMEOUT_S + USER_PERIOD_S)) + SPARE_FILES
-    allowed = max(soft, needed)
-    if hard != resource.RLIM_INFINITY and hard < needed:
-        allowed = hard
-        sys.stderr.write(f"requests that time out need {needed} open files, but only {hard} are allowed: raise `ulimit -Hn`\n")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+    allowed = max(soft_limit, needed)
+    if hard_limit != resource.RLIM_INFINITY and hard_limit < needed:
+        allowed = hard_limit
+        sys.stderr.write(
+            f"requests that time out need {needed} open files, but only {hard_limit} are allowed: "
+            "raise `ulimit -Hn`\n"
+        )
+
+    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard_limit))
     open_requests_max = allowed - SPARE_FILES
 
 
 def _record_requests(profile: str, environment: Environment) -> None:
-    """Record each request from now on."""
-    place = os.environ["LOAD_CSV"]
-    file = open(1 if place == "-" else place, "a", buffering=1, newline="", encoding="utf-8")  # noqa: SIM115, PTH123 (until the end)
+    """From now on, write a row for each request when it ends."""
+    path = os.environ["LOAD_CSV"]
+    to_stdout = path == "-"
+    destination = sys.stdout.fileno() if to_stdout else path
+    file = open(destination, "a", buffering=1, newline="", encoding="utf-8")  # noqa: SIM115, PTH123 (until the end)
+
     writer = csv.writer(file)
-    if place != "-" and Path(place).stat().st_size == 0:
+    if not to_stdout and Path(path).stat().st_size == 0:
         writer.writerow(COLUMNS)
 
     @environment.events.request.add_listener
-    def write(name: str, response_time: float, start_time: float, response: object = None, exception: object = None, **_: object) -> None:
-        at_s = time.monotonic() - response_time / 1000 - ZERO_S
+    def write_row(
+        name: str,
+        response_time: float,
+        start_time: float,
+        response: object = None,
+        exception: object = None,
+        **_: object,
+    ) -> None:
+        at_s = time.monotonic() - response_time / 1000 - ZERO_S  # Locust counts in milliseconds.
         status = getattr(response, "status_code", 0) or ""
         error = f"{type(exception).__name__}: {exception}"[:200] if exception else ""
-        writer.writerow((f"{at_s:.3f}", f"{start_time:.3f}", profile, name, f"{response_time:.2f}", status, error))
+        latency_ms = f"{response_time:.2f}"
+        writer.writerow(
+            (f"{at_s:.3f}", f"{start_time:.3f}", profile, name, latency_ms, status, error)
+        )
 
 
-def _follow_the_parent(parent_fd: int, stopped: Event) -> None:
+def _listen_to_parent(parent_fd: int, stop_requested: Event) -> None:
     while tp_read(parent_fd, 1):
-        stopped.set()
-    os._exit(3)
+        stop_requested.set()
+    os._exit(3)  # The pipe has closed, so the parent is gone.

@@ -1,4 +1,9 @@
-"""Runs the steady profile: page requests at a constant rate over all pods. Start it as `steady.py http://HOST:PORT`."""
+"""Runs the steady profile, in which users request the app's page at a constant rate.
+
+    python loadtests/steady.py http://HOST:PORT
+
+shared.py lists the environment variables that set the rate and the duration.
+"""
 
 from shared import PageUser, run
 

@@ -1,17 +1,16 @@
-"""Keeps blocking queries for Consul's services open from outside the cluster, and ignores their answers.
+"""Keeps blocking queries for Consul's services open, and ignores their answers.
 
     python loadtests/watchers.py NUMBER HOST:PORT [WORKLOADS]
 
-The queries are spread evenly over the services of WORKLOADS workloads. Without that number, all of them watch the service `app`.
-They stand for load balancers, templates and monitoring on other machines. The overload does not reach those, so they ask again at once,
-whatever the state of the cluster.
-Source: Consul's API, "Blocking Queries" (index, wait; restart at 0 if the index goes backwards).
+A *blocking query* names the index of the last answer, and Consul holds it until the service changes
+(Consul's API, "Blocking Queries"). The queries stand for load balancers, templates and monitoring
+on other machines. The overload does not reach those, so they ask again at once, whatever the state
+of the cluster. They are spread evenly over the services of WORKLOADS workloads, or else all watch
+the service `app`.
 
-The lab counts the queries by the servers' open connections, so a query that is rejected gives up its connection until it tries again.
-Each kind of error is written to standard error once.
-
-LOAD_PARENT_FD is the file descriptor of a pipe held by the parent; when it closes, the parent is gone, and this process exits.
-Each line on that pipe says how many of the queries are to be open. Before the first line, LOAD_FIRST_QUERIES of them are, by default all.
+LOAD_PARENT_FD is a pipe from the parent, and this process exits when it closes. Each line on it
+says how many of the queries are to be open. Until the first line, that number is
+LOAD_FIRST_QUERIES, or by default all of them.
 """
 
 import asyncio
@@ -22,12 +21,20 @@ import os
 import resource
 import sys
 from collections.abc import AsyncIterator, Sequence
+from string import ascii_lowercase
 
-WAIT_S = 600  # This is Consul's maximum; shorter waits time out together during a run, and slow down idle servers.
-RESPONSE_TIMEOUT_S = WAIT_S + WAIT_S / 16 + 20  # The server adds up to a sixteenth of the wait; 20 s more allow for slow servers.
-RETRY_DELAY_S = 1.0  # A watcher pauses this long after an error.
-START_INTERVAL_S = 0.003  # The watchers start this far apart, so that the listen queue of the servers does not overflow.
-SPARE_FILES = 64  # Python itself keeps fewer than ten files open.
+WAIT_S = 600
+"""This is Consul's longest wait. Shorter ones time out together, and slow down idle servers."""
+RESPONSE_TIMEOUT_S = WAIT_S + WAIT_S / 16 + 20
+"""Consul adds up to a sixteenth to the wait, and 20 s more allow for a slow server."""
+START_INTERVAL_S = 0.003
+"""The watchers connect this far apart, so that the servers' listen queue does not overflow."""
+RETRY_DELAY_S = 1.0
+FIRST_INDICES_TIMEOUT_S = 10
+
+SPARE_FILES = 64
+"""Python itself keeps fewer than ten files open."""
+
 QUERY_ERRORS = (OSError, EOFError, ValueError, KeyError, asyncio.LimitOverrunError)
 
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
@@ -35,13 +42,13 @@ Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 @functools.cache
 def report_once(problem: str) -> None:
-    """Write a problem to the log, unless it is there already."""
+    """Write a problem to standard error. The cache skips the call if the problem repeats."""
     sys.stderr.write(f"a blocking query failed: {problem}\n")
 
 
 @contextlib.asynccontextmanager
 async def connect(server: str) -> AsyncIterator[Connection]:
-    """Open a connection, and close it on exit."""
+    """Open a connection to HOST:PORT, and close it on exit."""
     host, _, port = server.rpartition(":")
     reader, writer = await asyncio.open_connection(host, int(port))
     try:
@@ -51,117 +58,181 @@ async def connect(server: str) -> AsyncIterator[Connection]:
 
 
 async def send_blocking_query(connection: Connection, service: str, index: int) -> int:
-    """Send one query, and return the index for the next one. An HTTP library would take several times the CPU for each answer."""
+    """Send one query and wait for its answer. Return the index for the next query.
+
+    This speaks HTTP by hand, because a library would take several times the CPU for each answer.
+
+    Raises:
+        EOFError: Consul has rejected the query, and the connection is closed.
+    """
     reader, writer = connection
-    writer.write(f"GET /v1/health/service/{service}?index={index}&wait={WAIT_S}s HTTP/1.1\r\nHost: consul\r\n\r\n".encode())
+    path = f"/v1/health/service/{service}?index={index}&wait={WAIT_S}s"
+    writer.write(f"GET {path} HTTP/1.1\r\nHost: consul\r\n\r\n".encode())
+
     async with asyncio.timeout(RESPONSE_TIMEOUT_S):
-        status, *lines = (await reader.readuntil(b"\r\n\r\n")).lower().split(b"\r\n")
-        headers = {name: value for name, _, value in (line.partition(b":") for line in lines)}
-        if b"content-length" in headers:
-            await reader.readexactly(int(headers[b"content-length"]))
-        else:
-            while chunk_bytes := int(await reader.readline(), 16):
-                await reader.readexactly(chunk_bytes + 2)
-            await reader.readline()
-    if (code := status.split()[1:2]) != [b"200"]:
-        report_once(f"Consul answered {status.decode(errors='replace')}")
-        if code != [b"500"]:  # A server without a leader answers 500; any other status rejects the query.
-            writer.write_eof()
-            await reader.read()  # `Watcher.shed` explains why the server's side must end first.
-            raise EOFError
-        await asyncio.sleep(RETRY_DELAY_S)  # The connection is kept, because Docker's proxy may have no files left for a second one.
+        status_line, headers = await read_head(reader)
+        await skip_body(reader, headers)
+
+    status = status_line.split()[1:2]
+    if status == [b"200"]:
+        # If the index goes backwards, Consul's API asks clients to start again from 0.
+        next_index = int(headers[b"x-consul-index"])
+        return next_index if next_index >= index else 0
+
+    report_once(f"Consul answered {status_line.decode(errors='replace')}")
+    if status == [b"500"]:
+        # The server has no leader. Keep the connection, because Docker's proxy may have no files
+        # left for a second one.
+        await asyncio.sleep(RETRY_DELAY_S)
         return 0
-    later = int(headers[b"x-consul-index"])
-    return later if later >= index else 0
+
+    # The lab counts the queries by their connections, so a rejected query must close its own.
+    # `Watcher.shed` explains why the server's side must end first.
+    writer.write_eof()
+    await reader.read()
+    raise EOFError
+
+
+async def read_head(reader: asyncio.StreamReader) -> tuple[bytes, dict[bytes, bytes]]:
+    """Return the status line and the headers of a response, in lower case."""
+    head = await reader.readuntil(b"\r\n\r\n")
+    status_line, *header_lines = head.lower().split(b"\r\n")
+
+    headers = {}
+    for line in header_lines:
+        name, _, value = line.partition(b":")
+        headers[name] = value
+    return status_line, headers
+
+
+async def skip_body(reader: asyncio.StreamReader, headers: dict[bytes, bytes]) -> None:
+    """Read past the body of a response, which either has a length or comes in chunks."""
+    if b"content-length" in headers:
+        await reader.readexactly(int(headers[b"content-length"]))
+        return
+
+    while chunk_bytes := int(await reader.readline(), 16):
+        await reader.readexactly(chunk_bytes + len(b"\r\n"))
+    await reader.readline()
 
 
 class Watcher:
-    """Sends the queries for one service, one after another, on one connection at a time."""
+    """Sends queries for one service, one after another, from `admit` until `shed`."""
 
     def __init__(self, server: str, service: str, index: int) -> None:
-        self._server, self._service, self._index = server, service, index
-        self._admitted, self._delay_s = asyncio.Event(), 0.0
+        self._server = server
+        self._service = service
+        self._index = index
+        self._admitted = asyncio.Event()
+        self._connect_delay_s = 0.0
         self._writer: asyncio.StreamWriter | None = None
 
     def admit(self, delay_s: float) -> None:
         """Connect after this delay, once the server has ended the last connection."""
-        self._delay_s = delay_s
+        self._connect_delay_s = delay_s
         self._admitted.set()
 
     def shed(self) -> None:
-        """Close this side of the connection.
+        """Stop querying, and close this side of the connection.
 
-        Consul 1.2 holds the query until its service changes, and so Docker's proxy keeps its files. With a second connection beside
-        each such query, the proxy can run out of files and exit. The watcher therefore waits for the server's side to end too.
+        Consul 1.2 holds the query until its service changes, and so Docker's proxy keeps its files.
+        With a second connection beside each such query, the proxy can run out of files and exit.
+        The watcher therefore waits for the server's side to end too.
         """
         self._admitted.clear()
-        writer, self._writer = self._writer, None
-        if writer:
+        if self._writer:
             with contextlib.suppress(OSError):
-                writer.write_eof()
+                self._writer.write_eof()
+            self._writer = None
 
     async def run(self) -> None:
-        """Send queries whenever the watcher is admitted. If the connection breaks, connect again and start from index 0."""
+        """Send queries whenever the watcher is admitted. After an error, start again at index 0."""
         while True:
             await self._admitted.wait()
-            await asyncio.sleep(self._delay_s)
+            await asyncio.sleep(self._connect_delay_s)
             try:
-                async with connect(self._server) as connection:
-                    self._writer = connection[1] if self._admitted.is_set() else None
-                    while self._writer:
-                        self._index = await send_blocking_query(connection, self._service, self._index)
+                await self._query_until_shed()
             except QUERY_ERRORS as error:
-                if self._admitted.is_set():
+                if self._admitted.is_set():  # After `shed`, the connection is meant to end.
                     report_once(f"its connection ended with {type(error).__name__}")
-                self._writer, self._index, self._delay_s = None, 0, RETRY_DELAY_S
+                self._writer = None
+                self._index = 0
+                self._connect_delay_s = RETRY_DELAY_S
+
+    async def _query_until_shed(self) -> None:
+        async with connect(self._server) as connection:
+            # The watcher may have been shed while it was connecting.
+            _, writer = connection
+            self._writer = writer if self._admitted.is_set() else None
+            while self._writer:
+                self._index = await send_blocking_query(connection, self._service, self._index)
 
 
 async def read_indices(server: str, services: Sequence[str]) -> dict[str, int]:
-    """Return the current index of each service, as far as Consul answers. From index 0, each query would cost an answer at its start."""
+    """Return the current index of each service, as far as Consul answers in time."""
     indices = {}
     with contextlib.suppress(*QUERY_ERRORS):
-        async with asyncio.timeout(10), connect(server) as connection:
+        async with asyncio.timeout(FIRST_INDICES_TIMEOUT_S), connect(server) as connection:
             for service in services:
                 indices[service] = await send_blocking_query(connection, service, 0)
     return indices
 
 
 async def keep_queries_open(number: int, server: str, services: Sequence[str]) -> None:
-    """Run as many watchers as the parent's latest line allows, until its pipe closes."""
-    limits = asyncio.StreamReader()
+    """Run `number` watchers, and admit as many as the parent allows, until its pipe closes."""
+    parent = asyncio.StreamReader()
     pipe = os.fdopen(int(os.environ["LOAD_PARENT_FD"]), "rb")
-    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(limits), pipe)
+    loop = asyncio.get_running_loop()
+    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(parent), pipe)
+
+    # From index 0, Consul would have to answer every watcher's first query at once.
     indices = await read_indices(server, services[:number])
-    watchers = [Watcher(server, service, indices.get(service, 0)) for service in itertools.islice(itertools.cycle(services), number)]
+    watched = itertools.islice(itertools.cycle(services), number)
+    watchers = [Watcher(server, service, indices.get(service, 0)) for service in watched]
     tasks = [asyncio.create_task(watcher.run()) for watcher in watchers]
-    limit, line = 0, os.environ.get("LOAD_FIRST_QUERIES", str(number))
+
+    admitted = 0
+    line = os.environ.get("LOAD_FIRST_QUERIES", str(number))
     while line:
-        admitted, limit = limit, min(number, int(line))
+        limit = min(number, int(line))
         for watcher in watchers[limit:admitted]:
             watcher.shed()
-        for place, watcher in enumerate(watchers[admitted:limit]):
-            watcher.admit(place * START_INTERVAL_S)
-        line = (await limits.readline()).decode()
+        for position, watcher in enumerate(watchers[admitted:limit]):
+            watcher.admit(delay_s=position * START_INTERVAL_S)
+        admitted = limit
+        line = (await parent.readline()).decode()
+
     for task in tasks:
         task.cancel()
 
 
 def allow_connections(number: int) -> None:
-    """Raise the limit of open files, which is 256 on macOS. Exits if that is not allowed, because fewer queries are another experiment."""
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    """Raise the limit on open files, which is only 256 on macOS, or exit if that is not allowed."""
+    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     needed = number + SPARE_FILES
-    if soft == resource.RLIM_INFINITY or soft >= needed:
+    if soft_limit == resource.RLIM_INFINITY or soft_limit >= needed:
         return
+
     try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard))
-    except ValueError:
-        sys.exit(f"{number} queries need {needed} open files, but only {hard} are allowed: raise `ulimit -Hn`, or lower workload.watches")
+        resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard_limit))
+    except ValueError:  # Going on with fewer queries would be another experiment.
+        sys.exit(
+            f"{number} queries need {needed} open files, but only {hard_limit} are allowed: "
+            "raise `ulimit -Hn`, or lower workload.watches"
+        )
+
+
+def service_name(index: int) -> str:
+    """Name a service like images/workload/registration.py: workload-a to -z, then workload-a1."""
+    lap, letter = divmod(index, len(ascii_lowercase))
+    suffix = str(lap) if lap else ""
+    return f"workload-{ascii_lowercase[letter]}{suffix}"
 
 
 def main(number: str, server: str, workloads: str = "0") -> None:
-    """Run until the parent is gone or a signal arrives. The services have the names of images/workload/registration.py."""
+    """Run until the parent is gone or a signal arrives."""
     allow_connections(int(number))
-    services = [f"workload-{chr(ord('a') + place % 26)}{place // 26 or ''}" for place in range(int(workloads))] or ["app"]
+    services = [service_name(index) for index in range(int(workloads))] or ["app"]
     asyncio.run(keep_queries_open(int(number), server, services))
 
 
