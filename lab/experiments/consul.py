@@ -1,4 +1,8 @@
-"""Defines the Consul settings of an experiment: version and gossip encryption."""
+"""Defines the `consul` group of an experiment: the version, and the encryption of the gossip.
+
+Each pod has a Consul agent, and the agents track each other's health by gossip. An experiment can
+compare versions from before and after Target's upgrade, and choose how that gossip is encrypted.
+"""
 
 from typing import Annotated, Literal
 
@@ -8,27 +12,36 @@ from lab.core.strict import Strict
 from lab.experiments.traits import NOT_SIMULATED, Traits
 
 ConsulVersion = Literal["1.2.2", "1.2.2-newgossip", "1.2.3", "1.22.3"]
-"""1.2.2 is a version from before Target's upgrade to 1.2.3, 1.22.3 a current one; 1.2.2-newgossip is 1.2.2 with only the gossip libraries
-of 1.2.3."""
+"""The versions that the lab can run.
 
-CONNECTION_LIMIT_VERSIONS: frozenset[ConsulVersion] = frozenset({"1.22.3"})
-"""Consul limits a client address to 200 connections by default from version 1.6.3 on."""
-
-Encryption = Literal["off", "on", "on-without-verify", "same-key-everywhere"]
-"""A run starts with one of these modes. With same-key-everywhere, a remedy that deploys agents with a new key gives them the old key
-again."""
+1.2.2 is from before Target's upgrade to 1.2.3, and 1.22.3 is a current version. 1.2.2-newgossip is
+1.2.2 with only the gossip libraries of 1.2.3.
+"""
 
 DEFAULT_VERSION: ConsulVersion = "1.2.2"
+
+CONNECTION_LIMIT_VERSIONS: frozenset[ConsulVersion] = frozenset({"1.22.3"})
+"""The versions that limit a client address to 200 connections by default, as all do since 1.6.3."""
+
+Encryption = Literal["off", "on", "on-without-verify", "same-key-everywhere"]
+"""The encryption with which a run starts.
+
+With same-key-everywhere, a remedy that would deploy agents with a new key gives them the old one.
+"""
+
+_NEEDS_LOCAL_KEYS = Traits(simulated=False, needs_kind="its keys are stored for the local lab")
 
 
 class Consul(Strict):
     """Configures Consul's servers and agents."""
 
     version: Annotated[ConsulVersion, NOT_SIMULATED] = Field(
-        DEFAULT_VERSION, description="version of servers and agents; all but the default are built on first use"
+        DEFAULT_VERSION,
+        description="version of servers and agents; all but the default are built on first use",
     )
-    encryption: Annotated[Encryption, Traits(simulated=False, needs_kind="its keys are stored for the local lab")] = Field(
+    encryption: Annotated[Encryption, _NEEDS_LOCAL_KEYS] = Field(
         "off",
-        description="gossip encryption at the start; on-without-verify also accepts unencrypted gossip; "
+        description="gossip encryption at the start; "
+        "on-without-verify also accepts unencrypted gossip; "
         "same-key-everywhere is a control, in which redeployed agents keep the old key",
     )

@@ -1,4 +1,8 @@
-"""Finds the overrides that return settings of an experiment to their defaults."""
+"""Finds the overrides that return settings of an experiment to their defaults.
+
+The simulator and existing clusters accept only the default of some fields. When they refuse an
+experiment, the error suggests these overrides as `--set` options.
+"""
 
 from collections.abc import Sequence
 
@@ -12,8 +16,13 @@ from lab.experiments.traits import Setting
 
 
 def overrides_to_defaults(experiment: Experiment, settings: Sequence[Setting]) -> list[str]:
-    """Return `FIELD=DEFAULT` for each of these settings, or nothing if the experiment would be invalid with them."""
+    """Return an override for each setting, such as `["vault.storage=consul"]`.
+
+    The list is empty if the experiment would be invalid with these defaults.
+    """
     overrides = [f"{setting.path}={_default_as_yaml(setting)}" for setting in settings]
+
+    # Other fields may need the current values, so try the overrides before suggesting them.
     source = ExperimentSource("with defaults", experiment.model_dump_json())
     try:
         load_experiment(source, overrides)
@@ -23,4 +32,6 @@ def overrides_to_defaults(experiment: Experiment, settings: Sequence[Setting]) -
 
 
 def _default_as_yaml(setting: Setting) -> str:
-    return "{}" if isinstance(setting.default, BaseModel) else as_yaml(setting.default)
+    if isinstance(setting.default, BaseModel):
+        return "{}"  # In an empty group, every field has its default.
+    return as_yaml(setting.default)

@@ -1,106 +1,226 @@
-"""Explains each error in an experiment in one sentence: line, field, given value, allowed values."""
+"""Turns pydantic's validation errors into one sentence each, for the author of an experiment.
+
+A sentence says where the value was written, names the field, and gives the allowed values:
+
+    line 12: workload.pods is 0; allowed: a whole number, 1 to 5000
+"""
 
 import difflib
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from pydantic import ValidationError
+from pydantic_core import ErrorDetails
 from ruamel.yaml.comments import CommentedMap
 
 from lab.core.units import unit_of_name
-from lab.experiments.fields import KIND_FIELD_BY_LIST, Location, all_fields, allowed_values_at, schema_at
+from lab.experiments.fields import all_fields, allowed_values_at
+from lab.experiments.locations import Location, format_location, is_within, parse_location
+from lab.experiments.schema import KIND_FIELD_BY_LIST, schema_at
 from lab.faults.table import FAULTS, OPERATOR_ACTIONS
 
+PROBLEM_SEPARATOR = "\n         "
+"""This aligns each sentence with the first one, which follows "  cause: " in an error message."""
+SHOWN_CHARACTERS_MAX = 60
+"""A longer value is cut off in a message."""
 
-def explain_errors(error: ValidationError, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> list[str]:
-    """Return one sentence for each error.
+
+@dataclass(frozen=True, slots=True)
+class _Problem:
+    """Holds one of pydantic's errors in the terms of the experiment's file.
 
     Args:
-        error: from the validation of the experiment.
-        written: the fields as text.
-        tree: the same fields with their line numbers.
-        changed: the fields that `--set` changed, with its argument.
+        error_type: pydantic's name for the error, such as `extra_forbidden`.
+        message: pydantic's message, or that of one of the lab's validators.
+        value: the converted value that was refused.
+        location: where the field is in the file.
+        kind: the kind of fault or action that has the field, such as `pause-broker`, or "".
     """
-    return [_describe_error(detail, written, tree, changed) for detail in error.errors(include_url=False)]
+
+    error_type: str
+    message: str
+    value: Any
+    location: Location
+    kind: str
 
 
-def _describe_error(detail: Any, written: Mapping[str, Any], tree: CommentedMap, changed: Mapping[Location, str]) -> str:
-    message = str(detail["msg"]).removeprefix("Value error, ")
-    location, kind = _file_location(detail["loc"], str(detail["type"]))
-    location = location or tuple(int(key) if key.isdecimal() else key for key in message.split(" ", 1)[0].split("."))
-    set_by = [text for keys, text in changed.items() if keys == location[: len(keys)]]
-    if detail["type"] == "extra_forbidden":
-        set_by += [text for keys, text in changed.items() if location == keys[: len(location)]]
-    where = f"--set {set_by[0]}" if set_by else f"line {_line_number(tree, location)}"
-    field = ".".join(str(key) for key in location)
-    if detail["type"] == "extra_forbidden":
-        names = sorted(schema_at(location[:-1], kind).get("properties", {}))
-        message = f"unknown field{_suggest_field(str(location[-1]), names)}; allowed: {', '.join(names)}"
-    elif detail["type"] == "missing" and field == "expected":
-        message = "the field is missing; add `expected: {verdict: held}`, or limits"
-    elif detail["type"] in {"missing", "union_tag_not_found"}:
-        message = f"the field is missing{_allowed_values_hint(location, kind)}"
-    elif detail["type"] != "value_error":
-        given = _value_as_written(written, location)
-        return f"{where}: {field} is {given}{_converted_value_hint(detail, given, location)}{_allowed_values_hint(location, kind)}"
-    return f"{where}: {message}" if message.startswith(field) else f"{where}: {field}: {message}"
+def explain_errors(
+    error: ValidationError,
+    written: Mapping[str, Any],
+    tree: CommentedMap,
+    changed: Mapping[Location, str],
+) -> list[str]:
+    """Return one sentence for each error of a validation.
+
+    Args:
+        error: the result of validating an experiment or a runbook.
+        written: the fields as text, before their conversion.
+        tree: the same fields with their line numbers.
+        changed: the override that changed each location.
+    """
+    sentences = []
+    for details in error.errors(include_url=False):
+        problem = _to_problem(details)
+        origin = _describe_origin(problem, tree, changed)
+        sentences.append(f"{origin}: {_describe_problem(problem, written)}")
+    return sentences
 
 
-def _suggest_field(name: str, names: list[str]) -> str:
-    """Suggest the closest field that is allowed there, or else a field of that name elsewhere."""
-    near = next(iter(difflib.get_close_matches(name.casefold(), names, 1)), "")
-    near = near or next((field.path for field in all_fields() if field.path.rpartition(".")[2] == name.casefold()), "")
-    return f", did you mean {near}?" if near else ""
+def _to_problem(details: ErrorDetails) -> _Problem:
+    error_type = details["type"]
+    message = details["msg"].removeprefix("Value error, ")
+    location = details["loc"]
+
+    # Pydantic reports the kind as an extra level: ("faults", 0, "pause-broker", "heal_at_s").
+    kind = ""
+    if len(location) > 2 and location[0] in KIND_FIELD_BY_LIST:
+        kind = str(location[2])
+        location = (*location[:2], *location[3:])
+
+    # An unknown or missing kind is reported for the whole entry, not for the field that names it.
+    if error_type.startswith("union_tag"):
+        location = (*location, KIND_FIELD_BY_LIST[str(location[0])])
+
+    # A check of the whole experiment has no location, but its message begins with a field.
+    if not location:
+        first_word, _, _ = message.partition(" ")
+        location = parse_location(first_word)
+
+    return _Problem(error_type, message, details["input"], location, kind)
 
 
-def _value_as_written(written: Any, location: Location) -> str:
-    """Return the value as written in the file."""
-    for key in location:
-        try:
-            written = written[key]
-        except (LookupError, TypeError):
-            return "not there"
-    if isinstance(written, str):
-        short = written if len(written) <= 60 else f"{written[:57]}..."
-        return short if short.isprintable() and short and " " not in short else json.dumps(short, ensure_ascii=False)
-    return "empty" if written is None else "a group of fields" if isinstance(written, Mapping) else "a list"
+def _describe_origin(problem: _Problem, tree: CommentedMap, changed: Mapping[Location, str]) -> str:
+    """Return where the wrong value was written: `--set workload.pods=0`, or `line 12`."""
+    for location, override in changed.items():
+        if is_within(problem.location, location):
+            return f"--set {override}"
+
+    # With `--set worklod.pods=5`, the unknown field is the group above the overridden location.
+    if problem.error_type == "extra_forbidden":
+        for location, override in changed.items():
+            if is_within(location, problem.location):
+                return f"--set {override}"
+
+    return f"line {_line_number(tree, problem.location)}"
 
 
-def _converted_value_hint(detail: Any, given: str, location: Location) -> str:
-    """Explain a value with a unit that is out of bounds, because `1h30m` does not show that it is more than 3600."""
-    unit = unit_of_name(str(location[-1]))
-    is_above = {"less_than": True, "greater_than": False}.get(detail["type"].removesuffix("_equal"))
-    if unit is None or is_above is None or given[-1:].isdigit():
-        return ""
-    too_small, too_large = ("too short", "too long") if unit.quantity == "time" else ("too small", "too large")
-    converted = f"{detail['input']:g} {unit.name}".rstrip()
-    return f" ({converted}, {too_large if is_above else too_small})"
-
-
-def _line_number(tree: Any, location: Location) -> int:
-    """Return the 1-based line of the deepest part of `location` that is in the file."""
+def _line_number(tree: CommentedMap, location: Location) -> int:
+    """Return the line, counted from 1, of the deepest part of `location` that is in the file."""
     line = 1
-    branch = tree
+    branch: Any = tree
     for key in location:
         try:
-            line = (branch.lc.key(key)[0] if isinstance(branch, CommentedMap) else branch.lc.item(key)[0]) + 1
+            is_group = isinstance(branch, CommentedMap)
+            position = branch.lc.key(key) if is_group else branch.lc.item(key)
+            line = position[0] + 1
             branch = branch[key]
         except (KeyError, IndexError, TypeError, AttributeError):
             break
     return line
 
 
-def _file_location(location: Location, wrong: str) -> tuple[Location, str]:
-    """Return the location in the file, and the type of the fault there; pydantic reports the type as an extra level of the path."""
-    kind = str(location[2]) if len(location) > 2 and location[0] in KIND_FIELD_BY_LIST else ""
-    place = (*location[:2], *location[3:]) if kind else location
-    return ((*place, KIND_FIELD_BY_LIST[str(place[0])]) if wrong.startswith("union_tag") else place), kind
+def _describe_problem(problem: _Problem, written: Mapping[str, Any]) -> str:
+    field = format_location(problem.location)
+
+    if problem.error_type == "extra_forbidden":
+        message = _describe_unknown_field(problem)
+    elif problem.error_type == "missing" and field == "expected":
+        message = "the field is missing; add `expected: {verdict: held}`, or limits"
+    elif problem.error_type in ("missing", "union_tag_not_found"):
+        message = f"the field is missing{_allowed_values_hint(problem)}"
+    elif problem.error_type == "value_error":  # The lab's own validators write whole sentences.
+        message = problem.message
+    else:
+        given = _describe_written_value(written, problem.location)
+        hints = _converted_value_hint(problem, given) + _allowed_values_hint(problem)
+        message = f"{field} is {given}{hints}"
+
+    return message if message.startswith(field) else f"{field}: {message}"
 
 
-def _allowed_values_hint(location: Location, fault: str = "") -> str:
-    kinds: Mapping[Location, Iterable[str]] = {("fault",): FAULTS, ("action",): OPERATOR_ACTIONS}
-    words = ", ".join(kinds.get(location[-1:], ())) or allowed_values_at(location, fault)
-    description = schema_at(location).get("description")
-    explained = f" ({description})" if words.startswith("text that matches") and description else ""
-    return f"; allowed: {words}{explained}" if words else ""
+def _describe_unknown_field(problem: _Problem) -> str:
+    group_schema = schema_at(problem.location[:-1], problem.kind)
+    known_names = sorted(group_schema.get("properties", {}))
+    allowed = ", ".join(known_names)
+
+    suggestion = _suggest_field(str(problem.location[-1]).casefold(), known_names)
+    if suggestion:
+        return f"unknown field, did you mean {suggestion}?; allowed: {allowed}"
+    return f"unknown field; allowed: {allowed}"
+
+
+def _suggest_field(name: str, known_names: list[str]) -> str | None:
+    """Return the most similar of the known names, or else a field of this name in another group."""
+    similar_names = difflib.get_close_matches(name, known_names, n=1)
+    if similar_names:
+        return similar_names[0]
+
+    for field in all_fields():
+        _, _, field_name = field.path.rpartition(".")
+        if field_name == name:
+            return field.path
+    return None
+
+
+def _describe_written_value(written: Mapping[str, Any], location: Location) -> str:
+    """Return the value at `location` as the user wrote it, or words for one that is not text."""
+    value: Any = written
+    for key in location:
+        try:
+            value = value[key]
+        except (LookupError, TypeError):
+            return "not there"
+
+    if value is None:
+        return "empty"
+    if isinstance(value, Mapping):
+        return "a group of fields"
+    if not isinstance(value, str):
+        return "a list"
+
+    if len(value) > SHOWN_CHARACTERS_MAX:
+        value = value[: SHOWN_CHARACTERS_MAX - len("...")] + "..."
+    needs_quotes = not value or " " in value or not value.isprintable()
+    return json.dumps(value, ensure_ascii=False) if needs_quotes else value
+
+
+def _converted_value_hint(problem: _Problem, given: str) -> str:
+    """Return a hint such as ` (5400 seconds, too long)` for a value with a unit, or "".
+
+    Without the hint, a reader would not see that `1h30m` is above a bound of 3600.
+    """
+    unit = unit_of_name(str(problem.location[-1]))
+    is_plain_number = given[-1:].isdigit()
+    if unit is None or is_plain_number:
+        return ""
+
+    is_time = unit.quantity == "time"
+    if problem.error_type in ("less_than", "less_than_equal"):
+        judgement = "too long" if is_time else "too large"
+    elif problem.error_type in ("greater_than", "greater_than_equal"):
+        judgement = "too short" if is_time else "too small"
+    else:
+        return ""
+
+    converted = f"{problem.value:g} {unit.name}".rstrip()  # A share has no unit's name.
+    return f" ({converted}, {judgement})"
+
+
+def _allowed_values_hint(problem: _Problem) -> str:
+    name = problem.location[-1]
+    if name == "fault":
+        allowed = ", ".join(FAULTS)
+    elif name == "action":
+        allowed = ", ".join(OPERATOR_ACTIONS)
+    else:
+        allowed = allowed_values_at(problem.location, problem.kind)
+    if not allowed:
+        return ""
+
+    # The field's description says in words what its regular expression allows.
+    description = schema_at(problem.location).get("description")
+    if allowed.startswith("text that matches") and description:
+        return f"; allowed: {allowed} ({description})"
+    return f"; allowed: {allowed}"

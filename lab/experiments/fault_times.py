@@ -1,82 +1,144 @@
-"""Gives each fault its default end, and checks that the times of the faults fit together."""
+"""Gives each fault its default end, and checks that the times of the faults fit together.
+
+A fault is active from its `inject_at_s` to its `heal_at_s`. Both count in seconds from the end of
+the steady phase. Messages name a fault as `--set` does, by its index in `faults`.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
 
 from lab.faults.fault import Fault
 
 NOT_READY_MARGIN_S = 10
-"""The advice adds this to the grace period, because Kubernetes checks the nodes only at intervals. Chosen: twice its default interval."""
+"""The advice for a short fault adds this to the grace period, because Kubernetes checks the nodes
+only at intervals. Chosen: twice its default interval."""
+
+_FaultT = TypeVar("_FaultT", bound=Fault)
 
 
-def default_heal_at_s(fault: Fault, faults: Sequence[Fault], outage_s: float) -> float:
-    """Return the end of the outage phase, or the next injection of the same kind if the fault acts once."""
+@dataclass(frozen=True, slots=True)
+class _Overlap:
+    """Holds two faults, of which the later one is injected before the earlier one is healed."""
+
+    earlier_index: int
+    earlier: Fault
+    later_index: int
+    later: Fault
+
+    @property
+    def is_simultaneous(self) -> bool:
+        return self.later.inject_at_s == self.earlier.inject_at_s
+
+    @property
+    def later_injection(self) -> str:
+        """Return the field that a message blames, such as `faults.1.inject_at_s (20)`."""
+        return f"faults.{self.later_index}.inject_at_s ({self.later.inject_at_s:g})"
+
+    def describe(self, reason: str = "") -> str:
+        """Return the error message, with advice if an earlier heal would end the overlap."""
+        message = (
+            f"{self.later_injection} must not be before the heal of the "
+            f"{self.earlier.exclusive_name} before it ({self.earlier.heal_at_s:g})"
+        )
+        if reason:
+            message += f": {reason}"
+        if not self.is_simultaneous:
+            earlier_heal = f"faults.{self.earlier_index}.heal_at_s"
+            message += f"; set {earlier_heal} to {self.later.inject_at_s:g} or less"
+        return message
+
+
+def set_default_heals(faults: list[_FaultT], outage_s: float) -> None:
+    """Replace each fault that has no `heal_at_s` by a copy that has one.
+
+    Raises:
+        ValueError: such a fault would be injected only after the outage phase.
+    """
+    for index, fault in enumerate(faults):
+        if not fault.has_default_heal:
+            continue
+        if fault.inject_at_s >= outage_s:
+            raise ValueError(
+                f"faults.{index}.inject_at_s ({fault.inject_at_s:g}) must be before "
+                f"outage_s ({outage_s:g}), which ends the fault; "
+                "set outage_s to the length of the outage"
+            )
+        heal_at_s = _default_heal_at_s(fault, faults, outage_s)
+        faults[index] = fault.model_copy(update={"heal_at_s": float(heal_at_s)})
+
+
+def _default_heal_at_s(fault: Fault, faults: Sequence[Fault], outage_s: float) -> float:
     if not fault.acts_once:
         return outage_s
-    repeats_s = [other.inject_at_s for other in faults if other.fault == fault.fault and other.inject_at_s > fault.inject_at_s]
+
+    # A fault such as a kill does all its damage at once, and must be over before it is repeated.
+    injections_s = [similar.inject_at_s for similar in faults if similar.fault == fault.fault]
+    repeats_s = [at_s for at_s in injections_s if at_s > fault.inject_at_s]
     return min([*repeats_s, outage_s])
 
 
 def check_same_kind(faults: Sequence[Fault]) -> None:
-    """Check that no two faults of one kind overlap, because healing one would end both.
+    """Raise ValueError if two faults of one kind overlap, because healing one would end both."""
+    overlap = _find_overlap(faults, group_of=lambda fault: fault.exclusive_name)
+    if overlap is None:
+        return
 
-    Raises:
-        ValueError: two of them do.
-    """
-    for first, second in _overlapping_pairs(faults, lambda fault: fault.exclusive_name):
-        earlier, later = faults[first], faults[second]
-        if later.inject_at_s == earlier.inject_at_s:
-            raise ValueError(
-                f"faults.{second}.inject_at_s ({later.inject_at_s:g}) must differ from that of the {earlier.exclusive_name} before it"
-            )
-        raise ValueError(_describe_overlap(faults, first, second))
+    if overlap.is_simultaneous:
+        kind = overlap.earlier.exclusive_name
+        raise ValueError(f"{overlap.later_injection} must differ from that of the {kind} before it")
+    raise ValueError(overlap.describe())
 
 
 def check_stopped_programs(faults: Sequence[Fault]) -> None:
-    """Check that no two faults stop the same program at the same time.
+    """Raise ValueError if two faults stop the same program at the same time."""
+    overlap = _find_overlap(faults, group_of=lambda fault: fault.stopped_program)
+    if overlap is not None:
+        reason = f"both stop {overlap.later.stopped_program}, so they would undo each other"
+        raise ValueError(overlap.describe(reason))
 
-    Raises:
-        ValueError: two of them do.
+
+def _find_overlap(faults: Sequence[Fault], group_of: Callable[[Fault], str]) -> _Overlap | None:
+    """Return the first overlap of two faults in one group. The group "" is not checked."""
+    indexes_by_time = sorted(range(len(faults)), key=lambda index: faults[index].inject_at_s)
+
+    previous_index_by_group: dict[str, int] = {}
+    for index in indexes_by_time:
+        fault = faults[index]
+        group = group_of(fault)
+        if not group:
+            continue
+
+        previous_index = previous_index_by_group.get(group)
+        if previous_index is not None and fault.inject_at_s < faults[previous_index].heal_at_s:
+            return _Overlap(previous_index, faults[previous_index], index, fault)
+        previous_index_by_group[group] = index
+    return None
+
+
+def short_fault_warnings(
+    faults: Sequence[Fault], outage_s: float, grace_period_s: float
+) -> Iterator[str]:
+    """Warn of each fault that needs a node to become NotReady, but ends within the grace period.
+
+    Such a fault is not refused, because the grace period counts from the node's last heartbeat,
+    which is older than the fault.
     """
-    for first, second in _overlapping_pairs(faults, lambda fault: fault.stopped_program):
-        reason = f": both stop {faults[second].stopped_program}, so they would undo each other"
-        raise ValueError(_describe_overlap(faults, first, second, reason))
-
-
-def short_fault_warnings(faults: Sequence[Fault], outage_s: float, grace_period_s: float) -> Iterator[str]:
-    """Yield a warning for each fault that needs a node to become NotReady, but ends within the grace period.
-
-    Such a fault is not refused, because the grace period counts from the last heartbeat, which is older than the fault.
-    """
-    for number, fault in enumerate(faults):
+    for index, fault in enumerate(faults):
         duration_s = fault.heal_at_s - fault.inject_at_s
         if not fault.needs_node_not_ready or duration_s > grace_period_s:
             continue
-        needed_s = fault.inject_at_s + grace_period_s + NOT_READY_MARGIN_S
-        options = [f"--set outage_s={needed_s:g}"] if needed_s > outage_s else []
-        if fault.heal_at_s < outage_s:
-            options.append(f"--set faults.{number}.heal_at_s={needed_s:g}")
+
+        needed_heal_s = fault.inject_at_s + grace_period_s + NOT_READY_MARGIN_S
+        options = []
+        if needed_heal_s > outage_s:
+            options.append(f"--set outage_s={needed_heal_s:g}")
+        if fault.heal_at_s < outage_s:  # A heal at the end of the phase follows `outage_s`.
+            options.append(f"--set faults.{index}.heal_at_s={needed_heal_s:g}")
+
         yield (
-            f"warning: {fault.fault} lasts {duration_s:g} s, which is not longer than shape.node_grace_period_s ({grace_period_s:g} s). "
-            f"The node will probably not become NotReady, and then the verdict is unknown. For a longer fault, add {' '.join(options)}"
+            f"warning: {fault.fault} lasts {duration_s:g} s, which is not longer than "
+            f"shape.node_grace_period_s ({grace_period_s:g} s). "
+            "The node will probably not become NotReady, and then the verdict is unknown. "
+            f"For a longer fault, add {' '.join(options)}"
         )
-
-
-def _overlapping_pairs(faults: Sequence[Fault], group_of: Callable[[Fault], str]) -> Iterator[tuple[int, int]]:
-    """Yield the indexes of an earlier and a later fault that are in the same group and overlap. The empty group never overlaps."""
-    previous_in_group: dict[str, int] = {}
-    for number, fault in sorted(enumerate(faults), key=lambda item: item[1].inject_at_s):
-        group = group_of(fault)
-        previous = previous_in_group.get(group)
-        if group and previous is not None and fault.inject_at_s < faults[previous].heal_at_s:
-            yield previous, number
-        previous_in_group[group] = number
-
-
-def _describe_overlap(faults: Sequence[Fault], first: int, second: int, reason: str = "") -> str:
-    earlier, later = faults[first], faults[second]
-    can_end_sooner = later.inject_at_s > earlier.inject_at_s
-    advice = f"; set faults.{first}.heal_at_s to {later.inject_at_s:g} or less" if can_end_sooner else ""
-    return (
-        f"faults.{second}.inject_at_s ({later.inject_at_s:g}) must not be before "
-        f"the heal of the {earlier.exclusive_name} before it ({earlier.heal_at_s:g}){reason}{advice}"
-    )

@@ -1,26 +1,29 @@
-"""Describes each field of an experiment: allowed values, default, purpose.
+"""Describes the fields of an experiment: their allowed values, defaults and purposes.
 
-The descriptions come from the published schema, so that errors, completion, documentation and editors agree.
+Error messages, `lab experiments fields`, the shell's completion and the manual get words from here,
+and editors get the published schema. All of them come from `lab.experiments.schema`, so they agree.
 """
 
-import functools
 import json
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any
 
-from lab.core.formatting import unwrap
 from lab.core.units import Unit, unit_of_name
-from lab.experiments.experiment import Experiment
-from lab.experiments.links import LINK_MODULES
+from lab.experiments.locations import Location, format_location
+from lab.experiments.schema import (
+    NUMBER_TYPES,
+    Schema,
+    choices_of,
+    experiment_schema,
+    plain_type,
+    resolve_ref,
+    schema_at,
+    schema_of_kind,
+)
 
-Location = tuple[int | str, ...]
-"""A location is the path of a field, such as `("faults", 0, "heal_at_s")`."""
-Schema = Mapping[str, Any]
-KIND_FIELD_BY_LIST = {"faults": "fault", "runbook": "action"}
-"""In these lists, one field of each entry names its kind, which decides on its other fields."""
-_NUMBER_WORDS = {"integer": "a whole number", "number": "a number"}
+ANY_INDEX = "N"
+"""This stands for the index of an entry in a list, as in `faults.N.heal_at_s`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,11 +31,11 @@ class FieldDoc:
     """Describes one field of an experiment.
 
     Args:
-        path: as in `--set`, such as `workload.pods`; without a file, the number of a fault is `N`.
-        allowed: allowed values, in words.
-        default: default value as YAML; empty if the field is required.
-        choices: all values, if there are few; otherwise empty.
-        description: purpose of the field.
+        path: the field as in `--set`, such as `workload.pods` or `faults.N.heal_at_s`.
+        allowed: the allowed values in words, such as `a whole number, 1 to 5000`.
+        default: the default value as YAML, or "" if the field is required.
+        choices: all allowed values if there are only a few, and otherwise none.
+        description: the purpose of the field.
     """
 
     path: str
@@ -42,171 +45,186 @@ class FieldDoc:
     description: str
 
 
+def schema_text() -> str:
+    """Return the published schema. A test checks that experiment.schema.json has this text."""
+    schema = {"$schema": "https://json-schema.org/draft/2020-12/schema", **experiment_schema()}
+    return json.dumps(schema, indent=2) + "\n"
+
+
 def all_fields(faults: Sequence[str] = ()) -> list[FieldDoc]:
-    """Return every field in the order of the schema, with those of each fault in `faults` under its number."""
+    """Return every field in the order of the schema.
+
+    With `faults=["pause-broker"]`, the fields of that fault are included, as `faults.0.*`.
+    """
     return list(_fields_under((), experiment_schema(), faults))
 
 
 def fault_fields(fault: str) -> list[FieldDoc]:
-    """Return the fields of one kind of fault, under the number `N`."""
-    return list(_fields_under(("faults", "N"), fault_schema(fault), ()))
+    """Return the fields of one kind of fault, as `faults.N.*`."""
+    return list(_fields_under(("faults", ANY_INDEX), schema_of_kind(fault)))
 
 
 def action_fields(action: str) -> list[FieldDoc]:
-    """Return the fields of one kind of action in a runbook, under the number `N`."""
-    return [field for field in _fields_under(("runbook", "N"), fault_schema(action), ()) if field.path != "runbook.N.action"]
+    """Return the fields of one kind of action, as `runbook.N.*`, except `action` itself."""
+    fields = _fields_under(("runbook", ANY_INDEX), schema_of_kind(action))
+    return [field for field in fields if field.path != f"runbook.{ANY_INDEX}.action"]
 
 
 def remedy_fields() -> list[FieldDoc]:
-    """Return the fields of a remedy, under the number `N`; there is only one kind."""
-    return list(_fields_under(("remedies", "N"), schema_at(("remedies", 0)), ()))
+    """Return the fields of the only kind of remedy, as `remedies.N.*`."""
+    return list(_fields_under(("remedies", ANY_INDEX), schema_at(("remedies", 0))))
 
 
 def limit_fields() -> list[FieldDoc]:
-    """Return the fields of a limit, under the number `N`."""
-    return list(_fields_under(("limits", "N"), schema_at(("limits", 0)), ()))
+    """Return the fields of a limit, as `limits.N.*`."""
+    return list(_fields_under(("limits", ANY_INDEX), schema_at(("limits", 0))))
 
 
-def allowed_values_at(location: Location, fault: str = "") -> str:
-    """Return the allowed values in words, or "" if there is no such field.
+def _fields_under(
+    location: Location, group: Schema, fault_kinds: Sequence[str] = ()
+) -> Iterator[FieldDoc]:
+    """Yield the fields of the group at `location`, and those of the groups within that group."""
+    for name, reference in group.get("properties", {}).items():
+        schema = resolve_ref(reference)
+        if "properties" in schema:
+            yield from _fields_under((*location, name), schema, fault_kinds)
+            continue
 
-    Args:
-        location: path of the field.
-        fault: the kind of fault, for a location within `faults`.
+        is_required = name in group.get("required", ())
+        yield FieldDoc(
+            path=format_location((*location, name)),
+            allowed=_describe_allowed(schema, name),
+            default="" if is_required else _describe_default(schema),
+            choices=_written_choices(schema),
+            description=schema.get("description", ""),
+        )
+
+        if name == "faults":
+            for index, kind in enumerate(fault_kinds):
+                yield from _fields_under((*location, name, index), schema_of_kind(kind))
+
+
+def _describe_default(schema: Schema) -> str:
+    # "x-default-from" names the field that gives the default. A list's default comes from a
+    # factory, which the schema does not show.
+    return schema.get("x-default-from") or as_yaml(schema.get("default", []))
+
+
+def _written_choices(schema: Schema) -> tuple[str, ...]:
+    if schema.get("type") == "boolean":
+        return ("true", "false")
+    return tuple(as_yaml(value) for value in schema.get("enum", []))
+
+
+def allowed_values_at(location: Location, kind: str = "") -> str:
+    """Return the allowed values of a field in words, or "" if there is no such field.
+
+    `kind` is only needed for a location within a fault or a runbook's step.
     """
-    node = schema_at(location, fault)
-    return describe_allowed(node, str(location[-1]) if location else "") if node else ""
+    schema = schema_at(location, kind)
+    if not schema:
+        return ""
+
+    name = str(location[-1]) if location else ""
+    return _describe_allowed(schema, name)
 
 
 def is_text_field(location: Location) -> bool:
-    """Return whether the field accepts any text."""
+    """Return whether a field holds free text, rather than a number, a choice or a group."""
     return allowed_values_at(location).startswith("text")
 
 
-def describe_allowed(schema: Schema, name: str = "") -> str:
-    """Describe a schema in words: `a whole number, 1 to 110`. `name` is the field's, and gives its unit."""
-    if "enum" in schema or "const" in schema:
-        return _join_with_or([as_yaml(value) for value in schema.get("enum", [schema.get("const")])])
+def _describe_allowed(schema: Schema, name: str = "") -> str:
+    """Describe a schema in words, such as `true or false`. The field's `name` gives the unit."""
+    if choices := choices_of(schema):
+        return _join_with_or([as_yaml(choice) for choice in choices])
     if "anyOf" in schema:
-        return ", or ".join(describe_allowed(resolve_ref(part), name) for part in schema["anyOf"])
-    kind = plain_type(schema)
-    if kind in _NUMBER_WORDS:
+        alternatives = [resolve_ref(alternative) for alternative in schema["anyOf"]]
+        return ", or ".join(_describe_allowed(alternative, name) for alternative in alternatives)
+
+    json_type = plain_type(schema)
+    if json_type in NUMBER_TYPES:
         return _describe_number(schema, unit_of_name(name))
-    if kind == "array":
-        items = resolve_ref(schema["items"])
-        if "oneOf" in items:
-            key = items["discriminator"]["propertyName"]
-            return f"a list of {key}s, each after a dash: - {key}: {'pause-broker' if key == 'fault' else 'add-app-cpu'}"
-        return f"a list{', each with' if 'properties' in items else ' of'} {describe_allowed(items)}"
-    plain = {
-        "boolean": "true or false",
-        "null": "null",
-        "string": f"text that matches {schema['pattern']}" if "pattern" in schema else "text",
-    }
-    return plain.get(kind) or f"the fields {', '.join(schema.get('properties', {})) or 'of a fault, such as fault: pause-broker'}"
+    if json_type == "array":
+        return _describe_list(resolve_ref(schema["items"]))
+    return _describe_other_type(json_type, schema)
 
 
-def _fields_under(location: Location, node: Schema, faults: Sequence[str]) -> Iterator[FieldDoc]:
-    for name, raw in node.get("properties", {}).items():
-        part = resolve_ref(raw)
-        if "properties" in part:
-            yield from _fields_under((*location, name), part, faults)
-            continue
-        yield _describe_field(".".join(map(str, (*location, name))), name, node)
-        if name == "faults":
-            for number, kind in enumerate(faults):
-                yield from _fields_under((*location, name, number), fault_schema(kind), ())
+def _describe_other_type(json_type: str, schema: Schema) -> str:
+    if json_type == "boolean":
+        return "true or false"
+    if json_type == "null":
+        return "null"
+    if json_type == "string":
+        return f"text that matches {schema['pattern']}" if "pattern" in schema else "text"
+
+    # The only group without fields is an entry of a list whose kind is not known.
+    if not schema.get("properties"):
+        return "the fields of a fault, such as fault: pause-broker"
+    return f"the fields {', '.join(schema['properties'])}"
 
 
-def _describe_field(path: str, name: str, owner: Schema) -> FieldDoc:
-    part = resolve_ref(owner["properties"][name])
-    default = "" if name in owner.get("required", ()) else part.get("x-default-from") or as_yaml(part.get("default", []))
-    choices = [as_yaml(value) for value in part.get("enum", [])] or (["true", "false"] if part.get("type") == "boolean" else [])
-    return FieldDoc(path, describe_allowed(part, name), default, tuple(choices), part.get("description", ""))
+def _describe_list(item_schema: Schema) -> str:
+    if "oneOf" in item_schema:
+        if item_schema["discriminator"]["propertyName"] == "fault":
+            return "a list of faults, each after a dash: - fault: pause-broker"
+        return "a list of actions, each after a dash: - action: add-app-cpu"
 
-
-def schema_at(location: Location, fault: str = "") -> Schema:
-    """Return the schema of a field, which is empty if there is no such field. The arguments are those of `allowed_values_at`."""
-    node = experiment_schema()
-    for key in location:
-        node = resolve_ref(node.get("items", {}) if isinstance(key, int) else node.get("properties", {}).get(key, {}))
-        node = fault_schema(fault) if "oneOf" in node else node
-    return node
-
-
-@functools.cache
-def experiment_schema() -> Schema:
-    """Return the schema of an experiment, with the numbers of the links and the units of the fields."""
-    schema = Experiment.model_json_schema()
-    for owner, name in ((schema, "hypothesis_links"), (schema["$defs"]["Expected"], "links")):
-        owner["properties"][name]["items"] = {"enum": list(LINK_MODULES), "type": "integer"}
-    for model in (schema, *schema["$defs"].values()):
-        add_units(model)
-        if "description" in model:
-            model["description"] = unwrap(model["description"])
-    schema["required"].remove("expected")
-    schema |= {"if": {"required": ["limits"], "properties": {"limits": {"minItems": 1}}}, "else": {"required": ["expected"]}}
-    return schema
-
-
-def add_units(model: Schema) -> None:
-    """Change the schema of a model so that each number whose name ends with a unit may also be text, such as `100 ms`."""
-    for name, field in model.get("properties", {}).items():
-        unit = unit_of_name(name)
-        for option in field.get("anyOf", [field]):
-            if unit and plain_type(option) in _NUMBER_WORDS:
-                option.update(type=[plain_type(option), "string"], pattern=unit.pattern)
-
-
-def plain_type(schema: Schema) -> str:
-    """Return the JSON type of a value after its conversion, which is a number even if it may be written with a unit."""
-    kind = schema.get("type", "")
-    return str(kind[0] if isinstance(kind, list) else kind)
-
-
-def schema_text() -> str:
-    """Return the published JSON Schema, `lab/experiments/experiment.schema.json`; a test checks that the file is up to date."""
-    return json.dumps({"$schema": "https://json-schema.org/draft/2020-12/schema", **experiment_schema()}, indent=2) + "\n"
-
-
-def fault_schema(kind: str) -> Schema:
-    """Return the schema of this kind of fault or action; without fields if it is unknown."""
-    mappings = (experiment_schema()["properties"][name]["items"]["discriminator"]["mapping"] for name in KIND_FIELD_BY_LIST)
-    reference = next((mapping[kind] for mapping in mappings if kind in mapping), None)
-    return {"properties": {}} if reference is None else resolve_ref({"$ref": reference})
-
-
-def resolve_ref(part: Schema) -> Schema:
-    """Return `part` with its `$ref` resolved; keys next to the reference take precedence."""
-    if "$ref" not in part:
-        return part
-    named: Schema = experiment_schema()["$defs"][part["$ref"].rpartition("/")[2]]
-    return {**named, **{key: value for key, value in part.items() if key != "$ref"}}
+    if "properties" in item_schema:
+        return f"a list, each with {_describe_allowed(item_schema)}"
+    return f"a list of {_describe_allowed(item_schema)}"
 
 
 def _describe_number(schema: Schema, unit: Unit | None) -> str:
-    """Describe a number with its bounds, and with up to two examples of its unit that are within them."""
-    words, bounds = _NUMBER_WORDS[plain_type(schema)], _describe_bounds(schema)
+    """Return words such as `a number of seconds, 10 to 300, or a time such as 90s or 5m`."""
+    noun = "a whole number" if plain_type(schema) == "integer" else "a number"
+    bounds = _describe_bounds(schema)
     if unit is None:
-        return f"{words}{bounds}"
-    least, most = schema.get("minimum", 0), schema.get("maximum", math.inf)
-    examples = [text for text in unit.examples if least <= (unit.parse(text) or 0) <= most] or unit.examples
-    counted = f"{words} of {unit.name}" if unit.name else words
-    return f"{counted}{bounds}, or a {unit.quantity} such as {_join_with_or(examples[:2])}"
+        return f"{noun}{bounds}"
+
+    if unit.name:
+        noun = f"{noun} of {unit.name}"
+    examples = _examples_within_bounds(unit, schema) or unit.examples
+    return f"{noun}{bounds}, or a {unit.quantity} such as {_join_with_or(examples[:2])}"
+
+
+def _examples_within_bounds(unit: Unit, schema: Schema) -> list[str]:
+    minimum = schema.get("minimum", 0)
+    maximum = schema.get("maximum", math.inf)
+
+    examples = []
+    for text in unit.examples:
+        number = unit.parse(text) or 0
+        if minimum <= number <= maximum:
+            examples.append(text)
+    return examples
 
 
 def _describe_bounds(schema: Schema) -> str:
-    least, most = schema.get("minimum"), schema.get("maximum")
-    if least is not None and most is not None:
-        return f", {least:g} to {most:g}"
-    more = f", more than {schema['exclusiveMinimum']:g}" if "exclusiveMinimum" in schema else ""
-    return more + (f", at most {most:g}" if most is not None else "") + (f", at least {least:g}" if least is not None else "")
+    """Return the bounds of a number after a comma, such as `, more than 0, at most 16`, or ""."""
+    minimum = schema.get("minimum")
+    maximum = schema.get("maximum")
+    if minimum is not None and maximum is not None:
+        return f", {minimum:g} to {maximum:g}"
+
+    bounds = ""
+    if "exclusiveMinimum" in schema:
+        bounds += f", more than {schema['exclusiveMinimum']:g}"
+    if maximum is not None:
+        bounds += f", at most {maximum:g}"
+    if minimum is not None:
+        bounds += f", at least {minimum:g}"
+    return bounds
 
 
 def _join_with_or(words: Sequence[str]) -> str:
-    return " or ".join([", ".join(words[:-1]), words[-1]]) if len(words) > 1 else "".join(words)
+    if len(words) < 2:
+        return "".join(words)
+    return f"{', '.join(words[:-1])} or {words[-1]}"
 
 
 def as_yaml(value: object) -> str:
-    """Return the value as written after `--set field=`: JSON, but plain words without quotes."""
-    return value if isinstance(value, str) and value else json.dumps(value)
+    """Return a value as it is written after `--set field=`: as JSON, but text without quotes."""
+    if isinstance(value, str) and value:
+        return value
+    return json.dumps(value)

@@ -1,4 +1,9 @@
-"""Gives the command that runs the outage of a time-lapse in real time."""
+"""Suggests the command that repeats a time-lapse with an outage in real time.
+
+In a time-lapse, a short pause of Kafka leaves the logs of a long outage
+(`lab.experiments.time_lapse`). Some settings behave differently in a really long outage. The lab
+then lists those differences, and ends with the command that is built here.
+"""
 
 import shlex
 
@@ -7,19 +12,47 @@ from lab.core.formatting import long_duration
 
 REAL_TIME_PREFIX = "for an outage in real time, run: "
 
+_TIME_LAPSE_FIELDS = ("outage_s", "workload.backlog_s")
+
 
 def with_real_time_command(differences: list[str], command: str, backlog_s: float) -> list[str]:
-    """Return these sentences, and after them the variant of a `lab run` command whose outage really lasts `backlog_s`."""
+    """Return the differences, followed by the command for an outage in real time.
+
+    Args:
+        differences: a sentence for each way in which the time-lapse differs from real time.
+            Without any, the result is empty too.
+        command: the command that started the run.
+        backlog_s: the length of the outage that the time-lapse stands for.
+    """
     if not differences:
         return []
-    words, kept = shlex.split(command) if command.startswith("lab run ") else ["lab", "run", "experiment.json"], list[str]()
-    while words:
-        option, _, value = (word := words.pop(0)).partition("=")
-        value = words.pop(0) if word in ("--out", "--set") and words else value
-        if option == "--set" and value.partition("=")[0].strip() not in ("outage_s", "workload.backlog_s"):
-            kept += [option, value]
-        elif option not in ("--out", "--set"):
-            kept.append(word)
+
+    # A run that another command started is repeated from the experiment in its folder.
+    if command.startswith("lab run "):
+        words = _without_replaced_options(shlex.split(command))
+    else:
+        words = ["lab", "run", "experiment.json"]
+
     if backlog_s > PHASE_S_MAX:
-        return [*differences, f"an outage in real time can last at most {long_duration(PHASE_S_MAX)}"]
-    return [*differences, f"{REAL_TIME_PREFIX}{shlex.join([*kept, '--set', f'outage_s={backlog_s:g}'])}"]
+        advice = f"an outage in real time can last at most {long_duration(PHASE_S_MAX)}"
+    else:
+        advice = REAL_TIME_PREFIX + shlex.join([*words, "--set", f"outage_s={backlog_s:g}"])
+    return [*differences, advice]
+
+
+def _without_replaced_options(words: list[str]) -> list[str]:
+    """Return a command without its `--out`, and without the overrides that set its time-lapse."""
+    kept = []
+    remaining = iter(words)
+    for word in remaining:
+        option, equals, value = word.partition("=")
+        if option not in ("--out", "--set"):
+            kept.append(word)
+            continue
+
+        if not equals:  # The option's value is the next word.
+            value = next(remaining, "")
+        field, _, _ = value.partition("=")
+        if option == "--set" and field.strip() not in _TIME_LAPSE_FIELDS:
+            kept += ["--set", value]
+    return kept

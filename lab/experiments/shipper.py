@@ -1,8 +1,12 @@
-"""Selects the log shippers of a workload from `lab.logs.table`."""
+"""Turns the shipper fields of a workload into the log shippers of a run.
+
+A *stock* shipper is one that comes with the lab (`lab.logs.table`). An experiment can use one as it
+is, or replace its config, image or command. It can also name a *deployment*, such as the user's
+Helm chart, instead. *Compared* shippers run beside the first one, and ship the same lines.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import ConfigDict, Field, model_validator
@@ -13,46 +17,72 @@ from lab.logs import table
 from lab.logs.deployment import ShipperInput
 from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 
-__all__ = ["DEFAULT_SHIPPER", "ComparedShipper", "Shipper", "ShipperDeployment", "changed_shipper", "with_compared"]
+__all__ = [
+    "DEFAULT_SHIPPER",
+    "ComparedShipper",
+    "Shipper",
+    "ShipperDeployment",
+    "changed_shipper",
+    "with_compared",
+]
 
+_NAMES_WITH_IMAGE = [name for name, shipper in SHIPPERS.items() if shipper.image]
+_COMPARABLE_NAMES = tuple(name for name in _NAMES_WITH_IMAGE if name != DEFAULT_SHIPPER)
+
+# Pydantic needs the names as a Literal, but a type checker cannot read one that is computed.
 if TYPE_CHECKING:
     Shipper = str
     ComparedShipper = str
 else:
     Shipper = Literal[tuple(SHIPPERS)]
-    ComparedShipper = Literal[tuple(name for name, shipper in SHIPPERS.items() if shipper.image and name != DEFAULT_SHIPPER)]
+    ComparedShipper = Literal[_COMPARABLE_NAMES]
 
 
 class ShipperDeployment(ShipperInput):
-    """Names a shipper as a team deploys it, like the arguments of `lab shipper test`. A text stands for the path."""
+    """Names a shipper as a team deploys it, like the arguments of `lab shipper test`.
+    A text stands for the path.
+    """
 
     model_config = ConfigDict(json_schema_extra={"type": ["object", "string"]})
 
     path: str = Field(
-        "", description="your shipper as it is deployed, in place of workload.shipper: a Helm chart, manifests or a config file"
+        "",
+        description="your shipper as it is deployed, in place of workload.shipper: "
+        "a Helm chart, manifests or a config file",
     )
 
     @model_validator(mode="before")
     @classmethod
-    def _accept_path(cls, written: Any) -> Any:
-        return {"path": written or ""} if written is None or isinstance(written, str) else written
+    def _expand_short_form(cls, written: Any) -> Any:
+        """Read `deployment: ./chart` as `deployment: {path: ./chart}`."""
+        if written is None:
+            return {"path": ""}
+        if isinstance(written, str):
+            return {"path": written}
+        return written
 
 
 def changed_shipper(name: str, config: str, image: str, command: Sequence[str]) -> table.Shipper:
-    """Return the named shipper with the user's changes."""
+    """Return a stock shipper with the user's config, image and command, where those are not empty.
+
+    With any such change, the shipper is no longer the stock one, and is named `own`.
+    """
     stock = SHIPPERS[name]
     if not (config or image or command):
         return stock
-    return replace(
-        stock,
-        name=OWN_SHIPPER,
-        config=str(Path(paths.resolve_in_project(config)).resolve()) if config else stock.config,
-        image=with_default_tag(image) if image else stock.image,
-        command=tuple(command) or stock.command,
-    )
+
+    shipper = replace(stock, name=OWN_SHIPPER)
+    if config:
+        shipper = replace(shipper, config=str(paths.resolve_in_project(config).resolve()))
+    if image:
+        shipper = replace(shipper, image=with_default_tag(image))
+    if command:
+        shipper = replace(shipper, command=tuple(command))
+    return shipper
 
 
 def with_compared(first: table.Shipper, compared: Sequence[str]) -> tuple[table.Shipper, ...]:
-    """Return this shipper followed by the compared ones, each with its own topic."""
-    others = (other for other in dict.fromkeys(compared) if other != first.name)
-    return first, *(replace(SHIPPERS[other], topic=f"{first.topic}-{other}") for other in others)
+    """Return the first shipper and then the compared ones, each once and with its own topic."""
+    names = [name for name in dict.fromkeys(compared) if name != first.name]
+    others = [replace(SHIPPERS[name], topic=f"{first.topic}-{name}") for name in names]
+    return (first, *others)

@@ -11,8 +11,8 @@ from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, samples_after_steady
 from lab.cli.example_command import RECORDED_RUN_FOLDER
-from lab.experiments.fields import experiment_schema
 from lab.experiments.links import LINK_MODULES
+from lab.experiments.schema import experiment_schema
 from lab.history.history import History
 from lab.report.exports.stored import StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT

@@ -6,8 +6,8 @@ from pydantic import Field
 from lab.core.errors import Refused
 from lab.core.strict import Strict
 from lab.experiments.coerce import coerce_value
-from lab.experiments.fields import add_units
 from lab.experiments.load import ExperimentSource, load_experiment
+from lab.experiments.schema import add_units
 
 LOSSY = ExperimentSource(
     "lossy",
