@@ -1,1 +1,5 @@
-"""Adapts an experiment's amounts to a machine, and sets the nodes' CPU caps. `node_sizing` takes all steps of one run."""
+"""Sizes the lab's nodes, so that an experiment loads them equally on any machine.
+
+Each node gets a CPU *cap*, which is a fixed *multiple* of the CPU that it uses without faults.
+`node_sizing` takes all steps for one run, and docs/developing/sizing.md explains the design.
+"""

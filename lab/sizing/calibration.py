@@ -1,6 +1,9 @@
-"""Stores what a log line costs on this machine, with the nodes' use at the time of that measurement."""
+"""Stores the calibration of this machine in the lab's cache.
 
-import contextlib
+A *calibration* is the CPU time that the lab's sidecar needs to ship one log line, together with the
+nodes' use during that measurement. The first run measures it, and later runs reuse it to plan their
+backlog for as long as it fits.
+"""
 
 from pydantic import BaseModel, PositiveFloat, ValidationError
 
@@ -9,41 +12,54 @@ from lab.core.files import write_atomically
 from lab.sizing.measure import CpuUse
 
 CALIBRATED_USE_FACTOR_MAX = 1.3
-"""An app node may use this much more or less than in the calibration. On a shared machine, runs differ by about 15 %."""
+"""A calibration fits while an app node's use is within this factor of the stored use. On a shared
+machine, runs differ by about 15 %."""
+
 CACHE_FILE = "sizing.json"
 
 
 class Calibration(BaseModel, frozen=True):
-    """Holds the steady `use` under the load of `cascade`, and the CPU time in which its sidecar ships one line of a backlog."""
+    """Holds what was measured on one machine under the load of `cascade`.
+
+    Args:
+        machine: identifies the machine.
+        use: the nodes' steady CPU use.
+        line_cpu_s: the CPU time in which the sidecar ships one line of a backlog.
+    """
 
     machine: str
     use: CpuUse
     line_cpu_s: PositiveFloat
 
     def fits(self, use: CpuUse) -> bool:
-        """Return whether the nodes still use about as much CPU as during the measurement."""
-        return 1 / CALIBRATED_USE_FACTOR_MAX <= self.use.app_cores / use.app_cores <= CALIBRATED_USE_FACTOR_MAX
+        """Return whether the app nodes still use about as much CPU as during the measurement."""
+        factor = self.use.app_cores / use.app_cores
+        return 1 / CALIBRATED_USE_FACTOR_MAX <= factor <= CALIBRATED_USE_FACTOR_MAX
 
 
 def load_calibration(machine: str) -> Calibration | None:
-    """Return the calibration of this machine. A damaged file counts as missing, because it can be measured again."""
-    stored = load_last_calibration()
-    return stored if stored and stored.machine == machine else None
+    """Return the stored calibration, or None unless it was measured on this machine."""
+    calibration = load_last_calibration()
+    if calibration is None or calibration.machine != machine:
+        return None
+    return calibration
 
 
 def load_last_calibration() -> Calibration | None:
-    """Return the stored calibration, whichever machine it is for. This needs no engine."""
-    with contextlib.suppress(OSError, ValidationError):
-        return Calibration.model_validate_json((paths.cache() / CACHE_FILE).read_bytes())
-    return None
+    """Return the stored calibration of any machine, for callers that must not need Docker."""
+    try:
+        content = (paths.cache() / CACHE_FILE).read_bytes()
+        return Calibration.model_validate_json(content)
+    except (OSError, ValidationError):
+        return None  # A damaged file counts as missing, because it can be measured again.
 
 
 def save_calibration(calibration: Calibration) -> None:
-    """Replace the stored calibration."""
+    """Replace the stored calibration. The cache holds only one."""
     paths.cache().mkdir(parents=True, exist_ok=True)
     write_atomically(paths.cache() / CACHE_FILE, calibration.model_dump_json(indent=1))
 
 
 def discard_calibration() -> None:
-    """Make the next run measure again."""
+    """Delete the stored calibration, so that the next run measures again."""
     (paths.cache() / CACHE_FILE).unlink(missing_ok=True)

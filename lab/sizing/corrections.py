@@ -1,114 +1,178 @@
-"""Defines which fields of an experiment the lab may change for a machine, and changes them."""
+"""Decides which fields of an experiment the lab may adapt to a machine, and changes them.
+
+A *correction* is a new value for one field, such as a larger backlog on a machine that ships lines
+faster. Corrections are computed for `cascade`, the *reference*. Another experiment gets only those
+that cannot cancel what it tests.
+"""
 
 import functools
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from operator import attrgetter
 from typing import Any
 
 from lab.core.formatting import long_duration
 from lab.experiments.dependents import dependent_changes
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
+from lab.experiments.locations import Location, parse_location
 from lab.experiments.time_lapse import FLOOD_S
 from lab.experiments.traits import calibration_key
 
-PODS, REQUESTS, WATCHES = "workload.pods", "workload.requests_per_s", "workload.watches"
-BACKLOG, OUTAGE = "workload.backlog_s", "outage_s"
-CAP_MULTIPLE, CONSUL_MULTIPLE = "shape.cap_multiple", "shape.consul_cap_multiple"
+# The fields that a correction can change
+PODS = "workload.pods"
+REQUESTS = "workload.requests_per_s"
+WATCHES = "workload.watches"
+BACKLOG = "workload.backlog_s"
+OUTAGE = "outage_s"
+CAP_MULTIPLE = "shape.cap_multiple"
+CONSUL_MULTIPLE = "shape.consul_cap_multiple"
+
+_TIME_LAPSE_FIELDS = frozenset({BACKLOG, OUTAGE})
+
 STEADY_PHASE_ONLY = (
-    *("faults=[]", "remedies=[]", "limits=[]", "expected={verdict: held}"),
-    *("outage_s=0", "flood_s=0", "recovery_s=0", "metastable_after_s=0", "workload.backlog_s=0"),
+    "faults=[]",
+    "remedies=[]",
+    "limits=[]",
+    "expected={verdict: held}",
+    "outage_s=0",
+    "flood_s=0",
+    "recovery_s=0",
+    "metastable_after_s=0",
+    "workload.backlog_s=0",
 )
-"""With these changes, a run only sizes its nodes."""
+"""With these overrides, a run only sizes its nodes."""
 
 
 @dataclass(frozen=True, slots=True)
 class Corrections:
-    """Holds new values by field, such as `workload.backlog_s`."""
+    """Holds new values by field, such as `{"workload.backlog_s": 900}`."""
 
     values: Mapping[str, float] = field(default_factory=dict)
 
     def allowed_in(self, experiment: Experiment) -> "Corrections":
-        """Return those corrections that the lab may apply to the experiment, and that change it."""
-        allowed = {path: value for path, value in self.values.items() if may_correct(experiment, path)}
-        return Corrections({path: value for path, value in allowed.items() if value != read_field(experiment, path)})
+        """Return the corrections that the experiment allows, and that change one of its values."""
+        allowed = [path for path in self.values if may_correct(experiment, path)]
+        changing = [path for path in allowed if self.values[path] != read_field(experiment, path)]
+        return Corrections({path: self.values[path] for path in changing})
 
     def kept_by_user(self, experiment: Experiment) -> list[str]:
-        """Return the fields of the load and the shape that keep another value than their correction, because the user has set them."""
-        kept = experiment.user_set.intersection(self.values).difference((BACKLOG, OUTAGE))
-        return sorted(path for path in kept if self.values[path] != read_field(experiment, path))
+        """Return the fields of the load and the shape that only a `--set` keeps uncorrected."""
+        paths = experiment.user_set.intersection(self.values) - _TIME_LAPSE_FIELDS
+        return sorted(path for path in paths if self.values[path] != read_field(experiment, path))
 
     def apply(self, experiment: Experiment) -> Experiment:
-        """Return the experiment with the allowed corrections. Times at the end of a phase move with it, as they do with `--set`."""
-        if not (values := self.allowed_in(experiment).values):
+        """Return the experiment with the allowed corrections."""
+        values = self.allowed_in(experiment).values
+        if not values:
             return experiment
-        before, after = experiment.model_dump(), experiment.model_dump()
+
+        fields = experiment.model_dump()
         for path, value in values.items():
-            _write_field(after, tuple(path.split(".")), value)
-        for location, value in dependent_changes(before, after).items():
-            _write_field(after, location, value)
-        return Experiment.model_validate(after).with_user_set(experiment.user_set)
+            _write_field(fields, parse_location(path), value)
+
+        # A time at the end of a phase moves with that phase, as it does with `--set`.
+        for location, value in dependent_changes(experiment.model_dump(), fields).items():
+            _write_field(fields, location, value)
+
+        return Experiment.model_validate(fields).with_user_set(experiment.user_set)
 
     def describe(self, experiment: Experiment) -> Iterator[str]:
         """Yield a clause for each change that `apply` makes to the experiment, with its reason."""
-        values, workload = self.allowed_in(experiment).values, experiment.workload
+        values = self.allowed_in(experiment).values
+
         if PODS in values:
-            yield f"{values[PODS]:g} pods run instead of {workload.pods}, because more would need too many cores"
+            yield (
+                f"{values[PODS]:g} pods run instead of {experiment.workload.pods}, "
+                "because more would need too many cores"
+            )
         if CAP_MULTIPLE in values:
             asked = experiment.shape.cap_multiple
-            yield f"{CAP_MULTIPLE} is {values[CAP_MULTIPLE]:g} instead of {asked:g}, because larger nodes would need too many cores"
+            yield (
+                f"{CAP_MULTIPLE} is {values[CAP_MULTIPLE]:g} instead of {asked:g}, "
+                "because larger nodes would need too many cores"
+            )
         if CONSUL_MULTIPLE in values:
-            yield f"{CONSUL_MULTIPLE} is {values[CONSUL_MULTIPLE]:g}, because this machine answers blocking queries faster than others"
+            yield (
+                f"{CONSUL_MULTIPLE} is {values[CONSUL_MULTIPLE]:g}, "
+                "because this machine answers blocking queries faster than others"
+            )
         if BACKLOG in values:
-            pause = f", and takes {values[OUTAGE]:g} s" if OUTAGE in values else ""
-            yield f"the outage leaves the logs of {long_duration(values[BACKLOG])}{pause}, for a flood of about {FLOOD_S:g} s"
+            change = f"the outage leaves the logs of {long_duration(values[BACKLOG])}"
+            if OUTAGE in values:
+                change += f", and takes {values[OUTAGE]:g} s"
+            yield f"{change}, for a flood of about {FLOOD_S:g} s"
 
 
 @functools.cache
 def reference() -> Experiment:
-    """Return `cascade`, for which the corrections are made."""
+    """Return `cascade`, the experiment for which the corrections are computed."""
     return load_experiment("cascade")
 
 
 def needs_calibration(experiment: Experiment) -> bool:
     """Return whether a calibration could change the experiment."""
-    has_many_pods = experiment.workload.pods > reference().workload.pods and may_correct(experiment, PODS)
-    return has_many_pods or may_correct(experiment, BACKLOG) or may_correct(experiment, CONSUL_MULTIPLE)
+    has_many_pods = experiment.workload.pods > reference().workload.pods
+    if has_many_pods and may_correct(experiment, PODS):
+        return True
+    return may_correct(experiment, BACKLOG) or may_correct(experiment, CONSUL_MULTIPLE)
 
 
 def can_calibrate(experiment: Experiment) -> bool:
-    """Return whether the experiment's nodes run what those of `cascade` run, so that its warm-up can measure the cost of a line."""
-    is_usual = (
-        getattr(experiment, name) == getattr(reference(), name) for name in ("components", "consul", "kafka", "neighbour", "clusters")
-    )
-    return all(is_usual) and calibration_key(experiment) == calibration_key(reference())
+    """Return whether the experiment's nodes run the same load as those of `cascade`.
+
+    Only then can its warm-up measure the cost of a line.
+    """
+    for name in ("components", "consul", "kafka", "neighbour", "clusters"):
+        if getattr(experiment, name) != getattr(reference(), name):
+            return False
+    return calibration_key(experiment) == calibration_key(reference())
 
 
 def may_correct(experiment: Experiment, path: str) -> bool:
-    """Return whether the lab may change this field.
-
-    A value from `--set` is what the user tests, and so is a shape or a time-lapse that differs from that of `cascade`.
-    """
-    if not (experiment.shape.capped and experiment.shape.pinned and experiment.shape.adapt) or path in experiment.user_set:
+    """Return whether the lab may change this field of the experiment."""
+    shape = experiment.shape
+    if not (shape.capped and shape.pinned and shape.adapt):
         return False
-    if path in (BACKLOG, OUTAGE):
-        return {BACKLOG, OUTAGE}.isdisjoint(experiment.user_set) and _time_lapse_of(experiment) == _time_lapse_of(reference())
+
+    # The lab leaves alone what the user tests: a value from `--set`, and a time-lapse or a shape
+    # that differs from that of `cascade`.
+    if path in experiment.user_set:
+        return False
+    if path in _TIME_LAPSE_FIELDS:
+        is_overridden = not _TIME_LAPSE_FIELDS.isdisjoint(experiment.user_set)
+        return not is_overridden and _has_same_time_lapse(experiment, reference())
     if path.startswith("shape."):
         return read_field(experiment, path) == read_field(reference(), path)
-    return PODS not in experiment.user_set and all(fault.name != "churn-pods" for fault in experiment.faults)
+
+    # The remaining fields, requests and blocking queries, only change together with the pods.
+    churns_pods = any(fault.name == "churn-pods" for fault in experiment.faults)
+    return PODS not in experiment.user_set and not churns_pods
 
 
 def read_field(experiment: Experiment, path: str) -> float:
     """Return the value of a numeric field, such as `workload.pods`."""
-    return float(functools.reduce(getattr, path.split("."), experiment))  # type: ignore[arg-type]
+    return float(attrgetter(path)(experiment))
 
 
-def _time_lapse_of(experiment: Experiment) -> tuple[float, ...] | None:
+def _has_same_time_lapse(experiment: Experiment, other: Experiment) -> bool:
+    """Return whether two time-lapses have the same times. Their load may differ."""
     lapse = experiment.time_lapse
-    return (lapse.begin_s, lapse.return_s, lapse.backlog_s, experiment.outage_s) if lapse else None
+    other_lapse = other.time_lapse
+    if lapse is None or other_lapse is None:
+        return lapse is other_lapse
+
+    return (
+        lapse.begin_s == other_lapse.begin_s
+        and lapse.return_s == other_lapse.return_s
+        and lapse.backlog_s == other_lapse.backlog_s
+        and experiment.outage_s == other.outage_s
+    )
 
 
-def _write_field(fields: Any, location: tuple[str | int, ...], value: float) -> None:
-    for key in location[:-1]:
-        fields = fields[key]
-    fields[location[-1]] = value
+def _write_field(fields: dict[str, Any], location: Location, value: float) -> None:
+    *parent_keys, name = location
+    group: Any = fields
+    for key in parent_keys:
+        group = group[key]
+    group[name] = value

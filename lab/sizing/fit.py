@@ -1,55 +1,106 @@
-"""Derives the corrections of an experiment from a calibration. The same calibration always gives the same corrections."""
+"""Derives from a calibration the values that fit an experiment to this machine.
+
+The functions return new values by field, such as `{"workload.pods": 20}`, and
+`lab.sizing.corrections` decides which of those an experiment gets. Nothing is measured here, so the
+same calibration always gives the same values.
+"""
 
 from lab.experiments.experiment import WATCHES_MAX, Experiment
-from lab.sizing import corrections, flood
+from lab.sizing import flood
 from lab.sizing.calibration import Calibration
 from lab.sizing.caps import CORE_MULTIPLE, cores_for_caps, nodes_per_core
-from lab.sizing.corrections import reference
+from lab.sizing.corrections import CONSUL_MULTIPLE, PODS, REQUESTS, WATCHES, may_correct, reference
 from lab.sizing.flood import APP_NODES
 from lab.sizing.measure import CpuUse
 
-APP_GROWTH, CORE_GROWTH = 0.6, 0.3
-"""Twice the pods of `cascade` raise the use of an app node and of the core node by about these shares."""
+APP_GROWTH = 0.6
+"""Twice the pods of `cascade` raise the use of an app node by about this share."""
+CORE_GROWTH = 0.3
+"""Twice the pods of `cascade` raise the use of the core node by about this share."""
+
 USUAL_IDLE_LINES_PER_S = 1450.0
-"""With the CPU that the idle core node uses, a sidecar ships this many lines a second on shared cores of an Intel Xeon."""
+"""With the CPU that the idle core node uses, a sidecar ships this many lines a second on shared
+cores of an Intel Xeon. That machine has a *work speed* of 1."""
 WORK_SPEED_MIN = 1.5
-"""Below this speed of busy work, Consul's cap stays as it is. Calibrations of one machine differ by up to a third."""
+"""Below this work speed, Consul's cap stays. Calibrations of one machine differ by up to 1/3."""
 CONSUL_LEADER_MULTIPLE = 1.5
-"""Consul's idle leader uses this multiple of the servers' mean. The rest of its cap is left for the blocking queries."""
+"""Consul's idle leader uses this multiple of the servers' mean. The rest of its cap is left for the
+blocking queries."""
 
 
 def values_for_line_cost(calibration: Calibration) -> dict[str, float]:
-    """Return the backlog of `cascade` at the calibration's use, the pause to write it, and the cap of Consul's servers.
+    """Return the backlog of `cascade`, the pause to write it, and the cap of Consul's servers.
 
-    Other loads and shippers keep these values, because their own would cancel the change that they test. The cost of a line also stands
-    for that of a blocking query, so Consul gets less spare CPU where busy work is cheap compared with idle use.
+    Other loads and shippers get the same values, because values of their own would cancel the
+    change that they test.
     """
-    use, cascade = calibration.use, reference()
-    values = flood.values_for_cap(cascade.shape.cap_multiple * use.app_cores, use, calibration.line_cpu_s)
-    if (work_speed := use.core_cores / calibration.line_cpu_s / USUAL_IDLE_LINES_PER_S) >= WORK_SPEED_MIN:
-        spare = cascade.shape.consul_cap_multiple - CONSUL_LEADER_MULTIPLE
-        values[corrections.CONSUL_MULTIPLE] = round(CONSUL_LEADER_MULTIPLE + spare / work_speed, 2)
+    use = calibration.use
+    shape = reference().shape
+    app_cap_cores = shape.cap_multiple * use.app_cores
+    values = flood.values_for_cap(app_cap_cores, use, calibration.line_cpu_s)
+
+    # The cost of a line also stands for that of a blocking query. So Consul gets less spare CPU on
+    # a machine where busy work is cheap compared with idle use.
+    work_speed = use.core_cores / calibration.line_cpu_s / USUAL_IDLE_LINES_PER_S
+    if work_speed >= WORK_SPEED_MIN:
+        spare_multiple = shape.consul_cap_multiple - CONSUL_LEADER_MULTIPLE
+        values[CONSUL_MULTIPLE] = round(CONSUL_LEADER_MULTIPLE + spare_multiple / work_speed, 2)
     return values
 
 
 def values_for_fewer_pods(experiment: Experiment, use: CpuUse, host_cores: int) -> dict[str, float]:
-    """Return the most pods whose caps fit the machine, but at least those of `cascade`, with the experiment's load on each."""
-    workload, usual_pods = experiment.workload, reference().workload.pods
-    nodes = experiment.clusters.app_nodes if experiment.clusters.count > 1 else APP_NODES
+    """Return fewer pods with the same load on each, or nothing if the experiment keeps its pods.
 
-    def fits(pods: int) -> bool:
-        app_cores = use.app_cores * (1 + APP_GROWTH * (pods / nodes / (usual_pods / APP_NODES) - 1))
-        core_cores = use.core_cores * (1 + CORE_GROWTH * (pods / usual_pods - 1))
-        cap_cores = experiment.shape.cap_multiple * app_cores
-        if nodes_per_core(nodes, pods, host_cores) * cap_cores > 1:
-            return False
-        return nodes * cap_cores + CORE_MULTIPLE * core_cores <= cores_for_caps(experiment, host_cores)
-
-    candidates = [workload.pods, *range((workload.pods - 1) // nodes * nodes, usual_pods - 1, -nodes)]
-    pods = next(filter(fits, candidates), candidates[-1])
-    if pods == workload.pods or not corrections.may_correct(experiment, corrections.PODS):
+    `use` is the nodes' use in the calibration, with the pods of `cascade`.
+    """
+    workload = experiment.workload
+    pods = _most_pods_that_fit(experiment, use, host_cores)
+    if pods == workload.pods or not may_correct(experiment, PODS):
         return {}
-    # With a service for each pod, one pod's change must wake as many queries as before. Otherwise each answer is smaller with fewer pods.
-    watches = workload.watches * (pods / workload.pods if workload.own_services else workload.pods / pods)
-    requests_per_s = round(workload.requests_per_s * pods / workload.pods, 2)
-    return {corrections.PODS: pods, corrections.REQUESTS: requests_per_s, corrections.WATCHES: min(WATCHES_MAX, round(watches))}
+
+    if workload.own_services:
+        # One pod's change must wake as many blocking queries as before.
+        watches = workload.watches * (pods / workload.pods)
+    else:
+        # All queries watch one service, and each answer is smaller with fewer pods.
+        watches = workload.watches * (workload.pods / pods)
+
+    return {
+        PODS: pods,
+        REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2),
+        WATCHES: min(WATCHES_MAX, round(watches)),
+    }
+
+
+def _most_pods_that_fit(experiment: Experiment, use: CpuUse, host_cores: int) -> int:
+    """Take pods away evenly from all nodes until the caps fit, down to the pods of `cascade`."""
+    nodes = _app_node_count(experiment)
+    fewest_pods = reference().workload.pods
+
+    pods = experiment.workload.pods
+    while not _caps_fit(experiment, pods, use, host_cores):
+        next_lower_pods = (pods - 1) // nodes * nodes
+        if next_lower_pods < fewest_pods:
+            break
+        pods = next_lower_pods
+    return pods
+
+
+def _caps_fit(experiment: Experiment, pods: int, use: CpuUse, host_cores: int) -> bool:
+    """Estimate the nodes' use with this many pods, and return whether their caps would fit."""
+    nodes = _app_node_count(experiment)
+    usual_pods = reference().workload.pods
+
+    # An app node's use grows with its own pods, and that of the core node with all pods.
+    pods_per_node_factor = pods / nodes / (usual_pods / APP_NODES)
+    app_cores = use.app_cores * (1 + APP_GROWTH * (pods_per_node_factor - 1))
+    core_cores = use.core_cores * (1 + CORE_GROWTH * (pods / usual_pods - 1))
+
+    cap_cores = experiment.shape.cap_multiple * app_cores
+    if nodes_per_core(nodes, pods, host_cores) * cap_cores > 1:
+        return False
+    return nodes * cap_cores + CORE_MULTIPLE * core_cores <= cores_for_caps(experiment, host_cores)
+
+
+def _app_node_count(experiment: Experiment) -> int:
+    return experiment.clusters.app_nodes if experiment.clusters.count > 1 else APP_NODES

@@ -1,6 +1,12 @@
-"""Measures the CPU time that the lab's sidecar needs for one line of a backlog, in a short burst while Kafka is up."""
+"""Measures the CPU time that the lab's sidecar needs to ship one line of a backlog.
+
+While Kafka is up, the pods write a short *burst* of extra lines. The sidecars count their CPU time
+and their shipped lines, and those counters are read before and after the burst. The steady load
+goes on meanwhile, so its part is subtracted.
+"""
 
 from dataclasses import dataclass
+from typing import Self
 
 from lab.core.errors import Aborted
 from lab.core.protocols import LoadGenerator
@@ -9,12 +15,17 @@ from lab.platform.cluster import PlatformCluster
 from lab.sizing.measure import Wait
 
 LINES_PER_POD = 4000
-"""These are eight full batches of the sidecar, and take a slow core one second."""
+"""The size of the burst: eight full batches of the sidecar, which take a slow core one second."""
 LINES_PER_POD_MIN = 1000
-"""A slow machine writes only a part of the burst in its time. Two batches are enough to tell their cost from the steady load."""
-WRITING_S, LOCUST_START_S = 8.0, 4.0
-"""Locust gets the first time for the burst (loadtests/backlog.py), and needs up to the second before it begins."""
+"""A slow machine writes only a part of the burst in its time. Two batches are enough to tell their
+cost from the steady load."""
+
+WRITING_S = 8.0
+"""Locust gets this long to write the burst (loadtests/backlog.py)."""
+LOCUST_START_S = 4.0
+"""Locust needs up to this long before it begins."""
 SHIPPING_S_MAX = 60
+"""The sidecars get this long to ship the burst. After that, only the shipped part counts."""
 WAITING_BYTES_PER_POD_MAX = 25_000
 """The burst is shipped when only two seconds of a pod's steady lines are waiting."""
 
@@ -30,35 +41,65 @@ class SidecarTotals:
     waiting_bytes: int
 
     @classmethod
-    def read(cls, cluster: PlatformCluster) -> "SidecarTotals":
-        """Read the pods' tallies."""
+    def read(cls, cluster: PlatformCluster) -> Self:
         tallies = parse_tallies(cluster.nodes.read_counter_files()).values()
-        cpu_s = sum(tally.logger_cpu_us for tally in tallies) / 1e6
-        shipped, waiting = sum(tally.shipped_lines for tally in tallies), sum(tally.backlog_bytes for tally in tallies)
-        return cls(cluster.clock.now_s(), len(tallies), cpu_s, shipped, waiting)
+        return cls(
+            at_s=cluster.clock.now_s(),
+            pods=len(tallies),
+            cpu_s=sum(tally.logger_cpu_us for tally in tallies) / 1e6,
+            shipped_lines=sum(tally.shipped_lines for tally in tallies),
+            waiting_bytes=sum(tally.backlog_bytes for tally in tallies),
+        )
 
 
-def measure_burst(cluster: PlatformCluster, load: LoadGenerator, wait: Wait, steady_from: SidecarTotals) -> tuple[int, float]:
-    """Return the lines of a burst and the CPU seconds for each, without the steady load, which has run since `steady_from`.
+@dataclass(frozen=True, slots=True)
+class Burst:
+    """Holds the number of extra lines that were shipped, and the CPU time for each."""
+
+    lines: int
+    line_cpu_s: float
+
+
+def measure_burst(
+    cluster: PlatformCluster, load: LoadGenerator, wait: Wait, steady_from: SidecarTotals
+) -> Burst:
+    """Write a burst, and measure its cost. Only the steady load must have run since `steady_from`.
 
     Raises:
         Aborted: the burst was not written or not shipped.
     """
     before = SidecarTotals.read(cluster)
-    lines = LINES_PER_POD * before.pods
-    load.start_backlog(lines, WRITING_S)
+    planned_lines = LINES_PER_POD * before.pods
+
+    load.start_backlog(planned_lines, WRITING_S)
     try:
         wait(LOCUST_START_S + WRITING_S)
     finally:
         load.stop_backlog()
+    after = _await_shipping(cluster, wait, before.pods)
+
+    # Assume that the steady load had the same rates during the burst as before it.
+    duration_ratio = (after.at_s - before.at_s) / (before.at_s - steady_from.at_s)
+    steady_lines = duration_ratio * (before.shipped_lines - steady_from.shipped_lines)
+    steady_cpu_s = duration_ratio * (before.cpu_s - steady_from.cpu_s)
+    lines = after.shipped_lines - before.shipped_lines - steady_lines
+    cpu_s = after.cpu_s - before.cpu_s - steady_cpu_s
+
+    if lines < LINES_PER_POD_MIN * before.pods or cpu_s <= 0:
+        raise Aborted(
+            "measure what a log line costs",
+            f"the sidecars shipped {max(0, lines):,.0f} of {planned_lines:,} lines, "
+            f"with {cpu_s:.1f} s of CPU",
+            "read locust.log in the run's folder, and run it again",
+        )
+    return Burst(lines=min(planned_lines, round(lines)), line_cpu_s=cpu_s / lines)
+
+
+def _await_shipping(cluster: PlatformCluster, wait: Wait, pods: int) -> SidecarTotals:
+    """Return the counters once the burst is shipped, or the last ones read in `SHIPPING_S_MAX`."""
     for _ in range(SHIPPING_S_MAX):
-        if (after := SidecarTotals.read(cluster)).waiting_bytes <= WAITING_BYTES_PER_POD_MAX * before.pods:
+        totals = SidecarTotals.read(cluster)
+        if totals.waiting_bytes <= WAITING_BYTES_PER_POD_MAX * pods:
             break
         wait(1.0)
-    steady_share = (after.at_s - before.at_s) / (before.at_s - steady_from.at_s)
-    shipped = after.shipped_lines - before.shipped_lines - steady_share * (before.shipped_lines - steady_from.shipped_lines)
-    cpu_s = after.cpu_s - before.cpu_s - steady_share * (before.cpu_s - steady_from.cpu_s)
-    if shipped < LINES_PER_POD_MIN * before.pods or cpu_s <= 0:
-        cause = f"the sidecars shipped {max(0, shipped):,.0f} of {lines:,} lines, with {cpu_s:.1f} s of CPU"
-        raise Aborted("measure what a log line costs", cause, "read locust.log in the run's folder, and run it again")
-    return min(lines, round(shipped)), cpu_s / shipped
+    return totals

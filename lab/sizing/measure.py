@@ -1,7 +1,12 @@
-"""Measures the nodes' CPU use from their cgroup counters."""
+"""Measures the nodes' CPU use from their cgroup counters.
+
+The use is measured in *windows* of `WINDOW_S`, and given in cores: a node that was busy for one
+second of ten used 0.1 cores. Pods use more CPU for a while after their start, so callers measure
+until the use is *level*, which means that two windows agree.
+"""
 
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from statistics import fmean
 
 from lab.core.nodes import CpuCounters
@@ -12,26 +17,26 @@ from lab.platform.wait import wait_until
 WINDOW_S = 10.0
 """A window covers one period of the pods' probes and of Consul's checks."""
 LEVEL_SHARE = 0.1
-"""The use is level if two windows differ by at most this share of it. Windows of a steady workload differ by up to 6 %."""
+"""Two windows agree if they differ by at most this share. Steady ones differ by up to 6 %."""
 WARM_UP_WINDOWS_MAX = 6
 """The use is level within a minute after the pods have started."""
 SETTLE_TIMEOUT_S = 120.0
-"""Consul's agents and the loggers settle within half a minute after the last pod starts."""
+"""Consul's agents and the sidecars usually settle within 30 s after the last pod starts."""
 
 Wait = Callable[[float], None]
-"""This waits for a number of seconds, and raises if the run must stop."""
+"""A function that waits for a number of seconds, and raises if the run must stop."""
 
 
 @dataclass(frozen=True, slots=True)
 class CpuUse:
-    """Holds the mean CPU use during some time.
+    """Holds the mean CPU use during one or more windows.
 
     Args:
-        app_cores: the use of an app node.
+        app_cores: the mean use of an app node.
         system_cores: the part of `app_cores` that kubelet, runtime and system services use.
-        core_cores: the use of the core node.
-        core_throttled_share: the share of its periods in which the core node was throttled.
-        consul_cores: the mean use of a Consul server, if the servers were measured.
+        core_cores: the use of the core node, which runs Kafka, Consul's servers and Vault.
+        core_throttled_share: the share of scheduler periods in which the core node was throttled.
+        consul_cores: the mean use of a Consul server, or 0 if the servers were not measured.
         consul_leader_cores: the use of the busiest server.
     """
 
@@ -43,58 +48,108 @@ class CpuUse:
     consul_leader_cores: float = 0.0
 
 
-def measure_nodes(cluster: PlatformCluster, wait: Wait, duration_s: float) -> dict[str, tuple[float, float, float]]:
-    """Return for each app node and the core node its use, that of its system services, and its share of throttled periods."""
+@dataclass(frozen=True, slots=True)
+class _Reading:
+    """Holds a node's counters. Nodes are read one after another, so each has its own time."""
 
-    def read() -> dict[str, tuple[CpuCounters, float]]:  # The nodes are read one after another, so each reading has its own time.
-        return {node: (cluster.nodes.cpu(node), cluster.clock.now_s()) for node in (*cluster.app_nodes, cluster.core)}
-
-    before = read()
-    wait(duration_s)
-    rates = {}
-    for node, (last, last_s) in read().items():
-        first, first_s = before[node]
-        used_s, pods_s = last.used_s - first.used_s, (last.pods_used_s or 0.0) - (first.pods_used_s or 0.0)
-        throttled_share = (last.throttled_periods - first.throttled_periods) / max(1, last.periods - first.periods)
-        rates[node] = used_s / (last_s - first_s), (used_s - pods_s) / (last_s - first_s), throttled_share
-    return rates
+    counters: CpuCounters
+    at_s: float
 
 
-def measure_window(cluster: PlatformCluster, wait: Wait, consul_cgroups: Collection[str] = ()) -> CpuUse:
+@dataclass(frozen=True, slots=True)
+class _NodeUse:
+    """Holds the figures of `CpuUse` for a single node."""
+
+    cores: float
+    system_cores: float
+    throttled_share: float
+
+
+def measure_window(
+    cluster: PlatformCluster, wait: Wait, consul_cgroups: Collection[str] = ()
+) -> CpuUse:
     """Measure the nodes, and the Consul servers with these cgroups, for `WINDOW_S`."""
+    servers_before_s = _read_servers_used_s(cluster, consul_cgroups)
+    begin_s = cluster.clock.now_s()
+    nodes_before = _read_nodes(cluster)
 
-    def read_consul() -> tuple[list[float], float]:
-        return [cluster.nodes.cgroup_cpu(cluster.core, group).used_s for group in consul_cgroups], cluster.clock.now_s()
+    wait(WINDOW_S)
 
-    first, first_s = read_consul()
-    rates = measure_nodes(cluster, wait, WINDOW_S)
-    last, last_s = read_consul()
-    core_cores, _, core_throttled_share = rates.pop(cluster.core)
-    app_cores, system_cores, _ = map(fmean, zip(*rates.values(), strict=True))
-    servers = [(end - begin) / (last_s - first_s) for begin, end in zip(first, last, strict=True)] or [0.0]
-    return CpuUse(app_cores, system_cores, core_cores, core_throttled_share, fmean(servers), max(servers))
+    nodes_after = _read_nodes(cluster)
+    servers_after_s = _read_servers_used_s(cluster, consul_cgroups)
+    duration_s = cluster.clock.now_s() - begin_s
+
+    uses = {node: _use_between(nodes_before[node], nodes_after[node]) for node in nodes_after}
+    core = uses.pop(cluster.core)
+    apps = uses.values()
+    servers_cores = [
+        (after_s - before_s) / duration_s
+        for before_s, after_s in zip(servers_before_s, servers_after_s, strict=True)
+    ]
+    return CpuUse(
+        app_cores=fmean(app.cores for app in apps),
+        system_cores=fmean(app.system_cores for app in apps),
+        core_cores=core.cores,
+        core_throttled_share=core.throttled_share,
+        consul_cores=fmean(servers_cores) if servers_cores else 0.0,
+        consul_leader_cores=max(servers_cores, default=0.0),
+    )
+
+
+def _read_servers_used_s(cluster: PlatformCluster, cgroups: Collection[str]) -> list[float]:
+    return [cluster.nodes.cgroup_cpu(cluster.core, cgroup).used_s for cgroup in cgroups]
+
+
+def _read_nodes(cluster: PlatformCluster) -> dict[str, _Reading]:
+    nodes = (*cluster.app_nodes, cluster.core)
+    return {node: _Reading(cluster.nodes.cpu(node), cluster.clock.now_s()) for node in nodes}
+
+
+def _use_between(first: _Reading, last: _Reading) -> _NodeUse:
+    before = first.counters
+    after = last.counters
+    duration_s = last.at_s - first.at_s
+
+    used_s = after.used_s - before.used_s
+    pods_used_s = (after.pods_used_s or 0.0) - (before.pods_used_s or 0.0)
+    periods = after.periods - before.periods
+    throttled_periods = after.throttled_periods - before.throttled_periods
+    return _NodeUse(
+        cores=used_s / duration_s,
+        system_cores=(used_s - pods_used_s) / duration_s,
+        throttled_share=throttled_periods / max(1, periods),
+    )
 
 
 def mean_use(windows: Sequence[CpuUse]) -> CpuUse:
-    """Return the mean of these windows."""
-    return CpuUse(*(fmean(getattr(window, field) for window in windows) for field in CpuUse.__slots__))
+    """Return the mean of each figure over these windows."""
+    means = {}
+    for field in fields(CpuUse):
+        means[field.name] = fmean(getattr(window, field.name) for window in windows)
+    return CpuUse(**means)
 
 
 def is_level(first: CpuUse, last: CpuUse) -> bool:
-    """Return whether the app nodes' use neither rose nor fell between these windows."""
+    """Return whether the app nodes' use neither rose nor fell between two windows."""
     return abs(last.app_cores - first.app_cores) <= LEVEL_SHARE * last.app_cores
 
 
 def await_idle(cluster: PlatformCluster, progress: Progress) -> None:
-    """Wait until the pods have finished starting, on nodes that get no caps.
+    """Wait until the pods have finished starting. This is for nodes that get no caps.
 
     Raises:
-        Aborted: the app nodes' use is still falling.
+        Aborted: the app nodes' use is still falling after `SETTLE_TIMEOUT_S`.
     """
-    uses = [measure_window(cluster, cluster.clock.sleep).app_cores]
+    cores = measure_window(cluster, cluster.clock.sleep).app_cores
 
-    def falling() -> str | None:
-        uses.append(measure_window(cluster, cluster.clock.sleep).app_cores)
-        return f"a node uses {uses[-1]:.3f} cores, and this is still falling" if uses[-1] < (1 - LEVEL_SHARE) * uses[-2] else None
+    def describe_fall() -> str | None:
+        """Measure one more window. Return why the wait goes on, or None to end it."""
+        nonlocal cores
+        previous_cores = cores
+        cores = measure_window(cluster, cluster.clock.sleep).app_cores
+        if cores < (1 - LEVEL_SHARE) * previous_cores:
+            return f"a node uses {cores:.3f} cores, and this is still falling"
+        return None
 
-    wait_until(progress, cluster.clock, "the nodes' CPU use to settle", falling, SETTLE_TIMEOUT_S)
+    goal = "the nodes' CPU use to settle"
+    wait_until(progress, cluster.clock, goal, describe_fall, SETTLE_TIMEOUT_S)
