@@ -1,27 +1,53 @@
-"""Makes the manual's pictures of a run, a shipper test or a sweep: `.venv/bin/python scripts/pictures.py runs/example`.
+"""Takes the manual's pictures of a result: `.venv/bin/python scripts/pictures.py runs/example`.
 
-For a run of `cascade` it also takes the overview and records the live page. It needs Chromium and the development packages.
+The folder may hold a run, a shipper test or a sweep. The script opens its page in Chromium, and
+overwrites the matching files in docs/pictures. A run of `cascade` also gives the overview and the
+animated replay. The script needs Chromium and the development packages.
 """
 
-import io
 import json
 import shutil
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import urlsplit
 
-from PIL import Image
-from playwright.sync_api import Browser, Page, Route, sync_playwright
+from playwright.sync_api import Browser, Page, sync_playwright
 
-from lab.adapters.clock import SystemClock
 from lab.core.paths import project
-from lab.results.routes import ReportSite
-from lab.results.run_index import ListedRun, RunIndex
+from scripts.manual.recording import record_replay
 
-PAGE_WIDTH_PX, OVERVIEW_WIDTH_PX = 1040, 1160
-TOP_MARGIN_PX = 12
-CHARTS_BY_PICTURE = {
+PICTURES_FOLDER = project() / "docs" / "pictures"
+PAGE_WIDTH_PX = 1040
+OVERVIEW_WIDTH_PX = 1160
+WINDOW_HEIGHT_PX = 900
+MARGIN_PX = 12
+
+
+@dataclass(frozen=True, slots=True)
+class PageTop:
+    """Describes a picture of the top of a page.
+
+    Args:
+        marker_file: the file by which the kind of result is recognized.
+        page_file: the page in the result's folder.
+        last_element: the CSS selector of the element with which the picture ends.
+        picture_file: the name of the picture.
+    """
+
+    marker_file: str
+    page_file: str
+    last_element: str
+    picture_file: str
+
+
+PAGE_TOPS = (
+    PageTop("sweep.html", "sweep.html", "main > section", "sweep.png"),
+    PageTop("summary.md", "report.html", "#scorecard tbody tr:nth-child(4)", "scorecard.png"),
+)
+"""A sweep and a shipper test each give one picture."""
+
+CHART_PICTURES = {
     "cascade": {
         "chain-logs": ("kafka", "shipped", "backlog"),
         "chain-nodes": ("throttled", "lease", "strips"),
@@ -30,138 +56,100 @@ CHARTS_BY_PICTURE = {
     },
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
 }
-"""Each picture of an experiment shows these charts of the report."""
-PAGE_TOP_PICTURES = {
-    "sweep.html": ("sweep.html", "sweep", "main > section"),
-    "summary.md": ("report.html", "scorecard", "#scorecard tbody tr:nth-child(4)"),
-}
-"""A folder with one of these files gives one picture: the page, the picture's name, and the part with which it ends."""
+"""The pictures of each experiment by name, and the report's charts that each picture shows."""
+
+CHARTS_SECTION = "section.zooms"
 KEEP_ONLY_CHARTS_JS = """(names) => {
   const section = document.querySelector("section.zooms");
-  const parts = names.map((name) => section.querySelector(`#panel-${name}, #${name}`)).filter(Boolean);
-  section.replaceChildren(section.querySelector("#ruler"), ...parts);
+  const find = (name) => section.querySelector(`#panel-${name}, #${name}`);
+  section.replaceChildren(section.querySelector("#ruler"), ...names.map(find).filter(Boolean));
   lab.charts.filter(({ holder }) => holder.isConnected).forEach(lab.draw);
   section.style.marginTop = "40px";
   for (const button of section.querySelectorAll("button.plain")) button.remove();
 }"""
-RECORDING_BYTES_MAX = 1_000_000
-RECORDING_SPEED = 13
-"""Each frame of the recording is this many seconds of the run."""
-FRAME_MS, LAST_FRAME_MS = 300, 4000
-SEEK_ANIMATIONS_JS = (
-    "share => document.getAnimations().map((each) => { each.pause(); each.currentTime = share * each.effect.getTiming().duration; }).length"
-)
+"""Reduces a report's charts to the time axis and the named ones, and removes their buttons."""
 
 
-class SteppedClock(SystemClock):
-    """Jumps ahead instead of sleeping, so that a recording does not depend on the speed of the machine."""
+def take_pictures(browser: Browser, folder: Path) -> None:
+    """Take every picture that the manual shows of the result in this folder."""
+    page = browser.new_page(viewport={"width": PAGE_WIDTH_PX, "height": WINDOW_HEIGHT_PX})
 
-    def __init__(self) -> None:
-        self._now_s = 0.0
-
-    def now_s(self) -> float:
-        return self._now_s
-
-    def sleep(self, seconds: float) -> None:
-        self._now_s += seconds
-
-
-def record_replay_gif(browser: Browser, run: Path, picture: Path) -> None:
-    """Record the large-screen mode of a replay as an animated GIF. The script answers the page's requests itself, one per frame."""
-    site = ReportSite(RunIndex(run.parent, SteppedClock()))
-    page = browser.new_page(viewport={"width": 1120, "height": 630}, color_scheme="dark")
-    polls: list[Route] = []
-
-    def answer(route: Route) -> None:
-        address = urlsplit(route.request.url)
-        reply = site.answer(f"{address.path}?{address.query}")
-        route.fulfill(status=reply.status, content_type=reply.kind, body=reply.body)
-
-    page.route("**/*", lambda route: polls.append(route) if "wait=" in route.request.url else answer(route))
-    page.goto(f"http://localhost/runs/{ListedRun(run.name).url_segment}/replay?speed={RECORDING_SPEED}#large")
-    frames: list[tuple[bytes, int]] = []
-    while not page.locator("#links").count():
-        if not polls:
-            page.wait_for_timeout(20)
-            continue
-        shares = (0.35, 0.6, 1) if page.evaluate(SEEK_ANIMATIONS_JS, 0) else (1,)  # Moving pods get two more frames.
-        for share in shares:
-            page.evaluate(SEEK_ANIMATIONS_JS, share)
-            frames.append((page.screenshot(), FRAME_MS if len(shares) == 1 else FRAME_MS // 2))
-        answer(polls.pop())
-    frames.append((page.screenshot(), LAST_FRAME_MS))
-    page.close()
-    _save_gif(frames[1:], picture)
-
-
-def _save_gif(frames: Sequence[tuple[bytes, int]], picture: Path) -> None:
-    """Save the frames with one palette, so that each frame only stores the pixels that changed."""
-    images = [Image.open(io.BytesIO(png)).convert("RGB") for png, _ in frames]
-    samples = images[:: len(images) // 4]
-    sheet = Image.new("RGB", (images[0].width, images[0].height * len(samples)))
-    for row, image in enumerate(samples):
-        sheet.paste(image, (0, row * image.height))
-    palette = sheet.quantize(96, Image.Quantize.FASTOCTREE)
-    first, *others = (image.quantize(palette=palette, dither=Image.Dither.NONE) for image in images)
-    first.save(picture, save_all=True, append_images=others, duration=[duration_ms for _, duration_ms in frames], loop=0, optimize=True)
-    if (size := picture.stat().st_size) > RECORDING_BYTES_MAX:
-        sys.exit(f"{picture} has {size:,} bytes, and the limit is {RECORDING_BYTES_MAX:,}. Raise RECORDING_SPEED.")
-
-
-def screenshot_page_top(page: Page, report: str, picture: Path, down_to: str) -> None:
-    """Take the page from the top to the end of a part."""
-    page.goto(report)
-    page.wait_for_load_state("networkidle")
-    bottom = _element_bottom_px(page, down_to)
-    page.screenshot(path=picture, full_page=True, clip={"x": 0, "y": 0, "width": PAGE_WIDTH_PX, "height": bottom})
-
-
-def screenshot_overview(browser: Browser, report: str, picture: Path) -> None:
-    """Take the summary and the overview, at twice the resolution."""
-    page = browser.new_page(viewport={"width": OVERVIEW_WIDTH_PX, "height": 900}, device_scale_factor=2)
-    page.goto(report)
-    page.locator(".mode").evaluate("button => button.remove()")
-    bottom = _element_bottom_px(page, "#overview") + TOP_MARGIN_PX
-    page.screenshot(path=picture, clip={"x": 0, "y": 0, "width": OVERVIEW_WIDTH_PX, "height": bottom})
-    page.close()
-
-
-def screenshot_charts(page: Page, report: str, folder: Path, pictures: Mapping[str, Sequence[str]]) -> None:
-    """Take one picture for each group of charts."""
-    for name, charts in pictures.items():
-        page.goto(report)
-        page.wait_for_load_state("networkidle")
-        page.evaluate(KEEP_ONLY_CHARTS_JS, charts)
-        top = _element_top_px(page, "section.zooms") - TOP_MARGIN_PX
-        size = {"x": 0, "y": top, "width": PAGE_WIDTH_PX, "height": _element_bottom_px(page, "section.zooms") - top}
-        page.screenshot(path=folder / f"{name}.png", full_page=True, clip=size)
-
-
-def screenshot_folder(page: Page, folder: Path) -> None:
-    """Take the pictures of what is in this folder."""
-    pictures = project() / "docs" / "pictures"
-    for marker, (name, picture, down_to) in PAGE_TOP_PICTURES.items():
-        if (folder / marker).exists():
-            screenshot_page_top(page, (folder / name).as_uri(), pictures / f"{picture}.png", down_to)
+    for top in PAGE_TOPS:
+        if (folder / top.marker_file).exists():
+            screenshot_page_top(page, folder, top)
             return
-    experiment = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))["experiment"]
-    report = (folder / "report.html").as_uri()
-    if experiment == "cascade" and page.context.browser:
-        screenshot_overview(page.context.browser, report, pictures / "overview.png")
-        record_replay_gif(page.context.browser, folder, pictures / "cascade.gif")
-    screenshot_charts(page, report, pictures, CHARTS_BY_PICTURE[experiment])
+
+    verdict = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))
+    experiment = verdict["experiment"]
+    report = folder / "report.html"
+    if experiment == "cascade":
+        screenshot_overview(browser, report, PICTURES_FOLDER / "overview.png")
+        record_replay(browser, folder, PICTURES_FOLDER / "cascade.gif")
+
+    for name, charts in CHART_PICTURES[experiment].items():
+        screenshot_charts(page, report, charts, PICTURES_FOLDER / f"{name}.png")
 
 
-def _element_top_px(page: Page, place: str) -> float:
-    return float(page.locator(place).first.evaluate("part => part.getBoundingClientRect().top + scrollY"))
+def screenshot_page_top(page: Page, folder: Path, top: PageTop) -> None:
+    """Take a result's page from its top to the end of `top.last_element`."""
+    _open(page, folder / top.page_file)
+    bottom_px = _edge_px(page, top.last_element, "bottom")
+    _screenshot_band(page, 0, bottom_px, PICTURES_FOLDER / top.picture_file)
 
 
-def _element_bottom_px(page: Page, place: str) -> float:
-    return float(page.locator(place).first.evaluate("part => part.getBoundingClientRect().bottom + scrollY"))
+def screenshot_overview(browser: Browser, report: Path, picture: Path) -> None:
+    """Take the summary and the overview of a report, at twice the resolution."""
+    page = browser.new_page(
+        viewport={"width": OVERVIEW_WIDTH_PX, "height": WINDOW_HEIGHT_PX}, device_scale_factor=2
+    )
+    page.goto(report.as_uri())
+    page.locator(".mode").evaluate("button => button.remove()")
+
+    height_px = _edge_px(page, "#overview", "bottom") + MARGIN_PX
+    page.screenshot(
+        path=picture, clip={"x": 0, "y": 0, "width": OVERVIEW_WIDTH_PX, "height": height_px}
+    )
+    page.close()
+
+
+def screenshot_charts(page: Page, report: Path, charts: Sequence[str], picture: Path) -> None:
+    """Take the named charts of a report, one below the other."""
+    _open(page, report)
+    page.evaluate(KEEP_ONLY_CHARTS_JS, charts)
+
+    top_px = _edge_px(page, CHARTS_SECTION, "top") - MARGIN_PX
+    bottom_px = _edge_px(page, CHARTS_SECTION, "bottom")
+    _screenshot_band(page, top_px, bottom_px, picture)
+
+
+def _open(page: Page, file: Path) -> None:
+    page.goto(file.as_uri())
+    page.wait_for_load_state("networkidle")
+
+
+def _edge_px(page: Page, selector: str, edge: str) -> float:
+    """Return how far the "top" or "bottom" edge of an element is from the top of the page."""
+    script = f"element => element.getBoundingClientRect().{edge} + scrollY"
+    return float(page.locator(selector).first.evaluate(script))
+
+
+def _screenshot_band(page: Page, top_px: float, bottom_px: float, picture: Path) -> None:
+    """Take the whole width of the page between two heights, also beyond the window."""
+    page.screenshot(
+        path=picture,
+        full_page=True,
+        clip={"x": 0, "y": top_px, "width": PAGE_WIDTH_PX, "height": bottom_px - top_px},
+    )
+
+
+def main() -> None:
+    """Take the pictures of the folder that the command line names."""
+    folder = Path(sys.argv[1]).resolve()
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+        take_pictures(browser, folder)
+        browser.close()
 
 
 if __name__ == "__main__":
-    with sync_playwright() as running:
-        browser = running.chromium.launch(executable_path=shutil.which("chromium"))
-        screenshot_folder(browser.new_page(viewport={"width": PAGE_WIDTH_PX, "height": 900}), Path(sys.argv[1]).resolve())
-        browser.close()
+    main()

@@ -9,7 +9,7 @@ from typer.testing import CliRunner
 
 from lab.cli.main import app
 from lab.cli.on_demand import COMMANDS
-from scripts.update_docs import all_commands
+from scripts.manual.commands import all_commands
 
 
 def examples(command: Any) -> list[str]:

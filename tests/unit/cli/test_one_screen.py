@@ -10,7 +10,7 @@ from lab.cli.example_command import RECORDED_RUN_FOLDER, RECORDED_SHIPPER_TEST_F
 from lab.live.console import LabConsole
 from lab.shippers.scorecard.overview import overview_lines
 from lab.shippers.scorecard.stored import judge_folder
-from scripts.update_docs import all_commands
+from scripts.manual.commands import all_commands
 from tests.support.command_line import SET_SHORT
 
 LINES, COLUMNS = 40, 100

@@ -9,7 +9,7 @@ from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.core.paths import project
 from lab.history.history import HISTORY_FILE, History
 from lab.report.serve.live_metrics import LiveMetrics
-from scripts.update_docs import all_commands
+from scripts.manual.commands import all_commands
 
 LINES = (project() / "tests" / "data" / "golden" / "released-commands.txt").read_text(encoding="utf-8").splitlines()[1:]
 ALL = dict(all_commands())

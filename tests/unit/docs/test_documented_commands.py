@@ -21,7 +21,8 @@ from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.cli.main import main
 from lab.core.paths import project
 from lab.experiments.load import EXPERIMENTS
-from scripts.update_docs import all_commands, manual_pages
+from scripts.manual.commands import all_commands
+from scripts.update_docs import manual_pages
 from tests.support import histories
 
 FILE_COMMANDS = {"example", "experiments", "judge", "report", "why", "diff", "export"}

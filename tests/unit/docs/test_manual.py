@@ -7,7 +7,8 @@ from pages import FENCED, blocks, spans
 
 from lab.core.paths import project
 from lab.report.sweep.proportions import format_count
-from scripts.update_docs import manual_pages, stored_sweep
+from scripts.manual.stored_sweeps import stored_sweep
+from scripts.update_docs import manual_pages
 
 DOCS = project() / "docs"
 FIRST_PAGES = [project() / "README.md", *sorted((DOCS / "start").glob("*.md")), *sorted(DOCS.glob("*/tutorial.md"))]

@@ -9,7 +9,9 @@ from lab.core.paths import project
 from lab.experiments.fixes import BEST_FIXES, FIXES
 from lab.report.sweep.attempts import Attempt
 from lab.report.sweep.tables import render_csv
-from scripts.update_docs import SWEEP_COLUMNS, count_failures, generate_part, manual_pages, regenerate_parts, stored_sweep
+from scripts.manual.stored_sweeps import count_failures, stored_sweep
+from scripts.manual.sweep_table import SWEEP_COLUMNS
+from scripts.update_docs import generate_part, manual_pages, regenerate_parts
 from tests.support.fix_runs import COLLAPSE, NODES_LOST, QUIET, with_failures, with_users_p99
 
 
@@ -25,7 +27,7 @@ def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(tmp_pa
     runs = ["deviated,quiet,0.6,65,4,0", "deviated,quiet,0.2,0,1,0", "deviated,fired,0.2,inf,5,0.57", "unknown,quiet,1,9,5,0"]
     (tmp_path / "docs" / "sweeps").mkdir(parents=True)
     (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *(f"cpu,{run}" for run in runs)]))
-    monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
+    monkeypatch.setattr("scripts.manual.stored_sweeps.project", lambda: tmp_path)
     *table, _, notes = generate_part("sweep", "made-up").splitlines()
     assert table[2:] == [
         "| held | 0 of 3 |",
@@ -44,7 +46,7 @@ def test_a_lesson_has_only_the_rows_in_which_its_variants_differ(tmp_path, monke
     runs = ["old,deviated,fired,1,,5,0.57", "new,deviated,fired,1,,5,0.57", "newer,deviated,fired,1,,5,0"]
     (tmp_path / "docs" / "sweeps").mkdir(parents=True)
     (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *runs]))
-    monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
+    monkeypatch.setattr("scripts.manual.stored_sweeps.project", lambda: tmp_path)
     assert generate_part("sweep", "made-up").splitlines()[2:] == ["| failed requests | 57 % | 57 % | 0 % |"]
 
 
@@ -58,7 +60,7 @@ def test_the_table_of_fixes_joins_only_runs_that_cut_the_chain_at_the_same_links
     attempts = {arm: [Attempt("round 1", verdict) for verdict in verdicts] for arm, verdicts in runs.items()}
     (tmp_path / "docs" / "sweeps").mkdir(parents=True)
     (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text(render_csv(["arm"], attempts))
-    monkeypatch.setattr("scripts.update_docs.project", lambda: tmp_path)
+    monkeypatch.setattr("scripts.manual.stored_sweeps.project", lambda: tmp_path)
     *table, _, key = generate_part("fixes", "made-up").splitlines()
     rows = [line.strip("| ").split(" | ") for line in table[2:]]
     assert [(*row[:2], "".join(row[2:11]), row[11]) for row in rows] == [
