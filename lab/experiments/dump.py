@@ -66,8 +66,11 @@ def copy_with_overrides(
 def _remove_line_comment(tree: CommentedMap, location: Location) -> None:
     *parent_keys, field = location
     group: Any = tree
-    for key in parent_keys:
-        group = group[key]
+    try:
+        for key in parent_keys:
+            group = group[key]
+    except (LookupError, TypeError):
+        return  # A later override has replaced the list or group that had this field.
     if not isinstance(group, CommentedMap) or field not in group.ca.items:
         return
 

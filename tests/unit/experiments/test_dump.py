@@ -39,3 +39,10 @@ def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: 
     assert not re.search("#.*7,000", copy_with_overrides(tmp_path / "mine.yaml", "log-burst", ["workload.flood_lines_per_s=14000"]))
     assert lines[lines.index("seed: 3") + 2].endswith("lab run baseline")  # the comment on the next line stays
     assert any(line.startswith("  watches: 2000  ") and "# One pod" in line for line in lines)
+
+
+def test_a_later_override_may_remove_a_changed_field(tmp_path: Path) -> None:
+    # The first override also moves faults.0.heal_at_s.
+    text = copy_with_overrides(tmp_path / "mine.yaml", "cascade", ["outage_s=90", "faults=[]"])
+    assert "outage_s: 90" in text.splitlines()
+    assert "pause-broker" not in text
