@@ -1,7 +1,12 @@
-"""Carries out an operator's actions: starts them, looks for their effect, lets shed load back in steps, and undoes them.
+"""Carries out an operator's *actions*, such as shedding load or stopping the shippers.
 
-As with a fault, an action is in the ledger and the node agent has its undo commands before it starts. Nothing here waits for an effect,
-so that the timeline and other actions go on in the meantime.
+An action is treated like a fault: before it starts, it is in the ledger, and the node agent has its
+undo commands. The history records each of its states:
+
+    started -> witnessed (its effect was seen) -> released (its undo has begun) -> ended
+
+Shed load is *readmitted* in steps between the last two. Nothing here waits for an effect, so that
+the timeline and other actions go on. `lab.runner.response` decides when an action starts.
 """
 
 from copy import copy
@@ -10,20 +15,34 @@ from typing import Any
 
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.ledger import Entry, Ledger
-from lab.faults.operator_action import TIMING_FIELDS, Baseline, LoadShedding, OperatorAction, Targets
+from lab.faults.operator_action import (
+    TIMING_FIELDS,
+    Baseline,
+    LoadShedding,
+    OperatorAction,
+    Targets,
+)
 from lab.history.recorder import Recorder
-from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry, not_healed_error
+from lab.runner.heal import HealFailure, close_ledger_entry, heal_and_close_entry, not_healed_error
 from lab.runner.watchdog_client import Watchdog
 
 CHECK_INTERVAL_S = 2.0
-"""The effect is checked at this interval until it is visible. A check may start kubectl, which costs CPU."""
+"""The effect is checked this often until it is seen. A check may start kubectl, which costs CPU."""
+
 REAPPLY_INTERVAL_S = 5.0
-"""A new pod needs about this long to start."""
+"""Some actions are applied again at this interval. A new pod needs about this long to start."""
 
 
 @dataclass(slots=True)
 class StartedAction:
-    """Holds the state of an action that was started. Times are seconds on the run clock."""
+    """Tracks an action from its start until it is undone. Times are seconds on the run clock.
+
+    Args:
+        baseline: the state that the undo restores.
+        release_at_s: when the undo begins, or None if the action lasts until the end of the run.
+        last_event: is recorded as the cause of the action's next event.
+        problem: why the last failed attempt failed.
+    """
 
     action: OperatorAction
     number: int
@@ -31,10 +50,10 @@ class StartedAction:
     entry: Entry
     started_at_s: float
     release_at_s: float | None
-    event: int | None = None
+    last_event: int | None = None
     ended_at_s: float | None = None
-    check_at_s: float = 0.0
-    steps_done: int = 0
+    next_check_s: float = 0.0
+    readmitted_steps: int = 0
     is_applied: bool = False
     is_witnessed: bool = False
     is_released: bool = False
@@ -42,71 +61,93 @@ class StartedAction:
 
 
 class ActionRunner:
-    """Carries out the actions of one run. Only the run's own thread may use it.
+    """Carries out the actions of one run. Only the run's own thread may use this class.
 
     Args:
-        run: name of the run.
-        targets: what the actions change.
-        ledger: gets each action before it starts.
-        recorder: records each change of an action.
-        watchdog: undoes the actions if this process dies.
+        run: the name of the run.
+        targets: the cluster and the clients that the actions change.
+
+    Attributes:
+        in_place: the actions that are started and not yet undone, by name.
     """
 
-    def __init__(self, run: str, targets: Targets, ledger: Ledger, recorder: Recorder, watchdog: Watchdog) -> None:
-        self._run = run
+    def __init__(
+        self, run: str, targets: Targets, ledger: Ledger, recorder: Recorder, watchdog: Watchdog
+    ) -> None:
+        self.in_place: dict[str, StartedAction] = {}
+        self._run_name = run
         self._targets = targets
         self._ledger = ledger
         self._recorder = recorder
         self._watchdog = watchdog
-        self._count = 0
-        self.in_place: dict[str, StartedAction] = {}
+        self._last_number = 0
 
     def start(self, action: OperatorAction, step: int | None, undo_by_s: float) -> StartedAction:
-        """Store how to undo the action, and start it. If the cluster does not answer at that point, `advance` tries again.
+        """Store the action's undo, and apply the action. If applying fails, `advance` retries it.
 
         Args:
-            action: the action.
-            step: its place in the runbook, or None if it is taken by hand.
-            undo_by_s: deadline for the watchdog and the node agent, on the system's monotonic clock.
+            action: the action to start.
+            step: its index in the runbook, or None if the user starts it by hand.
+            undo_by_s: the monotonic time at which the watchdog and the node agent undo it.
 
         Raises:
-            Refused: it is already in place.
+            Refused: the action is already in place.
             Aborted: the ledger or the history cannot be written.
             LabError: the cluster did not answer, and nothing was changed.
         """
-        if action.action in self.in_place:
-            raise Refused(f"start {action.action}", "it is already in place", f"lab act {action.action} --release")
+        name = action.action
+        if name in self.in_place:
+            raise Refused(f"start {name}", "it is already in place", f"lab act {name} --release")
+
         self._watchdog.ensure_ready()
-        baseline, self._count = action.read_baseline(self._targets), self._count + 1
+        baseline = action.read_baseline(self._targets)
+        self._last_number += 1
+        number = self._last_number
+
         record = {"settings": action.model_dump(mode="json"), "baseline": baseline}
-        entry = Entry(f"{self._run}/action-{self._count}", action.action, record, undo_by_s)
-        self._store_undo(entry, action, baseline)
+        entry = Entry(f"{self._run_name}/action-{number}", name, record, undo_by_s)
+        self._open_in_ledger(entry)
+        self._register_undo(entry, action, baseline)
+
         now_s = self._recorder.now_s()
-        started = StartedAction(action, self._count, baseline, entry, now_s, None if action.for_s is None else now_s + action.for_s)
-        self.in_place[action.action] = started
-        self._record(started, "started", step=step, settings=action.model_dump(mode="json", exclude={"action", *TIMING_FIELDS}))
+        release_at_s = None if action.for_s is None else now_s + action.for_s
+        started = StartedAction(action, number, baseline, entry, now_s, release_at_s)
+        self.in_place[name] = started
+
+        settings = action.model_dump(mode="json", exclude={"action", *TIMING_FIELDS})
+        self._record(started, "started", step=step, settings=settings)
         self._apply_and_check(started)
         return started
 
     def record_failure(self, action: OperatorAction, step: int, error: LabError) -> None:
         """Record that a step of the runbook could not be started."""
-        self._count += 1
-        reason = f"{error.failure}: {error.cause}"
-        self._recorder.record("action", sync=True, action=action.action, change="failed", number=self._count, step=step, reason=reason)
+        self._last_number += 1
+        self._recorder.record(
+            "action",
+            sync=True,
+            action=action.action,
+            change="failed",
+            number=self._last_number,
+            step=step,
+            reason=f"{error.failure}: {error.cause}",
+        )
 
     def release(self, name: str) -> None:
-        """Begin to undo an action at the next `advance`.
+        """Make the next `advance` begin to undo an action.
 
         Raises:
-            Refused: it is not in place, or is already being released.
+            Refused: the action is not in place, or is already being released.
         """
         started = self.in_place.get(name)
-        if started is None or started.is_released:
-            raise Refused(f"release {name}", "it is already being released" if started else "it is not in place", "lab act")
+        if started is None:
+            raise Refused(f"release {name}", "it is not in place", "lab act")
+        if started.is_released:
+            raise Refused(f"release {name}", "it is already being released", "lab act")
+
         started.release_at_s = self._recorder.now_s()
 
     def advance(self) -> None:
-        """Do what is due for each action that is in place.
+        """Check, reapply or release each action that is in place, if that is due.
 
         Raises:
             NotHealed: an action could not be undone.
@@ -114,34 +155,48 @@ class ActionRunner:
         for started in list(self.in_place.values()):
             now_s = self._recorder.now_s()
             if started.release_at_s is not None and now_s >= started.release_at_s:
-                self._release_next_part(started, now_s - started.release_at_s)
-            elif now_s >= started.check_at_s:
+                self._advance_release(started, elapsed_s=now_s - started.release_at_s)
+            elif now_s >= started.next_check_s:
                 self._apply_and_check(started)
 
     def undo_all(self) -> list[HealFailure]:
         """Undo every action that is in place, newest first, and return the failures."""
-        return [failure for started in reversed(list(self.in_place.values())) if (failure := self._undo(started))]
+        failures = []
+        for started in reversed(list(self.in_place.values())):
+            failure = self._undo(started)
+            if failure:
+                failures.append(failure)
+        return failures
 
-    def _store_undo(self, entry: Entry, action: OperatorAction, baseline: Baseline) -> None:
+    def _open_in_ledger(self, entry: Entry) -> None:
         try:
             self._ledger.open(entry)
         except OSError as error:
-            why = f"{error.strerror or error}; the action was not started"
-            raise Aborted(f"write the ledger before {action.action}", why, "free disk space") from error
+            reason = error.strerror or error
+            cause = f"{reason}; the action was not started"
+            what = f"write the ledger before {entry.fault}"
+            raise Aborted(what, cause, "free disk space") from error
         self._watchdog.ledger_changed()
+
+    def _register_undo(self, entry: Entry, action: OperatorAction, baseline: Baseline) -> None:
+        """Give the node agent the commands that `undo` sends to a recording copy of the cluster."""
         cluster = self._targets.cluster
         commands: list[dict[str, Any]] = []
-        recording = copy(cluster)
-        recording.nodes = cluster.nodes.recording_copy(commands)
+        recording_cluster = copy(cluster)
+        recording_cluster.nodes = cluster.nodes.recording_copy(commands)
+
         try:
-            action.undo(replace(self._targets, cluster=recording, queries=None), baseline)
-            cluster.nodes.register_undo(entry.id, commands, entry.heal_by_s - cluster.clock.now_s())
+            action.undo(replace(self._targets, cluster=recording_cluster, queries=None), baseline)
+            undo_after_s = entry.heal_by_s - cluster.clock.now_s()
+            cluster.nodes.register_undo(entry.id, commands, undo_after_s)
         except LabError:
-            close_ledger_entry(self._ledger, entry)
+            close_ledger_entry(self._ledger, entry)  # Nothing has changed yet.
             raise
 
     def _apply_and_check(self, started: StartedAction) -> None:
-        action, evidence = started.action, None
+        """Apply the action if it needs that, check for its effect, and schedule the next check."""
+        action = started.action
+        evidence = None
         try:
             if not started.is_applied or action.is_reapplied:
                 action.apply(self._targets, started.baseline)
@@ -150,35 +205,53 @@ class ActionRunner:
                 evidence = action.prove_effect(self._targets, started.baseline)
         except (LabError, ValueError) as error:  # A busy Docker daemon can lose a program's output.
             self._record_problem(started, error)
+
         if evidence:
             started.is_witnessed = True
             self._record(started, "witnessed", evidence=evidence)
-        started.check_at_s = self._recorder.now_s() + (REAPPLY_INTERVAL_S if started.is_witnessed else CHECK_INTERVAL_S)
 
-    def _release_next_part(self, started: StartedAction, released_for_s: float) -> None:
-        action = started.action
+        interval_s = REAPPLY_INTERVAL_S if started.is_witnessed else CHECK_INTERVAL_S
+        started.next_check_s = self._recorder.now_s() + interval_s
+
+    def _advance_release(self, started: StartedAction, elapsed_s: float) -> None:
+        """Do the part of a release that is due `elapsed_s` after its beginning."""
         if not started.is_released:
-            if not started.is_witnessed:
+            if not started.is_witnessed:  # This is the last chance to see its effect.
                 self._apply_and_check(started)
             started.is_released = True
             self._record(started, "released")
-        if not isinstance(action, LoadShedding) or released_for_s >= (action.steps - 1) * action.step_s:
-            if failure := self._undo(started):
-                raise not_healed_error([failure])
-        elif (steps_due := 1 + int(released_for_s / action.step_s)) > started.steps_done:
-            try:
-                action.readmit(self._targets, started.baseline, steps_due / action.steps)
-            except LabError as error:
-                self._record_problem(started, error)
-            else:
-                started.steps_done = steps_due
-                self._record(started, "readmitted", share=round(steps_due / action.steps, 3))
+
+        # Shed load returns in steps. The last of them is the undo itself.
+        action = started.action
+        if isinstance(action, LoadShedding) and elapsed_s < (action.steps - 1) * action.step_s:
+            self._readmit_load(started, action, elapsed_s)
+            return
+
+        failure = self._undo(started)
+        if failure:
+            raise not_healed_error([failure])
+
+    def _readmit_load(self, started: StartedAction, action: LoadShedding, elapsed_s: float) -> None:
+        due_steps = 1 + int(elapsed_s / action.step_s)
+        if due_steps <= started.readmitted_steps:
+            return
+
+        share = due_steps / action.steps
+        try:
+            action.readmit(self._targets, started.baseline, share)
+        except LabError as error:
+            self._record_problem(started, error)
+        else:
+            started.readmitted_steps = due_steps
+            self._record(started, "readmitted", share=round(share, 3))
 
     def _undo(self, started: StartedAction) -> HealFailure | None:
-        why = heal_entry(started.entry, self._targets.cluster, self._targets) or close_ledger_entry(self._ledger, started.entry)
+        targets = self._targets
+        problem = heal_and_close_entry(started.entry, self._ledger, targets.cluster, targets)
         self._watchdog.ledger_changed()
-        if why is not None:
-            return HealFailure(started.entry, why)
+        if problem is not None:
+            return HealFailure(started.entry, problem)
+
         del self.in_place[started.action.action]
         started.ended_at_s = self._recorder.now_s()
         self._record(started, "ended")
@@ -191,11 +264,14 @@ class ActionRunner:
             started.problem = problem
             self._record(started, "failed", reason=problem[:300])
 
-    def _record(self, started: StartedAction, change: str, **more: Any) -> None:
-        """Record a change of an action. A history that cannot be written must not stop the undoing."""
-        fields = {"action": started.action.action, "change": change, "number": started.number, **more}
+    def _record(self, started: StartedAction, change: str, **details: Any) -> None:
+        """Record an `action` event, with the action's previous event as its cause."""
+        name = started.action.action
+        fields = {"action": name, "change": change, "number": started.number, **details}
+        cause = started.last_event
         try:
-            started.event = self._recorder.record("action", cause=started.event, sync=True, **fields)
+            started.last_event = self._recorder.record("action", cause=cause, sync=True, **fields)
         except LabError:
+            # A history that cannot be written must not stop the undoing.
             if change != "ended":
                 raise

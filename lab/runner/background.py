@@ -1,4 +1,4 @@
-"""Calls a function in a thread of its own, so that the timeline does not wait for it."""
+"""Calls a function in a thread of its own, so that a run's timeline does not wait for it."""
 
 import threading
 from collections.abc import Callable
@@ -8,15 +8,19 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-def in_background(name: str, call: Callable[[], T]) -> Future[T]:
-    """Return the future result of `call`. Unlike an executor's thread, this one cannot keep the process from exiting."""
-    result: Future[T] = Future()
+def in_background(thread_name: str, function: Callable[[], T]) -> Future[T]:
+    """Start `function` in a daemon thread, and return its future result.
+
+    Unlike the thread of a `ThreadPoolExecutor`, this thread cannot keep the process from exiting
+    if the function never returns.
+    """
+    future: Future[T] = Future()
 
     def run() -> None:
         try:
-            result.set_result(call())
-        except BaseException as error:  # noqa: BLE001  # `result()` raises it in the runner's thread.
-            result.set_exception(error)
+            future.set_result(function())
+        except BaseException as error:  # noqa: BLE001  # `future.result()` raises it again.
+            future.set_exception(error)
 
-    threading.Thread(target=run, name=name, daemon=True).start()
-    return result
+    threading.Thread(target=run, name=thread_name, daemon=True).start()
+    return future

@@ -1,4 +1,8 @@
-"""Makes the pods write the backlog of a time-lapse while Kafka is paused, and counts what they wrote."""
+"""Makes the pods write the backlog of a time-lapse, and counts what they wrote.
+
+In a *time-lapse*, Kafka is paused only briefly, and the pods meanwhile write as many log lines as a
+much longer outage would leave. `lab.runner.timeline` schedules the four steps of the writing.
+"""
 
 from dataclasses import dataclass
 from typing import Any
@@ -13,39 +17,48 @@ from lab.sizing.node_sizing import NodeSizing
 
 @dataclass(slots=True)
 class BacklogWriter:
-    """Writes one backlog, in the steps of the timeline.
-
-    The nodes have no caps during the writing. Otherwise a shipper with a disk queue would starve them before Kafka returns.
-    """
+    """Writes the backlog of one run. `sizing` is None if the nodes have no CPU caps."""
 
     plan: TimeLapse
     cluster: Cluster
     sizing: NodeSizing | None
     load: LoadGenerator
     recorder: Recorder
-    _lines_before: int = 0
+    _lines_before_pause: int = 0
 
     def advance(self, state: str, origin_s: float) -> None:
-        """Take the next step, and record it.
+        """Take one step, and record it as a `backlog` event.
 
         Args:
-            state: `pause` just before Kafka's pause, `write` just after it, `rest` when the writing is over, `end` before Kafka's return.
+            state: "pause" just before Kafka's pause, "write" just after it, "rest" when the writing
+                is over, and "end" just before Kafka returns.
             origin_s: the end of the steady phase on the run clock.
         """
-        counted: dict[str, Any] = {}
+        fields: dict[str, Any] = {}
         if state == "pause":
-            self._lines_before = self._written_lines()
+            self._lines_before_pause = self._count_written_lines()
         elif state == "write":
-            if self.sizing:
-                self.sizing.lift()
-            self.load.start_backlog(self.plan.extra_lines, origin_s + self.plan.rest_at_s - self.recorder.now_s())
+            self._start_writing(until_s=origin_s + self.plan.rest_at_s)
         elif state == "rest":
-            self.load.stop_backlog()
-            if self.sizing:
-                self.sizing.restore()
+            self._stop_writing()
         else:
-            counted = {"written": self._written_lines() - self._lines_before}
-        self.recorder.record("backlog", state=state, **counted)
+            fields["written"] = self._count_written_lines() - self._lines_before_pause
 
-    def _written_lines(self) -> int:
-        return sum(tally.written_lines for tally in parse_tallies(self.cluster.nodes.read_counter_files()).values())
+        self.recorder.record("backlog", state=state, **fields)
+
+    def _start_writing(self, until_s: float) -> None:
+        # Under their caps, a shipper with a disk queue would starve the nodes before Kafka returns.
+        if self.sizing:
+            self.sizing.lift()
+
+        duration_s = until_s - self.recorder.now_s()
+        self.load.start_backlog(self.plan.extra_lines, duration_s)
+
+    def _stop_writing(self) -> None:
+        self.load.stop_backlog()
+        if self.sizing:
+            self.sizing.restore()
+
+    def _count_written_lines(self) -> int:
+        tallies = parse_tallies(self.cluster.nodes.read_counter_files())
+        return sum(tally.written_lines for tally in tallies.values())

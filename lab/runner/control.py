@@ -1,6 +1,8 @@
-"""Passes the user's commands to a run that is held, through files in a folder that only this user can open.
+"""Passes the user's commands to a *held* run, which is one that was started with `--hold`.
 
-`lab act` and the server of the live page write a request. The runner claims it by renaming it, and writes the reply next to it.
+The commands travel as files in a folder that only this user can open. `lab act` or the server of
+the live page writes `NAME.request`. The runner claims that file by renaming it to `NAME.claimed`,
+and writes `NAME.reply`, such as `{"message": "scale-app has started."}`.
 """
 
 import contextlib
@@ -9,7 +11,7 @@ import shutil
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Literal
+from typing import Any, Literal
 from uuid import uuid4
 
 from lab.core.clock import Clock
@@ -20,18 +22,26 @@ from lab.core.polling import poll
 from lab.runner.lock import active_run_folder
 
 CONTROL_FOLDER_NAME = "control"
-"""The folder has this name in the lab's state folder, and exists only during a run that is held."""
+"""The folder has this name in the lab's state folder, and exists only during a held run."""
+
 PAGE_ADDRESS_FILE = "page-address"
 """The live page's server stores its address here, with the secret that unlocks the buttons."""
+
 REPLY_TIMEOUT_S = 60.0
-"""The runner answers within a second, unless it is waiting up to 35 s for a fault to take effect."""
+"""The runner answers within a second, unless it is waiting up to 35 s for a fault's effect."""
+
 POLL_INTERVAL_S = 0.1
+
 _READY_FILE = "ready"
+"""The runner creates this file when its steady phase is over, and it begins to take commands."""
 
 
 @dataclass(frozen=True, slots=True)
 class Command:
-    """Asks the runner to start or release an action, or to end the run. `settings` has the action's values as text."""
+    """Asks the runner to start or release an action, or to end the run.
+
+    `settings` has the action's values as text, such as `{"for_s": "60"}`.
+    """
 
     verb: Literal["start", "release", "end"]
     action: str = ""
@@ -39,7 +49,7 @@ class Command:
 
 
 class ControlServer:
-    """Receives commands in the runner."""
+    """Receives the commands, on the runner's side of the folder."""
 
     def __init__(self, state: Path) -> None:
         self._folder = state / CONTROL_FOLDER_NAME
@@ -48,78 +58,114 @@ class ControlServer:
         """Remove the folder that a killed run has left, and create an empty one for a held run.
 
         Raises:
-            Aborted: it cannot be created.
+            Aborted: the folder cannot be created.
         """
         self.remove()
+        if not is_held:
+            return
+
         try:
-            if is_held:
-                self._folder.mkdir(mode=0o700)
+            self._folder.mkdir(mode=0o700)
         except OSError as error:
-            raise Aborted(f"create {self._folder}", error.strerror or str(error), "free disk space") from error
+            cause = error.strerror or str(error)
+            raise Aborted(f"create {self._folder}", cause, "free disk space") from error
 
     def accept_commands(self) -> None:
-        """Tell clients that commands are answered from now on."""
+        """Tell the clients that commands are answered from now on."""
         (self._folder / _READY_FILE).touch()
 
     def answer(self, execute: Callable[[Command], str]) -> None:
-        """Execute the waiting commands. `execute` returns the reply; its errors are replies too, unless they abort the run."""
-        for request in sorted(self._folder.glob("*.request")):
+        """Pass each waiting command to `execute`, which returns the message for the user."""
+        for request_file in sorted(self._folder.glob("*.request")):
             try:
-                claimed = request.rename(request.with_suffix(".claimed"))
-                command = Command(**json.loads(claimed.read_text(encoding="utf-8")))
-            except (OSError, ValueError, TypeError):  # The client has withdrawn it, or the file is not a command.
-                continue
-            try:
-                reply: dict[str, object] = {"message": execute(command)}
-            except Aborted:
-                raise
-            except LabError as error:
-                reply = {"refused" if isinstance(error, Refused) else "failed": [error.tried, error.cause, error.next_step]}
+                claimed_file = request_file.rename(request_file.with_suffix(".claimed"))
+                command = Command(**json.loads(claimed_file.read_text(encoding="utf-8")))
+            except (OSError, ValueError, TypeError):
+                continue  # The client has withdrawn the request, or the file is not a command.
+
+            reply = _reply_to(command, execute)
             with contextlib.suppress(OSError):
-                write_atomically(request.with_suffix(".reply"), json.dumps(reply))
+                write_atomically(request_file.with_suffix(".reply"), json.dumps(reply))
 
     def remove(self) -> None:
         """Remove the folder, if it exists."""
         shutil.rmtree(self._folder, ignore_errors=True)
 
 
+def _reply_to(command: Command, execute: Callable[[Command], str]) -> dict[str, object]:
+    """Execute a command. An error becomes the reply too, unless it aborts the run."""
+    try:
+        return {"message": execute(command)}
+    except Aborted:
+        raise
+    except Refused as error:
+        return {"refused": [error.tried, error.cause, error.next_step]}
+    except LabError as error:
+        return {"failed": [error.tried, error.cause, error.next_step]}
+
+
 def find_held_run(state: Path) -> Path:
     """Return the folder of the run that takes commands.
 
     Raises:
-        Refused: there is none, or it belongs to another user.
+        Refused: there is no such run, or it belongs to another user.
     """
-    run = active_run_folder(state / LOCK.name)
-    if run is None or not (state / CONTROL_FOLDER_NAME).is_dir():
-        raise Refused("act in a run", "the active run is not held" if run else "no run is active", "lab run rehearsal --hold")
+    run_folder = active_run_folder(state / LOCK.name)
+    if run_folder is None:
+        raise Refused("act in a run", "no run is active", "lab run rehearsal --hold")
+
+    control_folder = state / CONTROL_FOLDER_NAME
+    if not control_folder.is_dir():
+        raise Refused("act in a run", "the active run is not held", "lab run rehearsal --hold")
+
     try:
-        next((state / CONTROL_FOLDER_NAME).iterdir(), None)
+        next(control_folder.iterdir(), None)  # Only the folder's owner may list it.
     except PermissionError as error:
         raise Refused("act in the run", "another user started it", "act as that user") from error
-    return run
+    return run_folder
 
 
 def send_command(command: Command, state: Path, clock: Clock) -> str:
-    """Send a command to the held run, and return its reply.
+    """Send a command to the held run, and return the run's message.
 
     Raises:
         Refused: no run takes commands, or the run refuses this one.
         Unavailable: the command failed, or there was no reply in time.
     """
     find_held_run(state)
-    folder, what = state / CONTROL_FOLDER_NAME, f"{command.verb} {command.action or 'the run'}"
+    folder = state / CONTROL_FOLDER_NAME
+    subject = command.action or "the run"
+    what = f"{command.verb} {subject}"
+
     if not (folder / _READY_FILE).exists():
-        raise Refused(what, "the run has not finished its steady phase", "wait until the outage begins, or stop the run with Ctrl-C")
-    request = folder / f"{clock.utc():%H%M%S%f}-{uuid4().hex}.request"
-    reply_file = request.with_suffix(".reply")
+        advice = "wait until the outage begins, or stop the run with Ctrl-C"
+        raise Refused(what, "the run has not finished its steady phase", advice)
+
+    # The runner answers in the order of the names, so they begin with the time.
+    request_file = folder / f"{clock.utc():%H%M%S%f}-{uuid4().hex}.request"
     try:
-        write_atomically(request, json.dumps(asdict(command)))
-        poll(clock, lambda: "no reply" if folder.is_dir() and not reply_file.exists() else None, REPLY_TIMEOUT_S, POLL_INTERVAL_S)
-        reply = json.loads(reply_file.read_text(encoding="utf-8"))
+        write_atomically(request_file, json.dumps(asdict(command)))
+        reply = _await_reply(request_file.with_suffix(".reply"), clock)
     except OSError as error:
-        raise Unavailable(what, "the run did not answer" if folder.is_dir() else "the run has ended", "lab watch") from error
+        cause = "the run did not answer" if folder.is_dir() else "the run has ended"
+        raise Unavailable(what, cause, "lab watch") from error
     finally:
-        request.unlink(missing_ok=True)
+        request_file.unlink(missing_ok=True)  # Withdraw a request that was not claimed.
+
     if "message" in reply:
         return str(reply["message"])
-    raise Refused(*reply["refused"]) if "refused" in reply else Unavailable(*reply["failed"])
+    if "refused" in reply:
+        raise Refused(*reply["refused"])
+    raise Unavailable(*reply["failed"])
+
+
+def _await_reply(reply_file: Path, clock: Clock) -> Any:
+    """Return the reply. Raise `OSError` if the time is up or the run has removed the folder."""
+
+    def why_still_waiting() -> str | None:
+        if reply_file.parent.is_dir() and not reply_file.exists():
+            return "no reply"
+        return None
+
+    poll(clock, why_still_waiting, REPLY_TIMEOUT_S, POLL_INTERVAL_S)
+    return json.loads(reply_file.read_text(encoding="utf-8"))

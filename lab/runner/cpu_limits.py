@@ -1,4 +1,9 @@
-"""Treats the caps, weights, pinning and priority of a run like faults: their undo is on disk first, and any process can carry it out."""
+"""Makes sure that a run's CPU settings are removed again, even if the run is killed.
+
+A run on kind may *limit* the nodes with CPU caps, weights and pinning to cores, and may give the
+lab *priority* over other work on the machine. Both are treated like faults: their undo is on disk
+first, and any process can carry it out. `lab.sizing` chooses and sets the caps themselves.
+"""
 
 from typing import Any
 
@@ -10,35 +15,40 @@ from lab.core.paths import FAULT_LEDGER_FILE
 from lab.experiments.experiment import Experiment
 from lab.platform import priority
 from lab.platform.cluster import ManagedCluster
-from lab.runner.heal import CPU_LIMITS, HealFailure, close_ledger_entry, heal_entry, not_healed_error
+from lab.runner.heal import CPU_LIMITS, heal_and_close
 from lab.runner.timeline import timeline_end_s
 
 MARGIN_S = 3600.0
-"""A run that is alive keeps its limits this much longer than its phases, which covers the sizing, the healing and the count of lines."""
+"""A run that is alive keeps its limits this much longer than its phases. That covers the sizing,
+the healing and the count of log lines."""
 
 
 def store_undo(cluster: ManagedCluster, experiment: Experiment) -> None:
-    """Write the undo to the ledger and to the node agent. Call this before the first limit is set.
+    """Store the undo of the limits in the ledger and at the node agent, before any limit is set.
 
     Raises:
-        LabError: it is not on disk, so no limit may be set.
+        LabError: the undo is not on disk, so no limit may be set.
     """
-    after_s = 3 * experiment.steady_s + timeline_end_s(experiment) + 2 * experiment.workload.late_lines_s + MARGIN_S
-    _open_ledger_entry(cluster, CPU_LIMITS, after_s)
+    phases_s = 3 * experiment.steady_s + timeline_end_s(experiment)
+    late_lines_s_max = 2 * experiment.workload.late_lines_s
+    undo_after_s = phases_s + late_lines_s_max + MARGIN_S
+    _open_in_ledger(cluster, CPU_LIMITS, undo_after_s)
+
     commands: list[dict[str, Any]] = []
     cluster.reset_cgroups(cluster.nodes.recording_copy(commands))
-    cluster.nodes.register_undo(CPU_LIMITS, commands, after_s)
+    cluster.nodes.register_undo(CPU_LIMITS, commands, undo_after_s)
 
 
 def raise_priority(cluster: ManagedCluster, *, is_capped: bool = False) -> priority.Priority:
-    """Write the undo to the ledger, and put the lab before other work until `remove`, if `priority.is_needed`.
+    """Give the lab priority until `remove`, if it needs that. Return the priority that it has.
 
     Raises:
         LabError: the undo is not on disk, so nothing was changed.
     """
     if not priority.is_needed(cluster, is_capped=is_capped):
         return priority.Priority(cluster.nodes.priority_weight(), includes_runner=False)
-    _open_ledger_entry(cluster, CPU_PRIORITY, priority.DURATION_S_MAX)
+
+    _open_in_ledger(cluster, CPU_PRIORITY, priority.DURATION_S_MAX)
     return priority.raise_priority(cluster.nodes)
 
 
@@ -48,14 +58,17 @@ def remove(cluster: Cluster, ledger: Ledger) -> None:
     Raises:
         NotHealed: a removal is not confirmed; the ledger keeps that entry.
     """
-    entries = [entry for entry in reversed(ledger.open_entries()) if entry.fault in (CPU_LIMITS, CPU_PRIORITY)]
-    failed = [HealFailure(entry, why) for entry in entries if (why := heal_entry(entry, cluster) or close_ledger_entry(ledger, entry))]
-    if failed:
-        raise not_healed_error(failed)
+    cpu_settings = (CPU_LIMITS, CPU_PRIORITY)
+    entries = [entry for entry in ledger.open_entries() if entry.fault in cpu_settings]
+    heal_and_close(entries, ledger, cluster)
 
 
-def _open_ledger_entry(cluster: ManagedCluster, name: str, after_s: float) -> None:
+def _open_in_ledger(cluster: ManagedCluster, name: str, undo_after_s: float) -> None:
+    ledger = Ledger(cluster.state / FAULT_LEDGER_FILE.name)
+    entry = Entry(id=name, fault=name, record={}, heal_by_s=cluster.clock.now_s() + undo_after_s)
     try:
-        Ledger(cluster.state / FAULT_LEDGER_FILE.name).open(Entry(name, name, {}, cluster.clock.now_s() + after_s))
+        ledger.open(entry)
     except OSError as error:
-        raise Aborted(f"write the ledger before {name}", f"{error.strerror or error}; nothing was set", "free disk space") from error
+        reason = error.strerror or error
+        cause = f"{reason}; nothing was set"
+        raise Aborted(f"write the ledger before {name}", cause, "free disk space") from error

@@ -1,4 +1,9 @@
-"""Looks for the effect of a fault in the background, because one look can take seconds, as when it waits for a silent broker."""
+"""Checks in the background whether an injected fault has an effect.
+
+A verdict counts only if the effect of each fault was seen, so `lab.runner.injector` repeats this
+check until it passes. One attempt can take seconds, as when it waits for a silent broker, and the
+timeline must go on meanwhile.
+"""
 
 from collections.abc import Callable
 from concurrent.futures import Future, wait
@@ -7,28 +12,32 @@ from lab.runner.background import in_background
 
 
 class EffectCheck:
-    """Takes one look at a time.
+    """Runs the attempts of one fault's check, one at a time.
 
     Args:
-        look: returns whether the effect is visible.
-        until_s: the time after which the caller starts no further look.
-
-    Attributes:
-        looks: how many have finished.
+        has_effect: makes one attempt.
+        deadline_s: the monotonic time after which the caller starts no further attempt.
     """
 
-    def __init__(self, look: Callable[[], bool], until_s: float) -> None:
-        self.until_s = until_s
-        self.looks = 0
-        self._look = look
-        self._result: Future[bool] | None = None
+    def __init__(self, has_effect: Callable[[], bool], deadline_s: float) -> None:
+        self.deadline_s = deadline_s
+        self.finished_attempts = 0
+        self._has_effect = has_effect
+        self._attempt: Future[bool] | None = None
 
     def poll(self, wait_s: float) -> bool | None:
-        """Start a look unless one is under way. Return what it saw, or None if it has not finished within `wait_s`."""
-        if self._result is None:
-            self._result = in_background("fault-effect", self._look)
-        if not wait([self._result], wait_s).done:
+        """Start an attempt unless one is running, and wait up to `wait_s` for its result.
+
+        Return whether the effect is visible, or None if the attempt is still running.
+        """
+        if self._attempt is None:
+            self._attempt = in_background("fault-effect", self._has_effect)
+        attempt = self._attempt
+
+        finished, _ = wait([attempt], timeout=wait_s)
+        if not finished:
             return None
-        result, self._result = self._result, None
-        self.looks += 1
-        return result.result()
+
+        self._attempt = None
+        self.finished_attempts += 1
+        return attempt.result()

@@ -1,11 +1,14 @@
-"""Chooses the folder for a run, and checks that it is empty and has enough free space before anything is changed."""
+"""Chooses and creates the folder of a run, and writes the experiment into it.
+
+The folder is the one that the user gave with `--out`, or else `runs/UTC-name`, such as
+`runs/20260131T120000Z-cascade`. The lab never overwrites a run. It checks that the folder is empty
+and that its disk has room before anything is changed.
+"""
 
 import contextlib
-import itertools
 import json
 import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 from lab.core.clock import Clock
@@ -21,9 +24,11 @@ EXPERIMENT_FILE = "experiment.json"
 INPUTS_FILE = "inputs.json"
 
 
-@contextmanager
+@contextlib.contextmanager
 def run_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Iterator[Path]:
-    """Create and thereby reserve the folder that `choose_folder` returns. On exit, remove it if it is new and still empty.
+    """Reserve the folder that `choose_folder` returns, by creating it.
+
+    At the end of the block, a folder that is new and still empty is removed again.
 
     Raises:
         Refused: the folder is not empty, cannot be created, or has too little space.
@@ -31,59 +36,69 @@ def run_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Iterato
     while True:
         folder = choose_folder(name, out, runs, clock)
         existed = folder.exists()
-        with contextlib.suppress(FileExistsError):  # Another run has just taken this name.
+        try:
             make_folder(folder, new=out is None)
-            break
+        except FileExistsError:
+            continue  # Another run has just taken this name.
+        break
+
     try:
         yield folder
     finally:
         if not existed:
-            with contextlib.suppress(OSError):  # The folder contains a run.
+            with contextlib.suppress(OSError):  # A folder that contains a run stays.
                 folder.rmdir()
 
 
 def choose_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Path:
-    """Return `out`, which must be empty if it exists, or else an unused `runs/UTC-name`. This function creates nothing.
+    """Return `out` if it is given, or else an unused `runs/UTC-name`. This creates nothing.
 
     Raises:
-        Refused: the path is not an empty folder, or the disk has too little space.
+        Refused: `out` exists and is not an empty folder, or the disk has too little space.
     """
     default = runs / f"{clock.utc():%Y%m%dT%H%M%SZ}-{name}"
     try:
-        folder = _unused_folder_path(default) if out is None else _require_empty(out)
+        if out is None:
+            folder = _unused_folder_path(default)
+        else:
+            _require_empty(out)
+            folder = out
     except OSError as error:
         raise _unwritable_error(out or default, error) from error
+
     require_free_space(folder)
     return folder
 
 
-def _unwritable_error(folder: Path, error: OSError) -> Refused:
-    return Refused(f"store the run in {folder}", error.strerror or str(error), "choose a folder that you can write to with --out")
+def _unused_folder_path(folder: Path) -> Path:
+    """Append -2, -3 and so on if the folder exists, since two runs can start in the same second."""
+    candidate = folder
+    number = 1
+    while candidate.exists():
+        number += 1
+        candidate = folder.with_name(f"{folder.name}-{number}")
+    return candidate
 
 
-def _require_empty(folder: Path) -> Path:
+def _require_empty(folder: Path) -> None:
     what = f"store the run in {folder}"
     if folder.exists() and not folder.is_dir():
         raise Refused(what, "it is not a folder", "choose a folder with --out")
     if folder.is_dir() and any(folder.iterdir()):
-        raise Refused(what, "it is not empty", "choose a new folder with --out; the lab never overwrites a run")
-    return folder
-
-
-def _unused_folder_path(folder: Path) -> Path:
-    """Return the folder, with a number appended if it exists, because two runs can start within the same second."""
-    names = (folder.with_name(f"{folder.name}-{number}") for number in itertools.count(2))
-    return folder if not folder.exists() else next(name for name in names if not name.exists())
+        advice = "choose a new folder with --out; the lab never overwrites a run"
+        raise Refused(what, "it is not empty", advice)
 
 
 def require_free_space(path: Path) -> None:
-    """Check that the disk is not nearly full.
+    """Check that the disk of `path` is not nearly full. The path need not exist yet.
 
     Raises:
         Refused: fewer than `FREE_MB_MIN` megabytes are free.
     """
-    parent = next(place for place in (path.absolute(), *path.absolute().parents) if place.exists())
-    free_mb = shutil.disk_usage(parent).free // 1_000_000
+    absolute = path.absolute()
+    nearest_existing = next(folder for folder in (absolute, *absolute.parents) if folder.exists())
+
+    free_mb = shutil.disk_usage(nearest_existing).free // 1_000_000
     if free_mb < FREE_MB_MIN:
         raise Refused(
             f"store a run in {path}",
@@ -93,11 +108,11 @@ def require_free_space(path: Path) -> None:
 
 
 def make_folder(folder: Path, *, new: bool = False) -> None:
-    """Create the folder with its parents. With `new`, it must not exist yet.
+    """Create the folder with its parents.
 
     Raises:
-        Refused: it cannot be created.
-        FileExistsError: `new` is set and the folder exists.
+        Refused: the folder cannot be created.
+        FileExistsError: `new` is set, and the folder exists.
     """
     try:
         folder.mkdir(parents=True, exist_ok=not new)
@@ -107,18 +122,28 @@ def make_folder(folder: Path, *, new: bool = False) -> None:
         raise _unwritable_error(folder, error) from error
 
 
+def _unwritable_error(folder: Path, error: OSError) -> Refused:
+    advice = "choose a folder that you can write to with --out"
+    return Refused(f"store the run in {folder}", error.strerror or str(error), advice)
+
+
 def write_experiment(folder: Path, experiment: Experiment) -> None:
-    """Write `experiment.json` as the first file of a run, and `inputs.json` with the digests of the user's files, if it names any.
+    """Write `experiment.json` as a run's first file, and the digests of the user's files.
 
     Raises:
-        Refused: another run has started there.
-        OSError: it cannot be written.
+        Refused: another run has started in the folder.
+        OSError: a file cannot be written.
     """
-    place = folder / EXPERIMENT_FILE
+    # Of two runs with the same folder, only one can create the file.
+    experiment_file = folder / EXPERIMENT_FILE
     try:
-        place.touch(exist_ok=False)
+        experiment_file.touch(exist_ok=False)
     except FileExistsError as error:
-        raise Refused(f"store the run in {folder}", "another run has started there", "choose a new folder with --out") from error
-    write_atomically(place, experiment.model_dump_json(indent=2) + "\n")
-    if digests := user_file_digests([experiment]):
+        cause = "another run has started there"
+        advice = "choose a new folder with --out"
+        raise Refused(f"store the run in {folder}", cause, advice) from error
+    write_atomically(experiment_file, experiment.model_dump_json(indent=2) + "\n")
+
+    digests = user_file_digests([experiment])
+    if digests:
         write_atomically(folder / INPUTS_FILE, json.dumps(digests, indent=2) + "\n")

@@ -1,4 +1,9 @@
-"""Heals the faults that are open in the ledger. The runner, `lab heal` and the watchdog each use this module in their own process."""
+"""Heals what is open in the ledger: faults, operator's actions, Kafka's quota and CPU settings.
+
+An entry has all that its heal needs, so the runner, the watchdog and `lab heal` can each use this
+module in their own process. An entry is closed only once the cluster confirms the heal. A function
+for one entry returns its failure as text, so that the caller goes on to heal the other entries.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -16,17 +21,20 @@ from lab.faults.table import ACTIONS, OPERATOR_ACTIONS, SHIPPER_TEST_FAULTS
 if TYPE_CHECKING:
     from lab.platform.cluster import ManagedCluster
 
-SHIPPER_TEST_HEAL_TIMEOUT_S = 120.0
-"""The writers are gone only when their kubelets have ended them, which takes over 30 s beside the 30 shippers of a fix on 2 cores."""
 HEAL_TIMEOUT_S = 30.0
 """Resuming the broker takes milliseconds, but a starved Docker daemon needs seconds to answer."""
+
+SHIPPER_TEST_HEAL_TIMEOUT_S = 120.0
+"""A shipper test's writers are gone only when their kubelets have ended them. That takes over 30 s
+beside the 30 shippers of a fix on 2 cores."""
 
 POLL_INTERVAL_S = 0.2
 
 BROKER_QUOTA = "broker-quota"
-"""The ledger has Kafka's quota under this name (`lab.runner.quota`)."""
+"""The ledger's name for Kafka's quota (`lab.runner.quota`)."""
+
 CPU_LIMITS = "cpu-limits"
-"""It has the caps, weights and pinning under this name (`lab.runner.cpu_limits`)."""
+"""The ledger's name for the nodes' caps, weights and pinning (`lab.runner.cpu_limits`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,64 +45,14 @@ class HealFailure:
     why: str
 
 
-def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -> str | None:
-    """Heal a fault or undo an action repeatedly until the cluster confirms that it is gone. Return None then, and otherwise the reason.
-
-    Only the run's own process has `targets`, with the clients that an action may have shed.
-    """
-    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, BROKER_QUOTA, CPU_LIMITS, CPU_PRIORITY}:
-        return f"unknown fault {entry.fault!r}"
-    heal, is_active = _heal_and_check(entry, targets or Targets(cluster))
-
-    def attempt() -> str | None:
-        try:
-            if not _has_ended_with_cluster(entry, cluster):
-                heal()
-                if is_active():
-                    return "it is still active"
-            cluster.nodes.clear_undo(entry.id)
-        except LabError as error:
-            return f"{error.tried}: {error.cause}"
-        except Exception as error:  # noqa: BLE001  # A starved cluster can cause any error, so healing is retried.
-            return f"{type(error).__name__}: {error}"
-        return None
-
-    timeout_s = SHIPPER_TEST_HEAL_TIMEOUT_S if entry.fault in SHIPPER_TEST_FAULTS else HEAL_TIMEOUT_S
-    problem = poll(cluster.clock, attempt, timeout_s, POLL_INTERVAL_S)
-    return problem and f"{problem}, after {timeout_s:g} s"
-
-
-def _has_ended_with_cluster(entry: Entry, cluster: Cluster) -> bool:
-    """Return whether the entry is a setting of a cluster that has stopped, as after a reboot. The lab never reuses such a cluster."""
-    from lab.platform.cluster import ManagedCluster  # noqa: PLC0415  # A simulated run loads this module, but no client.
-
-    return entry.fault in (BROKER_QUOTA, CPU_LIMITS) and isinstance(cluster, ManagedCluster) and not cluster.running_nodes()
-
-
-def _heal_and_check(entry: Entry, targets: Targets) -> tuple[Callable[[], None], Callable[[], bool]]:
-    """Return the functions that heal the entry's fault or action, and that say whether it is active.
-
-    The record is not validated, because another version of the lab may have written it. Unknown fields are ignored.
-    """
-    if entry.fault == CPU_LIMITS:
-        cluster = cast("ManagedCluster", targets.cluster)
-        return cluster.remove_cpu_limits, cluster.has_cpu_limits
-    if entry.fault == CPU_PRIORITY:
-        return targets.cluster.nodes.restore_priority, targets.cluster.nodes.has_priority
-    if entry.fault == BROKER_QUOTA:
-        quota = targets.cluster.broker_quota()
-        return quota.remove, lambda: quota.read() is not None
-    if entry.fault in OPERATOR_ACTIONS:
-        action, baseline = OPERATOR_ACTIONS[entry.fault].model_construct(**entry.record["settings"]), entry.record["baseline"]
-        return partial(action.undo, targets, baseline), partial(action.is_active, targets, baseline)
-    fault = (ACTIONS | SHIPPER_TEST_FAULTS)[entry.fault].model_construct(**{**entry.record, "fault": entry.fault, "remedy": entry.fault})
-    return partial(fault.heal, targets.cluster), partial(fault.is_active, targets.cluster)
+@dataclass(frozen=True, slots=True)
+class _Undo:
+    heal: Callable[[], None]
+    is_active: Callable[[], bool]
 
 
 def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
-    """Claim the lab for this process, heal the faults that dead processes left, and return their names.
-
-    The ledger and the node agent know the same faults, unless one of their files is lost.
+    """Claim the lab for this process, heal the faults of dead processes, and return their names.
 
     Raises:
         Refused: a process elsewhere uses the lab.
@@ -102,47 +60,141 @@ def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
     """
     cluster.nodes.acquire_client_lock()
     healed = heal_open_faults(ledger, cluster)
+
+    # The node agent knows the same faults as the ledger, unless one of their files is lost.
     cluster.nodes.undo_all()
     return healed
 
 
 def heal_open_faults(ledger: Ledger, cluster: Cluster) -> list[str]:
-    """Heal every open fault with `heal_and_close`."""
+    """Call `heal_and_close` for every open entry of the ledger."""
     return heal_and_close(ledger.open_entries(), ledger, cluster)
 
 
 def heal_and_close(entries: Sequence[Entry], ledger: Ledger, cluster: Cluster) -> list[str]:
-    """Heal these faults, newest first, close them in the ledger, and return their names.
-
-    Kafka's quota goes last, because its end releases a flood that would take capped nodes down.
+    """Heal the entries, newest first, close them in the ledger, and return their names.
 
     Raises:
-        NotHealed: at least one fault is not healed; the others are.
+        NotHealed: at least one entry is not healed; the others are.
     """
     healed: list[str] = []
-    failed: list[HealFailure] = []
-    newest_first = reversed(entries)
-    for entry in sorted(newest_first, key=lambda entry: entry.fault == BROKER_QUOTA):
-        why = heal_entry(entry, cluster) or close_ledger_entry(ledger, entry)
-        if why is None:
+    failures: list[HealFailure] = []
+    for entry in _in_healing_order(entries):
+        problem = heal_and_close_entry(entry, ledger, cluster)
+        if problem is None:
             healed.append(entry.fault)
         else:
-            failed.append(HealFailure(entry, why))
-    if failed:
-        raise not_healed_error(failed)
+            failures.append(HealFailure(entry, problem))
+
+    if failures:
+        raise not_healed_error(failures)
     return healed
 
 
+def _in_healing_order(entries: Sequence[Entry]) -> list[Entry]:
+    newest_first = reversed(entries)
+    # Kafka's quota goes last, because its end releases a flood that would take capped nodes down.
+    return sorted(newest_first, key=lambda entry: entry.fault == BROKER_QUOTA)
+
+
+def heal_and_close_entry(
+    entry: Entry, ledger: Ledger, cluster: Cluster, targets: Targets | None = None
+) -> str | None:
+    """Heal one entry with `heal_entry`, and close it. Return None, or why it is still open."""
+    problem = heal_entry(entry, cluster, targets)
+    if problem is not None:
+        return problem
+    return close_ledger_entry(ledger, entry)
+
+
+def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -> str | None:
+    """Repeat an entry's heal until the cluster confirms it. Return None, or why that failed.
+
+    Only the run's own process passes `targets`, which has the clients that an action may have shed.
+    """
+    settings = (BROKER_QUOTA, CPU_LIMITS, CPU_PRIORITY)
+    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, *settings}:
+        return f"unknown fault {entry.fault!r}"
+
+    undo = _undo_for(entry, targets or Targets(cluster))
+    attempt = partial(_try_healing, entry, undo, cluster)
+    is_of_shipper_test = entry.fault in SHIPPER_TEST_FAULTS
+    timeout_s = SHIPPER_TEST_HEAL_TIMEOUT_S if is_of_shipper_test else HEAL_TIMEOUT_S
+
+    problem = poll(cluster.clock, attempt, timeout_s, POLL_INTERVAL_S)
+    if problem is None:
+        return None
+    return f"{problem}, after {timeout_s:g} s"
+
+
+def _try_healing(entry: Entry, undo: _Undo, cluster: Cluster) -> str | None:
+    """Heal the entry once, and delete the node agent's undo commands. Return any problem."""
+    try:
+        if not _has_ended_with_cluster(entry, cluster):
+            undo.heal()
+            if undo.is_active():
+                return "it is still active"
+        cluster.nodes.clear_undo(entry.id)
+    except LabError as error:
+        return f"{error.tried}: {error.cause}"
+    except Exception as error:  # noqa: BLE001  # A starved cluster can cause any error.
+        return f"{type(error).__name__}: {error}"
+    return None
+
+
+def _has_ended_with_cluster(entry: Entry, cluster: Cluster) -> bool:
+    """Return whether the entry is a setting of a cluster that has stopped, as after a reboot.
+
+    The lab never reuses such a cluster, so nothing is left to undo.
+    """
+    # A simulated run loads this module, but must load no client.
+    from lab.platform.cluster import ManagedCluster  # noqa: PLC0415
+
+    if entry.fault not in (BROKER_QUOTA, CPU_LIMITS):
+        return False
+    return isinstance(cluster, ManagedCluster) and not cluster.running_nodes()
+
+
+def _undo_for(entry: Entry, targets: Targets) -> _Undo:
+    cluster = targets.cluster
+
+    if entry.fault == CPU_LIMITS:
+        managed = cast("ManagedCluster", cluster)
+        return _Undo(managed.remove_cpu_limits, managed.has_cpu_limits)
+    if entry.fault == CPU_PRIORITY:
+        return _Undo(cluster.nodes.restore_priority, cluster.nodes.has_priority)
+    if entry.fault == BROKER_QUOTA:
+        quota = cluster.broker_quota()
+        return _Undo(quota.remove, is_active=lambda: quota.read() is not None)
+
+    # Another version of the lab may have written the record. So it is loaded with
+    # `model_construct`, which validates nothing and ignores unknown fields.
+    if entry.fault in OPERATOR_ACTIONS:
+        action = OPERATOR_ACTIONS[entry.fault].model_construct(**entry.record["settings"])
+        baseline = entry.record["baseline"]
+        return _Undo(
+            heal=partial(action.undo, targets, baseline),
+            is_active=partial(action.is_active, targets, baseline),
+        )
+
+    fault_class = (ACTIONS | SHIPPER_TEST_FAULTS)[entry.fault]
+    fields = {**entry.record, "fault": entry.fault, "remedy": entry.fault}
+    fault = fault_class.model_construct(**fields)
+    return _Undo(partial(fault.heal, cluster), partial(fault.is_active, cluster))
+
+
 def close_ledger_entry(ledger: Ledger, entry: Entry) -> str | None:
-    """Record in the ledger that the fault is healed. Return None on success, and otherwise the reason."""
+    """Record in the ledger that the entry is healed. Return None, or why that failed."""
     try:
         ledger.close(entry.id)
     except OSError as error:
-        return f"healed, but the ledger could not be written: {error.strerror or error}"
+        reason = error.strerror or error
+        return f"healed, but the ledger could not be written: {reason}"
     return None
 
 
 def not_healed_error(failed: list[HealFailure]) -> NotHealed:
     """Return one error that names all faults that are not healed."""
     names = ", ".join(failure.entry.fault for failure in failed)
-    return NotHealed(f"heal {names}", "; ".join(failure.why for failure in failed), "lab heal; if that fails too: lab down && lab up")
+    causes = "; ".join(failure.why for failure in failed)
+    return NotHealed(f"heal {names}", causes, "lab heal; if that fails too: lab down && lab up")

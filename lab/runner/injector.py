@@ -1,9 +1,14 @@
 """Injects and heals the faults of a run.
 
-Before a fault is injected, it is in the ledger on disk, so that any process can heal it, and the node agent has stored its undo commands.
+Before a fault is injected, it is in the ledger on disk, so that any process can heal it, and the
+node agent has stored its undo commands. The history then records each state of the fault:
 
-An experiment injects, repeats and heals each fault in the background, so that a slow one delays no other. The changes of one fault run in
-their order. While one is under way, the runner's thread leaves that fault alone.
+    open -> injected -> witnessed (its effect was seen) -> healed -> closed (in the ledger)
+
+A *change* is the injection of a fault, its heal, or a *hit*: one of the times at which a fault such
+as `kill-pod` acts on pods. An experiment makes its changes in background threads, so that a slow
+fault delays no other. The changes of one fault run in their order, and while one is under way, the
+runner's thread leaves that fault alone. A shipper test calls `inject` and `heal`, which block.
 """
 
 import threading
@@ -27,45 +32,52 @@ from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry, not_hea
 from lab.runner.watchdog_client import Watchdog
 
 WATCHDOG_GRACE_S = 30.0
-"""The watchdog heals a fault this long after its planned end, because a busy Docker daemon needs seconds to answer the runner."""
+"""The watchdog heals a fault this long after its planned end, because a busy Docker daemon needs
+seconds to answer the runner."""
 
 ACTIVE_TIMEOUT_S = 5.0
-"""A fault must become active within this time. Even on a busy machine, a signal reaches its process in milliseconds."""
+"""A fault must become active within this time. Even on a busy machine, a signal reaches its process
+in milliseconds."""
 
 EFFECT_TIMEOUT_S = 30.0
-"""The verdict is unknown unless a fault shows its effect within this time and before it is healed. On two busy cores, Kubernetes can
-take more than 10 s to create the first pod of a redeployment.
-"""
+"""The verdict is unknown unless a fault shows its effect within this time and before it is healed.
+On two busy cores, Kubernetes can take more than 10 s to create the first pod of a redeployment."""
+
+FIRST_LOOK_S = 2.0
+"""The planned heal of a very short fault waits this long for the first check of its effect."""
 
 CHANGE_TIMEOUT_S = 60.0
-"""A run that is ending waits this long for an injection or a heal that is under way. Chosen: twice the time-out of a heal."""
+"""An ending run waits this long for a change under way. Chosen: twice the time-out of a heal."""
 
 POLL_INTERVAL_S = 0.05
-FIRST_LOOK_S = 2.0
-"""The planned heal of a very short fault waits this long for the first look at its effect."""
 
 
-def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
-    """Return the commands that undo a fault, by running its `heal` on a copy of the cluster that only records commands."""
-    commands: list[dict[str, Any]] = []
-    recording = copy(cluster)
-    recording.nodes = cluster.nodes.recording_copy(commands)
-    fault.heal(recording)
-    return commands
+@dataclass(frozen=True, slots=True)
+class _PlannedHit:
+    index: int  # in `Action.hit_times_s`
+    due_s: float  # on the monotonic clock
 
 
 @dataclass(slots=True, eq=False)
 class _OpenFault:
-    entry: Entry
-    fault: Action
-    event: int
+    """Tracks a fault from its entry in the ledger until it is healed.
+
+    Args:
+        last_event: is recorded as the cause of the fault's next event.
+        effect_check: is set while the fault's effect has yet to be seen.
+        changes: are running in the background, or `advance` has yet to see their results.
+        lock: is held by the change that is running.
+        is_given_up: the run has ended without waiting any longer for a change.
+    """
+
     number: int
-    effect: EffectCheck | None = None
-    hits_due_s: list[tuple[int, float]] = field(default_factory=list)
+    fault: Action
+    entry: Entry
+    last_event: int
+    effect_check: EffectCheck | None = None
+    planned_hits: list[_PlannedHit] = field(default_factory=list)
     changes: list[Future[None]] = field(default_factory=list)
-    """These changes run in the background, or `advance` has yet to see their results."""
     lock: threading.Lock = field(default_factory=threading.Lock)
-    """A change in the background holds this lock."""
     is_heal_due: bool = False
     is_closed: bool = False
     is_given_up: bool = False
@@ -75,23 +87,15 @@ class _OpenFault:
         return all(change.done() for change in self.changes)
 
 
-def _await_first_idle(faults: Sequence[_OpenFault]) -> _OpenFault:
-    """Return the first fault that has no change under way, or the first of all if none has finished after `CHANGE_TIMEOUT_S`."""
-    if not any(opened.is_idle for opened in faults):
-        wait([opened.changes[-1] for opened in faults], CHANGE_TIMEOUT_S, FIRST_COMPLETED)
-    return next((opened for opened in faults if opened.is_idle), faults[0])
-
-
 class FaultInjector:
-    """Injects and heals the faults of one run. Only the run's own thread may call it.
+    """Injects and heals the faults of one run. Only the run's own thread may call its methods.
+
+    The methods share two parameters. `number` is the index of a fault or remedy in the experiment's
+    actions, and `cause` is the history's event for the step of the timeline.
 
     Args:
-        run: name of the run.
-        cluster: the cluster to inject the faults into.
-        ledger: gets each fault before it is injected.
-        recorder: records each state change of a fault.
-        watchdog: heals the faults if this process dies.
-        shield: delays signals while a change begins in the background.
+        run: the name of the run.
+        shield: delays signals while a change is started in the background.
     """
 
     def __init__(
@@ -104,299 +108,423 @@ class FaultInjector:
         *,
         shield: Callable[[], AbstractContextManager[None]] = nullcontext,
     ) -> None:
+        self._run_name = run
         self._cluster = cluster
         self._ledger = ledger
         self._recorder = recorder
         self._watchdog = watchdog
         self._shield = shield
-        self._run = run
-        self._open: dict[int, _OpenFault] = {}
-        self._injected: dict[int, Entry] = {}
-        self._is_ending = False
+        self._open_faults: dict[int, _OpenFault] = {}
+        # Every fault whose injection has begun stays here, also after its heal.
+        self._injected_entries: dict[int, Entry] = {}
+        self._is_run_ending = False
 
     def inject(self, number: int, fault: Action, heal_by_s: float, cause: int) -> None:
-        """Record the fault in the ledger and at the node agent, inject it, and check that it is active.
+        """Store the fault's undo, inject the fault, and check that it is active.
 
-        Call `advance` afterwards, which looks for its effect.
-
-        Args:
-            number: index of the fault or remedy in the experiment's actions.
-            fault: the fault or remedy.
-            heal_by_s: planned heal, on the system's monotonic clock.
-            cause: the step of the timeline.
+        `heal_by_s` is the planned heal, on the system's monotonic clock. Call `advance` or
+        `await_effects` afterwards, which check for the fault's effect.
 
         Raises:
-            Aborted: the ledger or the agent cannot store the undo step (nothing was injected), or the fault does not become active.
+            Aborted: the ledger or the node agent cannot store the undo, so nothing was injected;
+                or the fault does not become active.
         """
-        self._inject(self._open_in_ledger(number, fault, heal_by_s, cause), heal_by_s)
+        open_fault = self._open_in_ledger(number, fault, heal_by_s, cause)
+        self._inject(open_fault, heal_by_s)
 
-    def begin_inject(self, number: int, fault: Action, heal_by_s: float, cause: int, when_done: Callable[[], object]) -> None:
-        """Do the same as `inject` in the background, and then call `when_done` there. `advance` raises any error.
+    def begin_inject(
+        self,
+        number: int,
+        fault: Action,
+        heal_by_s: float,
+        cause: int,
+        when_done: Callable[[], object],
+    ) -> None:
+        """Do `inject` in the background, and call `when_done` there. `advance` raises any error."""
+        # The heal of an earlier fault on the same resource would undo this injection.
+        conflicting_changes: list[Future[None]] = []
+        for earlier in self._open_faults.values():
+            if earlier.is_heal_due and earlier.fault.resources & fault.resources:
+                conflicting_changes += earlier.changes
 
-        The injection waits only for the heals of earlier faults that use the same resource, because those would undo it.
-        """
-        healing = [other for other in self._open.values() if other.is_heal_due and other.fault.resources & fault.resources]
-        opened = self._open_in_ledger(number, fault, heal_by_s, cause)
+        open_fault = self._open_in_ledger(number, fault, heal_by_s, cause)
 
         def inject() -> None:
-            self._require_in_ledger([opened])  # The watchdog may have closed the entry while the injection waited.
-            self._inject(opened, heal_by_s)
+            # The watchdog may have closed the entry while the injection waited.
+            self._require_in_ledger([open_fault])
+            self._inject(open_fault, heal_by_s)
             when_done()
 
-        self._begin_change(opened, inject, after=[change for other in healing for change in other.changes])
+        self._begin_change(open_fault, inject, after=conflicting_changes)
 
     def begin_heal(self, number: int, cause: int, when_done: Callable[[], object]) -> None:
-        """Heal an open fault in the background, and then call `when_done` there. `advance` raises `NotHealed` if that fails."""
-        opened = self._open[number]
-        opened.is_heal_due = True
+        """Do `heal` in the background, and call `when_done` there. `advance` raises any error."""
+        open_fault = self._open_faults[number]
+        open_fault.is_heal_due = True
 
         def heal() -> None:
-            if failure := self._heal(opened, cause):
+            failure = self._heal_and_close(open_fault, cause)
+            if failure:
                 raise not_healed_error([failure])
             when_done()
 
-        self._begin_change(opened, heal)
+        self._begin_change(open_fault, heal)
 
     def is_changing(self, number: int) -> bool:
-        """Return whether an injection, hit or heal of this fault has begun in the background, and `advance` has not seen its end."""
-        return number in self._open and bool(self._open[number].changes)
+        """Return whether the fault has a change whose end `advance` has not seen yet."""
+        return number in self._open_faults and bool(self._open_faults[number].changes)
 
     @property
     def is_waiting(self) -> bool:
-        """Return whether a change is under way, or the effect of a fault is still being looked for."""
-        return any(opened.changes or opened.effect for opened in self._open.values())
+        """Return whether a change is under way, or the effect of a fault has yet to be seen."""
+        return any(fault.changes or fault.effect_check for fault in self._open_faults.values())
 
     def advance(self) -> None:
-        """Begin the hits that are due, and record visible effects. It waits for nothing.
+        """Collect finished changes, record visible effects and begin due hits, without waiting.
 
         Raises:
-            LabError: a change in the background has failed.
+            LabError: a change in the background has failed. For a heal, this is `NotHealed`.
         """
-        for opened in list(self._open.values()):
-            while opened.changes and opened.changes[0].done():
-                opened.changes.pop(0).result()
-            if opened.changes:
+        for open_fault in list(self._open_faults.values()):
+            changes = open_fault.changes
+            while changes and changes[0].done():
+                changes.pop(0).result()  # This raises the error of a failed change.
+            if changes:
                 continue
-            if opened.is_closed:
-                self._forget(opened)
+
+            if open_fault.is_closed:
+                self._forget(open_fault)
                 continue
-            self._look_for_effect(opened, 0.0)
-            if self._is_hit_due(opened):
-                self._begin_change(opened, partial(self._hit, opened))
+
+            self._check_effect(open_fault, wait_s=0.0)
+            if self._is_hit_due(open_fault):
+                self._begin_change(open_fault, partial(self._hit, open_fault))
 
     def require_open_faults(self) -> None:
-        """Check that no other process has healed a fault, as the watchdog does with all of them once one is overdue.
+        """Check that the ledger still has every fault that should be active.
 
         Raises:
-            Aborted: one has.
+            Aborted: another process has healed a fault. The watchdog heals all of them as soon as
+                one is overdue.
         """
-        self._require_in_ledger([opened for opened in self._open.values() if not opened.is_heal_due])
+        active_faults = [fault for fault in self._open_faults.values() if not fault.is_heal_due]
+        self._require_in_ledger(active_faults)
 
     def await_effects(self) -> None:
-        """After `inject`, wait until each open fault has shown its effect, or its time for that is over."""
-        for opened in self._open.values():
-            while opened.effect:
-                self._look_for_effect(opened, FIRST_LOOK_S)
-                self._cluster.clock.sleep(POLL_INTERVAL_S if opened.effect else 0)
+        """After `inject`, wait until each open fault shows its effect or misses its deadline."""
+        for open_fault in self._open_faults.values():
+            while open_fault.effect_check:
+                self._check_effect(open_fault, wait_s=FIRST_LOOK_S)
+                self._cluster.clock.sleep(POLL_INTERVAL_S if open_fault.effect_check else 0)
 
     def heal(self, number: int, cause: int | None) -> HealFailure | None:
-        """Heal one fault if it is open, confirm that, and close it in the ledger. Return the failure, if any."""
-        opened = self._open.get(number)
-        if opened is None:
+        """Heal a fault if it is open, and close it in the ledger. Return the failure, if any."""
+        open_fault = self._open_faults.get(number)
+        if open_fault is None:
             return None
-        if not opened.lock.acquire(blocking=False):
-            return self._give_up(opened)
+
+        # `heal_all` has already waited for a change that still holds the lock.
+        if not open_fault.lock.acquire(blocking=False):
+            return self._give_up(open_fault)
         try:
-            failure = None if opened.is_closed else self._heal(opened, cause)
+            failure = None if open_fault.is_closed else self._heal_and_close(open_fault, cause)
         finally:
-            opened.lock.release()
+            open_fault.lock.release()
+
         if failure is None:
-            self._forget(opened)
+            self._forget(open_fault)
         return failure
 
     def heal_all(self) -> list[HealFailure]:
-        """Heal every open fault, check all faults of this run again, and return the failures. No further change begins.
+        """Heal every open fault, and return the failures. No further change begins.
 
-        The newest fault goes first. Those with a change under way go last, because their heals must wait for it.
+        The newest fault goes first. Faults with a change under way go last, because their heals
+        must wait for that change.
         """
-        self._is_ending = True
-        failed: list[HealFailure] = []
-        remaining = list(reversed(self._open.values()))
+        self._is_run_ending = True
+        failures: list[HealFailure] = []
+
+        remaining = list(reversed(self._open_faults.values()))
         while remaining:
-            opened = _await_first_idle(remaining)
-            remaining.remove(opened)
-            if failure := self.heal(opened.number, None):
-                failed.append(failure)
-        again = [entry for number, entry in list(self._injected.items()) if number not in self._open]
-        return failed + [HealFailure(entry, why) for entry in again if (why := heal_entry(entry, self._cluster))]
+            open_fault = _await_idle_fault(remaining)
+            remaining.remove(open_fault)
+            failure = self.heal(open_fault.number, cause=None)
+            if failure:
+                failures.append(failure)
 
-    def _require_in_ledger(self, faults: Sequence[_OpenFault]) -> None:
-        still_open = {entry.id for entry in self._ledger.open_entries()} if faults else set()
-        if healed := [opened.fault.name for opened in faults if opened.entry.id not in still_open]:
-            raise Aborted(f"keep {', '.join(healed)} in place", "another process healed it before its time", "run it again")
+        return failures + self._recheck_closed_faults()
 
-    def _begin_change(self, opened: _OpenFault, change: Callable[[], None], after: Sequence[Future[None]] = ()) -> None:
-        """Make a change once the fault's earlier ones and those in `after` have succeeded, unless the run is ending by then."""
-        earlier_changes = [*opened.changes, *after]
+    def _recheck_closed_faults(self) -> list[HealFailure]:
+        """Heal each closed fault once more, to confirm that the run leaves none of them active."""
+        failures = []
+        for number, entry in list(self._injected_entries.items()):
+            if number in self._open_faults:
+                continue
+            problem = heal_entry(entry, self._cluster)
+            if problem:
+                failures.append(HealFailure(entry, problem))
+        return failures
+
+    def _begin_change(
+        self, open_fault: _OpenFault, change: Callable[[], None], after: Sequence[Future[None]] = ()
+    ) -> None:
+        """Make a change once the fault's earlier changes and those in `after` have succeeded."""
+        earlier_changes = [*open_fault.changes, *after]
 
         def change_in_turn() -> None:
             for earlier in earlier_changes:
                 earlier.result()
-            with opened.lock:
-                if self._is_ending:
+
+            with open_fault.lock:
+                if self._is_run_ending:
                     return
                 try:
                     change()
                 finally:
-                    if opened.is_given_up:
-                        heal_entry(opened.entry, self._cluster)
+                    # The run has stopped waiting, so this thread must undo its own change.
+                    if open_fault.is_given_up:
+                        heal_entry(open_fault.entry, self._cluster)
 
         # A signal between the start of the thread and `append` would hide a running change from
         # `heal_all`, which would then give the fault up instead of waiting.
         with self._shield():
-            opened.changes.append(in_background(f"fault-{opened.number}", change_in_turn))
+            open_fault.changes.append(in_background(f"fault-{open_fault.number}", change_in_turn))
 
-    def _give_up(self, opened: _OpenFault) -> HealFailure:
-        """Undo what a change that does not end has done so far, and keep its undo for later."""
-        opened.is_given_up = True
-        self._keep_undo_for_later(opened)
-        with suppress(Exception):
-            opened.fault.heal(self._cluster)
-        return HealFailure(opened.entry, f"its injection or heal was still under way after {CHANGE_TIMEOUT_S:g} s")
+    # Storing the undo
 
-    def _keep_undo_for_later(self, opened: _OpenFault) -> None:
-        """Store the fault a second time, because its change may still take effect after the run.
-
-        The watchdog closes the first entry when the run ends, and leaves this one to `lab heal`.
-        Errors are ignored, since the run already fails with the advice to heal.
-        """
-        entry = opened.entry.as_given_up(self._cluster.clock.now_s() + WATCHDOG_GRACE_S)
-        with suppress(OSError):
-            self._ledger.open(entry)
-        if isinstance(opened.fault, Fault):
-            with suppress(Aborted):
-                self._register_undo(entry, opened.fault)
-
-    def _forget(self, opened: _OpenFault) -> None:
-        del self._open[opened.number]
-        self._watchdog.ledger_changed()
-
-    def _open_in_ledger(self, number: int, fault: Action, heal_by_s: float, cause: int) -> _OpenFault:
+    def _open_in_ledger(
+        self, number: int, fault: Action, heal_by_s: float, cause: int
+    ) -> _OpenFault:
         self._watchdog.ensure_ready()
-        entry = Entry(f"{self._run}/{number}", fault.name, fault.model_dump(mode="json"), heal_by_s + WATCHDOG_GRACE_S)
+
+        entry_id = f"{self._run_name}/{number}"
+        settings = fault.model_dump(mode="json")
+        entry = Entry(entry_id, fault.name, settings, heal_by_s + WATCHDOG_GRACE_S)
         try:
             self._ledger.open(entry)
         except OSError as error:
-            raise Aborted(
-                f"write the ledger before {fault.name}", f"{error.strerror or error}; nothing was injected", "free disk space"
-            ) from error
-        opened = _OpenFault(entry, fault, cause, number)
-        self._open[number] = opened
-        self._watchdog.ledger_changed()
-        return opened
+            reason = error.strerror or error
+            what = f"write the ledger before {fault.name}"
+            raise Aborted(what, f"{reason}; nothing was injected", "free disk space") from error
 
-    def _inject(self, opened: _OpenFault, heal_by_s: float) -> None:
-        fault = opened.fault
-        if isinstance(fault, Fault):
-            self._register_undo(opened.entry, fault)
-        self._injected[opened.number] = opened.entry
-        self._record_fault_change(opened, "open", blast_radius=fault.blast_radius, **fault.history_fields(self._cluster.app_nodes))
+        open_fault = _OpenFault(number, fault, entry, last_event=cause)
+        self._open_faults[number] = open_fault
+        self._watchdog.ledger_changed()
+        return open_fault
+
+    def _register_undo(self, entry: Entry, fault: Fault) -> None:
+        """Make the node agent store the commands that undo the fault."""
+        try:
+            undo_after_s = entry.heal_by_s - self._cluster.clock.now_s()
+            commands = undo_commands(fault, self._cluster)
+            self._cluster.nodes.register_undo(entry.id, commands, undo_after_s)
+        except LabError as error:
+            raise Aborted(
+                f"register the undo commands of {fault.name} with the node agent",
+                f"{error.tried}: {error.cause}; nothing was injected",
+                "lab doctor; then run again",
+            ) from error
+
+    def _require_in_ledger(self, faults: Sequence[_OpenFault]) -> None:
+        if not faults:
+            return
+
+        open_ids = {entry.id for entry in self._ledger.open_entries()}
+        healed = [each.fault.name for each in faults if each.entry.id not in open_ids]
+        if healed:
+            what = f"keep {', '.join(healed)} in place"
+            raise Aborted(what, "another process healed it before its time", "run it again")
+
+    # Injecting
+
+    def _inject(self, open_fault: _OpenFault, heal_by_s: float) -> None:
+        fault = open_fault.fault
+        clock = self._cluster.clock
+
+        if isinstance(fault, Fault):  # The node agent does not undo a remedy.
+            self._register_undo(open_fault.entry, fault)
+        self._injected_entries[open_fault.number] = open_fault.entry
+        fields = fault.history_fields(self._cluster.app_nodes)
+        self._record(open_fault, "open", blast_radius=fault.blast_radius, **fields)
+
         fault.inject(self._cluster)
-        if problem := self._await_condition(fault.is_active, ACTIVE_TIMEOUT_S):
+        self._await_active(fault)
+        self._record(open_fault, "injected")
+
+        open_fault.planned_hits = [
+            _PlannedHit(index, due_s=clock.now_s() + after_s)
+            for index, after_s in enumerate(fault.hit_times_s)
+        ]
+        if self._is_hit_due(open_fault):
+            self._hit(open_fault)
+
+        deadline_s = min(clock.now_s() + EFFECT_TIMEOUT_S, heal_by_s)
+        open_fault.effect_check = EffectCheck(partial(self._has_effect, fault), deadline_s)
+        self._check_effect(open_fault, wait_s=0.0)
+
+    def _await_active(self, fault: Action) -> None:
+        timed_out = f"timed out after {ACTIVE_TIMEOUT_S:g} s"
+        check = partial(self._why_not_met, fault.is_active, timed_out)
+
+        problem = poll(self._cluster.clock, check, ACTIVE_TIMEOUT_S, POLL_INTERVAL_S)
+        if problem:
             raise Aborted(
                 f"inject {fault.name} on {fault.target}",
                 f"the fault was applied but is not active: {problem}",
                 "lab doctor; then run again",
             )
-        self._record_fault_change(opened, "injected")
-        opened.hits_due_s = [(place, self._cluster.clock.now_s() + after_s) for place, after_s in enumerate(fault.hit_times_s)]
-        if self._is_hit_due(opened):
-            self._hit(opened)
-        until_s = min(self._cluster.clock.now_s() + EFFECT_TIMEOUT_S, heal_by_s)
-        opened.effect = EffectCheck(lambda: self._check(fault.has_effect, "") is None, until_s)
-        self._look_for_effect(opened, 0.0)
 
-    def _is_hit_due(self, opened: _OpenFault) -> bool:
-        return bool(opened.hits_due_s) and opened.hits_due_s[0][1] <= self._cluster.clock.now_s()
+    def _has_effect(self, fault: Action) -> bool:
+        return self._why_not_met(fault.has_effect, "no effect") is None
 
-    def _hit(self, opened: _OpenFault) -> None:
-        """Make the next hit, and record it even if it found no pod."""
-        place, _ = opened.hits_due_s.pop(0)
-        began_s = self._recorder.now_s()
-        pods = opened.fault.hit_pods(self._cluster, place)
-        self._record_fault_change(opened, "hit", at_s=began_s, pods=list(pods))
+    def _why_not_met(self, condition: Callable[[Cluster], bool], if_false: str) -> str | None:
+        """Return None if the condition holds, and otherwise `if_false` or the check's error.
 
-    def _measure(self, fault: Action) -> dict[str, Any]:
-        """Return the fields with what a fault has measured, or with the reason why it could not."""
+        An error is not raised, because the fault itself may cause it.
+        """
         try:
-            return {"measured": figures} if (figures := fault.measure(self._cluster)) else {}
-        except Exception as error:  # noqa: BLE001  # Nothing may stop the heal.
-            return {"problem": error.cause if isinstance(error, LabError) else f"{type(error).__name__}: {error}"}
-
-    def _look_for_effect(self, opened: _OpenFault, wait_s: float) -> None:
-        if opened.effect is None or (is_visible := opened.effect.poll(wait_s)) is None:
-            return
-        if is_visible or self._cluster.clock.now_s() >= opened.effect.until_s:
-            opened.effect = None
-        if is_visible:
-            self._record_fault_change(opened, "witnessed")
-
-    def _register_undo(self, entry: Entry, fault: Fault) -> None:
-        """Make the node agent store the commands that undo the fault."""
-        try:
-            after_s = entry.heal_by_s - self._cluster.clock.now_s()
-            self._cluster.nodes.register_undo(entry.id, undo_commands(fault, self._cluster), after_s)
-        except LabError as error:
-            why = f"{error.tried}: {error.cause}; nothing was injected"
-            raise Aborted(f"register the undo commands of {fault.name} with the node agent", why, "lab doctor; then run again") from error
-
-    def _heal(self, opened: _OpenFault, cause: int | None) -> HealFailure | None:
-        was_injected = opened.number in self._injected
-        why = self._undo(opened, cause) if was_injected else None
-        why = why or close_ledger_entry(self._ledger, opened.entry)
-        if why is not None:
-            return HealFailure(opened.entry, why)
-        if was_injected:
-            self._record_fault_change(opened, "closed")
-        opened.is_closed = True
-        return None
-
-    def _undo(self, opened: _OpenFault, cause: int | None) -> str | None:
-        """Return None once the fault is confirmed as healed, and otherwise the reason."""
-        if cause is not None and opened.effect and not opened.effect.looks:
-            self._look_for_effect(opened, FIRST_LOOK_S)
-        opened.effect = None
-        opened.event = opened.event if cause is None else cause
-        measured = self._measure(opened.fault)
-        why = heal_entry(opened.entry, self._cluster)
-        if why is None:
-            self._record_fault_change(opened, "healed", **measured)
-        return why
-
-    def _await_condition(self, condition: Callable[[Cluster], bool], timeout_s: float) -> str | None:
-        """Return None once `condition` holds, or the last problem after the timeout."""
-        return poll(self._cluster.clock, partial(self._check, condition, f"timed out after {timeout_s:g} s"), timeout_s, POLL_INTERVAL_S)
-
-    def _check(self, condition: Callable[[Cluster], bool], otherwise: str) -> str | None:
-        """Return None if `condition` holds, and else the problem. An error is only a problem, because the fault may cause it."""
-        try:
-            return None if condition(self._cluster) else otherwise
+            return None if condition(self._cluster) else if_false
         except LabError as error:
             return f"the last check failed: {error.tried}: {error.cause}"
         except ValueError as error:  # A busy Docker daemon can lose a program's output.
             return f"the last check had no usable answer: {error}"
 
-    def _record_fault_change(self, opened: _OpenFault, change: str, **more: Any) -> None:
-        """Record a change of a fault. A history that cannot be written must not stop the healing."""
-        fields: dict[str, Any] = {
-            "fault": opened.fault.name,
-            "target": opened.fault.target,
-            "change": change,
-            "number": opened.number,
-            **more,
-        }
+    def _check_effect(self, open_fault: _OpenFault, wait_s: float) -> None:
+        """Poll the fault's effect check, which ends once it passes or its deadline is over."""
+        effect_check = open_fault.effect_check
+        if effect_check is None:
+            return
+
+        is_visible = effect_check.poll(wait_s)
+        if is_visible is None:
+            return
+
+        if is_visible:
+            open_fault.effect_check = None
+            self._record(open_fault, "witnessed")
+        elif self._cluster.clock.now_s() >= effect_check.deadline_s:
+            open_fault.effect_check = None
+
+    def _is_hit_due(self, open_fault: _OpenFault) -> bool:
+        hits = open_fault.planned_hits
+        return bool(hits) and hits[0].due_s <= self._cluster.clock.now_s()
+
+    def _hit(self, open_fault: _OpenFault) -> None:
+        """Make the next hit, and record it even if it finds no pod."""
+        hit = open_fault.planned_hits.pop(0)
+        began_s = self._recorder.now_s()
+        pods = open_fault.fault.hit_pods(self._cluster, hit.index)
+        self._record(open_fault, "hit", at_s=began_s, pods=list(pods))
+
+    # Healing
+
+    def _heal_and_close(self, open_fault: _OpenFault, cause: int | None) -> HealFailure | None:
+        # A fault that was never injected has only its entry in the ledger.
+        was_injected = open_fault.number in self._injected_entries
+        if was_injected:
+            problem = self._undo(open_fault, cause)
+            if problem is not None:
+                return HealFailure(open_fault.entry, problem)
+
+        problem = close_ledger_entry(self._ledger, open_fault.entry)
+        if problem is not None:
+            return HealFailure(open_fault.entry, problem)
+
+        if was_injected:
+            self._record(open_fault, "closed")
+        open_fault.is_closed = True
+        return None
+
+    def _undo(self, open_fault: _OpenFault, cause: int | None) -> str | None:
+        """Heal an injected fault. Return None once that is confirmed, and otherwise the reason."""
+        if cause is not None:  # The timeline has planned this heal.
+            effect_check = open_fault.effect_check
+            if effect_check and effect_check.finished_attempts == 0:
+                self._check_effect(open_fault, wait_s=FIRST_LOOK_S)
+            open_fault.last_event = cause
+        open_fault.effect_check = None
+
+        measurement = self._measure(open_fault.fault)
+        problem = heal_entry(open_fault.entry, self._cluster)
+        if problem is None:
+            self._record(open_fault, "healed", **measurement)
+        return problem
+
+    def _measure(self, fault: Action) -> dict[str, Any]:
+        """Return fields for the `healed` event: what the fault measured, or why it could not."""
         try:
-            opened.event = self._recorder.record("fault", cause=opened.event, sync=True, **fields)
+            figures = fault.measure(self._cluster)
+        except LabError as error:
+            return {"problem": error.cause}
+        except Exception as error:  # noqa: BLE001  # Nothing may stop the heal.
+            return {"problem": f"{type(error).__name__}: {error}"}
+        return {"measured": figures} if figures else {}
+
+    def _give_up(self, open_fault: _OpenFault) -> HealFailure:
+        """Stop waiting for a change that does not end, and undo what it has done so far."""
+        open_fault.is_given_up = True
+        self._keep_undo_for_later(open_fault)
+        with suppress(Exception):
+            open_fault.fault.heal(self._cluster)
+
+        problem = f"its injection or heal was still under way after {CHANGE_TIMEOUT_S:g} s"
+        return HealFailure(open_fault.entry, problem)
+
+    def _keep_undo_for_later(self, open_fault: _OpenFault) -> None:
+        """Store the fault a second time, because its change may still take effect after the run.
+
+        The watchdog closes the first entry when the run ends, and leaves this one to `lab heal`.
+        Errors are ignored, since the run already fails with the advice to heal.
+        """
+        entry = open_fault.entry.as_given_up(self._cluster.clock.now_s() + WATCHDOG_GRACE_S)
+        with suppress(OSError):
+            self._ledger.open(entry)
+        if isinstance(open_fault.fault, Fault):
+            with suppress(Aborted):
+                self._register_undo(entry, open_fault.fault)
+
+    def _forget(self, open_fault: _OpenFault) -> None:
+        del self._open_faults[open_fault.number]
+        self._watchdog.ledger_changed()
+
+    def _record(self, open_fault: _OpenFault, change: str, **details: Any) -> None:
+        """Record a `fault` event, with the fault's previous event as its cause."""
+        fields: dict[str, Any] = {
+            "fault": open_fault.fault.name,
+            "target": open_fault.fault.target,
+            "change": change,
+            "number": open_fault.number,
+            **details,
+        }
+        cause = open_fault.last_event
+        try:
+            open_fault.last_event = self._recorder.record("fault", cause=cause, sync=True, **fields)
         except LabError:
+            # A history that cannot be written must not stop the healing.
             if change not in {"healed", "closed"}:
                 raise
+
+
+def _await_idle_fault(faults: Sequence[_OpenFault]) -> _OpenFault:
+    """Return the first fault without a change under way, or after a time-out the first of all."""
+    if not any(fault.is_idle for fault in faults):
+        last_changes = [fault.changes[-1] for fault in faults]
+        wait(last_changes, timeout=CHANGE_TIMEOUT_S, return_when=FIRST_COMPLETED)
+
+    for fault in faults:
+        if fault.is_idle:
+            return fault
+    return faults[0]
+
+
+def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
+    """Return the node agent's commands that undo a fault.
+
+    They are found by running the fault's `heal` on a copy of the cluster that only records them.
+    """
+    commands: list[dict[str, Any]] = []
+    recording_cluster = copy(cluster)
+    recording_cluster.nodes = cluster.nodes.recording_copy(commands)
+
+    fault.heal(recording_cluster)
+    return commands

@@ -1,4 +1,9 @@
-"""Handles Ctrl-C, SIGTERM and a closed terminal, so that a run heals all faults before it ends."""
+"""Handles Ctrl-C, SIGTERM and a closed terminal, so that a run heals its faults before it ends.
+
+The first signal becomes an `Interrupted` exception in the main thread, and later signals are
+ignored. Code that must not be cut short, such as the writing of an event, runs in a *shielded*
+block, which delays the exception until the block ends.
+"""
 
 import signal
 import threading
@@ -11,65 +16,75 @@ _HANDLED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Interrupted(KeyboardInterrupt):
-    """A signal asked the run to end. This class is not an `Exception`, so that no client's retry loop swallows it."""
+    """A signal has asked the run to end.
+
+    This class is not an `Exception`, so that no client's retry loop swallows it.
+    """
 
 
 class Interrupts:
-    """Raises `Interrupted` in the main thread for the first signal, and ignores later signals.
-
-    Inside `shielded` the signal waits until the end of the block, so that no history line and no heal is cut short.
-    """
+    """Decides when a signal interrupts the run. `received` names the first, such as "SIGINT"."""
 
     def __init__(self) -> None:
         self.received: str | None = None
-        self._raised = False
-        self._shields = 0
-        self._final = False
+        self._has_raised = False
+        self._shield_depth = 0
+        self._is_run_ending = False
 
     @contextmanager
     def installed(self) -> Iterator[None]:
-        """Handle the signals inside this block, if it runs in the main thread. An ignored signal, as under nohup, stays ignored."""
-        before: dict[signal.Signals, Any] = {}
-        if threading.current_thread() is threading.main_thread():
-            before = {number: signal.getsignal(number) for number in _HANDLED_SIGNALS}
-            for number, handler in before.items():
-                if handler != signal.SIG_IGN:
-                    signal.signal(number, self._handle_signal)
+        """Handle the signals inside the block, and then restore their previous handlers."""
+        previous_handlers: dict[signal.Signals, Any] = {}
+        if _is_main_thread():  # Python lets no other thread set a handler.
+            previous_handlers = {number: signal.getsignal(number) for number in _HANDLED_SIGNALS}
+
+        for number, handler in previous_handlers.items():
+            # An ignored signal, as under nohup, stays ignored.
+            if handler != signal.SIG_IGN:
+                signal.signal(number, self._handle_signal)
+
         try:
             yield
         finally:
-            for number, handler in before.items():
+            for number, handler in previous_handlers.items():
                 signal.signal(number, handler)
 
     @contextmanager
     def shielded(self) -> Iterator[None]:
-        """Delay signals until the end of this block."""
-        if threading.current_thread() is not threading.main_thread():
+        """Delay a signal until the end of the block. Such blocks may be nested."""
+        if not _is_main_thread():  # Signals interrupt only the main thread.
             yield
             return
-        self._shields += 1
+
+        self._shield_depth += 1
         try:
             yield
         finally:
-            self._shields -= 1
-        if not self._raised:
+            self._shield_depth -= 1
+
+        if not self._has_raised:
             self.raise_if_interrupted()
 
     def stop_raising(self) -> None:
-        """Stop raising `Interrupted`, because the run is already ending."""
-        self._final = True
+        """Never raise `Interrupted` from now on, because the run is already ending."""
+        self._is_run_ending = True
 
     def raise_if_interrupted(self) -> None:
-        """Raise a signal that was delayed, or swallowed by a library.
+        """Raise a signal that was delayed, or whose exception a library has swallowed.
 
         Raises:
-            Interrupted: a signal arrived and the run is not ending yet.
+            Interrupted: a signal has arrived, and the run is not ending yet.
         """
-        if self.received and not self._shields and not self._final:
-            self._raised = True
+        if self.received and self._shield_depth == 0 and not self._is_run_ending:
+            self._has_raised = True
             raise Interrupted(self.received)
 
     def _handle_signal(self, number: int, _frame: FrameType | None) -> None:
-        self.received = self.received or signal.Signals(number).name
-        if not self._raised:
+        if self.received is None:
+            self.received = signal.Signals(number).name
+        if not self._has_raised:
             self.raise_if_interrupted()
+
+
+def _is_main_thread() -> bool:
+    return threading.current_thread() is threading.main_thread()

@@ -1,9 +1,15 @@
-"""Gives experiments and shipper tests one life cycle: lock the lab, heal leftovers, run under a watchdog, heal, and end the history."""
+"""The life cycle of every experiment and shipper test, which leaves the lab clean however they end.
+
+A run takes the lock, heals what earlier runs have left, and injects its faults under a watchdog.
+Then it heals them, cleans up, and writes the last event of its history. Those last three steps also
+follow an error or a signal.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from copy import copy
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Literal, TypeVar
 
@@ -23,12 +29,19 @@ from lab.runner.lock import RunLock, run_lock
 from lab.runner.watchdog_client import Watchdog
 
 Status = Literal["completed", "aborted", "interrupted"]
+Finish = Callable[[Status], Sequence[str] | None]
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class RunOutcome:
-    """Describes how a run ended. The folder always contains the history, and the caller raises `error` after judging the run."""
+    """Describes how a run ended.
+
+    Args:
+        folder: contains the history, however the run ended.
+        reason: the error and any lesser problems in one line, or "" if there were none.
+        error: is for the caller to raise, once it has judged the run.
+    """
 
     folder: Path
     status: Status
@@ -37,160 +50,214 @@ class RunOutcome:
 
 
 class LifeCycle:
-    """Takes one run from the lock to its last event. Call `open_history` and then `run_and_heal` inside the block of `claim_lab`.
+    """Takes one run from the lock to its last event.
 
-    Args:
-        state: folder of ledger and lock.
+    Inside the block of `claim_lab`, create `folder`, and call `open_history` and `run_and_heal`.
+    `state` is the folder of the ledger and the lock.
     """
 
+    # `claim_lab` sets the first two attributes, and `open_history` the other two.
     folder: Path
     lock: RunLock
     recorder: Recorder
     _history: HistoryWriter
 
-    def __init__(self, cluster: Cluster, clock: Clock, progress: Progress, watchdog: Watchdog, state: Path) -> None:
+    def __init__(
+        self, cluster: Cluster, clock: Clock, progress: Progress, watchdog: Watchdog, state: Path
+    ) -> None:
+        self.ledger = Ledger(state / FAULT_LEDGER_FILE.name)
         self._cluster = cluster
         self._clock = clock
         self._progress = progress
         self._watchdog = watchdog
         self._state = state
         self._interrupts = Interrupts()
-        self._exit: BaseException | None = None
-        self.ledger = Ledger(state / FAULT_LEDGER_FILE.name)
+        # An exception that ends the program, such as `SystemExit`, waits here during the clean-up.
+        self._pending_exit: BaseException | None = None
 
     @contextmanager
     def claim_lab(self, noun: str, name: str, out: Path | None) -> Iterator[None]:
-        """Hold the lock and handle signals inside this block. Before it, choose the run's folder and heal leftover faults.
+        """Choose the run's folder and heal leftovers. The block holds the lock and handles signals.
 
         Args:
-            noun: what messages call the run.
+            noun: what messages call the run, such as "test".
             name: ends the name of the default folder, `runs/UTC-name`.
-            out: another folder.
+            out: a folder to use instead of the default.
 
         Raises:
-            Refused: another run is active, the folder is not empty, or the disk is nearly full; nothing was changed.
-            NotHealed: a fault left by an earlier run cannot be healed.
-            Aborted: interrupted before `run_and_heal`.
+            Refused: another run is active, the folder is not empty, or the disk is nearly full.
+                Nothing was changed.
+            NotHealed: a fault of an earlier run cannot be healed.
+            Aborted: a signal arrived before `run_and_heal`.
         """
-        with run_lock(self._state / LOCK.name, self._clock) as self.lock, self._interrupts.installed():
+        lock_file = self._state / LOCK.name
+        with run_lock(lock_file, self._clock) as self.lock, self._interrupts.installed():
             try:
                 self.folder = choose_folder(name, out, Path("runs"), self._clock)
                 require_free_space(self._state)
+
                 with self._progress.step("Healing faults of earlier runs") as step:
-                    step.set_detail(", ".join(claim_and_heal(self.ledger, self._cluster)))
+                    healed = claim_and_heal(self.ledger, self._cluster)
+                    step.set_detail(", ".join(healed))
                 yield
             except Interrupted as interrupted:
-                raise Aborted(f"start the {noun}", f"interrupted by {interrupted}", "run it again") from interrupted
+                cause = f"interrupted by {interrupted}"
+                raise Aborted(f"start the {noun}", cause, "run it again") from interrupted
 
     def open_history(self, observers: Sequence[Observer] = ()) -> FaultInjector:
-        """Start the history in the run's folder, which must exist, and return the injector that records into it."""
+        """Start the history in `folder`, which must exist. Return an injector that writes to it."""
+        shield = self._interrupts.shielded
         self._history = HistoryWriter(self.folder / HISTORY_FILE, self._clock, observers)
-        self.recorder = Recorder(self._history, self._interrupts.shielded)
+        self.recorder = Recorder(self._history, shield)
+
+        run_name = self.folder.name
         return FaultInjector(
-            self.folder.name,
-            self._cluster,
-            self.ledger,
-            self.recorder,
-            self._watchdog,
-            shield=self._interrupts.shielded,
+            run_name, self._cluster, self.ledger, self.recorder, self._watchdog, shield=shield
         )
 
     def check_for_abort(self) -> None:
-        """Raise an error if the run must stop. The run calls this regularly while it waits."""
+        """Raise if the run must stop. The run calls this method regularly while it waits."""
         self._interrupts.raise_if_interrupted()
         self.recorder.raise_if_write_failed()
         self._watchdog.ensure_ready()
 
     def run_and_heal(
-        self, run: Callable[[], None], heal: Callable[[], list[HealFailure]], finish: Callable[[Status], Sequence[str] | None]
+        self, run: Callable[[], None], heal: Callable[[], list[HealFailure]], finish: Finish
     ) -> RunOutcome:
-        """Call the three functions in order, whatever signal or error ends the first, and write the last event.
+        """Call the three functions in order, however the first one ends, and write the last event.
 
         Args:
             run: injects the faults.
-            heal: returns the faults that are not confirmed as healed.
+            heal: heals them, and returns those that are not confirmed as healed.
             finish: cleans up, and returns any problems that do not fail the run.
 
         Raises:
-            BaseException: one that ends the program or a test, such as `SystemExit`. It is raised again after the last event.
+            BaseException: an exception that ends the program or a test, such as `SystemExit`, is
+                raised again after the last event.
         """
-        status, error = self._run_until_end(run)
-        failure, problems = _as_lab_error(status, error), None
+        status, run_error = self._run_until_end(run)
+        error = _as_lab_error(status, run_error)
+
         with self._progress.step("Healing") as step:
-            failed = self._call_to_the_end(heal)
-            step.set_detail("not healed" if failed else "all faults healed")
+            unhealed = self._complete_despite_exit(heal)
+            step.set_detail("not healed" if unhealed else "all faults healed")
+
+        problems = None
         try:
-            problems = self._call_to_the_end(lambda: finish("interrupted" if self._exit else status))
-        except Exception as unfinished:  # noqa: BLE001  # The history must end after any error.
-            failure = _both(failure, unfinished if isinstance(unfinished, NotHealed) else _as_lab_error("aborted", unfinished))
-        if self._exit and not failure:
-            status, failure = "interrupted", _as_lab_error("interrupted", self._exit)
-        failure = _both(failure, not_healed_error(failed) if failed else None)
-        status = "aborted" if failure and status == "completed" else status
-        reason = "; ".join([*([_describe_failure(failure)] if failure else []), *(problems or ())])
-        try:
-            with closing(self._history):
-                self.recorder.record("end", sync=True, status=status, reason=reason)
-        except (Aborted, OSError) as full:
-            failure = failure or _as_lab_error("aborted", full)
+            problems = self._complete_despite_exit(partial(self._call_finish, finish, status))
+        except NotHealed as finish_error:
+            error = _join_errors(error, finish_error)
+        except Exception as finish_error:  # noqa: BLE001  # The history must end after any error.
+            error = _join_errors(error, _as_lab_error("aborted", finish_error))
+
+        # Even a run that reached its end fails if something went wrong during the clean-up.
+        if self._pending_exit and not error:
+            status = "interrupted"
+            error = _as_lab_error(status, self._pending_exit)
+        if unhealed:
+            error = _join_errors(error, not_healed_error(unhealed))
+        if error and status == "completed":
+            status = "aborted"
+
+        outcome = self._end_history(status, error, problems or ())
         self._watchdog.end()
-        if self._exit:
-            self._exit.add_note(str(failure) if failed else f"All faults are healed, and the history is in {self.folder}.")
-            raise self._exit
-        return RunOutcome(self.folder, status, reason, failure)
+
+        if self._pending_exit:
+            all_healed = f"All faults are healed, and the history is in {self.folder}."
+            self._pending_exit.add_note(str(outcome.error) if unhealed else all_healed)
+            raise self._pending_exit
+        return outcome
 
     def _run_until_end(self, run: Callable[[], None]) -> tuple[Status, BaseException | None]:
-        """Return how `run` ended. Signals are ignored from then on, so that nothing interrupts the healing."""
-        ended: tuple[Status, BaseException | None] = "completed", None
+        """Return how `run` ended. From then on signals are ignored, so that none stops a heal."""
+        status: Status = "completed"
+        error: BaseException | None = None
+
+        # The outer `try` also catches a signal that arrives just after `run` has ended.
         try:
             try:
                 run()
-            except Exception as error:  # noqa: BLE001  # The run heals after any error, and reports it afterwards.
-                ended = "aborted", error
+            except Exception as failure:  # noqa: BLE001  # The run heals after any error.
+                status = "aborted"
+                error = failure
             self._interrupts.stop_raising()
-        except BaseException as interruption:  # noqa: BLE001  # `run_and_heal` raises it again, unless it is the lab's own.
-            ended = "interrupted", interruption
-            self._exit = None if isinstance(interruption, Interrupted) else interruption
-        self._interrupts.stop_raising()
-        return ended
+        except BaseException as interruption:  # noqa: BLE001  # `run_and_heal` reports or raises it.
+            status = "interrupted"
+            error = interruption
+            if not isinstance(interruption, Interrupted):
+                self._pending_exit = interruption
 
-    def _call_to_the_end(self, clean_up: Callable[[], T]) -> T:
-        """Call an idempotent function, and once more if something like a test's time-out cuts it short."""
+        self._interrupts.stop_raising()
+        return status, error
+
+    def _complete_despite_exit(self, clean_up: Callable[[], T]) -> T:
+        """Call an idempotent function, and once more if an exit or a test's time-out stops it."""
         try:
             return clean_up()
         except Exception:
             raise
         except BaseException as interruption:  # noqa: BLE001  # `run_and_heal` raises it again.
-            self._exit = self._exit or interruption
+            if self._pending_exit is None:
+                self._pending_exit = interruption
             return clean_up()
+
+    def _call_finish(self, finish: Finish, status: Status) -> Sequence[str] | None:
+        if self._pending_exit:
+            return finish("interrupted")
+        return finish(status)
+
+    def _end_history(
+        self, status: Status, error: LabError | None, problems: Sequence[str]
+    ) -> RunOutcome:
+        """Write the `end` event and close the history. A run's own error outranks a full disk."""
+        if error:
+            problems = [_describe_error(error), *problems]
+        reason = "; ".join(problems)
+
+        try:
+            with closing(self._history):
+                self.recorder.record("end", sync=True, status=status, reason=reason)
+        except (Aborted, OSError) as write_error:
+            error = error or _as_lab_error("aborted", write_error)
+        return RunOutcome(self.folder, status, reason, error)
 
 
 def _as_lab_error(status: Status, error: BaseException | None) -> LabError | None:
-    """Return the error, if any, of a run that ended with all faults healed."""
+    """Turn what ended a run into an error for the user, assuming that the final heal succeeds."""
     if isinstance(error, NotHealed):
-        aborted = Aborted("heal a fault on time", f"{error.cause}; it was healed late", "run it again")
+        cause = f"{error.cause}; it was healed late"
+        aborted = Aborted("heal a fault on time", cause, "run it again")
     elif error is None or isinstance(error, LabError):
         return error
     elif status == "interrupted":
-        by = error if isinstance(error, Interrupted) else type(error).__name__
-        aborted = Aborted("finish the run", f"interrupted by {by}; all faults are healed", "run it again")
+        source = str(error) if isinstance(error, Interrupted) else type(error).__name__
+        cause = f"interrupted by {source}; all faults are healed"
+        aborted = Aborted("finish the run", cause, "run it again")
     else:
-        aborted = Aborted("finish the run", f"{type(error).__name__}: {error}", "lab doctor; then run again")
+        cause = f"{type(error).__name__}: {error}"
+        aborted = Aborted("finish the run", cause, "lab doctor; then run again")
+
     aborted.__cause__ = error
     return aborted
 
 
-def _both(earlier: LabError | None, later: LabError | None) -> LabError | None:
-    """Return one error that names both. Something that is not healed decides the exit code and the advice."""
+def _join_errors(earlier: LabError | None, later: LabError | None) -> LabError | None:
+    """Return one error that names both errors."""
     if earlier is None or later is None:
         return earlier or later
+
+    # Something that is not healed decides the exit code and the advice.
     if isinstance(later, NotHealed):
-        return NotHealed(later.tried, f"{later.cause}; before that, {_describe_failure(earlier)}", later.next_step)
+        cause = f"{later.cause}; before that, {_describe_error(earlier)}"
+        return NotHealed(later.tried, cause, later.next_step)
+
     joined = copy(earlier)
-    joined.cause = f"{earlier.cause}; afterwards, {_describe_failure(later)}"
+    joined.cause = f"{earlier.cause}; afterwards, {_describe_error(later)}"
     return joined
 
 
-def _describe_failure(error: LabError) -> str:
-    """Return the failure and its cause in one line, for the history."""
-    return f"{error.failure}: {error.cause}" if error.cause else error.failure
+def _describe_error(error: LabError) -> str:
+    """Return what failed and why in one line, for the history."""
+    if error.cause:
+        return f"{error.failure}: {error.cause}"
+    return error.failure

@@ -1,9 +1,12 @@
-"""Judges a run in progress for the runner: which of the awaited links have fired, and whether the platform has recovered or is calm.
+"""Judges a run in progress: which links have fired, and whether the platform has recovered.
 
-It is a child process, because computing between the probes' threads would distort the latencies that they measure. The monitor of the
-live page cannot do this job, because it runs at the lowest priority and may fall a minute behind.
+`lab.runner.response` needs these answers to trigger actions and to end a run early. They come from
+a child process, because computing between the probes' threads would distort the latencies that the
+probes measure. The live page's monitor cannot do the job, because it runs at the lowest priority
+and may fall a minute behind.
 
-`python -m lab.runner.link_judge FOLDER` answers each line of JSON with one, and exits when its input closes.
+`LinkJudge` is the runner's side, and `main` is the child. The child answers each line of JSON on
+its standard input with one line, and exits when that input closes.
 """
 
 import json
@@ -26,23 +29,26 @@ from lab.history.history import History
 from lab.history.tail import HistoryTail
 
 CPU_SHARE = 0.04
-"""Judging may use this share of one core. A wait counts from the time at which its link fired, so a late judgement rarely delays it."""
+"""Judging may use this share of one core. A late judgement rarely delays an action, because the
+action's wait counts from the time at which its link fired."""
+
 PAUSE_S_MIN = 1.0
-"""No probe of a link that can trigger an action samples more often."""
+"""Judging more often is of no use, since no probe of a triggering link samples more often."""
+
 EXIT_TIMEOUT_S = 2.0
 
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """Holds what the history showed up to the event `last_seq`. Times are seconds on the run clock.
+    """Holds what the history showed up to some event. Times are seconds on the run clock.
 
     Args:
         last_seq: the last event that was judged.
         until_s: the time of that event.
-        fired: the number and the time of each awaited link that has fired.
-        recovered_at_s: the time since which the platform has been steady, or None if it has not recovered.
-        metastable_decided_at_s: the time until which the run must last to decide link 10, or None if that is not known yet.
-        is_calm: the platform is calm enough for a run that is expected to hold to stop early.
+        fired: the number and the time of each awaited link that has fired, such as `[(3, 95.2)]`.
+        recovered_at_s: since when the platform has been steady, or None if it has not recovered.
+        metastable_decided_at_s: until when the run must last to decide link 10, if that is known.
+        is_calm: the platform is calm enough to stop a run early that is expected to hold.
     """
 
     last_seq: int
@@ -53,81 +59,119 @@ class Judgement:
     is_calm: bool = False
 
 
-def judge_so_far(history: History, awaited: Collection[int], *, judge_recovery: bool, judge_calm: bool = False) -> Judgement:
-    """Judge only what is asked for, with the checkers that also make the verdict."""
-    last_seq, times = history.events[-1].seq, RunTimes.from_history(history)
-    if times is None:
-        return Judgement(last_seq, history.end_s, [], None)
-    needs_all = judge_calm or any(LINKS[number].check is None for number in awaited)
-    links = check_all_links(history, times) if needs_all else [check_link(LINKS[number], history, times) for number in awaited]
-    fired = [(link.link, link.fired_at_s) for link in links if link.link in awaited and link.fired_at_s is not None]
-    recovered_at_s = _recovered_at_s(history, times) if judge_recovery else None
-    is_calm = judge_calm and calm.is_calm(history, times, links)
-    return Judgement(last_seq, history.end_s, fired, recovered_at_s, metastable.decided_at_s(history, times), is_calm)
-
-
-def _recovered_at_s(history: History, times: RunTimes) -> float | None:
-    conditions, stable_s = recovery.platform_conditions(history, times), history.experiment.recovery_stable_s
-    if recovery.recovered_at_s(conditions, times.end_s, stable_s) is None:
-        return None
-    conditions = {**conditions, **recovery.link_conditions(check_all_links(history, times))}
-    return recovery.recovered_at_s(conditions, times.end_s, stable_s)
-
-
 class LinkJudge:
-    """Controls the child process, without ever waiting for it."""
+    """Asks the child process for judgements, without ever waiting for one."""
 
     def __init__(self, folder: Path, clock: Clock) -> None:
         self._folder = folder
         self._clock = clock
         self._child: ChildProcess | None = None
-        self._is_asked = False
-        self._ask_at_s = 0.0
+        self._awaits_reply = False
+        self._next_question_s = 0.0
 
     def start(self) -> ChildProcess:
-        """Start the process, unless it is running. Its imports take seconds, so call this before the steady phase."""
+        """Start the child unless it is running. Its imports take seconds, so call this early."""
         if self._child is None:
-            self._child = ChildProcess([sys.executable, "-m", "lab.runner.link_judge", str(self._folder.absolute())])
+            folder = str(self._folder.absolute())
+            self._child = ChildProcess([sys.executable, "-m", "lab.runner.link_judge", folder])
         return self._child
 
-    def poll(self, awaited: Collection[int], *, judge_recovery: bool, judge_calm: bool = False) -> Judgement | None:
-        """Return a judgement if a new one is ready, and otherwise ask for one if that is due.
+    def poll(
+        self, awaited: Collection[int], *, judge_recovery: bool, judge_calm: bool = False
+    ) -> Judgement | None:
+        """Ask for `judge_so_far` if a question is due, and return a new judgement if one is ready.
 
         Raises:
-            Aborted: the process has ended.
+            Aborted: the child has failed or ended.
         """
         child = self.start()
-        if not self._is_asked and self._clock.now_s() >= self._ask_at_s:
-            child.send(
-                json.dumps({"awaited": sorted(awaited), "judge_recovery": judge_recovery, "judge_calm": judge_calm}).encode() + b"\n"
-            )
-            self._is_asked = True
-        if not self._is_asked or not select([child.output], [], [], 0)[0]:
+
+        if not self._awaits_reply:
+            if self._clock.now_s() < self._next_question_s:
+                return None
+            question = {
+                "awaited": sorted(awaited),
+                "judge_recovery": judge_recovery,
+                "judge_calm": judge_calm,
+            }
+            child.send(json.dumps(question).encode() + b"\n")
+            self._awaits_reply = True
+
+        readable, _, _ = select([child.output], [], [], 0)
+        if not readable:
             return None
+
         reply = json.loads(child.output.readline() or '{"error": "its process has ended"}')
         if "error" in reply:
             raise Aborted("judge the links during the run", reply["error"], "run it again")
-        self._is_asked, self._ask_at_s = False, self._clock.now_s() + max(PAUSE_S_MIN, reply.pop("cpu_s") / CPU_SHARE)
+
+        pause_s = max(PAUSE_S_MIN, reply.pop("cpu_s") / CPU_SHARE)
+        self._next_question_s = self._clock.now_s() + pause_s
+        self._awaits_reply = False
         return Judgement(**reply)
 
     def end(self) -> None:
-        """End the process, if it is running."""
-        child, self._child = self._child, None
-        if child is not None:
-            child.end(EXIT_TIMEOUT_S)
-            child.output.close()
+        """End the child, if it is running."""
+        child = self._child
+        if child is None:
+            return
+
+        self._child = None
+        child.end(EXIT_TIMEOUT_S)
+        child.output.close()
+
+
+def judge_so_far(
+    history: History, awaited: Collection[int], *, judge_recovery: bool, judge_calm: bool = False
+) -> Judgement:
+    """Judge the awaited links and only what else is asked for, with the verdict's own checkers."""
+    last_seq = history.events[-1].seq
+    times = RunTimes.from_history(history)
+    if times is None:
+        return Judgement(last_seq, history.end_s, fired=[], recovered_at_s=None)
+
+    # A link without a check of its own is derived from the results of the others.
+    needs_all_links = judge_calm or any(LINKS[number].check is None for number in awaited)
+    if needs_all_links:
+        links = check_all_links(history, times)
+    else:
+        links = [check_link(LINKS[number], history, times) for number in awaited]
+
+    awaited_links = [link for link in links if link.link in awaited]
+    fired = [(link.link, link.fired_at_s) for link in awaited_links if link.fired_at_s is not None]
+    recovered_at_s = _recovered_at_s(history, times) if judge_recovery else None
+    is_calm = judge_calm and calm.is_calm(history, times, links)
+    decided_at_s = metastable.decided_at_s(history, times)
+    return Judgement(last_seq, history.end_s, fired, recovered_at_s, decided_at_s, is_calm)
+
+
+def _recovered_at_s(history: History, times: RunTimes) -> float | None:
+    """Return since when the platform and all links have been steady, or None if they are not."""
+    conditions = recovery.platform_conditions(history, times)
+    stable_s = history.experiment.recovery_stable_s
+
+    # The links need not be checked while the platform's own conditions rule a recovery out.
+    if recovery.recovered_at_s(conditions, times.end_s, stable_s) is None:
+        return None
+
+    link_conditions = recovery.link_conditions(check_all_links(history, times))
+    return recovery.recovered_at_s({**conditions, **link_conditions}, times.end_s, stable_s)
 
 
 def main(folder: str) -> None:
-    """Answer questions about the run in this folder."""
-    history, tail = History([]), HistoryTail.for_run(Path(folder))
-    for line in sys.stdin:
+    """Answer the runner's questions about the run in `folder`."""
+    history = History([])
+    tail = HistoryTail.for_run(Path(folder))
+
+    for question in sys.stdin:
         started_s = time.thread_time()
         try:
             history.extend(tail.read_new_events())
-            reply = {**asdict(judge_so_far(history, **json.loads(line))), "cpu_s": time.thread_time() - started_s}
-        except Exception as error:  # noqa: BLE001  # The runner reports it.
+            judgement = judge_so_far(history, **json.loads(question))
+            reply = {**asdict(judgement), "cpu_s": time.thread_time() - started_s}
+        except Exception as error:  # noqa: BLE001  # The runner reports the error.
             reply = {"error": f"{type(error).__name__}: {error}"}
+
         sys.stdout.write(json.dumps(reply) + "\n")
         sys.stdout.flush()
 

@@ -1,4 +1,9 @@
-"""Allows one run at a time, because two runs would disturb each other's steady state and heal each other's faults."""
+"""Allows only one run at a time on a lab.
+
+Two runs would disturb each other's steady state, and heal each other's faults. The lock is an
+`flock`, which the kernel releases when the process ends for any reason. The locked file also tells
+other processes who holds it: `{"pid": 4711, "since": "2026-01-31T12:00:00+00:00", "run": "/..."}`.
+"""
 
 import fcntl
 import json
@@ -13,91 +18,112 @@ from lab.core.errors import Refused
 
 
 class RunLock:
-    """Represents the lock while this process holds it. The lock file tells other processes who is using the lab."""
+    """Describes this process in the lock file, while it holds the lock."""
 
-    def __init__(self, file: int, clock: Clock) -> None:
-        self._file = file
+    def __init__(self, descriptor: int, clock: Clock) -> None:
+        self._descriptor = descriptor
         self._since = clock.utc().isoformat(timespec="seconds")
-        self._write_lock_file({})
+        self._write_holder()
 
     def record_run_folder(self, folder: Path) -> None:
-        """Write the run's folder to the lock file, so that `lab watch` finds it."""
-        self._write_lock_file({"run": str(folder.absolute())})
+        """Add the run's folder to the lock file, so that `lab watch` finds the run."""
+        self._write_holder(run=str(folder.absolute()))
 
-    def _write_lock_file(self, more: dict[str, str]) -> None:
-        os.ftruncate(self._file, 0)
-        os.pwrite(self._file, json.dumps({"pid": os.getpid(), "since": self._since, **more}).encode(), 0)
+    def _write_holder(self, **fields: str) -> None:
+        holder = {"pid": os.getpid(), "since": self._since, **fields}
+        os.ftruncate(self._descriptor, 0)
+        os.pwrite(self._descriptor, json.dumps(holder).encode(), 0)
 
 
 @contextmanager
 def run_lock(path: Path, clock: Clock) -> Iterator[RunLock]:
-    """Hold the lock file `path` in this block. The kernel releases it when the process ends for any reason.
+    """Hold the lock file at `path` inside the block. This never waits for the lock.
 
     Raises:
-        Refused: another process holds it, or it cannot be opened.
+        Refused: another process holds the lock, or the file cannot be opened.
     """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
-        _require_own_folder(path.parent)
-        file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o644)
+        _secure_folder(path.parent)
+        descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o644)
     except OSError as error:
-        raise Refused(f"take the lock {path}", error.strerror or str(error), "check the free disk space: df -h /var/tmp") from error
+        cause = error.strerror or str(error)
+        advice = "check the free disk space: df -h /var/tmp"
+        raise Refused(f"take the lock {path}", cause, advice) from error
+
     try:
-        _lock_or_refuse(file, path)
-        yield RunLock(file, clock)
+        _lock_or_refuse(descriptor, path)
+        yield RunLock(descriptor, clock)
     finally:
-        os.close(file)
+        os.close(descriptor)
 
 
-def _require_own_folder(folder: Path) -> None:
-    """Check who owns the folder. The lab trusts its credentials and open faults, and any user could have created it in /var/tmp.
+def _secure_folder(folder: Path) -> None:
+    """Check that this user owns the folder, and let nobody else write to it.
+
+    The lab trusts the credentials and the open faults in this folder, and any user could have
+    created it in /var/tmp.
 
     Raises:
-        Refused: it belongs to another user, or is a link.
+        Refused: the folder belongs to another user, or is a symbolic link.
     """
     status = folder.lstat()
     if status.st_uid != os.geteuid() or not stat.S_ISDIR(status.st_mode):
         raise Refused(
             f"use the folder {folder}",
             f"it belongs to the user with the id {status.st_uid}",
-            f"run the lab as that user: sudo -u '#{status.st_uid}' lab ...; or, if that user does not use it: sudo rm -r {folder}",
+            f"run the lab as that user: sudo -u '#{status.st_uid}' lab ...; "
+            f"or, if that user does not use it: sudo rm -r {folder}",
         )
-    folder.chmod(stat.S_IMODE(status.st_mode) & ~0o022)
+
+    writable_by_others = stat.S_IWGRP | stat.S_IWOTH
+    folder.chmod(stat.S_IMODE(status.st_mode) & ~writable_by_others)
 
 
-def _lock_or_refuse(file: int, path: Path) -> None:
+def _lock_or_refuse(descriptor: int, path: Path) -> None:
     try:
-        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
-        holder = os.pread(file, 1000, 0).decode(errors="replace")
-        try:
-            owner = json.loads(holder)
-            who = f"process {owner['pid']} has been using it since {owner['since']}"
-        except (ValueError, KeyError, TypeError):
-            who = "another process holds the lock"
-        raise Refused(f"use the lab (lock {path})", who, "wait until it ends, or stop it with Ctrl-C") from error
+        cause = _describe_holder(descriptor)
+        advice = "wait until it ends, or stop it with Ctrl-C"
+        raise Refused(f"use the lab (lock {path})", cause, advice) from error
+
+
+def _describe_holder(descriptor: int) -> str:
+    text = os.pread(descriptor, 1000, 0).decode(errors="replace")
+    try:
+        holder = json.loads(text)
+        return f"process {holder['pid']} has been using it since {holder['since']}"
+    except (ValueError, KeyError, TypeError):
+        return "another process holds the lock"
 
 
 def active_run_folder(path: Path) -> Path | None:
-    """Return the folder of the run that holds the lock file, or None. This function changes nothing."""
+    """Return the folder of the run that holds the lock file, or None. This changes nothing."""
     if not is_held(path):
         return None
+
     try:
-        return Path(json.loads(path.read_text(encoding="utf-8"))["run"])
+        holder = json.loads(path.read_text(encoding="utf-8"))
+        return Path(holder["run"])
     except (OSError, ValueError, KeyError, TypeError):
+        # Other commands take the lock too, and name no run.
         return None
 
 
 def is_held(path: Path) -> bool:
-    """Return whether a process of any user holds the lock file. An unreadable file counts as held."""
+    """Return whether any user's process holds the lock file. An unreadable file counts as held."""
     try:
-        file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-    except OSError as error:
-        return isinstance(error, PermissionError)
+        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    except PermissionError:
+        return True
+    except OSError:
+        return False
+
     try:
-        fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except OSError:
         return True
     finally:
-        os.close(file)
+        os.close(descriptor)
     return False

@@ -1,4 +1,8 @@
-"""Gives Kafka a quota for the length of a run: measures the producers, sets the quota, records the throttling, and removes it."""
+"""Carries out `kafka.quota`, a fix that limits the rate at which the shippers may send a backlog.
+
+The quota is a multiple of the producers' normal rate, which is measured in the steady phase. Like a
+fault, it is in the ledger before the broker is changed, so that any process can remove it.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -12,39 +16,60 @@ from lab.core.polling import poll
 from lab.core.protocols import Reading
 from lab.experiments.experiment import Experiment
 from lab.probes.polling import measured, polling_probe
-from lab.runner.heal import BROKER_QUOTA, POLL_INTERVAL_S, HealFailure, close_ledger_entry, heal_entry, not_healed_error
+from lab.runner.heal import (
+    BROKER_QUOTA,
+    POLL_INTERVAL_S,
+    HealFailure,
+    heal_and_close_entry,
+    not_healed_error,
+)
 from lab.runner.life_cycle import LifeCycle
 from lab.runner.watchdog_client import Watchdog
 
-MEASURE_S_MIN, MEASURE_S_MAX = 30.0, 120.0
-"""The producers are measured for `steady_s` within these bounds: at least three flushes of Filebeat, and a log of a few MB at most."""
+MEASURE_S_MIN = 30.0
+"""The producers are measured for `steady_s`, but at least for three flushes of Filebeat."""
+
+MEASURE_S_MAX = 120.0
+"""A measurement of this length makes the broker write a log of a few MB at most."""
+
 READ_BACK_TIMEOUT_S = 10.0
 """An idle broker applies a quota within half a second."""
+
 COUNT_MARGIN_S = 600.0
-"""The watchdog allows this time for healing and for reading the topics, on top of the wait for late lines."""
+"""The watchdog allows this extra time for healing, and for reading the topics."""
+
 SAMPLE_INTERVAL_S = 2.0
-"""Each sample opens a connection. This interval still gives five samples in one of Kafka's quota windows."""
+"""Each sample opens a connection. This still gives five samples in one of Kafka's quota windows."""
 
 
 class QuotaRunner:
-    """Carries out `kafka.quota` in one run. The quota is in the ledger before the broker is changed, so any process can remove it.
+    """Sets, samples and removes the quota of one run.
 
     Attributes:
-        probe: samples the throttle time once the quota is set.
+        probe: samples how long the broker throttles the producers, once the quota is set.
         setup_s: is about the time that `set` takes.
     """
 
-    def __init__(self, experiment: Experiment, cluster: Cluster, life_cycle: LifeCycle, watchdog: Watchdog) -> None:
+    def __init__(
+        self, experiment: Experiment, cluster: Cluster, life_cycle: LifeCycle, watchdog: Watchdog
+    ) -> None:
         self._experiment = experiment
         self._cluster = cluster
         self._life_cycle = life_cycle
         self._watchdog = watchdog
-        self._quota = cluster.broker_quota()
+        self._broker_quota = cluster.broker_quota()
         self._entry: Entry | None = None
         self._client_ids: Iterator[str] | None = None
         self._measure_s = min(max(experiment.steady_s, MEASURE_S_MIN), MEASURE_S_MAX)
+
         self.setup_s = WARM_UP_S_MAX + self._measure_s
-        self.probe = polling_probe("quota", self._sample, interval_s=SAMPLE_INTERVAL_S, timeout_s=SAMPLE_INTERVAL_S, max_in_flight=1)
+        self.probe = polling_probe(
+            "quota",
+            self._sample_throttle_time,
+            interval_s=SAMPLE_INTERVAL_S,
+            timeout_s=SAMPLE_INTERVAL_S,
+            max_in_flight=1,
+        )
 
     def set(self, wait: Callable[[float], None], run_s_max: float) -> None:
         """Measure the producers under the steady load, set the quota, and read it back.
@@ -54,59 +79,73 @@ class QuotaRunner:
             run_s_max: the longest time that the run can last from then on.
 
         Raises:
-            Aborted: the ledger cannot be written, the producers have no rate, or the broker does not have the quota afterwards.
+            Aborted: the ledger cannot be written, the producers have no rate, or the broker does
+                not have the quota afterwards.
             Unavailable: the broker or its log cannot be reached.
         """
-        self._store_undo(self.setup_s + run_s_max + 2 * self._experiment.workload.late_lines_s + COUNT_MARGIN_S)
+        # The quota stays while the log lines are counted, which waits up to twice `late_lines_s`.
+        late_lines_s_max = 2 * self._experiment.workload.late_lines_s
+        self._open_in_ledger(self.setup_s + run_s_max + late_lines_s_max + COUNT_MARGIN_S)
+
         producers = self._measure_producers(wait)
         bytes_per_s = max(1, round(self._experiment.kafka.quota_multiple * producers.bytes_per_s))
-        self._quota.set(bytes_per_s)
+        self._broker_quota.set(bytes_per_s)
+        self._await_quota(bytes_per_s)
 
-        def check() -> str | None:
-            found = self._quota.read()
-            return None if found == bytes_per_s else f"the broker reports {'none' if found is None else f'{found:.0f} B/s'}"
-
-        if problem := poll(self._cluster.clock, check, READ_BACK_TIMEOUT_S, POLL_INTERVAL_S):
-            raise Aborted(f"set a quota of {bytes_per_s} B/s on Kafka", problem, "lab doctor; then run again")
-        normal, ids = round(producers.bytes_per_s, 1), list(producers.client_ids)
         self._life_cycle.recorder.record(
-            "quota", sync=True, change="set", bytes_per_s=bytes_per_s, normal_bytes_per_s=normal, client_ids=ids
+            "quota",
+            sync=True,
+            change="set",
+            bytes_per_s=bytes_per_s,
+            normal_bytes_per_s=round(producers.bytes_per_s, 1),
+            client_ids=list(producers.client_ids),
         )
         self._client_ids = cycle(producers.client_ids)
 
     def remove(self) -> None:
-        """Record the quota that the broker still has, remove it, and confirm that. The rest of the backlog then floods Kafka.
+        """Record the quota that the broker still has, and remove it. Any backlog then floods Kafka.
 
         Raises:
             NotHealed: the removal is not confirmed; the ledger keeps the quota.
         """
         if self._entry is None:
             return
+
+        recorder = self._life_cycle.recorder
         with suppress(LabError):
-            self._life_cycle.recorder.record("quota", change="checked", bytes_per_s=self._quota.read())
-        why = heal_entry(self._entry, self._cluster) or close_ledger_entry(self._life_cycle.ledger, self._entry)
+            recorder.record("quota", change="checked", bytes_per_s=self._broker_quota.read())
+
+        problem = heal_and_close_entry(self._entry, self._life_cycle.ledger, self._cluster)
         self._watchdog.ledger_changed()
-        if why is not None:
-            raise not_healed_error([HealFailure(self._entry, why)])
+        if problem is not None:
+            raise not_healed_error([HealFailure(self._entry, problem)])
+
         self._entry = None
         with suppress(LabError):
-            self._life_cycle.recorder.record("quota", sync=True, change="removed")
+            recorder.record("quota", sync=True, change="removed")
 
-    def _store_undo(self, remove_after_s: float) -> None:
+    def _open_in_ledger(self, remove_after_s: float) -> None:
         self._watchdog.ensure_ready()
-        self._entry = Entry(f"{self._life_cycle.folder.name}/quota", BROKER_QUOTA, {}, self._cluster.clock.now_s() + remove_after_s)
+
+        entry_id = f"{self._life_cycle.folder.name}/quota"
+        heal_by_s = self._cluster.clock.now_s() + remove_after_s
+        self._entry = Entry(entry_id, BROKER_QUOTA, record={}, heal_by_s=heal_by_s)
         try:
             self._life_cycle.ledger.open(self._entry)
         except OSError as error:
             self._entry = None
-            raise Aborted("write the ledger before the quota", f"{error.strerror or error}; no quota was set", "free disk space") from error
+            reason = error.strerror or error
+            cause = f"{reason}; no quota was set"
+            raise Aborted("write the ledger before the quota", cause, "free disk space") from error
         self._watchdog.ledger_changed()
 
     def _measure_producers(self, wait: Callable[[float], None]) -> Producers:
         wait(WARM_UP_S_MAX)
-        self._quota.start_measuring()
+        self._broker_quota.start_measuring()
         wait(self._measure_s)
-        if (producers := self._quota.finish_measuring()) is None:
+
+        producers = self._broker_quota.finish_measuring()
+        if producers is None:
             raise Aborted(
                 "measure the normal rate of Kafka's producers",
                 f"the broker's log has too few produce requests from {self._measure_s:g} s",
@@ -114,7 +153,27 @@ class QuotaRunner:
             )
         return producers
 
-    def _sample(self) -> list[Reading]:
-        if (client_ids := self._client_ids) is None:
+    def _await_quota(self, bytes_per_s: int) -> None:
+        def describe_mismatch() -> str | None:
+            reported = self._broker_quota.read()
+            if reported == bytes_per_s:
+                return None
+            if reported is None:
+                return "the broker reports none"
+            return f"the broker reports {reported:.0f} B/s"
+
+        problem = poll(self._cluster.clock, describe_mismatch, READ_BACK_TIMEOUT_S, POLL_INTERVAL_S)
+        if problem:
+            what = f"set a quota of {bytes_per_s} B/s on Kafka"
+            raise Aborted(what, problem, "lab doctor; then run again")
+
+    def _sample_throttle_time(self) -> list[Reading]:
+        """Return the throttle time of one producer. The producers take turns."""
+        client_ids = self._client_ids
+        if client_ids is None:
             return []
-        return [measured("kafka_throttle_s", "producers", lambda: self._quota.throttle_s(next(client_ids)))]
+
+        def read_throttle_s() -> float:
+            return self._broker_quota.throttle_s(next(client_ids))
+
+        return [measured("kafka_throttle_s", "producers", read_throttle_s)]

@@ -1,4 +1,9 @@
-"""Runs one experiment inside `lab.runner.life_cycle`, and leaves a complete history in the run's folder."""
+"""Runs one experiment on a real cluster, and leaves a complete history in the run's folder.
+
+A back end calls `run_experiment` with a `World`, the system under test. This module builds the
+parts of the run, and hands them to `lab.runner.life_cycle`, which makes sure that all faults are
+healed. The order of the run itself is in `lab.runner.phases`.
+"""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -22,12 +27,16 @@ from lab.runner.control import ControlServer
 from lab.runner.folder import EXPERIMENT_FILE, make_folder, write_experiment
 from lab.runner.life_cycle import LifeCycle, RunOutcome, Status
 from lab.runner.link_judge import LinkJudge
-from lab.runner.phases import Phases, World
+from lab.runner.phases import Phases
 from lab.runner.quota import QuotaRunner
 from lab.runner.response import Response
 from lab.runner.sidecar_limit import SidecarLimit
 from lab.runner.steady import WINDOW_S, SteadyStateCheck
 from lab.runner.watchdog_client import Watchdog
+from lab.runner.world import World
+
+_FACTS_OF_CORRECTION = ("fidelity", "real_time_differences")
+"""A `correction` event has these entries of `World.facts`."""
 
 
 class RunView(Protocol):
@@ -39,14 +48,14 @@ class RunView(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """Describes what to run and where to store the results.
+    """Describes what to run, and where to store the results.
 
     Args:
         experiment: the validated experiment, with every default filled in.
         command: the command line, for the history.
-        git: commit, and whether the checkout has changes.
-        out: folder of the run; None for `runs/UTC-name`.
-        state: folder of ledger and lock.
+        git: the commit, and whether the checkout has changes.
+        out: the run's folder, or None for `runs/UTC-name`.
+        state: the folder of the ledger and the lock.
     """
 
     experiment: Experiment
@@ -58,11 +67,11 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class RunContext:
-    """Holds the components that a run uses.
+    """Holds what a back end supplies for a run.
 
     Args:
         observers: get each event as it is written.
-        sidecar_limit: is given if the sidecars' CPU limit must follow their use.
+        sidecar_limit: is given if the sidecars' CPU limit must follow their measured use.
     """
 
     world: World
@@ -75,96 +84,131 @@ class RunContext:
 
 
 def run_experiment(request: Request, context: RunContext) -> RunOutcome:
-    """Heal leftover faults, run the experiment, heal again, and return how it ended.
+    """Heal leftover faults, run the experiment, heal again, and return how the run ended.
 
     Raises:
-        LabError: the run did not start; see `LifeCycle.claim_lab`.
+        LabError: the run did not start; see `LifeCycle.claim_lab`. The error of a run that has
+            started is returned in its outcome.
     """
-    life_cycle = LifeCycle(context.world.cluster, context.clock, context.progress, context.watchdog, request.state)
+    world = context.world
+    life_cycle = LifeCycle(
+        world.cluster, context.clock, context.progress, context.watchdog, request.state
+    )
+
     with life_cycle.claim_lab("run", request.experiment.name, request.out):
-        folder = life_cycle.folder
-        request = replace(request, experiment=context.world.prepare_machine() or request.experiment)
-        for action in request.experiment.actions:
-            action.require_support(context.world.cluster)
-        facts = context.world.facts()
-        make_folder(folder)
-        ControlServer(request.state).reset(is_held=request.experiment.hold)
-        life_cycle.lock.record_run_folder(folder)
+        experiment = world.prepare_machine() or request.experiment
+        request = replace(request, experiment=experiment)
+        for action in experiment.actions:
+            action.require_support(world.cluster)
+        facts = world.facts()
+
+        # The folder is created only now, so that a refused run leaves none.
+        make_folder(life_cycle.folder)
+        ControlServer(request.state).reset(is_held=experiment.hold)
+        life_cycle.lock.record_run_folder(life_cycle.folder)
+
         phases = _build_phases(request, context, life_cycle)
         if context.view is not None:
-            context.view.opened(folder)
+            context.view.opened(life_cycle.folder)
 
         def run() -> None:
             _record_start(request, context.clock, life_cycle, facts)
             context.watchdog.start()
             phases.run()
 
-        def finish(status: Status) -> list[str]:
-            try:
-                problems = phases.finish_recording(folder, completed=status == "completed")
-                if (requests := requests_for_history(folder)) is not None:
-                    phases.record_if_possible("requests", rows=requests)
-            finally:
-                try:  # Both stay during the count. The caps go first, because the end of the quota releases a flood.
-                    cpu_limits.remove(context.world.cluster, life_cycle.ledger)
-                finally:
-                    if phases.quota:
-                        phases.quota.remove()
-            return problems
-
-        return life_cycle.run_and_heal(run, phases.heal, finish)
+        return life_cycle.run_and_heal(run, phases.heal, partial(_finish, phases, life_cycle))
 
 
 def _build_phases(request: Request, context: RunContext, life_cycle: LifeCycle) -> Phases:
-    experiment, world, clock, folder = request.experiment, context.world, context.clock, life_cycle.folder
-    workload, window_s = experiment.workload, min(WINDOW_S, experiment.steady_s / 2)
-    gate = SteadyStateCheck(workload.pods, window_s, consul=workload.consul_and_vault, queries=workload.watches)
-    injector = life_cycle.open_history((gate.observe, *context.observers))
+    """Open the history, and build the parts of the run that record into it."""
+    experiment = request.experiment
+    workload = experiment.workload
+    world = context.world
+    folder = life_cycle.folder
+
+    window_s = min(WINDOW_S, experiment.steady_s / 2)
+    steady_check = SteadyStateCheck(
+        workload.pods, window_s, consul=workload.consul_and_vault, queries=workload.watches
+    )
+
+    # The history and the load generator must start their clocks at the same time.
+    injector = life_cycle.open_history((steady_check.observe, *context.observers))
     recorder = life_cycle.recorder
     load = world.load_generator(folder)
-    targets = Targets(world.cluster, load if isinstance(load, BlockingQueries) else None, experiment.workload.watches)
+
+    queries = load if isinstance(load, BlockingQueries) else None
+    targets = Targets(world.cluster, queries, workload.watches)
     actions = ActionRunner(folder.name, targets, life_cycle.ledger, recorder, context.watchdog)
-    response = Response(experiment, clock, recorder, actions, LinkJudge(folder, clock), ControlServer(request.state))
-    quota = QuotaRunner(experiment, world.cluster, life_cycle, context.watchdog) if experiment.kafka.quota else None
-    record_correction = partial(_record_correction, life_cycle, world)
+    judge = LinkJudge(folder, context.clock)
+    control = ControlServer(request.state)
+    response = Response(experiment, context.clock, recorder, actions, judge, control)
+
+    quota = None
+    if experiment.kafka.quota:
+        quota = QuotaRunner(experiment, world.cluster, life_cycle, context.watchdog)
+
     return Phases(
-        experiment,
-        world,
-        clock,
-        context.progress,
-        recorder,
-        gate,
-        injector,
-        response,
-        load,
-        life_cycle.check_for_abort,
-        record_correction,
-        quota,
-        context.sidecar_limit,
+        experiment=experiment,
+        world=world,
+        clock=context.clock,
+        progress=context.progress,
+        recorder=recorder,
+        steady_check=steady_check,
+        injector=injector,
+        response=response,
+        load=load,
+        check_for_abort=life_cycle.check_for_abort,
+        record_correction=partial(_record_correction, life_cycle, world),
+        quota=quota,
+        sidecar_limit=context.sidecar_limit,
     )
 
 
-def _record_correction(life_cycle: LifeCycle, world: World, experiment: Experiment) -> None:
-    """Replace the experiment in the run's folder and, through a `correction` event, in the history's header."""
-    facts = {name: value for name, value in world.facts().items() if name in ("fidelity", "real_time_differences")}
-    life_cycle.recorder.record("correction", sync=True, experiment=experiment.model_dump(mode="json"), **facts)
-    write_atomically(life_cycle.folder / EXPERIMENT_FILE, experiment.model_dump_json(indent=2) + "\n")
-
-
-def _record_start(request: Request, clock: Clock, life_cycle: LifeCycle, facts: Mapping[str, Any]) -> None:
+def _record_start(
+    request: Request, clock: Clock, life_cycle: LifeCycle, facts: Mapping[str, Any]
+) -> None:
+    """Write the experiment's file, and the `run` event, which is the header of the history."""
     try:
         write_experiment(life_cycle.folder, request.experiment)
     except OSError as error:
-        raise Aborted(f"write {life_cycle.folder / EXPERIMENT_FILE}", error.strerror or str(error), "free disk space") from error
-    life_cycle.recorder.record(
-        "run",
-        sync=True,
-        **{
-            **json.loads(json.dumps(dict(facts), default=str)),
-            "experiment": request.experiment.model_dump(mode="json"),
-            "seed": request.experiment.seed,
-            "command": request.command,
-            "git": dict(request.git or {}),
-            "started_utc": clock.utc().isoformat(timespec="seconds"),
-        },
-    )
+        what = f"write {life_cycle.folder / EXPERIMENT_FILE}"
+        raise Aborted(what, error.strerror or str(error), "free disk space") from error
+
+    facts_as_json = json.loads(json.dumps(dict(facts), default=str))
+    header = {
+        **facts_as_json,
+        "experiment": request.experiment.model_dump(mode="json"),
+        "seed": request.experiment.seed,
+        "command": request.command,
+        "git": dict(request.git or {}),
+        "started_utc": clock.utc().isoformat(timespec="seconds"),
+    }
+    life_cycle.recorder.record("run", sync=True, **header)
+
+
+def _record_correction(life_cycle: LifeCycle, world: World, experiment: Experiment) -> None:
+    """Store an experiment that the sizing has corrected, in the history's header and the folder."""
+    facts = {name: value for name, value in world.facts().items() if name in _FACTS_OF_CORRECTION}
+    fields = experiment.model_dump(mode="json")
+    life_cycle.recorder.record("correction", sync=True, experiment=fields, **facts)
+
+    text = experiment.model_dump_json(indent=2) + "\n"
+    write_atomically(life_cycle.folder / EXPERIMENT_FILE, text)
+
+
+def _finish(phases: Phases, life_cycle: LifeCycle, status: Status) -> list[str]:
+    """Complete the history of a healed run, and remove its CPU limits and Kafka's quota."""
+    try:
+        problems = phases.finish_recording(life_cycle.folder, completed=status == "completed")
+        requests = requests_for_history(life_cycle.folder)
+        if requests is not None:
+            phases.record_if_possible("requests", rows=requests)
+    finally:
+        # The caps and the quota stay while the log lines are counted. The caps go first, because
+        # the end of the quota releases a flood.
+        try:
+            cpu_limits.remove(phases.world.cluster, life_cycle.ledger)
+        finally:
+            if phases.quota:
+                phases.quota.remove()
+    return problems

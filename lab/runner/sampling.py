@@ -1,8 +1,14 @@
-"""Runs each probe in its own thread at a fixed interval, so that a slow probe delays no other. Each watch has its own thread too."""
+"""Runs the probes and watches of a run, and records what they measure.
+
+A *probe* is asked for a sample at a fixed interval, and a *watch* reports changes by itself. Each
+has its own thread, so that a slow one delays no other. A failure never ends a run: it is recorded
+as a missing value with its reason.
+"""
 
 import math
 import threading
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
@@ -13,59 +19,78 @@ from lab.core.reasons import ReasonCode, reason_fields
 from lab.history.recorder import Recorder
 
 LATE_AFTER_INTERVAL_SHARE = 0.2
-"""A sample that starts later than this share of its interval is marked as late. The lab promises that 99 % of its samples are on time."""
+"""A sample is marked as late if it starts this share of its interval after it was due. The lab
+promises that 99 % of its samples are on time."""
 
 STOP_CHECK_INTERVAL_S = 0.5
-"""A waiting thread checks this often whether to stop. A longer interval delays the end of a run, and a shorter one costs CPU."""
+"""A waiting thread checks this often whether to stop. A longer interval delays the end of a run,
+and a shorter one costs CPU."""
 
 JOIN_TIMEOUT_S = 2.0
-"""A watch must stop within this time. A probe gets this time in addition to its own timeout."""
-
+"""A watch must stop within this time. A probe gets this time in addition to its own time-out."""
 
 WATCH_RESTART_DELAY_S = 1.0
-"""A failed watch restarts after this delay, which prevents a busy loop while the API server is down."""
+"""A failed watch restarts after this delay, so it does not spin while the API server is down."""
 
 
 class ProbeSampler:
-    """Takes samples from one probe and records them."""
+    """Takes samples from one probe. A sample has one reading for each series and target."""
 
     def __init__(self, probe: Probe, recorder: Recorder, clock: Clock) -> None:
         self.probe = probe
         self._clock = clock
         self._recorder = recorder
-        self._last_series: tuple[tuple[str, str], ...] = ((probe.name, ""),)
+        # If the probe raises, these pairs of series and target are recorded as missing.
+        self._known_series = [(probe.name, "")]
 
     def sample(self, *, late: bool) -> None:
-        """Take one sample, and record each reading with the time at which the sample started.
-
-        A reading that an earlier sample began also gets its own `started_s` and `ended_s`.
-        """
-        at_s, clock_s = self._recorder.now_s(), self._clock.now_s()
+        """Take one sample, and record each reading with the time at which the sample started."""
+        at_s = self._recorder.now_s()
+        monotonic_s = self._clock.now_s()
         readings = self._read_probe()
         took_ms = round((self._recorder.now_s() - at_s) * 1000, 1)
-        marks: dict[str, Any] = {"late": True} if late else {}
+
         for reading in readings:
             value, reason = _value_and_reason(reading)
-            missing: dict[str, Any] = {} if reason is None else reason_fields(reason, reading.code)
-            fields: dict[str, Any] = {"series": reading.series, "target": reading.target, "value": value}
+            fields: dict[str, Any] = {
+                "series": reading.series,
+                "target": reading.target,
+                "value": value,
+            }
             if reading.step:
                 fields["step"] = reading.step
-            if reading.span_s is not None and reading.span_s[0] < clock_s:
-                fields["started_s"], fields["ended_s"] = (round(at_s + moment_s - clock_s, 4) for moment_s in reading.span_s)
-            self._recorder.record("sample", at_s=at_s, **fields, probe=self.probe.name, took_ms=took_ms, **missing, **marks)
+
+            # A measurement that an earlier sample began gets its own times, on the run clock.
+            if reading.span_s is not None and reading.span_s[0] < monotonic_s:
+                started_s, ended_s = reading.span_s
+                fields["started_s"] = round(at_s + started_s - monotonic_s, 4)
+                fields["ended_s"] = round(at_s + ended_s - monotonic_s, 4)
+
+            fields["probe"] = self.probe.name
+            fields["took_ms"] = took_ms
+            if reason is not None:
+                fields |= reason_fields(reason, reading.code)
+            if late:
+                fields["late"] = True
+            self._recorder.record("sample", at_s=at_s, **fields)
 
     def _read_probe(self) -> Sequence[Reading]:
         try:
             readings = self.probe.sample()
-        except Exception as error:  # noqa: BLE001  # A probe that raises loses only its own samples.
+        except Exception as error:  # noqa: BLE001  # A probe that raises loses only its samples.
             reason = f"the probe raised {type(error).__name__}: {error}"[:300]
-            return [Reading(series, target, None, reason, code=ReasonCode.PROBE_FAILED) for series, target in self._last_series]
-        self._last_series = tuple((reading.series, reading.target) for reading in readings) or self._last_series
+            return [
+                Reading(series, target, None, reason, code=ReasonCode.PROBE_FAILED)
+                for series, target in self._known_series
+            ]
+
+        if readings:
+            self._known_series = [(reading.series, reading.target) for reading in readings]
         return readings
 
 
 def _value_and_reason(reading: Reading) -> tuple[float | None, str | None]:
-    """Return the value of a reading and the reason why it is missing. A value that is not finite counts as missing."""
+    """Return a reading's value, and why it is missing. NaN and infinity count as missing."""
     if reading.value is None:
         return None, reading.reason or "the probe gave no reason"
     if not math.isfinite(reading.value):
@@ -73,35 +98,60 @@ def _value_and_reason(reading: Reading) -> tuple[float | None, str | None]:
     return float(reading.value), reading.reason
 
 
-class Sampling:
-    """Runs the sampling threads. `samples` counts all samples that were due, and `samples_late` those that were late or skipped."""
+@dataclass(frozen=True, slots=True)
+class _Worker:
+    thread: threading.Thread
+    stop_timeout_s: float
 
-    def __init__(self, probes: Sequence[Probe], watches: Sequence[Watch], recorder: Recorder, clock: Clock) -> None:
-        self.samples = self.samples_late = 0
-        self._counting = threading.Lock()
+
+class Sampling:
+    """Runs the threads of all probes and watches, from `start` until `stop`.
+
+    Attributes:
+        samples: counts the samples that were due.
+        samples_late: counts those that were late or skipped.
+    """
+
+    def __init__(
+        self, probes: Sequence[Probe], watches: Sequence[Watch], recorder: Recorder, clock: Clock
+    ) -> None:
+        self.samples = 0
+        self.samples_late = 0
+        self._counts_lock = threading.Lock()
         self._clock = clock
         self._recorder = recorder
         self._stop = threading.Event()
         self._probe_names = [probe.name for probe in probes]
-        self._threads = [(_daemon_thread(f"watch-{watch.name}", partial(self._run_watch, watch)), JOIN_TIMEOUT_S) for watch in watches]
-        for number, probe in enumerate(probes):
-            offset = probe.interval_s * number / len(probes)
-            thread = _daemon_thread(f"probe-{probe.name}", partial(self._run_probe, probe, offset))
-            self._threads.append((thread, probe.timeout_s + STOP_CHECK_INTERVAL_S + JOIN_TIMEOUT_S))
+        self._workers: list[_Worker] = []
+
+        for watch in watches:
+            self._add_worker(f"watch-{watch.name}", partial(self._run_watch, watch), JOIN_TIMEOUT_S)
+
+        for index, probe in enumerate(probes):
+            # The offsets keep probes with the same interval from running all at once.
+            offset_s = probe.interval_s * index / len(probes)
+            work = partial(self._run_probe, probe, offset_s)
+            stop_timeout_s = probe.timeout_s + STOP_CHECK_INTERVAL_S + JOIN_TIMEOUT_S
+            self._add_worker(f"probe-{probe.name}", work, stop_timeout_s)
 
     def start(self) -> None:
-        """Start all threads. Probes with the same interval are staggered, so that they do not all run at once."""
+        """Record which probes the run has, and start all threads."""
         self._recorder.record("probes", names=self._probe_names)
-        for thread, _ in self._threads:
-            thread.start()
+        for worker in self._workers:
+            worker.thread.start()
 
     def stop(self) -> list[str]:
-        """Stop all threads, and return the names of the threads that did not stop in time."""
+        """Stop all threads, and return the names of those that did not stop in time."""
         self._stop.set()
-        for thread, allowed_s in self._threads:
-            if thread.ident is not None:
-                thread.join(allowed_s)
-        return [thread.name for thread, _ in self._threads if thread.is_alive()]
+        for worker in self._workers:
+            was_started = worker.thread.ident is not None
+            if was_started:
+                worker.thread.join(worker.stop_timeout_s)
+        return [worker.thread.name for worker in self._workers if worker.thread.is_alive()]
+
+    def _add_worker(self, name: str, work: Callable[[], None], stop_timeout_s: float) -> None:
+        thread = threading.Thread(target=work, name=name, daemon=True)
+        self._workers.append(_Worker(thread, stop_timeout_s))
 
     def _run_watch(self, watch: Watch) -> None:
         while not self._stop.is_set():
@@ -109,35 +159,44 @@ class Sampling:
                 watch.run(self._recorder.emit, self._stop)
             except Exception as error:  # noqa: BLE001  # A watch that raises is restarted.
                 reason = f"the watch raised {type(error).__name__}: {error}"[:300]
-                missing = reason_fields(reason, ReasonCode.PROBE_FAILED)
-                self._recorder.emit("sample", {"series": f"watch_{watch.name}", "target": "", "value": None, **missing})
+                sample = {"series": f"watch_{watch.name}", "target": "", "value": None}
+                why_missing = reason_fields(reason, ReasonCode.PROBE_FAILED)
+                self._recorder.emit("sample", {**sample, **why_missing})
             self._stop.wait(WATCH_RESTART_DELAY_S)
 
     def _run_probe(self, probe: Probe, offset_s: float) -> None:
-        """Sample at fixed times. If several ticks pass during a slow sample, only the last one is made up for."""
+        """Sample at fixed *ticks*, so that the time which a sample takes shifts no later one."""
         sampler = ProbeSampler(probe, self._recorder, self._clock)
-        start_s, tick = self._clock.now_s() + offset_s, 0
-        while self._wait_until(due_s := start_s + tick * probe.interval_s):
-            late = self._clock.now_s() - due_s > LATE_AFTER_INTERVAL_SHARE * probe.interval_s
-            try:
-                sampler.sample(late=late)
-            except Aborted:
+        first_tick_s = self._clock.now_s() + offset_s
+        tick = 0
+
+        while True:
+            due_s = first_tick_s + tick * probe.interval_s
+            if not self._wait_until(due_s):
                 return
-            skipped = max(0, math.floor((self._clock.now_s() - start_s) / probe.interval_s) - tick - 1)
-            with self._counting:
+
+            delay_s = self._clock.now_s() - due_s
+            is_late = delay_s > LATE_AFTER_INTERVAL_SHARE * probe.interval_s
+            try:
+                sampler.sample(late=is_late)
+            except Aborted:  # The history cannot be written, which the runner's thread reports.
+                return
+
+            # If several ticks have passed during a slow sample, only the last one is made up for.
+            last_passed_tick = math.floor((self._clock.now_s() - first_tick_s) / probe.interval_s)
+            skipped = max(0, last_passed_tick - tick - 1)
+            with self._counts_lock:
                 self.samples += 1 + skipped
-                self.samples_late += late + skipped
+                self.samples_late += skipped
+                if is_late:
+                    self.samples_late += 1
             tick += 1 + skipped
 
     def _wait_until(self, due_s: float) -> bool:
         """Return True at `due_s`, or False as soon as the run is over."""
         while not self._stop.is_set():
-            left_s = due_s - self._clock.now_s()
-            if left_s <= 0:
+            remaining_s = due_s - self._clock.now_s()
+            if remaining_s <= 0:
                 return True
-            self._clock.sleep(min(left_s, STOP_CHECK_INTERVAL_S))
+            self._clock.sleep(min(remaining_s, STOP_CHECK_INTERVAL_S))
         return False
-
-
-def _daemon_thread(name: str, work: Callable[[], None]) -> threading.Thread:
-    return threading.Thread(target=work, name=name, daemon=True)

@@ -1,11 +1,16 @@
-"""Carries out `sidecar-limit` on kind: measures the sidecars' CPU use, and resizes their limit in place to a multiple of it.
+"""Carries out the fix `sidecar-limit` on kind, which puts a CPU limit on the logging sidecars.
 
-The limit needs no entry in the ledger. It belongs to the pods of the component, which the next run replaces.
+The fix's kustomize component starts the sidecars with a fixed limit. The run lifts that limit,
+measures their use under the steady load, and resizes the pods in place to a multiple of that use.
+
+The limit needs no entry in the ledger, because it belongs to pods that the next run replaces.
 """
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
+from functools import partial
 from statistics import fmean
+from typing import NamedTuple
 
 from lab.adapters.kube import PODS, Kube, Object, label_selector
 from lab.checkers.run_times import WARM_UP_S_MAX
@@ -16,30 +21,50 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.fixes import FIXES
 from lab.platform.cluster import PlatformCluster
 
-CONTAINER = "logger"
+SIDECAR_CONTAINER = "logger"
+
 COMPONENT_LIMIT = "15m"
 """The component starts the sidecars with this limit. Any other is the user's choice, and stays."""
+
 LIFTED_MILLICORES = 900
 """A resize cannot remove a limit, so the sidecars have this one while they are measured."""
+
 USE_MULTIPLE = 2.0
-"""Chosen: a backlog then drains in about the time in which it grew."""
+"""The limit is this multiple of the use. Chosen: a backlog then drains about as fast as it grew."""
+
 MILLICORES_MIN = 10
-"""The kubelet raises a lower limit to this one, which is the kernel's minimum of 1 ms in each period of 100 ms."""
+"""The kubelet raises a lower limit to this one, the kernel's minimum of 1 ms in each 100 ms."""
+
 MEASURE_S = 30.0
-"""This covers three flushes of Filebeat."""
-RESIZE_TIMEOUT_S, POLL_S = 90.0, 1.0
-"""A kubelet reports a resize within seconds, or else when it next syncs the pod, which is at most this much later."""
+"""The measurement covers three flushes of Filebeat."""
+
+RESIZE_TIMEOUT_S = 90.0
+"""A kubelet reports a resize within seconds, or at the latest when it next syncs the pod."""
+
+POLL_S = 1.0
+
+
+class MeasuredLimit(NamedTuple):
+    """Holds the mean CPU use of a sidecar, and its new limit."""
+
+    use_cores: float
+    limit_cores: float
 
 
 def has_measured_limit(experiment: Experiment) -> bool:
-    """Return whether the experiment has the built-in component. Kubernetes cannot resize a pod that has a request of its own."""
+    """Return whether a run of the experiment measures its sidecars and resizes their limit."""
     builtin = (project() / FIXES["sidecar-limit"].component).resolve()
-    has_component = any(resolve_in_project(component).resolve() == builtin for component in experiment.components)
-    return has_component and experiment.kubernetes.cpu_requests != "honest"
+    folders = (resolve_in_project(component).resolve() for component in experiment.components)
+
+    # Kubernetes cannot resize a pod that has a request of its own.
+    return builtin in folders and experiment.kubernetes.cpu_requests != "honest"
 
 
 class SidecarLimit:
-    """Sets the limit of the workload's sidecars in these clusters. Call `lift` before the load starts, and `set` once logs arrive."""
+    """Sets the limit of the workload's sidecars in some clusters.
+
+    Call `lift` before the load starts, and `set` once logs arrive, which takes up to `setup_s`.
+    """
 
     setup_s = WARM_UP_S_MAX + MEASURE_S + RESIZE_TIMEOUT_S
 
@@ -48,66 +73,111 @@ class SidecarLimit:
         self._clock = clusters[0].clock
 
     def lift(self) -> bool:
-        """Raise the component's limit so far that it does not hide the sidecars' need, and return whether they had that limit.
+        """Raise the component's limit so far that it does not hide what the sidecars need.
+
+        Return False, and change nothing, if the sidecars have another limit than the component's.
 
         Raises:
             LabError: the pods were not resized.
         """
-        if {_limit_in(pod["spec"]["containers"]) for _, _, pod in self._pods()} != {COMPONENT_LIMIT}:
+        limits = {_cpu_limit(_sidecar_spec(pod)) for _, _, pod in self._workload_pods()}
+        if limits != {COMPONENT_LIMIT}:
             return False
+
         self._resize(LIFTED_MILLICORES)
         return True
 
-    def set(self, wait: Callable[[float], None]) -> tuple[float, float]:
-        """Measure the sidecars under the steady load, limit them, and return the use and the limit of one sidecar in cores.
+    def set(self, wait: Callable[[float], None]) -> MeasuredLimit:
+        """Measure the sidecars under the steady load, and limit them. `wait` sleeps for seconds.
 
         Raises:
             LabError: no sidecar kept running, or the pods were not resized.
         """
         wait(WARM_UP_S_MAX)
-        before, begun_s = self._read_cpu_s(), self._clock.now_s()
-        wait(MEASURE_S)
-        used_s = [cpu_s - before[container] for container, cpu_s in self._read_cpu_s().items() if container in before]
-        if not used_s:
-            raise Aborted("measure the sidecars' CPU use", f"none of them ran for {MEASURE_S:g} s", "lab status; then run again")
-        use_cores = fmean(used_s) / (self._clock.now_s() - begun_s)
-        millicores = min(max(MILLICORES_MIN, round(1000 * USE_MULTIPLE * use_cores)), LIFTED_MILLICORES)
-        self._resize(millicores)
-        return round(use_cores, 4), millicores / 1000
+        use_cores = self._measure_use_cores(wait)
 
-    def _pods(self) -> Iterator[tuple[PlatformCluster, Kube, Object]]:
-        for cluster in self._clusters:
-            with closing(cluster.kube()) as kube:
-                yield from ((cluster, kube, pod) for pod in kube.pods(label_selector("app")))
+        wanted_millicores = round(1000 * USE_MULTIPLE * use_cores)
+        millicores = min(max(MILLICORES_MIN, wanted_millicores), LIFTED_MILLICORES)
+        self._resize(millicores)
+        return MeasuredLimit(round(use_cores, 4), millicores / 1000)
+
+    def _measure_use_cores(self, wait: Callable[[float], None]) -> float:
+        before = self._read_cpu_s()
+        begun_s = self._clock.now_s()
+        wait(MEASURE_S)
+        after = self._read_cpu_s()
+
+        # A sidecar that has restarted has a new id, and is left out.
+        used_s = [after[sidecar] - before[sidecar] for sidecar in after if sidecar in before]
+        if not used_s:
+            cause = f"none of them ran for {MEASURE_S:g} s"
+            raise Aborted("measure the sidecars' CPU use", cause, "lab status; then run again")
+        return fmean(used_s) / (self._clock.now_s() - begun_s)
 
     def _read_cpu_s(self) -> dict[str, float]:
         """Return the CPU time that each running sidecar has used, by its container's id."""
-        used_s: dict[str, float] = {}
-        for cluster, _, pod in self._pods():
-            if container := _sidecar_in(pod["status"].get("containerStatuses", ())).get("containerID", "").rpartition("//")[2]:
-                used_s |= {name: usage[0] for name, usage in cluster.nodes.cgroup_usage(pod["spec"]["nodeName"], [container]).items()}
-        return used_s
+        cpu_s_by_id = {}
+        for cluster, _, pod in self._workload_pods():
+            # Kubernetes reports the id as "containerd://ID".
+            _, _, container_id = _sidecar_status(pod).get("containerID", "").rpartition("//")
+            if not container_id:
+                continue
+
+            usages = cluster.nodes.cgroup_usage(pod["spec"]["nodeName"], [container_id])
+            for name, (cpu_s, _, _) in usages.items():
+                cpu_s_by_id[name] = cpu_s
+        return cpu_s_by_id
 
     def _resize(self, millicores: int) -> None:
         """Give all sidecars this limit, and wait until their kubelets report it."""
         limit = f"{millicores}m"
-        for _, kube, pod in self._pods():
-            containers = pod["spec"]["containers"]  # A merge patch replaces the whole list.
-            _sidecar_in(containers)["resources"]["limits"]["cpu"] = limit
-            kube.merge(f"{PODS}/{pod['metadata']['name']}/resize", {"spec": {"containers": containers}})
+        for _, kube, pod in self._workload_pods():
+            _sidecar_spec(pod)["resources"]["limits"]["cpu"] = limit
+            # A merge patch replaces the whole list, so it has the other containers too.
+            patch = {"spec": {"containers": pod["spec"]["containers"]}}
+            kube.merge(f"{PODS}/{pod['metadata']['name']}/resize", patch)
 
-        def check() -> str | None:
-            found = {pod["metadata"]["name"]: _limit_in(pod["status"].get("containerStatuses", ())) for _, _, pod in self._pods()}
-            return next((f"the sidecar of {name} has {other or 'none'}" for name, other in found.items() if other != limit), None)
-
-        if problem := poll(self._clock, check, RESIZE_TIMEOUT_S, POLL_S):
-            advice = f"run again; for a fixed limit, copy {FIXES['sidecar-limit'].component} and use --fix FOLDER"
+        check = partial(self._describe_pending_resize, limit)
+        problem = poll(self._clock, check, RESIZE_TIMEOUT_S, POLL_S)
+        if problem:
+            component = FIXES["sidecar-limit"].component
+            advice = f"run again; for a fixed limit, copy {component} and use --fix FOLDER"
             raise Aborted(f"give the sidecars a CPU limit of {limit}", problem, advice)
 
+    def _describe_pending_resize(self, limit: str) -> str | None:
+        """Name a sidecar whose kubelet does not report the limit yet, or return None."""
+        reported_limits = {
+            pod["metadata"]["name"]: _cpu_limit(_sidecar_status(pod)) or "none"
+            for _, _, pod in self._workload_pods()
+        }
+        for pod_name, reported in reported_limits.items():
+            if reported != limit:
+                return f"the sidecar of {pod_name} has {reported}"
+        return None
 
-def _sidecar_in(containers: Sequence[Object]) -> Object:
-    return next((container for container in containers if container["name"] == CONTAINER), {})
+    def _workload_pods(self) -> Iterator[tuple[PlatformCluster, Kube, Object]]:
+        """Yield each pod together with its cluster, and an open client for that cluster."""
+        for cluster in self._clusters:
+            with closing(cluster.kube()) as kube:
+                for pod in kube.pods(label_selector("app")):
+                    yield cluster, kube, pod
 
 
-def _limit_in(containers: Sequence[Object]) -> str:
-    return str(_sidecar_in(containers).get("resources", {}).get("limits", {}).get("cpu", ""))
+def _sidecar_spec(pod: Object) -> Object:
+    return _find_sidecar(pod["spec"]["containers"])
+
+
+def _sidecar_status(pod: Object) -> Object:
+    return _find_sidecar(pod["status"].get("containerStatuses", ()))
+
+
+def _find_sidecar(containers: Sequence[Object]) -> Object:
+    for container in containers:
+        if container["name"] == SIDECAR_CONTAINER:
+            return container
+    return {}
+
+
+def _cpu_limit(container: Object) -> str:
+    """Return the limit in a container's spec or status, such as "15m", or "" if it has none."""
+    return str(container.get("resources", {}).get("limits", {}).get("cpu", ""))

@@ -1,4 +1,9 @@
-"""Checks the steady state before the fault: without one a run proves nothing, so it stops before it breaks anything."""
+"""Checks that the platform is in a *steady state* before the first fault is injected.
+
+Without a steady state a run proves nothing, so it stops before it breaks anything. The platform is
+steady if, for a window of some seconds, all nodes are Ready, all pods run, Consul answers, and its
+servers hold the blocking queries that the experiment asks for.
+"""
 
 import threading
 from collections import deque
@@ -13,70 +18,116 @@ SETTLE_TIMEOUT_S = 45.0
 """The load gets this much extra time to settle after the steady phase. Then the run stops."""
 
 QUERIES_SHARE_MIN = 0.9
-"""The servers must hold this share of the blocking queries. The margin allows for those that are just reconnecting."""
-QUERIES_AGE_S_MAX = 30.0
-"""The latest count must be at most this old, which is three of its intervals."""
+"""The servers must hold this share of the blocking queries. The rest may just be reconnecting."""
 
-_READINGS_MAX = 600
-_QUERIES_SERIES = ("consul_open_queries", "servers")
-_CONSUL_READ_SERIES = ("consul_read_ms", "servers")
+QUERIES_AGE_S_MAX = 30.0
+"""The latest count of the queries must be at most this old, which is three of its intervals."""
+
+_SAMPLES_KEPT = 600
+
+_Source = tuple[str, str]
+"""A source of samples is a series and one of its targets."""
+
+_NODES_NOT_READY = ("nodes_not_ready", "cluster")
+_PODS_RUNNING = ("pods_running", "lab")
+_CONSUL_READS = ("consul_read_ms", "servers")
+_OPEN_QUERIES = ("consul_open_queries", "servers")
 
 
 class SteadyStateCheck:
-    """Keeps the latest readings that the check needs; `observe` is an observer of the history."""
+    """Judges the latest samples of a run. Register `observe` as an observer of its history.
 
-    def __init__(self, pods: int, window_s: float = WINDOW_S, *, consul: bool = True, queries: int = 0) -> None:
+    Args:
+        consul: whether the platform has Consul servers.
+        queries: how many blocking queries those servers must hold.
+    """
+
+    def __init__(
+        self, pods: int, window_s: float = WINDOW_S, *, consul: bool = True, queries: int = 0
+    ) -> None:
         self._pods = pods
-        self._queries = queries
-        self._consul = consul
-        self._wanted = {("nodes_not_ready", "cluster"): 0, ("pods_running", "lab"): pods}
         self._window_s = window_s
+        self._has_consul = consul
+        self._queries = queries
+
+        # The probes' threads add the samples, and the runner's thread reads them.
         self._lock = threading.Lock()
-        keys = (*self._wanted, _CONSUL_READ_SERIES, _QUERIES_SERIES)
-        self._readings: dict[tuple[str, str], deque[tuple[float, float | None]]] = {key: deque(maxlen=_READINGS_MAX) for key in keys}
+        sources = (_NODES_NOT_READY, _PODS_RUNNING, _CONSUL_READS, _OPEN_QUERIES)
+        self._samples: dict[_Source, deque[Event]] = {
+            source: deque(maxlen=_SAMPLES_KEPT) for source in sources
+        }
 
     def observe(self, event: Event) -> None:
-        """Store the event if it is a sample that the check needs."""
-        if event.kind == "sample" and (key := (event["series"], event["target"])) in self._readings:
+        """Keep the event if it is a sample that the check needs."""
+        if event.kind != "sample":
+            return
+
+        source = (event["series"], event["target"])
+        if source in self._samples:
             with self._lock:
-                self._readings[key].append((event.at_s, event["value"]))
+                self._samples[source].append(event)
 
     def violations(self, now_s: float, windows: int = 1) -> list[str]:
-        """Return what violated the steady state in the last `windows` windows."""
+        """Return a phrase for each thing that was not steady in the last `windows` windows."""
+        age_s_max = windows * self._window_s
+        violations = []
 
-        def recent(key: tuple[str, str]) -> list[float]:
-            with self._lock:
-                return [value for at_s, value in self._readings[key] if now_s - at_s <= windows * self._window_s and value is not None]
-
-        violations: list[str] = []
-        for (series, target), wanted in self._wanted.items():
-            if not (values := recent((series, target))):
+        for source, wanted in ((_NODES_NOT_READY, 0), (_PODS_RUNNING, self._pods)):
+            series, target = source
+            values = self._recent_values(source, now_s, age_s_max)
+            wrong_values = [value for value in values if value != wanted]
+            if not values:
                 violations.append(f"{series}[{target}] was not measured")
-            elif off := [value for value in values if value != wanted]:
-                violations.append(f"{series}[{target}] was {off[-1]:g}, must be {wanted:g}")
-        if self._consul and not recent(_CONSUL_READ_SERIES):
+            elif wrong_values:
+                violations.append(
+                    f"{series}[{target}] was {wrong_values[-1]:g}, must be {wanted:g}"
+                )
+
+        if self._has_consul and not self._recent_values(_CONSUL_READS, now_s, age_s_max):
             violations.append("the Consul servers did not answer a read")
-        return [*violations, *self._missing_queries(now_s)]
+
+        missing_queries = self._describe_missing_queries(now_s)
+        if missing_queries:
+            violations.append(missing_queries)
+        return violations
 
     def failure(self, now_s: float) -> Aborted:
         """Return the error of a run that gives up waiting for its steady state."""
-        advice = f"lab status; or fewer pods: --set workload.pods={max(1, self._pods * 3 // 4)}"
-        if self._missing_queries(now_s):
+        if self._describe_missing_queries(now_s):
             advice = (
-                "read Consul's answers in locust.log in the run's folder, and logs/forwarder.log in the cache; "
+                "read Consul's answers in locust.log in the run's folder, "
+                "and logs/forwarder.log in the cache; "
                 "if Docker's port forwarding limits the connections, use fewer: "
                 "--set workload.watches=N"
             )
-        return Aborted("reach a steady state before the fault", "; ".join(self.violations(now_s)), advice)
+        else:
+            fewer_pods = max(1, self._pods * 3 // 4)
+            advice = f"lab status; or fewer pods: --set workload.pods={fewer_pods}"
 
-    def _missing_queries(self, now_s: float) -> list[str]:
-        """Judge only the latest count, because the queries are opened one after another when the load starts."""
+        cause = "; ".join(self.violations(now_s))
+        return Aborted("reach a steady state before the fault", cause, advice)
+
+    def _describe_missing_queries(self, now_s: float) -> str | None:
         if not self._queries:
-            return []
-        with self._lock:
-            counts = [count for at_s, count in self._readings[_QUERIES_SERIES] if now_s - at_s <= QUERIES_AGE_S_MAX and count is not None]
+            return None
+
+        counts = self._recent_values(_OPEN_QUERIES, now_s, QUERIES_AGE_S_MAX)
         if not counts:
-            return ["the blocking queries at the Consul servers could not be counted"]
-        if counts[-1] < QUERIES_SHARE_MIN * self._queries:
-            return [f"the Consul servers hold at most {counts[-1]:,.0f} of the {self._queries:,} blocking queries of workload.watches"]
-        return []
+            return "the blocking queries at the Consul servers could not be counted"
+
+        # Only the latest count is judged, because the load opens its queries one after another.
+        latest_count = counts[-1]
+        if latest_count < QUERIES_SHARE_MIN * self._queries:
+            return (
+                f"the Consul servers hold at most {latest_count:,.0f} "
+                f"of the {self._queries:,} blocking queries of workload.watches"
+            )
+        return None
+
+    def _recent_values(self, source: _Source, now_s: float, age_s_max: float) -> list[float]:
+        """Return the values of the samples up to this age, oldest first, without missing ones."""
+        with self._lock:
+            recent = [
+                sample for sample in self._samples[source] if now_s - sample.at_s <= age_s_max
+            ]
+        return [sample["value"] for sample in recent if sample["value"] is not None]

@@ -1,4 +1,12 @@
-"""Computes the steps of a run and their times before it starts."""
+"""Computes the *timeline* of a run: the steps that follow its steady phase, and their times.
+
+The timeline depends only on the experiment. `lab.runner.phases` follows it, and `--dry-run` prints
+it. For example, `log-burst` has these steps:
+
+     0 s  begin-phase outage, inject pause-broker
+    40 s  heal, begin-phase flood, flood
+    60 s  begin-phase recovery, steady-load
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -7,71 +15,113 @@ from typing import Literal
 from lab.experiments.experiment import Experiment
 from lab.experiments.time_lapse import only_outage
 
-Action = Literal["begin-phase", "heal", "inject", "flood", "steady-load", "backlog"]
+StepAction = Literal["begin-phase", "heal", "inject", "flood", "steady-load", "backlog"]
+
 HOLD_S_MAX = 3600.0
-"""A held run ends after the longest recovery phase that any experiment can have, so that a forgotten one does not fill the disk."""
+"""A run with `--hold` ends after the longest recovery phase that any experiment can have, so that a
+forgotten run does not fill the disk."""
+
+_ORDER_AT_SAME_TIME = (
+    "backlog end",  # The lines are counted just before Kafka returns.
+    "heal",  # Kafka is back before the flood phase begins.
+    "begin-phase",  # A phase begins before its faults.
+    "backlog pause",  # The lines are also counted just before Kafka's pause.
+    "inject",
+    "backlog write",  # The writing begins once Kafka is paused.
+    "backlog rest",
+    "flood",
+    "steady-load",
+)
 
 
 @dataclass(frozen=True, slots=True)
 class TimelineStep:
-    """Describes one scheduled action of a run.
+    """Describes one scheduled step of a run.
 
     Args:
-        at_s: seconds after the steady phase.
-        action: what to do.
+        at_s: the seconds after the steady phase.
+        action: what to do. "flood" starts a synthetic log burst, and "steady-load" ends it.
         name: the phase, the step's name in the history, or the state of the backlog.
-        fault: index of the fault or remedy in `Experiment.actions`, for heal and inject.
-        waits_for: indexes of the faults whose injections and heals must have finished, if they have begun.
+        fault: for "inject" and "heal", the index of the fault or remedy in `Experiment.actions`.
+        waits_for: the indexes of the faults whose running injections and heals must finish first.
     """
 
     at_s: float
-    action: Action
+    action: StepAction
     name: str
     fault: int | None = None
     waits_for: tuple[int, ...] = ()
 
 
-_ACTION_ORDER: dict[Action, int] = {"heal": 0, "begin-phase": 1, "inject": 2, "flood": 3, "steady-load": 4}
-"""This sorts simultaneous steps, so that Kafka is back before the flood phase begins, and a phase begins before its faults."""
-_BACKLOG_ORDER = {"end": -1, "pause": 1.5, "write": 2.5, "rest": 2.5}
-"""The lines are counted just before Kafka's pause and just before its return, and the writing begins once Kafka is paused."""
-
-
 def timeline(experiment: Experiment) -> list[TimelineStep]:
-    """Return all steps sorted by time, priority and position in the file. Empty phases are skipped, except recovery."""
-    flood_s = experiment.outage_s
-    recovery_at_s = flood_s + experiment.flood_s
+    """Return all steps by time, then by `_ORDER_AT_SAME_TIME`, then by their place in the file."""
+    steps = [*_phase_steps(experiment), *_fault_steps(experiment), *_backlog_steps(experiment)]
+    return sorted(steps, key=_sort_key)
+
+
+def _sort_key(step: TimelineStep) -> tuple[float, int]:
+    label = f"backlog {step.name}" if step.action == "backlog" else step.action
+    return step.at_s, _ORDER_AT_SAME_TIME.index(label)
+
+
+def _phase_steps(experiment: Experiment) -> list[TimelineStep]:
+    """Return the steps of the phases and of the log burst. Only recovery begins even if empty."""
+    flood_at_s = experiment.outage_s
+    recovery_at_s = flood_at_s + experiment.flood_s
     all_faults = tuple(range(len(experiment.faults)))
-    steps: list[TimelineStep] = []
+
+    steps = []
     if experiment.outage_s:
         steps.append(TimelineStep(0, "begin-phase", "outage"))
     if experiment.flood_s:
-        steps.append(TimelineStep(flood_s, "begin-phase", "flood", waits_for=all_faults))
-    if experiment.flood_s and experiment.workload.flood_lines_per_s:
-        steps += [TimelineStep(flood_s, "flood", "flood"), TimelineStep(recovery_at_s, "steady-load", "flood")]
+        steps.append(TimelineStep(flood_at_s, "begin-phase", "flood", waits_for=all_faults))
+        if experiment.workload.flood_lines_per_s:
+            steps.append(TimelineStep(flood_at_s, "flood", "flood"))
+            steps.append(TimelineStep(recovery_at_s, "steady-load", "flood"))
     steps.append(TimelineStep(recovery_at_s, "begin-phase", "recovery", waits_for=all_faults))
-    for number, act in enumerate(experiment.actions):
-        over = "release" if number < len(experiment.faults) else "remedy-over"
-        steps.append(TimelineStep(act.inject_at_s, "inject", act.name, number))
-        steps.append(TimelineStep(act.heal_at_s, "heal", over, number))
-    if lapse := experiment.time_lapse:
-        times_s = {"pause": lapse.begin_s, "write": lapse.begin_s, "rest": lapse.rest_at_s, "end": lapse.return_s}
-        outage = only_outage(experiment.faults)
-        kafka_fault = tuple(number for number, fault in enumerate(experiment.faults) if fault is outage)
-        steps += [TimelineStep(at_s, "backlog", state, waits_for=kafka_fault) for state, at_s in times_s.items()]
-    return sorted(
-        steps, key=lambda step: (step.at_s, _BACKLOG_ORDER[step.name] if step.action == "backlog" else _ACTION_ORDER[step.action])
-    )
+    return steps
 
 
-def next_step(steps: Sequence[TimelineStep], is_changing: Callable[[int], bool]) -> TimelineStep | None:
+def _fault_steps(experiment: Experiment) -> list[TimelineStep]:
+    steps = []
+    for number, action in enumerate(experiment.actions):
+        # `actions` has the faults first, and then the remedies.
+        is_fault = number < len(experiment.faults)
+        heal_name = "release" if is_fault else "remedy-over"
+        steps.append(TimelineStep(action.inject_at_s, "inject", action.name, fault=number))
+        steps.append(TimelineStep(action.heal_at_s, "heal", heal_name, fault=number))
+    return steps
+
+
+def _backlog_steps(experiment: Experiment) -> list[TimelineStep]:
+    """Return the steps of `lab.runner.backlog_writer`, if the experiment is a time-lapse."""
+    time_lapse = experiment.time_lapse
+    if not time_lapse:
+        return []
+
+    outage = only_outage(experiment.faults)
+    kafka_fault = tuple(number for number, fault in enumerate(experiment.faults) if fault is outage)
+    return [
+        TimelineStep(time_lapse.begin_s, "backlog", "pause", waits_for=kafka_fault),
+        TimelineStep(time_lapse.begin_s, "backlog", "write", waits_for=kafka_fault),
+        TimelineStep(time_lapse.rest_at_s, "backlog", "rest", waits_for=kafka_fault),
+        TimelineStep(time_lapse.return_s, "backlog", "end", waits_for=kafka_fault),
+    ]
+
+
+def next_step(
+    steps: Sequence[TimelineStep], is_changing: Callable[[int], bool]
+) -> TimelineStep | None:
     """Return which of the remaining steps to take next, or None if all must wait for now.
 
-    While the first step waits for its faults, later injections and heals of other faults go ahead of it. All else keeps its order.
+    `is_changing` tells whether the fault with this index is just being injected or healed.
     """
     first = steps[0]
     if not any(is_changing(number) for number in first.waits_for):
         return first
+
+    # While the first step waits for its faults, a later injection or heal of another fault may go
+    # ahead. All other steps keep their order, as do those that are due at the same time.
     for step in steps:
         if step.fault is not None and step.fault not in first.waits_for:
             return step if step.at_s > first.at_s else None
@@ -79,5 +129,6 @@ def next_step(steps: Sequence[TimelineStep], is_changing: Callable[[int], bool])
 
 
 def timeline_end_s(experiment: Experiment) -> float:
-    """Return the end of the recovery phase in seconds after the steady phase. The user may end a held run sooner."""
-    return experiment.outage_s + experiment.flood_s + (HOLD_S_MAX if experiment.hold else experiment.recovery_s)
+    """Return the latest end of the recovery phase, in seconds after the steady phase."""
+    recovery_s = HOLD_S_MAX if experiment.hold else experiment.recovery_s
+    return experiment.outage_s + experiment.flood_s + recovery_s

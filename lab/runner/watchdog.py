@@ -1,10 +1,11 @@
-"""The watchdog process heals open faults when the runner is killed or stuck.
+"""The watchdog: a process that heals the ledger's open faults if the runner is killed or stuck.
 
-It reads its standard input, where `l` means that the ledger changed and `e` means that the run is over. If the stream ends without `e`,
-the runner has died. The watchdog also heals any fault that is still open after its `heal_by_s`.
+`lab.runner.watchdog_client` starts this module, and writes to its standard input: `l` when the
+ledger has changed, and `e` when the run is over. If the input ends without `e`, the runner has
+died. A fault that is still open after its `heal_by_s` shows that the runner is stuck.
 
-It leaves the entry of a change that the runner has given up to `lab heal` and to the next run,
-because that change may take effect after the watchdog has exited.
+The runner *gives up* on an injection or heal that never returns. The watchdog leaves such an entry
+to `lab heal` and to the next run, because the change may take effect after the watchdog has exited.
 """
 
 import contextlib
@@ -29,24 +30,23 @@ from lab.core.polling import poll
 from lab.runner.heal import heal_and_close
 
 LEDGER_CHECK_INTERVAL_S = 5.0
-"""The watchdog reads the ledger this often even without a notification, which costs no measurable CPU."""
+"""The ledger is read this often even without a notification, which costs no measurable CPU."""
 
 HEAL_TIMEOUT_S = 120.0
 """A Docker daemon restarts within a minute. After this time, the user has to run `lab heal`."""
 
 RETRY_INTERVAL_S = 0.5
 
-
-def log_event(state: Path, what: str, **fields: Any) -> None:
-    """Add a line to `watchdog.jsonl` in the folder `state`. A failed write does not stop the healing."""
-    line = {"at_utc": SystemClock().utc().isoformat(timespec="milliseconds"), "pid": os.getpid(), "what": what, **fields}
-    with contextlib.suppress(OSError), (state / "watchdog.jsonl").open("a", encoding="utf-8") as file:
-        file.write(json.dumps(line) + "\n")
+_STDIN = 0
+_STDOUT = 1
 
 
 @dataclass(frozen=True, slots=True)
 class Healer:
-    """Runs the main loop of the watchdog."""
+    """Runs the main loop of the watchdog.
+
+    Its log is in the folder `state`. Each attempt to heal gets new connections from `open_cluster`.
+    """
 
     ledger: Ledger
     state: Path
@@ -54,57 +54,92 @@ class Healer:
     clock: Clock
 
     def run(self, stdin: int) -> int:
-        """Watch until the runner finishes or dies, and return the exit code, which is 0 if all faults are healed."""
+        """Watch until the runner finishes or dies. Return the exit code: 0 if all is healed."""
         while True:
-            entries = self._entries_to_heal()
-            left_s = min([LEDGER_CHECK_INTERVAL_S, *(entry.heal_by_s - self.clock.now_s() for entry in entries)])
-            if left_s <= 0:
-                log_event(self.state, "overdue", faults=[entry.id for entry in entries])
-                self.heal()
-            readable, _, _ = select([stdin], [], [], left_s if left_s > 0 else RETRY_INTERVAL_S)
-            received = os.read(stdin, 100) if readable else None
-            if received is not None and (not received or b"e" in received):
-                return self._heal_before_exit(runner_finished=bool(received))
+            wait_s = self._heal_if_overdue()
+            readable, _, _ = select([stdin], [], [], wait_s)
+            if not readable:
+                continue
+
+            message = os.read(stdin, 100)
+            if not message:
+                log_event(self.state, "the runner died")
+                return self._heal_before_exit(has_runner_died=True)
+            if b"e" in message:
+                return self._heal_before_exit(has_runner_died=False)
 
     def heal(self) -> bool:
-        """Heal all open faults, retrying with new connections, and return whether all are healed."""
-        return poll(self.clock, self._try_healing, HEAL_TIMEOUT_S, RETRY_INTERVAL_S) is None
+        """Heal all open faults, retrying for `HEAL_TIMEOUT_S`. Return whether all are healed."""
+        problem = poll(self.clock, self._try_healing, HEAL_TIMEOUT_S, RETRY_INTERVAL_S)
+        return problem is None
+
+    def _heal_if_overdue(self) -> float:
+        """Heal all faults if any is past its deadline. Return the seconds until the next check."""
+        entries = self._entries_to_heal()
+        times_left_s = [entry.heal_by_s - self.clock.now_s() for entry in entries]
+        wait_s = min([LEDGER_CHECK_INTERVAL_S, *times_left_s])
+        if wait_s > 0:
+            return wait_s
+
+        log_event(self.state, "overdue", faults=[entry.id for entry in entries])
+        self.heal()
+        return RETRY_INTERVAL_S
+
+    def _heal_before_exit(self, *, has_runner_died: bool) -> int:
+        if not self.heal():
+            log_event(self.state, "given up")
+            return 1
+
+        if has_runner_died:
+            log_event(self.state, "done")
+        return 0
 
     def _entries_to_heal(self) -> list[Entry]:
         return [entry for entry in self.ledger.open_entries() if not entry.is_given_up]
 
     def _try_healing(self) -> str | None:
+        """Heal until the ledger is empty. Return None then, or else why a heal failed."""
         while entries := self._entries_to_heal():
             try:
                 healed = heal_and_close(entries, self.ledger, self.open_cluster())
                 log_event(self.state, "healed", faults=healed)
-            except Exception as error:  # noqa: BLE001  # The clients can raise any error, which is logged and retried.
-                why = error.cause if isinstance(error, NotHealed) else f"{type(error).__name__}: {error}"
-                log_event(self.state, "not healed yet", why=why[:500])
-                return why
+            except Exception as error:  # noqa: BLE001  # The clients can raise any error.
+                if isinstance(error, NotHealed):
+                    problem = error.cause
+                else:
+                    problem = f"{type(error).__name__}: {error}"
+                log_event(self.state, "not healed yet", why=problem[:500])
+                return problem
         return None
 
-    def _heal_before_exit(self, *, runner_finished: bool) -> int:
-        if not runner_finished:
-            log_event(self.state, "the runner died")
-        healed = self.heal()
-        if not runner_finished or not healed:
-            log_event(self.state, "done" if healed else "given up")
-        return 0 if healed else 1
+
+def log_event(state: Path, what: str, **fields: Any) -> None:
+    """Add a line to `watchdog.jsonl` in the folder `state`. A failed write stops no healing."""
+    at_utc = SystemClock().utc().isoformat(timespec="milliseconds")
+    event = {"at_utc": at_utc, "pid": os.getpid(), "what": what, **fields}
+
+    log_file = state / "watchdog.jsonl"
+    with contextlib.suppress(OSError), log_file.open("a", encoding="utf-8") as log:
+        log.write(json.dumps(event) + "\n")
 
 
 def main(cluster: str, ledger: str, state: str, *arguments: str) -> int:
-    """Import what healing needs, print `ready`, and watch. The arguments are those of `WatchdogSpec`."""
+    """Import what healing needs, print `ready`, and watch. See `WatchdogSpec` for the arguments."""
+    # The watchdog must outlive a signal that ends the runner.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
+
     try:
         open_cluster = partial(pkgutil.resolve_name(cluster), *arguments)
     except (ImportError, AttributeError, ValueError) as error:
         log_event(Path(state), "cannot start", why=f"{type(error).__name__}: {error}")
         return 2
-    with contextlib.suppress(OSError):
-        os.write(1, b"ready\n")
-    return Healer(Ledger(Path(ledger)), Path(state), open_cluster, SystemClock()).run(0)
+
+    with contextlib.suppress(OSError):  # The runner may already have closed the pipe.
+        os.write(_STDOUT, b"ready\n")
+
+    healer = Healer(Ledger(Path(ledger)), Path(state), open_cluster, SystemClock())
+    return healer.run(_STDIN)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
-"""Starts the watchdog, notifies it of changes and ends it.
+"""The runner's side of `lab.runner.watchdog`: starts that process, notifies it and ends it.
 
-The watchdog runs in its own session. When the runner dies for any reason, the kernel closes the watchdog's standard input, and it heals.
+The watchdog runs in its own session. When the runner dies for any reason, the kernel closes the
+watchdog's standard input, and the watchdog heals the open faults.
 """
 
 import os
@@ -19,15 +20,17 @@ READY_TIMEOUT_S = 30.0
 
 EXIT_TIMEOUT_S = 5.0
 
+_LEDGER_CHANGED = b"l"
+_RUN_ENDED = b"e"
+
 
 @dataclass(frozen=True, slots=True)
 class WatchdogSpec:
     """Holds the command-line arguments of the watchdog.
 
     Args:
-        cluster: `module:function` that opens the cluster, given `arguments`.
-        ledger: path of the ledger.
-        state: folder for `watchdog.jsonl`.
+        cluster: the `module:function` that opens the cluster, given `arguments`.
+        state: the folder for the watchdog's log, `watchdog.jsonl`.
     """
 
     cluster: str
@@ -36,27 +39,32 @@ class WatchdogSpec:
     arguments: tuple[str, ...] = ()
 
 
-KIND_WATCHDOG = WatchdogSpec("lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE)
+KIND_WATCHDOG = WatchdogSpec(
+    "lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE
+)
 """This watchdog heals the lab's own cluster."""
 
 
 class Watchdog:
-    """Controls one watchdog process. Only the run's own thread may use it."""
+    """Controls one watchdog process. Only the run's own thread may use this class."""
 
     def __init__(self, spec: WatchdogSpec, clock: Clock) -> None:
         self._spec = spec
         self._clock = clock
         self._process: ChildProcess | None = None
-        self._ready = False
+        self._is_ready = False
 
     def start(self) -> ChildProcess:
-        """Start the watchdog in the background unless it is running. `ensure_ready` waits until it is ready."""
-        if self._process is None or self._process.code is not None:
-            self.end()
-            spec, self._ready = self._spec, False
-            self._process = ChildProcess(
-                [sys.executable, "-m", "lab.runner.watchdog", spec.cluster, str(spec.ledger), str(spec.state), *spec.arguments]
-            )
+        """Start the watchdog unless it is running, without waiting until it is ready."""
+        if self._process is not None and self._process.code is None:
+            return self._process
+
+        self.end()  # Close the pipes of a watchdog that has died.
+        self._is_ready = False
+
+        spec = self._spec
+        arguments = [spec.cluster, str(spec.ledger), str(spec.state), *spec.arguments]
+        self._process = ChildProcess([sys.executable, "-m", "lab.runner.watchdog", *arguments])
         return self._process
 
     def ensure_ready(self) -> None:
@@ -66,23 +74,32 @@ class Watchdog:
             LabError: the watchdog does not become ready, so nothing may be injected.
         """
         output = self.start().output
-        until_s = self._clock.now_s() + READY_TIMEOUT_S
-        while not self._ready and self._clock.now_s() < until_s:
-            if select([output], [], [], 1.0)[0]:  # The wait is short, because a signal to another thread does not interrupt it.
-                self._ready = os.read(output.fileno(), 100).startswith(b"ready")
+
+        deadline_s = self._clock.now_s() + READY_TIMEOUT_S
+        while not self._is_ready and self._clock.now_s() < deadline_s:
+            # Each wait is short, because a signal to another thread does not interrupt it.
+            readable, _, _ = select([output], [], [], 1.0)
+            if readable:
+                self._is_ready = os.read(output.fileno(), 100).startswith(b"ready")
                 break
-        if not self._ready:
-            raise Aborted("start the watchdog", f"it is not ready; see {self._spec.state / 'watchdog.jsonl'}", "lab doctor; then run again")
+
+        if not self._is_ready:
+            log_file = self._spec.state / "watchdog.jsonl"
+            cause = f"it is not ready; see {log_file}"
+            raise Aborted("start the watchdog", cause, "lab doctor; then run again")
 
     def ledger_changed(self) -> None:
-        """Notify the watchdog that the ledger has changed."""
+        """Make the watchdog read the ledger again, which has the deadlines of the faults."""
         if self._process is not None:
-            self._process.send(b"l")
+            self._process.send(_LEDGER_CHANGED)
 
     def end(self) -> None:
-        """Notify the watchdog that the run is over. It heals any fault that is still open, and then exits."""
-        process, self._process = self._process, None
-        if process is not None:
-            process.send(b"e")
-            process.output.close()
-            process.close_stdin_and_wait(EXIT_TIMEOUT_S)
+        """Tell the watchdog that the run is over. It heals what is still open, and then exits."""
+        process = self._process
+        if process is None:
+            return
+
+        self._process = None
+        process.send(_RUN_ENDED)
+        process.output.close()
+        process.close_stdin_and_wait(EXIT_TIMEOUT_S)

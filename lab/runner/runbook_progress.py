@@ -1,0 +1,79 @@
+"""Works out when each step of a runbook is due.
+
+A *runbook* is the list of actions that an operator takes during a run. Each step starts `wait_s`
+after its *trigger*, which is one of these:
+
+* a link of the cascade has fired (`after_link`);
+* an earlier action has started (`after_action`) or has ended (`after_end_of`);
+* by default, the previous step has started, or for the first step, the steady phase has ended.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from lab.faults.operator_action import OperatorAction
+from lab.runner.actions import StartedAction
+
+
+@dataclass(slots=True)
+class RunbookProgress:
+    """Tracks the steps of a runbook by their index. Times are seconds on the run clock.
+
+    Args:
+        origin_s: the end of the steady phase.
+        fired_at_s: when each link has fired, by the link's number.
+        failed_at_s: when each step that could not start was given up.
+    """
+
+    steps: Sequence[OperatorAction]
+    origin_s: float
+    fired_at_s: dict[int, float] = field(default_factory=dict)
+    started: dict[int, StartedAction] = field(default_factory=dict)
+    failed_at_s: dict[int, float] = field(default_factory=dict)
+
+    @property
+    def pending(self) -> list[int]:
+        """Return the indexes of the steps that have neither started nor been given up."""
+        taken = self.started.keys() | self.failed_at_s.keys()
+        return [index for index in range(len(self.steps)) if index not in taken]
+
+    @property
+    def awaited_links(self) -> set[int]:
+        """Return the links that trigger a step and have not fired yet."""
+        triggers = {step.after_link for step in self.steps if step.after_link is not None}
+        return triggers - self.fired_at_s.keys()
+
+    @property
+    def last_change_s(self) -> float:
+        """Return when a step last started or ended, or 0 if none has started."""
+        times_s = [step.ended_at_s or step.started_at_s for step in self.started.values()]
+        return max(times_s, default=0.0)
+
+    def due_at_s(self, index: int) -> float | None:
+        """Return when a step is due, or None while its trigger has not happened."""
+        trigger_s = self._trigger_at_s(index)
+        if trigger_s is None:
+            return None
+        return trigger_s + self.steps[index].wait_s
+
+    def _trigger_at_s(self, index: int) -> float | None:
+        step = self.steps[index]
+        if step.after_link is not None:
+            return self.fired_at_s.get(step.after_link)
+        if index == 0:
+            return self.origin_s
+
+        trigger_index = self._index_of_trigger(index)
+        trigger = self.started.get(trigger_index)
+        if trigger is None:
+            # An operator would go on after a step that has failed, so the wait counts from then.
+            return self.failed_at_s.get(trigger_index)
+        return trigger.ended_at_s if step.after_end_of else trigger.started_at_s
+
+    def _index_of_trigger(self, index: int) -> int:
+        """Return the last earlier step with the action that a step names, or the previous step."""
+        step = self.steps[index]
+        name = step.after_action or step.after_end_of
+        if not name:
+            return index - 1
+        return max(earlier for earlier in range(index) if self.steps[earlier].action == name)
