@@ -1,4 +1,8 @@
-"""Judges stored runs, writes verdicts and reports, and sums them up."""
+"""Judges the stored run of an experiment, writes its verdict and report, and prints its result.
+
+This is the last step of every run, and all of `lab judge`. It needs only the history in the run's
+folder, and no cluster. `lab.checkers` makes the verdict, and `lab.report` the page and the lines.
+"""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
@@ -21,7 +25,13 @@ from lab.report.diff.sides import AlignedRun, align_run
 from lab.report.diff.terminal import screen_lines as diff_screen_lines
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.table import EXPORTERS_BY_FORMAT
-from lab.report.fix_effect import ADVICE_PAGE, FIX_FILE, FixEffect, conclusion_lines, suggested_commands
+from lab.report.fix_effect import (
+    ADVICE_PAGE,
+    FIX_FILE,
+    FixEffect,
+    conclusion_lines,
+    suggested_commands,
+)
 from lab.report.folder import read_and_judge, read_header
 from lab.report.run.control import find_control_run
 from lab.report.run.limit_lines import limit_lines
@@ -30,41 +40,60 @@ from lab.report.run.page import render_report
 from lab.report.run.response import RUNBOOK_FILE, runbook_yaml
 from lab.report.run.terminal import result_lines, screen_lines
 
-NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE = 1, 3
+NOT_AS_EXPECTED_EXIT_CODE = 1
+UNKNOWN_VERDICT_EXIT_CODE = 3
+
+_VERDICT_FILE = "verdict.json"
+
 LINES_KEPT_FREE = 5
-"""The screen also has the headline and empty lines, and `lab example` adds two commands."""
+"""The details of a result leave this many lines of the screen free: for the headline, empty lines,
+and the two commands that `lab example` adds."""
 
 
 @dataclass(frozen=True, eq=False)
 class JudgedRun(StoredResult):
-    """Holds the stored run of an experiment together with its verdict."""
+    """Holds a stored run together with its verdict. `StoredResult` describes the shared methods."""
 
     history: History
     verdict: Verdict
     title = "run"
 
     @classmethod
-    def is_in(cls, folder: Path) -> bool:  # noqa: ARG003  # `read` explains what is wrong with any other folder.
+    def is_in(cls, folder: Path) -> bool:  # noqa: ARG003
+        # Accept any folder. If it holds no run, `read` explains what is wrong with it.
         return True
 
     @classmethod
     def read(cls, folder: Path) -> Self:
         with gc_disabled():
-            return cls(folder, *read_and_judge(folder))
+            history, verdict = read_and_judge(folder)
+        return cls(folder, history, verdict)
 
     @classmethod
     def listing(cls, folder: Path) -> Listing:
-        label = "simulated" if read_header(folder).get("world") == "simulated" else ""
+        is_simulated = read_header(folder).get("world") == "simulated"
+        label = "simulated" if is_simulated else ""
+
         try:
-            verdict = Verdict.from_json((folder / "verdict.json").read_text(encoding="utf-8"))
+            verdict = Verdict.from_json((folder / _VERDICT_FILE).read_text(encoding="utf-8"))
         except (OSError, ValueError):
-            return Listing(label, is_comparable=True)
-        style = {"held": "" if verdict.has_missing_lines else "quiet", "deviated": "fired", "unknown": "unknown"}[verdict.verdict]
+            # The run has not been judged yet, or its verdict is damaged.
+            return Listing(label=label, is_comparable=True)
+
         remark = "as expected" if verdict.as_expected else "not as expected"
-        remark += "" if verdict.status == "completed" else f", {verdict.status}"
-        alarm = "log lines are missing" if verdict.has_missing_lines else ""
-        links = ", ".join(str(link.link) for link in verdict.links if link.status == "fired") or "none"
-        return Listing(label, verdict.verdict, style, remark, alarm, links, is_comparable=True)
+        if verdict.status != "completed":
+            remark += f", {verdict.status}"
+
+        fired_links = [str(link.link) for link in verdict.links if link.status == "fired"]
+        return Listing(
+            label=label,
+            outcome=verdict.verdict,
+            style=_css_class(verdict),
+            remark=remark,
+            alarm="log lines are missing" if verdict.has_missing_lines else "",
+            links=", ".join(fired_links) or "none",
+            is_comparable=True,
+        )
 
     @property
     def exit_code(self) -> int:
@@ -74,86 +103,140 @@ class JudgedRun(StoredResult):
         return "\n".join(result_lines(self.history, self.verdict))
 
     def page(self) -> str:
-        return render_report(self.history, self.verdict, find_control_run(self.folder, self.history), self.fix_effect())
+        control = find_control_run(self.folder, self.history)
+        return render_report(self.history, self.verdict, control, self.fix_effect())
 
     def fix_effect(self) -> FixEffect | None:
-        """Return what a run with `--fix` is compared with, or None if the folder has no such file or it is damaged."""
+        """Read the comparison that `--fix` stored. Return None if it is missing or damaged."""
         try:
             return FixEffect.model_validate_json((self.folder / FIX_FILE).read_bytes())
         except (OSError, ValueError):
             return None
 
     def add_fix_effect(self, effect: FixEffect) -> None:
-        """Store what the run is compared with, and write the report again. Raise `Refused` if a file cannot be written."""
+        """Store the comparison with the run without the fix, and write the report again.
+
+        Raises:
+            Refused: a file cannot be written.
+        """
         self._write([(FIX_FILE, effect.model_dump_json() + "\n")])
         self._write([(self.report.name, self.page())])
 
     def files(self) -> Files:
-        yield "verdict.json", self.verdict.to_json()
-        if runbook := runbook_yaml(self.history, self.verdict):
+        yield _VERDICT_FILE, self.verdict.to_json()
+
+        runbook = runbook_yaml(self.history, self.verdict)
+        if runbook:
             yield RUNBOOK_FILE, runbook
 
     def exporters(self) -> Mapping[str, Callable[[], ExportedFiles]]:
-        path = self.folder / HISTORY_FILE
-        run = StoredRun(self.name, self.history, self.verdict, datetime.fromtimestamp((find_stored(path) or path).stat().st_mtime, UTC))
-        return {form: partial(export, run) for form, export in EXPORTERS_BY_FORMAT.items()}
+        plain_file = self.folder / HISTORY_FILE
+        history_file = find_stored(plain_file) or plain_file  # It may be compressed.
+        modified = datetime.fromtimestamp(history_file.stat().st_mtime, UTC)
+
+        run = StoredRun(self.name, self.history, self.verdict, modified)
+        return {name: partial(export, run) for name, export in EXPORTERS_BY_FORMAT.items()}
 
     def compare(self, second: Self) -> tuple[Iterable[str], str]:
-        sides = self._sides(second)
-        return format_diff_text(*sides), render_diff_page(*sides)
+        side_a = self._align("A")
+        side_b = second._align("B")
+        return format_diff_text(side_a, side_b), render_diff_page(side_a, side_b)
 
     def compare_briefly(self, second: Self, room: int, columns: int) -> list[str]:
-        return diff_screen_lines(*self._sides(second), room, columns)
+        return diff_screen_lines(self._align("A"), second._align("B"), room, columns)
 
     def print_result(self, console: LabConsole) -> None:
-        columns, effect, on_terminal = console.columns, self.fix_effect(), console.rich.is_interactive
-        opening = conclusion_lines(effect, [self.verdict], simulated=self.history.is_simulated, columns=columns) if effect else []
-        console.line("", *opening, *([""] if opening else []))
+        columns = console.columns
+        on_terminal = console.rich.is_interactive
+
+        conclusion = self._fix_conclusion_lines(columns)
+        if conclusion:
+            console.line("", *conclusion, "")
+        else:
+            console.line("")
+
         console.styled_line([(headline(self.verdict), "bold")])
         for line in limit_lines(self.verdict.limits, columns):
             console.styled_line(line)
+
         if console.verbose:
             console.text(*result_lines(self.history, self.verdict, on_terminal=on_terminal))
             return
-        room = screen.LINES - LINES_KEPT_FREE - len(opening) - len(self._closing_lines(columns))
-        room -= len(self.verdict.limits) if on_terminal else 0
-        console.line(*screen_lines(self.history, self.verdict, room, columns, on_terminal=on_terminal))
+
+        # The details get the rows that are left, so that the whole result fits on one screen.
+        used_rows = LINES_KEPT_FREE + len(conclusion) + len(self._closing_lines(columns))
+        if on_terminal:
+            used_rows += len(self.verdict.limits)
+        room = screen.LINES - used_rows
+        details = screen_lines(self.history, self.verdict, room, columns, on_terminal=on_terminal)
+        console.line(*details)
 
     def print_paths(self, console: LabConsole) -> None:
         console.line(*self._closing_lines(console.columns))
 
     def finish(self, console: LabConsole) -> int:
-        """Write only verdict.json, because the page of a long run takes many seconds."""
+        """Print the result, and write only verdict.json: a long run's page takes many seconds."""
         try:
-            self._write([("verdict.json", self.verdict.to_json())])
+            self._write([(_VERDICT_FILE, self.verdict.to_json())])
         except Refused as error:  # The folder may belong to another user.
             console.error(error)
         else:
             print_summary(self, console)
         return self.exit_code
 
+    def _fix_conclusion_lines(self, columns: int) -> list[str]:
+        """Return the lines that say what a `--fix` has changed, if the run had one."""
+        effect = self.fix_effect()
+        if effect is None:
+            return []
+        simulated = self.history.is_simulated
+        return conclusion_lines(effect, [self.verdict], simulated=simulated, columns=columns)
+
     def _closing_lines(self, columns: int) -> list[str]:
-        folder, runbook = quote(str(self.folder)), self.folder / RUNBOOK_FILE
-        notes = [f"report: {self.report}" if self.report.is_file() else f"report: lab report {folder}"]
-        notes += [f"to repeat the actions: --runbook {quote(str(runbook))}"] if runbook.is_file() else []
+        """Return the end of the screen: where the files are, and which commands to try next."""
+        folder = quote(str(self.folder))
+
+        if self.report.is_file():
+            notes = [f"report: {self.report}"]
+        else:
+            notes = [f"report: lab report {folder}"]
+
+        runbook = self.folder / RUNBOOK_FILE
+        if runbook.is_file():
+            notes.append(f"to repeat the actions: --runbook {quote(str(runbook))}")
+
         steps = [(f"lab report {folder} --open", "see the charts")]
-        steps += [(f"lab why {folder}", "see what caused each link")] if any(link.status == "fired" for link in self.verdict.links) else []
-        if suggestions := suggested_commands(self.verdict, simulated=self.history.is_simulated):
+        if any(link.status == "fired" for link in self.verdict.links):
+            steps.append((f"lab why {folder}", "see what caused each link"))
+
+        suggestions = suggested_commands(self.verdict, simulated=self.history.is_simulated)
+        if suggestions:
             notes.append(f"what to do on your platform: {ADVICE_PAGE}")
             steps += suggestions
-        return [*screen.wrap("\n".join(notes), 2, columns), *screen.next_steps(*steps, columns=columns)]
 
-    def _sides(self, second: Self) -> tuple[AlignedRun, AlignedRun]:
-        a, b = (align_run(letter, run.name, run.history, run.verdict) for letter, run in (("A", self), ("B", second)))
-        return a, b
+        note_lines = screen.wrap("\n".join(notes), hang=2, columns=columns)
+        return note_lines + screen.next_steps(*steps, columns=columns)
+
+    def _align(self, letter: str) -> AlignedRun:
+        return align_run(letter, self.name, self.history, self.verdict)
 
     def _write(self, files: Files) -> None:
-        """Put the summary into the error, so that a full disk does not hide the result."""
         try:
             super()._write(files)
         except Refused as error:
+            # The error gets the summary, so that a full disk does not hide the result.
             error.add_note(self.summary())
             raise
+
+
+def _css_class(verdict: Verdict) -> str:
+    """Return the style of the verdict in the list of `lab serve`."""
+    if verdict.verdict == "deviated":
+        return "fired"
+    if verdict.verdict == "unknown":
+        return "unknown"
+    # A run that held but lost log lines must not look healthy.
+    return "" if verdict.has_missing_lines else "quiet"
 
 
 def exit_code_of(*verdicts: Verdict) -> int:
@@ -167,7 +250,7 @@ def exit_code_of(*verdicts: Verdict) -> int:
 
 
 def judge_and_report(folder: Path) -> JudgedRun:
-    """Judge a stored run, and write verdict.json, report.html and, if it had actions, runbook.yaml.
+    """Judge a stored run. Write verdict.json, report.html and, if it had actions, runbook.yaml.
 
     Raises:
         Refused: there is no history, or a file cannot be written.
@@ -178,6 +261,6 @@ def judge_and_report(folder: Path) -> JudgedRun:
 
 
 def print_summary(run: JudgedRun, console: LabConsole) -> None:
-    """Print the summary of a run on the terminal."""
+    """Print a run's result, and then where its files are and which commands to try next."""
     run.print_result(console)
     run.print_paths(console)

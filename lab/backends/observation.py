@@ -1,7 +1,14 @@
-"""Connects the probes and the log accounting to a cluster. Both back ends with real containers use it."""
+"""Connects the probes and the count of log lines to a cluster, for both back ends with containers.
+
+There are two ways to measure a shipper. The lab's own logger keeps a *tally* of its lines in a
+file, which puts no load on Kafka. Any other shipper is measured from outside, by a *follower* that
+reads its topic during the run.
+"""
 
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import asdict
+from functools import partial
 from typing import Any
 
 from lab.adapters.kafka_topic import TopicReader
@@ -23,8 +30,13 @@ from lab.probes.neighbour import split_agents_by_pool
 from lab.probes.table import ProbeContext
 
 
-def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube, deployment: Deployment | None = None) -> ProbeContext:
-    """Return what the standard probes of this experiment need."""
+def probe_context(
+    experiment: Experiment,
+    cluster: PlatformCluster,
+    kube: Kube,
+    deployment: Deployment | None = None,
+) -> ProbeContext:
+    """Return the clients and settings that the standard probes need for this experiment."""
     workload = experiment.workload
     running_agents, _ = split_agents_by_pool(cluster.nodes.consul_agents, experiment)
     return ProbeContext(
@@ -46,60 +58,101 @@ def probe_context(experiment: Experiment, cluster: PlatformCluster, kube: Kube, 
     )
 
 
-def topics_to_follow(experiment: Experiment, cluster: PlatformCluster, deployment: Deployment | None = None) -> TopicFollower | None:
-    """Return the follower that measures the shippers from outside, or None if a tally does the job without load on Kafka.
+def _deployer_credentials(cluster: PlatformCluster) -> AppRoleCredentials | None:
+    keys = VaultKeys.load(cluster.state / paths.VAULT_KEYS.name)
+    return keys.deployer if keys else None
 
-    The lab's own logger keeps a tally. A component may have replaced it with a program that does not.
-    """
-    workload = experiment.workload
-    if not workload.logging:
+
+def topics_to_follow(
+    experiment: Experiment, cluster: PlatformCluster, deployment: Deployment | None = None
+) -> TopicFollower | None:
+    """Return a follower of the shippers' topics, or None if the run needs none."""
+    if not experiment.workload.logging or _are_tallies_enough(experiment, cluster):
         return None
-    if [shipper.name for shipper in workload.shippers] == [DEFAULT_SHIPPER] and not experiment.limits_that_need(Need.SHIPPERS):
-        counted = parse_tallies(cluster.nodes.read_counter_files()).values() if experiment.components else None
-        if counted is None or any(tally.logger_cpu_us or tally.shipped_lines for tally in counted):
-            return None
-    return _topic_follower(experiment, cluster, deployment)
+    return _new_follower(experiment, cluster, deployment)
 
 
-def _topic_follower(experiment: Experiment, cluster: PlatformCluster, deployment: Deployment | None = None) -> TopicFollower:
-    topics = {OWN_SHIPPER: [f"(?!{DEPLOYED_SHIPPER.topic}-)(?:{topic})" for topic in deployment.topics]} if deployment else None
-    return TopicFollower(experiment.workload.shippers, TopicReader(cluster.clock, port=cluster.endpoints.kafka), cluster.clock, topics)
-
-
-def logs_arrive(context: ProbeContext, waited_s: float, deployment: Deployment | None = None) -> bool:
-    """Implement `World.logs_arrive`."""
-    if (topics := context.topics) is None:
+def _are_tallies_enough(experiment: Experiment, cluster: PlatformCluster) -> bool:
+    shippers = [shipper.name for shipper in experiment.workload.shippers]
+    if shippers != [DEFAULT_SHIPPER] or experiment.limits_that_need(Need.SHIPPERS):
+        return False
+    if not experiment.components:
         return True
-    silent = [shipper for shipper in topics.shippers if not topics.arrivals[shipper.name].seen]
-    if silent and waited_s >= FIRST_LINE_TIMEOUT_S:
-        if deployment and silent[0].deployed:
-            raise nothing_delivered_error(context.kube, deployment, topics.arrivals[silent[0].name], waited_s)
-        raise nothing_shipped_error(context.kube, silent[0], topics.arrivals[silent[0].name], waited_s)
-    return not silent
+
+    # A component may have replaced the lab's logger with a program that keeps no tally.
+    tallies = parse_tallies(cluster.nodes.read_counter_files())
+    return any(tally.logger_cpu_us or tally.shipped_lines for tally in tallies.values())
+
+
+def _new_follower(
+    experiment: Experiment, cluster: PlatformCluster, deployment: Deployment | None = None
+) -> TopicFollower:
+    patterns = None
+    if deployment:
+        # A deployment's topics are regular expressions, which must not match those of the shippers
+        # that it is compared with.
+        not_compared = f"(?!{DEPLOYED_SHIPPER.topic}-)"
+        patterns = {OWN_SHIPPER: [f"{not_compared}(?:{topic})" for topic in deployment.topics]}
+
+    reader = TopicReader(cluster.clock, port=cluster.endpoints.kafka)
+    return TopicFollower(experiment.workload.shippers, reader, cluster.clock, patterns)
+
+
+def logs_arrive(
+    context: ProbeContext, waited_s: float, deployment: Deployment | None = None
+) -> bool:
+    """Return whether each followed shipper has delivered a line, as in `World.logs_arrive`."""
+    follower = context.topics
+    if follower is None:
+        return True
+
+    silent = [shipper for shipper in follower.shippers if not follower.arrivals[shipper.name].seen]
+    if not silent:
+        return True
+    if waited_s < FIRST_LINE_TIMEOUT_S:
+        return False
+
+    shipper = silent[0]
+    arrivals = follower.arrivals[shipper.name]
+    if deployment and shipper.deployed:
+        raise nothing_delivered_error(context.kube, deployment, arrivals, waited_s)
+    raise nothing_shipped_error(context.kube, shipper, arrivals, waited_s)
 
 
 def count_log_lines(
-    experiment: Experiment, cluster: PlatformCluster, kube: Kube, topics: TopicFollower | None, further: Sequence[Kube] = ()
+    experiment: Experiment,
+    cluster: PlatformCluster,
+    kube: Kube,
+    topics: TopicFollower | None,
+    further: Sequence[Kube] = (),
 ) -> dict[str, Any]:
-    """Implement `World.count_log_lines`. `topics` is the follower that the probes have used, and `further` reaches further clusters."""
+    """Count where every log line went, and return the fields of the `accounting` event.
 
-    def list_running() -> set[str]:
-        pods = (pod["metadata"] for client in (kube, *further) for pod in client.pods(label_selector("app")))
-        return {pod["name"] for pod in pods if not pod.get("deletionTimestamp")}
+    `topics` is the follower that the probes have used, if any. `further` has the clients of the
+    other clusters with pods, if the experiment has several.
+    """
+    list_running_pods = partial(_running_pod_names, [kube, *further])
+    tallies = parse_tallies(cluster.nodes.read_counter_files())
 
-    counted = parse_tallies(cluster.nodes.read_counter_files())
     if not experiment.workload.logging:
-        return asdict(account_for_lines(counted, LineArrivals(), list_running(), acks=True, settled=False))
-    follower = topics or _topic_follower(experiment, cluster)
-    try:
+        running = list_running_pods()
+        return asdict(account_for_lines(tallies, LineArrivals(), running, acks=True, settled=False))
+
+    with closing(topics or _new_follower(experiment, cluster)) as follower:
         if topics is None:
-            return count_acknowledged(follower, counted, list_running(), cluster.clock)
-        return count_arrived(follower, counted, list_running, cluster.clock, experiment.steady_s, experiment.workload.late_lines_s)
-    finally:
-        follower.close()
+            return count_acknowledged(follower, tallies, list_running_pods(), cluster.clock)
+
+        wait_s = experiment.workload.late_lines_s
+        return count_arrived(
+            follower, tallies, list_running_pods, cluster.clock, experiment.steady_s, wait_s
+        )
 
 
-def _deployer_credentials(cluster: PlatformCluster) -> AppRoleCredentials | None:
-    """Return the deployer's credentials, if it was set up."""
-    keys = VaultKeys.load(cluster.state / paths.VAULT_KEYS.name)
-    return keys.deployer if keys else None
+def _running_pod_names(clients: Sequence[Kube]) -> set[str]:
+    """Return the workload's pods that are not being deleted."""
+    names = set()
+    for kube in clients:
+        for pod in kube.pods(label_selector("app")):
+            if not pod["metadata"].get("deletionTimestamp"):
+                names.add(pod["metadata"]["name"])
+    return names

@@ -1,4 +1,9 @@
-"""Checks and describes the `workload.deployment` or `workload.shipper_config` of an experiment. This needs no cluster."""
+"""Checks and describes the user's own log shipper in an experiment. This needs no cluster.
+
+The user brings a shipper in one of two ways. `workload.deployment` is installed as it is, and
+replaces the logging sidecars. `workload.shipper_config` is a single config file, which the lab
+mounts into a shipper's container. The probes and the verdict know both by the name `own`.
+"""
 
 import copy
 import fnmatch
@@ -15,7 +20,7 @@ from lab.images.deployment_images import ImageChecker
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import terminal
 from lab.logs.deployment import Deployment
-from lab.logs.inputs.config import inspect_config
+from lab.logs.inputs.config import InspectedConfig, inspect_config
 from lab.logs.install import require_compatible
 from lab.logs.load import load_deployment
 from lab.logs.objects import SHIPPER_NAME_VARIABLE, STATE_FOLDER, shipper_variables
@@ -28,11 +33,11 @@ _KAFKA_PORT = 9092
 
 
 def deployment_of(experiment: Experiment, progress: Progress | None = None) -> Deployment | None:
-    """Return the experiment's deployment, if it has one. The probes and the verdict know its shipper as `own`.
+    """Load the experiment's `workload.deployment`, or return None if it has none.
 
     Args:
         experiment: a validated experiment.
-        progress: shows the download of helm or kubectl, if one is missing. The default is the terminal.
+        progress: shows the download of a missing helm or kubectl. The default is the terminal.
 
     Raises:
         Refused: the input has a mistake, or a secret would be stored with the run.
@@ -41,97 +46,156 @@ def deployment_of(experiment: Experiment, progress: Progress | None = None) -> D
     if not source.path:
         return None
     if source.destination:
-        cause = "an experiment needs a config with a Kafka output that the lab can read"
-        raise Refused("use workload.deployment.destination", cause, "leave it out, or use `lab shipper test` with --destination")
-    shown = progress or terminal()
-    deployment = load_deployment(source, helm=lambda: ensure_helm(shown), kubectl=lambda: ensure_kubectl(shown), kafka_only=True)
-    for key, _, value in (setting.partition("=") for setting in source.set_values):
-        if deployment.redact(value) != value:
-            cause = "its value is a secret, and the run's folder stores every field of the experiment"
-            raise Refused(f"use {key} of workload.deployment.set_values", cause, "leave it out, or move it to a values file")
+        raise Refused(
+            "use workload.deployment.destination",
+            "an experiment needs a config with a Kafka output that the lab can read",
+            "leave it out, or use `lab shipper test` with --destination",
+        )
+
+    console = progress or terminal()
+    deployment = load_deployment(
+        source,
+        helm=lambda: ensure_helm(console),
+        kubectl=lambda: ensure_kubectl(console),
+        kafka_only=True,
+    )
+
+    _refuse_secrets(source.set_values, deployment)
     require_compatible([deployment])
+    return _with_own_name(deployment)
+
+
+def _refuse_secrets(set_values: Sequence[str], deployment: Deployment) -> None:
+    for setting in set_values:
+        key, _, value = setting.partition("=")
+        if deployment.redact(value) != value:
+            raise Refused(
+                f"use {key} of workload.deployment.set_values",
+                "its value is a secret, and the run's folder stores every field of the experiment",
+                "leave it out, or move it to a values file",
+            )
+
+
+def _with_own_name(deployment: Deployment) -> Deployment:
+    """Return a copy of the deployment whose containers call their shipper `own`."""
     objects = copy.deepcopy(deployment.objects)
-    for container in (container for pod in pod_specs(objects) for container in pod["containers"]):
-        for variable in container.get("env") or ():
-            if variable["name"] == SHIPPER_NAME_VARIABLE:
-                variable["value"] = OWN_SHIPPER
+    for pod in pod_specs(objects):
+        for container in pod["containers"]:
+            for variable in container.get("env") or ():
+                if variable["name"] == SHIPPER_NAME_VARIABLE:
+                    variable["value"] = OWN_SHIPPER
     return replace(deployment, objects=objects)
 
 
-def with_checked_images(deployments: Sequence[Deployment], *, dry_run: bool = False) -> tuple[list[Deployment], list[str]]:
-    """Decide which images the lab replaces. Return the deployments with this decision, and the lines that it adds to their plan.
+def with_checked_images(
+    deployments: Sequence[Deployment], *, dry_run: bool = False
+) -> tuple[list[Deployment], list[str]]:
+    """Decide which images the lab replaces. Return the changed deployments, and lines for the plan.
 
     Raises:
-        Refused: an image is not available. In a dry run, a registry that does not answer only adds a line.
+        Refused: an image is not available. In a dry run, a silent registry only adds a line.
     """
     checker = ImageChecker(dry_run=dry_run)
-    checked, lines = [], []
+    checked = []
+    lines = []
     for deployment in deployments:
         check = checker.check(deployment.images, deployment.components)
         substitutions = (*deployment.substitutions, *check.substitutions)
-        checked.append(replace(deployment, substitutions=substitutions, stand_in_images=check.stand_ins))
-        lines += [f"{'Substituted':<13}{sentence}" for sentence in check.substitutions]
-        lines += [f"{'Unchecked':<13}{sentence}" for sentence in check.unchecked]
-    return checked, list(dict.fromkeys(lines))
+        checked.append(
+            replace(deployment, substitutions=substitutions, stand_in_images=check.stand_ins)
+        )
+        lines += [f"Substituted  {sentence}" for sentence in check.substitutions]
+        lines += [f"Unchecked    {sentence}" for sentence in check.unchecked]
+
+    unique_lines = list(dict.fromkeys(lines))
+    return checked, unique_lines
+
+
+def deployment_facts(deployment: Deployment) -> dict[str, Any]:
+    """Return what a run's history records about its deployment, which includes no secret."""
+    identity = ("name", "program", "kind", "digest", "images")
+    remarks = ("substitutions", "left_out", "filters", "warnings")
+    return {field: getattr(deployment, field) for field in (*identity, *remarks)}
 
 
 def config_warnings(experiment: Experiment) -> list[str]:
-    """Check `workload.shipper_config`, and return what it expects in vain. An own image or command may supply anything, so it is trusted.
+    """Check `workload.shipper_config`, and return a warning for each thing that it will not get.
 
     Raises:
         Refused: the config has a mistake, or cannot deliver a line.
     """
     workload = experiment.workload
+    # The user's own image or command may supply anything, so its config is trusted.
     if not workload.shipper_config or workload.shipper_image or workload.shipper_command:
         return []
+
     shipper = workload.shippers[0]
+    config = _inspect_as_in_pod(shipper)
+    _require_delivery(shipper, config)
+
+    settings = config.settings
+    state_paths = (*settings.state_folders, *settings.state_files)
+    stray_paths = [path for path in state_paths if not f"{path}/".startswith(f"{STATE_FOLDER}/")]
+
+    warnings = [f"The variable {name} has no value." for name in config.unknown_variables]
+    warnings += [
+        f"{path} is outside $STATE_DIR, so a restart deletes it, and its size is not measured."
+        for path in stray_paths
+    ]
+    return [*warnings, *settings.filters]
+
+
+def _inspect_as_in_pod(shipper: Shipper) -> InspectedConfig:
+    """Read the shipper's config with the lab's variables, which are the only ones that it gets."""
     program = next(stock.name for stock in STOCK_SHIPPERS if stock.image == shipper.image)
-    return _check_config(shipper, program)
+    variables = {**shipper_variables(shipper), "POD_NAME": "*", "NODE_NAME": "*"}
+    variables.pop("CONFIG_FILE", None)
+    return inspect_config(Path(shipper.config), program, variables)
+
+
+def _require_delivery(shipper: Shipper, config: InspectedConfig) -> None:
+    """Refuse a config that cannot deliver a line to the lab's Kafka as a single file."""
+    what = f"use {shipper.config}"
+    use_deployment = (
+        f"test it unchanged, with workload.deployment={shipper.config} "
+        "in place of workload.shipper_config"
+    )
+
+    further_files = [file.label for file in config.files[1:]]
+    if further_files:
+        cause = f"it needs {join_with_and(further_files)}, but only the file itself is copied"
+        raise Refused(what, cause, use_deployment)
+
+    reaches_kafka = any(
+        broker.host in _KAFKA_HOSTS and (broker.port, broker.protocol) == (_KAFKA_PORT, "PLAINTEXT")
+        for broker in config.settings.brokers
+    )
+    if not reaches_kafka:
+        cause = "it does not connect to $KAFKA, without TLS and SASL"
+        raise Refused(what, cause, f"correct its brokers, or {use_deployment}")
+
+    if not any(fnmatch.fnmatchcase(shipper.topic, topic) for topic in config.settings.topics):
+        cause = "it does not write to $KAFKA_TOPIC"
+        raise Refused(what, cause, f"correct its topic, or {use_deployment}")
 
 
 def shipper_plan_lines(experiment: Experiment) -> Iterator[str]:
-    """Yield the lines of a plan that describe the user's shipper, if there is one.
+    """Yield the lines of a dry run that describe the user's shipper, if there is one.
 
     Raises:
-        Refused: an image does not exist. This comes after the lines.
+        Refused: an image does not exist. This comes after the lines of its deployment.
     """
-    workload = experiment.workload
-    if workload.shipper_config:
-        yield f"shipper config {workload.shippers[0].config}, read by {workload.shippers[0].image}"
-        yield from (f"    warning: {sentence}" for sentence in config_warnings(experiment))
-    if deployment := deployment_of(experiment):
-        yield "install this deployment in place of the logging sidecars, and remove it after the run:"
+    if experiment.workload.shipper_config:
+        shipper = experiment.workload.shippers[0]
+        yield f"shipper config {shipper.config}, read by {shipper.image}"
+        for sentence in config_warnings(experiment):
+            yield f"    warning: {sentence}"
+
+    deployment = deployment_of(experiment)
+    if deployment:
+        yield (
+            "install this deployment in place of the logging sidecars, and remove it after the run:"
+        )
         yield from (f"    {line}" for line in plan_lines(deployment))
-        yield from (f"    {line}" for line in with_checked_images([deployment], dry_run=True)[1])
-
-
-def deployment_facts(deployment: Deployment) -> dict[str, Any]:
-    """Return what a run's history records about its deployment. It has no secret."""
-    fields = ("name", "program", "kind", "digest", "images", "substitutions", "left_out", "filters", "warnings")
-    return {name: getattr(deployment, name) for name in fields}
-
-
-def _check_config(shipper: Shipper, program: str) -> list[str]:
-    """Return a warning for each thing that the shipper's config expects and does not get.
-
-    Unlike a deployment, a `workload.shipper_config` gets only the lab's variables and one file.
-
-    Raises:
-        Refused: the config has a mistake, or cannot deliver a line in this way.
-    """
-    variables = {name: value for name, value in shipper_variables(shipper).items() if name != "CONFIG_FILE"}
-    config = inspect_config(Path(shipper.config), program, variables | {"POD_NAME": "*", "NODE_NAME": "*"})
-    settings, instead = config.settings, f"test it unchanged, with workload.deployment={shipper.config} in place of workload.shipper_config"
-    reachable = (b.host in _KAFKA_HOSTS and b.port == _KAFKA_PORT and b.protocol == "PLAINTEXT" for b in settings.brokers)
-    if others := [file.label for file in config.files[1:]]:
-        raise Refused(f"use {shipper.config}", f"it needs {join_with_and(others)}, but only the file itself is copied", instead)
-    if not any(reachable):
-        raise Refused(f"use {shipper.config}", "it does not connect to $KAFKA, without TLS and SASL", f"correct its brokers, or {instead}")
-    if not any(fnmatch.fnmatchcase(shipper.topic, topic) for topic in settings.topics):
-        raise Refused(f"use {shipper.config}", "it does not write to $KAFKA_TOPIC", f"correct its topic, or {instead}")
-    state = (path for path in (*settings.state_folders, *settings.state_files) if not f"{path}/".startswith(f"{STATE_FOLDER}/"))
-    return [
-        *(f"The variable {name} has no value." for name in config.unknown_variables),
-        *(f"{path} is outside $STATE_DIR, so a restart deletes it, and its size is not measured." for path in state),
-        *settings.filters,
-    ]
+        _, image_lines = with_checked_images([deployment], dry_run=True)
+        yield from (f"    {line}" for line in image_lines)

@@ -1,4 +1,9 @@
-"""Defines what every stored result offers, so that commands, the site and `lab.api` need not know its kind."""
+"""Defines what every *stored result* offers: a folder with a run, a shipper test or a fix.
+
+Commands such as `lab judge`, the site of `lab serve` and `lab.api` use only this interface, so they
+need not know which kind of result a folder has. Each kind is a subclass of `StoredResult`, and has
+an entry in `lab.results.table`. `lab.backends.judging` has the one for the run of an experiment.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping
@@ -18,6 +23,7 @@ from lab.report.folder import display_name
 from lab.report.serve.growing_run import LiveRenderer
 
 Files = Iterable[tuple[str, str | bytes]]
+"""Files are pairs of a name in the result's folder and a content."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,13 +31,13 @@ class Listing:
     """Holds what the list of `lab serve` says about a result.
 
     Args:
-        label: stands beside the name of the folder.
-        outcome: is empty until the result is judged.
-        style: the CSS class of the outcome: quiet, fired, unknown or none.
+        label: stands beside the name of the folder, such as "simulated".
+        outcome: a word such as "held", or "" until the result is judged.
+        style: the CSS class of the outcome: "quiet", "fired", "unknown" or "".
         remark: follows the outcome in small type.
         alarm: follows the outcome in red.
-        links: the links of the chain that fired.
-        is_comparable: whether the list offers to compare it.
+        links: the links of the chain that fired, such as "1, 2, 3".
+        is_comparable: whether the list offers to compare the result with another.
     """
 
     label: str = ""
@@ -45,14 +51,14 @@ class Listing:
 
 @dataclass(frozen=True, eq=False)
 class StoredResult(ABC):
-    """Holds the judged content of a folder. Each kind of result is a subclass, and has an entry in `lab.results.table`.
+    """Holds the judged content of a folder.
 
     Attributes:
-        folder: has the result.
-        title: names the kind in messages.
+        title: names this kind of result in messages.
         main_file: is in every folder of this kind.
         alternative: tells what else to try when a command does not take this kind.
-        render_live: renders the page from a growing history. Only a kind with its own events in the history needs it.
+        render_live: renders the page from a growing history. Only a kind with its own events in
+            the history needs this function.
     """
 
     folder: Path
@@ -61,25 +67,27 @@ class StoredResult(ABC):
     alternative: ClassVar[str] = "see its page with `lab serve`"
     render_live: ClassVar[LiveRenderer | None] = None
 
+    # Every kind implements these methods.
+
     @classmethod
     @abstractmethod
     def is_in(cls, folder: Path) -> bool:
-        """Return whether the folder has a result of this kind. This reads little, and never raises."""
+        """Return whether the folder has a result of this kind. Read little, and never raise."""
 
     @classmethod
     @abstractmethod
     def read(cls, folder: Path) -> Self:
-        """Read and judge the result without writing files. Raise `Refused` if it is missing or damaged."""
+        """Read and judge the result, and write nothing. Raise `Refused` if it is unreadable."""
 
     @classmethod
     @abstractmethod
     def listing(cls, folder: Path) -> Listing:
-        """Return the stored outcome without judging again. Raise `Refused` if the folder cannot be read."""
+        """Return the stored outcome without judging again. Raise `Refused` if it is unreadable."""
 
     @property
     @abstractmethod
     def exit_code(self) -> int:
-        """Return the exit code of `lab judge`, which is also that of the command that stored the result."""
+        """Return the exit code of `lab judge`, and of the command that stored the result."""
 
     @abstractmethod
     def summary(self) -> str:
@@ -91,7 +99,9 @@ class StoredResult(ABC):
 
     @abstractmethod
     def files(self) -> Files:
-        """Return the name and content of the other files that are made from the result."""
+        """Return the files other than the page that are made from the result."""
+
+    # A kind may replace these defaults.
 
     def exporters(self) -> Mapping[str, Callable[[], ExportedFiles]]:
         """Return a function for each format of `lab export` that this kind has."""
@@ -99,11 +109,13 @@ class StoredResult(ABC):
 
     def compare(self, second: Self) -> tuple[Iterable[str], str]:
         """Return the lines and the page of `lab diff`."""
-        raise Refused(f"compare {self.folder} with {second.folder}", f"a {self.title} has no comparison", self.next_step(self.folder))
+        what = f"compare {self.folder} with {second.folder}"
+        raise Refused(what, f"a {self.title} has no comparison", self.next_step(self.folder))
 
     def compare_briefly(self, second: Self, room: int, columns: int) -> list[str]:
-        """Return the lines of `lab diff` for one screen."""
-        return screen.first_lines([screen.shorten(line, columns) for line in self.compare(second)[0]], room)
+        """Return the lines of `lab diff` for one screen, which has `room` lines."""
+        lines, _ = self.compare(second)
+        return screen.first_lines([screen.shorten(line, columns) for line in lines], room)
 
     def print_result(self, console: LabConsole) -> None:
         """Print the result for a terminal."""
@@ -112,6 +124,19 @@ class StoredResult(ABC):
     def print_paths(self, console: LabConsole) -> None:
         """Print where the files have been written."""
         console.line(f"report: {self.report}")
+
+    def finish(self, console: LabConsole) -> int:
+        """Print the result, write its files, and return the exit code, even if a write fails."""
+        self.print_result(console)
+        try:
+            self.write_files()
+        except Refused as error:
+            console.error(error)
+        else:
+            self.print_paths(console)
+        return self.exit_code
+
+    # All kinds share the rest.
 
     @property
     def name(self) -> str:
@@ -125,37 +150,37 @@ class StoredResult(ABC):
 
     @classmethod
     def next_step(cls, folder: Path) -> str:
-        """Return the advice of an error from a command that does not take this kind."""
+        """Return the advice for an error from a command that does not take this kind."""
         return f"print its result with `lab judge {quote(str(folder))}`, or {cls.alternative}"
 
     def export(self, form: str) -> ExportedFiles:
-        """Return the files of an export by name. Raise `Refused` if this kind does not have the format."""
-        if form not in (exporters := self.exporters()):
-            next_step = f"use --format {' or --format '.join(exporters)}" if exporters else self.next_step(self.folder)
-            raise Refused(f"export {self.folder} as {form}", f"a {self.title} has no such export", next_step)
-        return exporters[form]()
+        """Return the files of the format `form`. Raise `Refused` if this kind does not have it."""
+        exporters = self.exporters()
+        if form in exporters:
+            return exporters[form]()
+
+        if exporters:
+            advice = "use " + " or ".join(f"--format {name}" for name in exporters)
+        else:
+            advice = self.next_step(self.folder)
+        what = f"export {self.folder} as {form}"
+        raise Refused(what, f"a {self.title} has no such export", advice)
 
     @gc_disabled()
     def write_files(self) -> None:
-        """Write all files, or raise `Refused`. The page comes last, because it ends the live page."""
+        """Write the page and all other files, or raise `Refused`."""
         self._write(self.files())
+        # The page comes last, because the live page ends when it appears.
         self._write([(self.report.name, self.page())])
-
-    def finish(self, console: LabConsole) -> int:
-        """Print the result, write its files, and return its exit code. A file that cannot be written is only reported."""
-        self.print_result(console)
-        try:
-            self.write_files()
-        except Refused as error:
-            console.error(error)
-        else:
-            self.print_paths(console)
-        return self.exit_code
 
     def _write(self, files: Files) -> None:
         for name, content in files:
+            path = self.folder / name
             try:
-                write_atomically(self.folder / name, content)
+                write_atomically(path, content)
             except OSError as error:
-                next_step = f"free disk space, or copy the run to a folder that you can write to: cp -r {quote(str(self.folder))} /tmp"
-                raise Refused(f"write {self.folder / name}", error.strerror or str(error), next_step) from error
+                advice = (
+                    "free disk space, or copy the run to a folder that you can write to: "
+                    f"cp -r {quote(str(self.folder))} /tmp"
+                )
+                raise Refused(f"write {path}", error.strerror or str(error), advice) from error

@@ -1,4 +1,9 @@
-"""Decides which result an experiment is expected to have on an existing cluster."""
+"""Decides which result an experiment is expected to have on an existing cluster.
+
+The built-in experiments expect lost nodes only because the lab starves its own nodes of CPU. An
+existing cluster gets no such caps, so it is expected to hold instead. That also applies to a user's
+copy which has kept a built-in expectation. Any other expectation stays as it is.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -12,20 +17,20 @@ EXPECT_HELD = ("expected.verdict=held", "expected.links=[]")
 
 
 def changes_for_existing_cluster(source: ExperimentSource, changes: Sequence[str]) -> list[str]:
-    """Return the `--set` changes with which an experiment runs on an existing cluster.
-
-    The built-in experiments expect lost nodes only because the lab starves its own nodes of CPU. An existing cluster is expected to hold
-    instead, also in a copy that kept such an expectation. Any other expectation stays, and the user's `changes` take precedence.
+    """Return the `--set` changes for an existing cluster. The user's come last, and so they win.
 
     Raises:
         Refused: the source is not YAML with fields.
     """
-    expected = _read_expectation(source)
-    is_built_in = any(expected == _read_expectation(read_source(name)) for name in EXPERIMENTS)
-    if is_built_in and NODES_NOT_READY.number in expected["links"]:
+    expectation = _read_expectation(source)
+    builtin_expectations = (_read_expectation(read_source(name)) for name in EXPERIMENTS)
+
+    if expectation in builtin_expectations and NODES_NOT_READY.number in expectation["links"]:
         return [*EXPECT_HELD, *changes]
     return list(changes)
 
 
 def _read_expectation(source: ExperimentSource) -> Any:
-    return coerce_to_field_types(to_plain_data(source.parse_tree())).get("expected")
+    """Return the field `expected` as written, such as `{"verdict": "held", "links": []}`."""
+    fields = coerce_to_field_types(to_plain_data(source.parse_tree()))
+    return fields.get("expected")

@@ -1,4 +1,9 @@
-"""Calibrates the machine in a separate run, for `lab calibrate` and for an experiment whose load cannot do so itself."""
+"""Calibrates the machine in a separate, short run, which has only a steady phase.
+
+The *calibration* says what a log line costs on this machine, and decides the sizes of a run. An
+experiment whose nodes run the same as those of `cascade` measures it in its own steady phase. This
+module serves all other experiments, and `lab calibrate`.
+"""
 
 import shutil
 import tempfile
@@ -22,45 +27,73 @@ from lab.sizing.fit import values_for_fewer_pods, values_for_line_cost
 from lab.sizing.measure import CpuUse
 
 
-def starting_record(console: LabConsole, experiment: Experiment, arms: Sequence[Experiment] = ()) -> SizingRecord:
-    """Return the record from which a run starts if it follows no other. All `arms` get the pods of the one with the largest caps."""
+def starting_record(
+    console: LabConsole, experiment: Experiment, arms: Sequence[Experiment] = ()
+) -> SizingRecord:
+    """Return the record from which a run's sizing starts, if the run follows no other.
+
+    `arms` has the variants of the experiment, if the run belongs to a study.
+    """
     if not needs_calibration(experiment) or can_calibrate(experiment):
         return SizingRecord(is_compared=bool(arms))
+
     cluster = open_clusters()[0]
     calibration = load_calibration(machine_key(cluster)) or calibrate(console)
-    largest = max([experiment, *(arm for arm in arms if arm.workload == experiment.workload)], key=lambda arm: arm.shape.cap_multiple)
-    values = values_for_line_cost(calibration) | values_for_fewer_pods(largest, calibration.use, cluster.cores)
-    return SizingRecord(calibrated_values=values, is_compared=bool(arms))
+
+    # Variants with the same workload all get the pods of the one with the largest caps.
+    variants = [experiment, *(arm for arm in arms if arm.workload == experiment.workload)]
+    largest = max(variants, key=lambda variant: variant.shape.cap_multiple)
+
+    line_cost_values = values_for_line_cost(calibration)
+    pod_values = values_for_fewer_pods(largest, calibration.use, cluster.cores)
+    return SizingRecord(calibrated_values=line_cost_values | pod_values, is_compared=bool(arms))
 
 
 def calibrate(console: LabConsole) -> Calibration:
-    """Replace the calibration of this machine. After a `LabError` in the measurement, the last one stays."""
-    console.text("The lab measures what a log line costs on this machine, which takes about 3 minutes.")
+    """Measure and store a new calibration. If that raises a `LabError`, the old one stays."""
+    console.text(
+        "The lab measures what a log line costs on this machine, which takes about 3 minutes."
+    )
     _run_steady_phase(console, (), SizingRecord())
+
+    # The run's sizing has stored the calibration.
     calibration = load_calibration(machine_key(open_clusters()[0]))
     assert calibration is not None
     return calibration
 
 
 def measure_use(console: LabConsole, settings: Sequence[str]) -> CpuUse:
-    """Return the nodes' steady use in `cascade` with these settings. Each node may use the whole machine, so any load is accepted."""
+    """Return the CPU that the nodes use in the steady phase of `cascade` with these settings."""
+    # Each node may use the whole machine, so that any load is accepted.
     cores = open_clusters()[0].cores
-    figures = _run_steady_phase(console, (*settings, "shape.pinned=false"), SizingRecord(caps=CpuCaps(cores, cores)))
+    start = SizingRecord(caps=CpuCaps(cores, cores))
+
+    figures = _run_steady_phase(console, (*settings, "shape.pinned=false"), start)
     return CpuUse(figures.app_use_cores, core_cores=figures.core_use_cores)
 
 
-def _run_steady_phase(console: LabConsole, settings: Sequence[str], start: SizingRecord) -> SizingFigures:
-    """Run the steady phase of `cascade` with these settings, and return the figures of its sizing. Only a failure leaves a folder."""
-    steady = load_experiment("cascade", (*STEADY_PHASE_ONLY, "name=calibration", "steady_s=10", *settings))
-    local_lab.ensure_engine_for(console, steady)
-    local_lab.ensure_cluster_for(console, steady)
-    world = KindWorld(console, steady, start=start)
+def _run_steady_phase(
+    console: LabConsole, settings: Sequence[str], start: SizingRecord
+) -> SizingFigures:
+    """Run the steady phase of `cascade` with these settings, and return what its sizing found."""
+    overrides = (*STEADY_PHASE_ONLY, "name=calibration", "steady_s=10", *settings)
+    experiment = load_experiment("cascade", overrides)
+    local_lab.ensure_engine_for(console, experiment)
+    local_lab.ensure_cluster_for(console, experiment)
+
+    world = KindWorld(console, experiment, start=start)
     assert world.sizing is not None
-    world.sizing.calibration = None
-    (logs := paths.cache() / "logs").mkdir(parents=True, exist_ok=True)
-    folder = Path(tempfile.mkdtemp(prefix="calibration-", dir=logs))
+    world.sizing.calibration = None  # Ignore the stored calibration.
+
+    logs_folder = paths.cache() / "logs"
+    logs_folder.mkdir(parents=True, exist_ok=True)
+    folder = Path(tempfile.mkdtemp(prefix="calibration-", dir=logs_folder))
+
+    request = Request(experiment, command="lab calibrate", out=folder)
     with Release(console) as release:
-        outcome = execution.execute(Request(steady, command="lab calibrate", out=folder), world, console, release)
+        outcome = execution.execute(request, world, console, release)
+
+    # Only a failed measurement keeps its folder.
     if outcome.error is not None:
         console.text(f"The measurement failed. Its history is in {folder}.")
         raise outcome.error

@@ -1,6 +1,12 @@
-"""Executes a run or a calibration on the kind cluster, and then removes what it has added to the cluster."""
+"""Executes a run or a calibration on the kind cluster, and then removes what it has added there.
 
-import contextlib
+`lab.runner` heals the faults. The user's shipper and components, and any extra clusters, are
+removed here, once the run has released its lock. If another run has taken the lock by then, that
+run removes them. A failed removal is only printed, so that it does not hide the run's result.
+"""
+
+from collections.abc import Sequence
+from contextlib import nullcontext, suppress
 
 from lab.adapters.clock import SystemClock
 from lab.backends.kind import deployments, prepare
@@ -21,44 +27,68 @@ from lab.runner.sidecar_limit import SidecarLimit, has_measured_limit
 from lab.runner.watchdog_client import KIND_WATCHDOG, Watchdog
 
 
-def execute(request: Request, world: KindWorld, console: LabConsole, release: Release, *, is_watched: bool = False) -> RunOutcome:
-    """Run the request under the lab's watchdog, and return how it ended. With `is_watched`, the terminal shows the live view.
+def execute(
+    request: Request,
+    world: KindWorld,
+    console: LabConsole,
+    release: Release,
+    *,
+    is_watched: bool = False,
+) -> RunOutcome:
+    """Run the request, and return how it ended. With `is_watched`, show the live view meanwhile.
 
     Raises:
         LabError: the run did not start.
     """
-    experiment, clock = request.experiment, SystemClock()
-    guard = Watchdog(KIND_WATCHDOG, clock)
-    clusters = world.cluster.members_with_pods if isinstance(world.cluster, ClusterGroup) else [world.cluster]
-    limit = SidecarLimit(clusters) if has_measured_limit(experiment) else None
+    experiment = request.experiment
+    clock = SystemClock()
+    watchdog = Watchdog(KIND_WATCHDOG, clock)
+
+    sidecar_limit = None
+    if has_measured_limit(experiment):
+        sidecar_limit = SidecarLimit(_clusters_with_pods(world.cluster))
+
     try:
-        with live_view(console.rich) if is_watched else contextlib.nullcontext() as view:
-            observers = (*(view.observers if view else ()), release.observe)
-            return run_experiment(request, RunContext(world, clock, console, guard, observers, view, limit))
+        with live_view(console.rich) if is_watched else nullcontext() as view:
+            view_observers = view.observers if view else ()
+            observers = (*view_observers, release.observe)
+            context = RunContext(world, clock, console, watchdog, observers, view, sidecar_limit)
+            return run_experiment(request, context)
     finally:
         release.end_run(world.cluster)
         if experiment.components or experiment.workload.shippers[0].name == OWN_SHIPPER:
-            _uninstall(console, world.cluster)
-        if experiment.neighbour.pods or experiment.clusters.count > 1:
-            _clean_up_clusters(console, is_group=experiment.clusters.count > 1)
+            _remove_users_objects(console, world.cluster)
+
+        is_group = experiment.clusters.count > 1
+        if experiment.neighbour.pods or is_group:
+            _remove_extra_clusters(console, is_group=is_group)
 
 
-def _uninstall(console: LabConsole, cluster: KindCluster) -> None:
-    """Remove the user's shipper and components, unless another run has started, which then does. Errors must not hide the run's result."""
+def _clusters_with_pods(cluster: KindCluster) -> Sequence[KindCluster]:
+    return cluster.members_with_pods if isinstance(cluster, ClusterGroup) else [cluster]
+
+
+def _remove_users_objects(console: LabConsole, cluster: KindCluster) -> None:
     try:
-        with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
-            if not Ledger(paths.FAULT_LEDGER_FILE).open_entries():  # `lab heal` removes them once it has healed the faults.
+        with suppress(Refused), run_lock(paths.LOCK, SystemClock()):
+            # Otherwise `lab heal` removes the objects, once it has healed the faults.
+            if not _has_open_faults():
                 deployments.uninstall_after_run(console, cluster)
     except LabError as error:
-        console.text(f"your shipper or component is not removed: {error.cause or error.tried}; try: lab heal")
+        problem = error.cause or error.tried
+        console.text(f"your shipper or component is not removed: {problem}; try: lab heal")
 
 
-def _clean_up_clusters(console: LabConsole, *, is_group: bool) -> None:
-    """Remove the neighbour, unless another run has started, which then does. Errors here must not hide the run's result."""
+def _remove_extra_clusters(console: LabConsole, *, is_group: bool) -> None:
     try:
-        with contextlib.suppress(Refused), run_lock(paths.LOCK, SystemClock()):
-            # `lab heal` needs the nodes of a fault that is not healed.
-            if not (is_group and Ledger(paths.FAULT_LEDGER_FILE).open_entries()):
-                prepare.remove_temporary_clusters(console)
+        with suppress(Refused), run_lock(paths.LOCK, SystemClock()):
+            if is_group and _has_open_faults():
+                return  # `lab heal` needs the nodes of a fault that is not healed.
+            prepare.remove_temporary_clusters(console)
     except LabError as error:
-        console.text(f"a cluster beside the lab's is not removed: {error.cause or error.tried}; try: lab heal")
+        problem = error.cause or error.tried
+        console.text(f"a cluster beside the lab's is not removed: {problem}; try: lab heal")
+
+
+def _has_open_faults() -> bool:
+    return bool(Ledger(paths.FAULT_LEDGER_FILE).open_entries())

@@ -1,25 +1,42 @@
-"""Opens the blocking queries no faster than the machine can take them, so that the nodes keep their CPU meanwhile."""
+"""Opens an experiment's blocking queries in batches, before its steady phase.
+
+A *blocking query* is a request that Consul holds open until its answer changes. Opening thousands
+at once would take the nodes' CPU, so each batch waits until the machine has caught up.
+"""
 
 from lab.core.polling import poll
 from lab.core.progress import Progress
 from lab.platform.cluster import PlatformCluster
 from lab.workload.locust import LocalLoadGenerator
 
-BATCH_QUERIES, BATCH_WINDOW_S = 100, 0.5
-"""A batch costs a slow machine 0.3 s of CPU, in the watchers, in Docker's proxy and in Consul."""
-BATCH_SPARE_SHARE, BATCH_WAIT_S_MAX = 0.15, 3.0
-"""The next batch starts once the lab has this share of the CPU to spare, so that the nodes have caught up, or else after this time."""
+BATCH_QUERIES = 100
+"""A batch costs a slow machine 0.3 s of CPU, in the clients, in Docker's proxy and in Consul."""
+
+# The next batch starts once the lab has had this share of the CPU to spare during one window, or
+# else after the longest wait.
+BATCH_SPARE_SHARE = 0.15
+BATCH_WINDOW_S = 0.5
+BATCH_WAIT_S_MAX = 3.0
 
 
-def open_queries(progress: Progress, cluster: PlatformCluster, load: LocalLoadGenerator, queries: int) -> None:
-    """Open the queries in batches. The steady phase checks that the servers hold them."""
+def open_queries(
+    progress: Progress, cluster: PlatformCluster, load: LocalLoadGenerator, queries: int
+) -> None:
+    """Open this number of queries. The steady phase checks later that the servers hold them."""
+    totals_after_batch = [*range(BATCH_QUERIES, queries, BATCH_QUERIES), queries]
+
     with progress.step(f"Opening {queries:,} blocking queries") as step:
         load.start_watchers(0)
-        for number in [*range(BATCH_QUERIES, queries, BATCH_QUERIES), queries]:
-            load.limit_queries(number)
-            step.set_detail(f"{number:,} are sent" if number < queries else "")
-            poll(cluster.clock, lambda: _describe_busy(cluster), BATCH_WAIT_S_MAX, 0)
+        for total in totals_after_batch:
+            load.limit_queries(total)
+            step.set_detail(f"{total:,} are sent" if total < queries else "")
+            _await_spare_cpu(cluster)
 
 
-def _describe_busy(cluster: PlatformCluster) -> str | None:
-    return None if cluster.spare_cpu_share(BATCH_WINDOW_S) >= BATCH_SPARE_SHARE else "the nodes are busy"
+def _await_spare_cpu(cluster: PlatformCluster) -> None:
+    def why_busy() -> str | None:
+        has_spare_cpu = cluster.spare_cpu_share(BATCH_WINDOW_S) >= BATCH_SPARE_SHARE
+        return None if has_spare_cpu else "the nodes are busy"
+
+    # The checks need no pause between them, because each measures for a whole window.
+    poll(cluster.clock, why_busy, BATCH_WAIT_S_MAX, interval_s=0)

@@ -1,4 +1,8 @@
-"""Inspects, starts and removes the lab on this machine."""
+"""Inspects, starts and removes the lab on this machine, for `lab doctor`, `up`, `down` and a run.
+
+The lab starts in three stages: the *engine* (the Docker daemon), the images, and the cluster. A
+shipper test needs only a *light* cluster, without Consul and Vault, which can run no experiment.
+"""
 
 import contextlib
 import os
@@ -27,27 +31,40 @@ from lab.runner.lock import run_lock
 
 
 def is_light() -> bool:
-    """Return whether the lab has a light cluster, which a shipper test has started and which can run no experiment."""
+    """Return whether the lab is running with a light cluster."""
     return bring_up.is_up() and bring_up.is_light(Docker())
 
 
 def inspect_host(*, light: bool = False) -> doctor.Host:
-    """Return the state of this machine for `lab doctor`. With `light`, only the images of a shipper test count."""
-    missing, running = images.missing_image_share(light=light), engine.find_running_engine()
-    info = engine.read_engine_info(running)
-    unusable = find_engine_obstacle(info, ours=running is not None and running.ours)
-    usable = running is not None and not unusable
-    names = engine.find_name_conflicts() if usable else []
-    routes = [] if engine.ENGINE_RUN_FOLDER.exists() or (usable and engine.has_agent()) else firewall.routes_into_range(LAB_ADDRESS_RANGE)
+    """Return the state of this machine. With `light`, only the images of a shipper test count."""
+    missing_share = images.missing_image_share(light=light)
+    running = engine.find_running_engine()
+    engine_info = engine.read_engine_info(running)
+    obstacle = find_engine_obstacle(engine_info, ours=running is not None and running.ours)
+    conflicts = _find_conflicts(is_engine_usable=running is not None and not obstacle)
+
+    disk_to_pull = needed_disk_bytes("pull", missing_share)
+    disk_to_build = needed_disk_bytes("build", missing_share)
     return doctor.read_host(
-        info,
-        unusable,
-        conflicts=[*names, *(f"route {route}" for route in routes)],
+        engine_info,
+        obstacle,
+        conflicts=conflicts,
         lab_is_up=bring_up.is_up(),
         tools_missing=packages.missing_tools(),
-        images_made=not missing,
-        disk=(needed_disk_bytes("pull", missing), needed_disk_bytes("build", missing), RUN_DISK_BYTES),
+        images_made=not missing_share,
+        disk=(disk_to_pull, disk_to_build, RUN_DISK_BYTES),
     )
+
+
+def _find_conflicts(*, is_engine_usable: bool) -> list[str]:
+    """Return the names and routes that the lab needs, but something else already uses."""
+    name_conflicts = engine.find_name_conflicts() if is_engine_usable else []
+
+    # Once the lab has been started, the routes into its address range are its own.
+    if engine.ENGINE_RUN_FOLDER.exists() or (is_engine_usable and engine.has_agent()):
+        return list(name_conflicts)
+    routes = firewall.routes_into_range(LAB_ADDRESS_RANGE)
+    return [*name_conflicts, *(f"route {route}" for route in routes)]
 
 
 def bring_lab_up(
@@ -59,8 +76,15 @@ def bring_lab_up(
     *,
     light: bool = False,
 ) -> bool:
-    """Start engine, images, cluster and platform, and return whether anything had to be created. Without `runtime`, the app nodes keep
-    their container runtime. A new cluster gets the overlay `first` and no pods, and is `light` or not, as in `bring_up.up`.
+    """Start the lab with its platform, and return whether anything had to be created.
+
+    Args:
+        console: shows the progress.
+        mode: whether missing images are pulled or built.
+        registry: where they are pulled from, or "" for the default.
+        runtime: the container runtime of the app nodes, or None to keep theirs.
+        first: a new cluster gets this overlay and no pods, as in `bring_up.up`.
+        light: a new cluster is light.
 
     Raises:
         Refused: this machine does not meet the requirements.
@@ -72,45 +96,18 @@ def bring_lab_up(
     return _start_cluster(console, runtime, first, light=light)
 
 
-def _announce_restart_if_light(console: LabConsole) -> None:
-    if is_light():
-        console.text(f"The lab was started for a shipper test, without Consul and Vault, so it is started again ({startup_time()}).")
-
-
-def _start_cluster(console: LabConsole, runtime: NodeRuntime | None, first: Overlay | None, *, light: bool = False) -> bool:
-    if runtime is not None:
-        build.build_missing(console, build.parts_on_request(console, runtime=runtime))
-    with run_lock(paths.LOCK, SystemClock()):
-        clusters = open_clusters()
-        clusters[0].nodes.acquire_client_lock()
-        prepare.remove_temporary_clusters(console, clusters)  # A killed run may have left them.
-        with prioritized(clusters[0]):
-            return bring_up.up(console, clusters[0], runtime, first, light=light)
-
-
-def _ensure_engine_and_images(console: LabConsole, mode: auto.ImageMode, registry: str, *, light: bool = False) -> None:
-    missing = [finding for finding in doctor.check_host(inspect_host(light=light), light=light) if finding.level == "missing"]
-    if missing:
-        raise Refused(
-            "start the lab on this machine",
-            "; ".join(f"{f.subject}: {f.saw}" for f in missing),
-            "\n        ".join(f.fix for f in missing),
-        )
-    engine.ensure_engine(console)
-    with run_lock(paths.LOCK, SystemClock()) if is_light() else contextlib.nullcontext():  # Compilers would disturb an active test.
-        auto.ensure_images(console, mode, registry, light=light)
-
-
 def ensure_engine_for(console: LabConsole, experiment: Experiment) -> None:
-    """Start the engine and get the images for this experiment, unless the lab is running, complete and has current images.
+    """Start the engine and get the images, unless a full lab is running and has current images.
 
     Raises:
-        LabError: the machine has too little memory for the experiment, or the engine or an image cannot be had.
+        LabError: the machine has too little memory, or the engine or an image cannot be had.
     """
     doctor.require_memory(experiment, engine.read_engine_info(engine.find_running_engine()))
+
     if experiment.clusters.count > 1:
         console.text(
-            f"{experiment.clusters.count} clusters replace the lab's cluster, and are removed after the run. To remove the rest: lab down"
+            f"{experiment.clusters.count} clusters replace the lab's cluster, "
+            "and are removed after the run. To remove the rest: lab down"
         )
     elif not bring_up.is_up():
         console.text(f"{startup_notice()}. To remove it later: lab down")
@@ -118,27 +115,25 @@ def ensure_engine_for(console: LabConsole, experiment: Experiment) -> None:
         return
     else:
         _announce_restart_if_light(console)
-    _ensure_engine_and_images(console, "auto", os.environ.get(REGISTRY_VARIABLE, ""))
+
+    _ensure_engine_and_images(console, "auto", _default_registry())
 
 
 def ensure_cluster_for(console: LabConsole, experiment: Experiment) -> None:
-    """Start the cluster after `ensure_engine_for`, unless it is usable or the experiment creates its own clusters.
-
-    A new cluster is set up for the experiment's pods, so that the run need not restart its services.
+    """Start the cluster after `ensure_engine_for`, unless it is usable or the run creates its own.
 
     Raises:
         LabError: the cluster does not start.
     """
     if experiment.clusters.count == 1 and not _has_usable_cluster():
-        _start_cluster(console, prepare.runtime_of(experiment), Overlay.from_experiment(experiment).without_users_objects())
-
-
-def _has_usable_cluster() -> bool:
-    return bring_up.is_up() and not is_light() and not bring_up.why_unusable(open_clusters()[0])
+        # The cluster is set up for this experiment, so that the run need not restart its services.
+        runtime = prepare.runtime_of(experiment)
+        overlay = Overlay.from_experiment(experiment).without_users_objects()
+        _start_cluster(console, runtime, overlay)
 
 
 def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:
-    """Start a light lab with this overlay, unless a light or a full lab is running, complete and has current images.
+    """Start a light lab with this overlay, unless any lab is usable and has current images.
 
     Raises:
         LabError: this machine does not meet the requirements, or the lab does not start.
@@ -148,17 +143,68 @@ def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:
         console.text(f"{startup_notice(light=True)}. To remove it later: lab down")
     elif has_images and not bring_up.why_unusable(open_clusters()[0]):
         return
-    bring_lab_up(console, registry=os.environ.get(REGISTRY_VARIABLE, ""), runtime=CONTAINERD, first=overlay, light=True)
+
+    registry = _default_registry()
+    bring_lab_up(console, registry=registry, runtime=CONTAINERD, first=overlay, light=True)
 
 
 def ensure_can_build(console: LabConsole) -> None:
-    """Start the container engine and get the default images, unless a full lab is running. The cluster is not started.
+    """Start the engine and get the default images, unless a full lab runs. Start no cluster.
 
     Raises:
         LabError: this machine does not meet the requirements, or an image cannot be had.
     """
     if not bring_up.is_up() or is_light():
-        _ensure_engine_and_images(console, "auto", os.environ.get(REGISTRY_VARIABLE, ""))
+        _ensure_engine_and_images(console, "auto", _default_registry())
+
+
+def _default_registry() -> str:
+    return os.environ.get(REGISTRY_VARIABLE, "")
+
+
+def _has_usable_cluster() -> bool:
+    return bring_up.is_up() and not is_light() and not bring_up.why_unusable(open_clusters()[0])
+
+
+def _ensure_engine_and_images(
+    console: LabConsole, mode: auto.ImageMode, registry: str, *, light: bool = False
+) -> None:
+    findings = doctor.check_host(inspect_host(light=light), light=light)
+    missing = [finding for finding in findings if finding.level == "missing"]
+    if missing:
+        causes = "; ".join(f"{finding.subject}: {finding.saw}" for finding in missing)
+        advice = "\n        ".join(finding.fix for finding in missing)
+        raise Refused("start the lab on this machine", causes, advice)
+
+    engine.ensure_engine(console)
+
+    # A light lab may have an active shipper test, which the compilers would disturb.
+    lock = run_lock(paths.LOCK, SystemClock()) if is_light() else contextlib.nullcontext()
+    with lock:
+        auto.ensure_images(console, mode, registry, light=light)
+
+
+def _start_cluster(
+    console: LabConsole, runtime: NodeRuntime | None, first: Overlay | None, *, light: bool = False
+) -> bool:
+    if runtime is not None:
+        build.build_missing(console, build.parts_on_request(console, runtime=runtime))
+
+    with run_lock(paths.LOCK, SystemClock()):
+        clusters = open_clusters()
+        main_cluster = clusters[0]
+        main_cluster.nodes.acquire_client_lock()
+        prepare.remove_temporary_clusters(console, clusters)  # A killed run may have left them.
+        with prioritized(main_cluster):
+            return bring_up.up(console, main_cluster, runtime, first, light=light)
+
+
+def _announce_restart_if_light(console: LabConsole) -> None:
+    if is_light():
+        console.text(
+            "The lab was started for a shipper test, without Consul and Vault, "
+            f"so it is started again ({startup_time()})."
+        )
 
 
 def startup_notice(*, light: bool = False) -> str:
@@ -167,7 +213,7 @@ def startup_notice(*, light: bool = False) -> str:
 
 
 def startup_time(*, light: bool = False) -> str:
-    """Return how long it takes to start the lab, including missing images. The source is docs/cascade/measurements.md."""
+    """Return how long the lab needs to start, by the figures in docs/cascade/measurements.md."""
     if not images.missing_image_share(light=light):
         return "about a minute"
     if light and not images.missing_image_share():
@@ -176,25 +222,36 @@ def startup_time(*, light: bool = False) -> str:
 
 
 def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
-    """Remove the cluster and undo the lab's changes to this machine. With `engine_too`, stop the engine if the lab started it.
+    """Remove the cluster, and undo the lab's changes to this machine.
+
+    With `engine_too`, this also stops the engine if the lab has started it.
 
     Raises:
         Refused: a run is active, or the cluster's container engine does not answer.
     """
     with run_lock(paths.LOCK, SystemClock()):
-        running = engine.find_running_engine() or (engine.ensure_engine(console) if engine.has_leftovers() else None)
-        if running is None and paths.KUBECONFIG.exists():
+        running = engine.find_running_engine()
+        if running is None and engine.has_leftovers():
+            running = engine.ensure_engine(console)  # Only a running engine can clean up.
+
+        if running is not None:
+            _remove_clusters(console)
+        elif paths.KUBECONFIG.exists():
             raise Refused(
                 "remove the lab",
                 "the container engine of its cluster does not answer",
                 "start the engine, or set DOCKER_HOST as for lab up; then lab down",
             )
-        if running is not None:
-            clusters = open_clusters()
-            if clusters[0].docker.has_agent():
-                with contextlib.suppress(Unavailable):  # A broken agent must not prevent the removal.
-                    clusters[0].nodes.acquire_client_lock()
-            bring_up.down(console, clusters)
+
         if engine_too:
             engine.stop_own_engine(console)
     shutil.rmtree(paths.STATE, ignore_errors=True)
+
+
+def _remove_clusters(console: LabConsole) -> None:
+    clusters = open_clusters()
+    main_cluster = clusters[0]
+    if main_cluster.docker.has_agent():
+        with contextlib.suppress(Unavailable):  # A broken agent must not prevent the removal.
+            main_cluster.nodes.acquire_client_lock()
+    bring_up.down(console, clusters)

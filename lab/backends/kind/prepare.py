@@ -1,7 +1,12 @@
-"""Prepares the kind cluster for an experiment: builds and loads its images, and starts its pods."""
+"""Prepares the kind cluster for an experiment: builds and loads its images, and starts its pods.
 
-import contextlib
+`build_images` runs before the history begins. `reset_cluster` is the run's prepare phase, and takes
+those of the `STEPS` that the experiment needs. The *overlay* is the set of changes that the
+experiment makes to the lab's manifests.
+"""
+
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
 
@@ -41,12 +46,38 @@ def runtime_of(experiment: Experiment) -> NodeRuntime:
 
 
 def cluster_for(experiment: Experiment, clusters: Sequence[KindCluster]) -> KindCluster:
-    """Return the lab's cluster from the result of `open_clusters`, or the group that replaces it if the experiment has several clusters."""
-    return ClusterGroup(clusters, experiment.clusters) if experiment.clusters.count > 1 else clusters[0]
+    """Return the lab's cluster out of `open_clusters()`, or the group that replaces it."""
+    if _has_group(experiment):
+        return ClusterGroup(clusters, experiment.clusters)
+    return clusters[0]
+
+
+def remove_temporary_clusters(
+    progress: Progress, clusters: Sequence[KindCluster] | None = None
+) -> bool:
+    """Remove the neighbours or the group that a run has left. Return whether there were any."""
+    main, *neighbours = clusters or open_clusters()
+    if remove_group(progress, [main, *neighbours]):
+        return True
+
+    leftovers = [cluster for cluster in neighbours if _exists_or_is_starting(cluster)]
+    for cluster in leftovers:
+        with progress.step(f"Removing {cluster.name}"):
+            cluster.remove()
+            with suppress(LabError):  # Leftover routes are harmless, and go away with their nodes.
+                cluster.disconnect([main])
+    return bool(leftovers)
+
+
+def _exists_or_is_starting(cluster: KindCluster) -> bool:
+    return cluster.exists() or bool(cluster.kind_create_pids())
+
+
+# The images
 
 
 def prebuild_images(progress: Progress, experiments: Iterable[Experiment]) -> None:
-    """Build all images of a study before its first run. Later, the running cluster would slow down the compilers.
+    """Build all images of a study before its first run, since a running cluster slows a build.
 
     Raises:
         Refused: no container engine is running, or a run is active.
@@ -54,36 +85,73 @@ def prebuild_images(progress: Progress, experiments: Iterable[Experiment]) -> No
     cluster = open_clusters()[0]
     with run_lock(paths.LOCK, SystemClock()):
         for experiment in experiments:
-            build_images(progress, cluster, shippers.without_unavailable_shippers(progress, experiment)[0])
+            runnable, _ = shippers.without_unavailable_shippers(progress, experiment)
+            build_images(progress, cluster, runnable)
 
 
 def requested_parts(experiment: Experiment) -> list[str]:
-    """Return the parts of the images that `build_images` gets for the experiment."""
+    """Return the names of the parts that `build_images` builds or pulls for the experiment."""
     overlay = Overlay.from_experiment(experiment)
-    names = part_names_on_request(overlay.consul, overlay.vault, runtime_of(experiment))
-    return [*names, *(image.part for image in shippers.buildable_images(overlay.shipper_pods))]
+    platform_parts = part_names_on_request(overlay.consul, overlay.vault, runtime_of(experiment))
+    shipper_parts = [image.part for image in shippers.buildable_images(overlay.shipper_pods)]
+    return [*platform_parts, *shipper_parts]
 
 
 def build_images(progress: Progress, cluster: KindCluster, experiment: Experiment) -> None:
-    """Build the experiment's images that are not part of the default set. The images of the user's components must exist."""
+    """Build the images that the experiment needs beyond the default set.
+
+    Raises:
+        Refused: an image of the user's components does not exist.
+    """
     overlay = Overlay.from_experiment(experiment)
     components.require_local_images(overlay)
     for tag in components.user_images(overlay):
         if image_id(tag) is None:
-            raise Refused(
-                f"use the image {tag}", "the container engine does not have it", f"docker build --tag {tag} FOLDER, or docker pull {tag}"
-            )
+            advice = f"docker build --tag {tag} FOLDER, or docker pull {tag}"
+            raise Refused(f"use the image {tag}", "the container engine does not have it", advice)
+
     parts = parts_on_request(progress, overlay.consul, overlay.vault, runtime_of(experiment))
-    if missing_parts(parts) and cluster.exists():  # A study builds its images before it starts the cluster.
-        with contextlib.closing(cluster.kube()) as kube:
+    # There may be no cluster yet, because a study builds its images first.
+    if missing_parts(parts) and cluster.exists():
+        with closing(cluster.kube()) as kube:
             pause_unrecoverable(cluster, kube)
+
     build_missing(progress, parts)
     shippers.ensure_shipper_images(progress, overlay.shipper_pods)
 
 
+def images_to_load(overlay: Overlay) -> dict[str, list[str]]:
+    """Return the roles of the nodes that lack each of the overlay's images: `{tag: ["app"]}`."""
+    parts = []
+    if overlay.consul != versions.CONSUL:
+        parts.append(versions.CONSUL_RECIPES[overlay.consul])
+    if overlay.vault != DEFAULT_STORAGE:
+        parts.append(versions.VAULT_RAFT_RECIPE)
+    roles_by_tag = {image.tag: image.on.split() for image in map(image_of_part, parts)}
+
+    for shipper in overlay.shipper_pods:
+        if shipper.image != SHIPPERS[DEFAULT_SHIPPER].image:
+            roles_by_tag[shipper.image] = ["app"]
+    for tag in components.user_images(overlay):
+        roles_by_tag[tag] = ["core", "app"]
+    return roles_by_tag
+
+
+def _local_image_id(tag: str) -> str:
+    return image_id(tag) or ""
+
+
+# The steps of the prepare phase
+
+
 @dataclass(frozen=True, slots=True)
 class Preparation:
-    """Holds what the steps of `STEPS` work with."""
+    """Holds what the steps work with.
+
+    Args:
+        deployment: the user's shipper, if the experiment has a `workload.deployment`.
+        load: opens the blocking queries, if it is given.
+    """
 
     progress: Progress
     cluster: KindCluster
@@ -96,21 +164,23 @@ class Preparation:
 
 @dataclass(frozen=True, slots=True)
 class PreparationStep:
-    """Describes one step before a run. `applies` tells whether an experiment needs it."""
+    """Describes one step before a run. `is_needed` tells whether an experiment takes the step."""
 
     title: str
-    act: Callable[[Preparation], object]
-    applies: Callable[[Experiment], object] = lambda _: True
+    act: Callable[[Preparation], None]
+    is_needed: Callable[[Experiment], bool] = lambda _: True
 
 
 def steps_for(experiment: Experiment) -> list[PreparationStep]:
     """Return the steps that prepare the cluster for this experiment, in their order."""
-    return [step for step in STEPS if step.applies(experiment)]
+    return [step for step in STEPS if step.is_needed(experiment)]
 
 
-@retry(retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True)
+@retry(
+    retry=retry_if_exception_type(reset.PlatformNotReady), stop=stop_after_attempt(2), reraise=True
+)
 def reset_cluster(run: Preparation) -> None:
-    """Take the experiment's steps, so that its pods run with the overlay, on unused services and without CPU caps.
+    """Take the steps, after which the pods run on unused services and without CPU caps.
 
     If the services do not become ready, all steps are taken once more.
     """
@@ -125,140 +195,182 @@ def _create_group(run: Preparation) -> None:
 
 def _recreate_if_damaged(run: Preparation) -> None:
     runtime = runtime_of(run.experiment)
-    with contextlib.closing(run.cluster.kube()) as kube:
-        why = bring_up.runtime_mismatch(run.cluster, runtime) or needs_recreate(run.cluster, kube, run.progress, keep=False)
-    if why:
-        light = bring_up.is_light(run.cluster.docker)  # Only a shipper test gets here with a light cluster, and may have no other images.
-        bring_up.recreate(run.progress, run.cluster, why, runtime, run.overlay.without_users_objects(), light=light)
+    with closing(run.cluster.kube()) as kube:
+        reason = bring_up.runtime_mismatch(run.cluster, runtime)
+        if not reason:
+            reason = needs_recreate(run.cluster, kube, run.progress, keep=False)
+    if not reason:
+        return
+
+    # Only a shipper test gets here with a light cluster, and may have no images for a full one.
+    light = bring_up.is_light(run.cluster.docker)
+    overlay = run.overlay.without_users_objects()
+    bring_up.recreate(run.progress, run.cluster, reason, runtime, overlay, light=light)
+
+
+def _uninstall_leftovers(run: Preparation) -> None:
+    deployments.uninstall(run.progress, run.cluster)
 
 
 def _create_neighbours(run: Preparation) -> None:
-    for number, neighbour in enumerate(run.neighbours):
+    for index, neighbour in enumerate(run.neighbours):
         if not neighbour.exists():
             neighbour.create(run.progress)
             with run.progress.step(f"Setting up the network of {neighbour.name}"):
-                neighbour.connect([run.cluster, *run.neighbours[:number]])
+                neighbour.connect([run.cluster, *run.neighbours[:index]])
 
 
 def _load_images(run: Preparation) -> None:
-    cluster, images = run.cluster, images_to_load(run.overlay)
-    if cluster.pristine_pods() != 0 and not all(cluster.has_image(tag, roles, _image_id(tag)) for tag, roles in images.items()):
-        with contextlib.closing(cluster.kube()) as kube:
-            reset.remove_workload(cluster, kube, run.progress)  # A busy gossip pool leaves the nodes no CPU to load images.
-    for tag, roles in images.items():
-        for target in (cluster, *run.neighbours):
-            target.load_image(run.progress, tag, roles, partial(_image_id, tag))
+    roles_by_tag = images_to_load(run.overlay)
+    if _may_have_pods(run.cluster) and not _has_images(run.cluster, roles_by_tag):
+        _remove_workload(run)
+
+    for tag, roles in roles_by_tag.items():
+        for cluster in (run.cluster, *run.neighbours):
+            cluster.load_image(run.progress, tag, roles, partial(_local_image_id, tag))
+
+
+def _may_have_pods(cluster: KindCluster) -> bool:
+    return cluster.pristine_pods() != 0
+
+
+def _has_images(cluster: KindCluster, roles_by_tag: dict[str, list[str]]) -> bool:
+    return all(
+        cluster.has_image(tag, roles, _local_image_id(tag)) for tag, roles in roles_by_tag.items()
+    )
+
+
+def _remove_workload(run: Preparation) -> None:
+    """Remove the pods, because their busy gossip pool leaves the nodes no CPU to load images."""
+    with closing(run.cluster.kube()) as kube:
+        reset.remove_workload(run.cluster, kube, run.progress)
+
+
+def _set_housekeeping(run: Preparation) -> None:
+    run.cluster.set_housekeeping(run.experiment.shape.kubelet_housekeeping_s)
 
 
 def _set_eviction_flags(run: Preparation) -> None:
-    for cluster in run.cluster.members if isinstance(run.cluster, ClusterGroup) else [run.cluster]:
+    clusters = run.cluster.members if isinstance(run.cluster, ClusterGroup) else [run.cluster]
+    for cluster in clusters:
         evictions.set_eviction_flags(run.progress, cluster, run.experiment)
 
 
 def _start_pods(run: Preparation) -> None:
-    cluster, pods = run.cluster, run.experiment.workload.pods
-    if isinstance(cluster, ClusterGroup):
-        cluster.start_pods(run.progress, pods, run.overlay)
+    pods = run.experiment.workload.pods
+    if isinstance(run.cluster, ClusterGroup):
+        run.cluster.start_pods(run.progress, pods, run.overlay)
         return
-    with contextlib.closing(cluster.kube()) as kube:
-        overlay = evictions.with_cpu_request(run.overlay, kube, cluster.app_nodes, pods)
-    overlay_objects.record(cluster, overlay)
-    bring_up.start_pods(run.progress, cluster, pods, overlay)
+
+    with closing(run.cluster.kube()) as kube:
+        overlay = evictions.with_cpu_request(run.overlay, kube, run.cluster.app_nodes, pods)
+    overlay_objects.record(run.cluster, overlay)
+    bring_up.start_pods(run.progress, run.cluster, pods, overlay)
 
 
 def _start_pods_with_own_shipper(run: Preparation) -> None:
+    # A `workload.shipper_config` has no deployment. For it, `install` only blocks the egress.
     deployed = [run.deployment] if run.deployment else []
     if deployed:
-        if run.cluster.pristine_pods() != 0:
-            with contextlib.closing(run.cluster.kube()) as kube:
-                reset.remove_workload(run.cluster, kube, run.progress)  # A busy gossip pool leaves the nodes no CPU to load images.
+        if _may_have_pods(run.cluster):
+            _remove_workload(run)
         deployments.load_images(run.progress, run.cluster, deployed)
-    deployments.install(run.progress, run.cluster, deployed, lambda: _start_pods(run))
+    deployments.install(run.progress, run.cluster, deployed, partial(_start_pods, run))
 
 
 def _start_neighbours(run: Preparation) -> None:
-    wanted = run.experiment.neighbour
-    for other in run.neighbours:
-        with run.progress.step(f"Starting the pods of {other.name}"):
+    experiment = run.experiment
+    settings = experiment.neighbour
+
+    for neighbour in run.neighbours:
+        with run.progress.step(f"Starting the pods of {neighbour.name}"):
+            subnet = neighbour.config.networking["serviceSubnet"]
             neighbour_platform.apply_neighbour_manifests(
-                other, wanted, run.experiment.consul.version, other.config.networking["serviceSubnet"]
+                neighbour, settings, experiment.consul.version, subnet
             )
-    for other in run.neighbours:
-        neighbour_platform.await_members(run.progress, other.clock, wanted, Consul(other.agents_port, keep=False), run.cluster.consul())
-        other.set_cpu_weights(run.experiment.shape.pods_weight)
-        if run.experiment.shape.capped:
-            other.cap(dict.fromkeys(other.app_nodes, wanted.cap_cores))
+
+    for neighbour in run.neighbours:
+        agents = Consul(neighbour.agents_port, keep=False)
+        servers = run.cluster.consul()
+        neighbour_platform.await_members(run.progress, neighbour.clock, settings, agents, servers)
+
+        neighbour.set_cpu_weights(experiment.shape.pods_weight)
+        if experiment.shape.capped:
+            neighbour.cap(dict.fromkeys(neighbour.app_nodes, settings.cap_cores))
 
 
 def _open_queries(run: Preparation) -> None:
     if run.load:
-        load_start.open_queries(run.progress, run.cluster, run.load, run.experiment.workload.watches)
+        queries = run.experiment.workload.watches
+        load_start.open_queries(run.progress, run.cluster, run.load, queries)
 
 
-def _is_pinned(experiment: Experiment) -> bool:
-    return experiment.shape.capped and experiment.shape.pinned
+def _store_cpu_undo(run: Preparation) -> None:
+    cpu_limits.store_undo(run.cluster, run.experiment)
+
+
+def _pin_nodes(run: Preparation) -> None:
+    run.cluster.pin_nodes(run.experiment.workload.pods)
+
+
+def _has_group(experiment: Experiment) -> bool:
+    return experiment.clusters.count > 1
+
+
+def _has_one_cluster(experiment: Experiment) -> bool:
+    return experiment.clusters.count == 1
+
+
+def _has_neighbours(experiment: Experiment) -> bool:
+    return bool(experiment.neighbour.pods)
 
 
 def _has_own_shipper(experiment: Experiment) -> bool:
     return experiment.workload.shippers[0].name == OWN_SHIPPER
 
 
-def _is_single(experiment: Experiment) -> bool:
-    return experiment.clusters.count == 1
-
-
 STEPS = (
-    PreparationStep("create the clusters in place of the lab's", _create_group, lambda experiment: not _is_single(experiment)),
-    PreparationStep("recreate the cluster if it is damaged or has another container runtime", _recreate_if_damaged, _is_single),
-    PreparationStep("remove what a killed run has installed", lambda run: deployments.uninstall(run.progress, run.cluster), _is_single),
-    PreparationStep("create the neighbour clusters", _create_neighbours, lambda experiment: experiment.neighbour.pods),
-    PreparationStep("load the images that the nodes lack", _load_images, _is_single),
+    PreparationStep("create the clusters in place of the lab's", _create_group, _has_group),
     PreparationStep(
-        "set the kubelets' housekeeping interval", lambda run: run.cluster.set_housekeeping(run.experiment.shape.kubelet_housekeeping_s)
+        "recreate the cluster if it is damaged or has another container runtime",
+        _recreate_if_damaged,
+        _has_one_cluster,
     ),
-    PreparationStep("restart kube-controller-manager if it has other eviction flags", _set_eviction_flags),
-    PreparationStep("restart the services unless they are new, and start the pods", _start_pods, lambda one: not _has_own_shipper(one)),
     PreparationStep(
-        "block all connections that leave the lab, restart the services, and start the pods and your shipper",
+        "remove what a killed run has installed", _uninstall_leftovers, _has_one_cluster
+    ),
+    PreparationStep("create the neighbour clusters", _create_neighbours, _has_neighbours),
+    PreparationStep("load the images that the nodes lack", _load_images, _has_one_cluster),
+    PreparationStep("set the kubelets' housekeeping interval", _set_housekeeping),
+    PreparationStep(
+        "restart kube-controller-manager if it has other eviction flags", _set_eviction_flags
+    ),
+    PreparationStep(
+        "restart the services unless they are new, and start the pods",
+        _start_pods,
+        lambda experiment: not _has_own_shipper(experiment),
+    ),
+    PreparationStep(
+        "block all connections that leave the lab, restart the services, "
+        "and start the pods and your shipper",
         _start_pods_with_own_shipper,
         _has_own_shipper,
     ),
-    PreparationStep("start the neighbours' pods", _start_neighbours, lambda experiment: experiment.neighbour.pods),
-    PreparationStep("open the blocking queries", _open_queries, lambda experiment: experiment.shape.capped and experiment.workload.watches),
+    PreparationStep("start the neighbours' pods", _start_neighbours, _has_neighbours),
+    PreparationStep(
+        "open the blocking queries",
+        _open_queries,
+        lambda experiment: experiment.shape.capped and experiment.workload.watches > 0,
+    ),
     PreparationStep(
         "store the undo of the caps, the CPU weights and the pinning",
-        lambda run: cpu_limits.store_undo(run.cluster, run.experiment),
+        _store_cpu_undo,
         lambda experiment: experiment.shape.capped,
     ),
-    PreparationStep("run each app node on one core", lambda run: run.cluster.pin_nodes(run.experiment.workload.pods), _is_pinned),
+    PreparationStep(
+        "run each app node on one core",
+        _pin_nodes,
+        lambda experiment: experiment.shape.capped and experiment.shape.pinned,
+    ),
 )
 """A run takes these steps in this order, and `--dry-run` prints their titles."""
-
-
-def remove_temporary_clusters(progress: Progress, clusters: Sequence[KindCluster] | None = None) -> bool:
-    """Remove the neighbours that a run has left, or all clusters of a run with several, and return whether there were any."""
-    main, *neighbours = clusters or open_clusters()
-    if remove_group(progress, [main, *neighbours]):
-        return True
-    left = [cluster for cluster in neighbours if cluster.exists() or cluster.kind_create_pids()]
-    for cluster in left:
-        with progress.step(f"Removing {cluster.name}"):
-            cluster.remove()
-            with contextlib.suppress(LabError):  # Leftover routes are harmless, and go away with their nodes.
-                cluster.disconnect([main])
-    return bool(left)
-
-
-def images_to_load(overlay: Overlay) -> dict[str, list[str]]:
-    """Return the images that the overlay needs and the node images lack, each with the roles of the nodes that need it."""
-    needed = {
-        versions.CONSUL_RECIPES[overlay.consul]: overlay.consul != versions.CONSUL,
-        versions.VAULT_RAFT_RECIPE: overlay.vault != DEFAULT_STORAGE,
-    }
-    own = (image_of_part(part) for part, is_needed in needed.items() if is_needed)
-    of_shippers = {shipper.image: ["app"] for shipper in overlay.shipper_pods if shipper.image != SHIPPERS[DEFAULT_SHIPPER].image}
-    return {image.tag: image.on.split() for image in own} | of_shippers | {tag: ["core", "app"] for tag in components.user_images(overlay)}
-
-
-def _image_id(tag: str) -> str:
-    return image_id(tag) or ""

@@ -1,4 +1,8 @@
-"""Checks for `lab doctor` that the missing images can be pulled, or else built."""
+"""Checks for `lab doctor` that `lab up` can get the images that this machine lacks.
+
+`lab up` pulls its base images from a registry, and builds them if it cannot. So a registry that
+refuses is a problem only if the user has to log in, or if this machine cannot build the images.
+"""
 
 import os
 from collections.abc import Collection
@@ -8,10 +12,11 @@ from lab.clusters.kind.doctor import GIB, Finding, Host, install_advice
 from lab.images import auto, state, target
 
 BUILD_TOOL_OF_PART = {"debian": "debootstrap", "kafka": "mvn"}
+"""Building these parts of the images needs a program on this machine."""
 
 
 def check_registry(host: Host, *, light: bool) -> list[Finding]:
-    """Return the finding, or none if no image has to be pulled or no usable engine is running."""
+    """Return one finding, or none if no image has to be pulled or no usable engine is running."""
     if host.obstacle or not host.engine_answers or "docker" in host.tools_missing:
         return []
     missing_parts = state.missing_official_parts(light=light)
@@ -30,8 +35,8 @@ def check_registry(host: Host, *, light: bool) -> list[Finding]:
     pull_advice = auto.pull_advice(refusal, host.product)
     obstacle = _why_not_buildable(host, missing_parts)
     if obstacle:
-        saw = f"Docker cannot pull the images: {refusal}\nThey cannot be built either: {obstacle}"
-        return [Finding("registry", "missing", saw, pull_advice)]
+        cause = f"Docker cannot pull the images: {refusal}\nThey cannot be built either: {obstacle}"
+        return [Finding("registry", "missing", cause, pull_advice)]
     return [Finding("registry", "ok", f"images are built, because Docker cannot pull: {refusal}")]
 
 

@@ -1,8 +1,11 @@
-"""Leaves the lab usable after a run: marks a collapsed cluster for removal, and waits until the app answers again."""
+"""Leaves the lab usable after a run, which may have made the platform collapse.
 
-import contextlib
+A cluster that has lost nodes is marked, so that the next run recreates it. Then the lab waits until
+the app answers again. A failure here is only printed, and never hides the result of the run.
+"""
+
+from contextlib import closing, suppress
 from functools import partial
-from types import TracebackType
 from typing import Self
 
 from lab.adapters.clock import SystemClock
@@ -22,84 +25,109 @@ from lab.platform.wait import wait_until
 from lab.runner.lock import run_lock
 
 APP_TIMEOUT_S = 120.0
-"""The limit is twice the time that a new cluster takes, so waiting for longer is not worth it."""
+"""This is twice the time that a new cluster takes, so waiting for longer is not worth it."""
+
 CONSUL_RESTART_TIMEOUT_S = 90.0
-"""The servers restart within 30 s, and the agents can take a minute to register their services again."""
+"""The servers restart within 30 s, and the agents can take a minute to register their services."""
 
 
 class Release:
-    """Releases the cluster of one run, however the run ends. Its failures are printed, and never hide the run's result.
+    """Releases the cluster of one run, however the run ends. Use it as a context manager.
 
-    `observe` is an observer of the history. Call `end_run` once the history has ended. The end of the block waits for the app, so that
-    the report can be written inside it while the platform recovers. It does not wait if a next run will remove the cluster.
+    Register `observe` as an observer of the history, and call `end_run` once the history has ended.
+    Only the end of the block waits for the app, so the report can be written inside the block while
+    the platform recovers.
     """
 
     def __init__(self, console: LabConsole, *, has_next_run: bool = False) -> None:
-        self._console, self._has_next_run = console, has_next_run
-        self._has_started = self._is_past_steady = False
+        self._console = console
+        self._has_next_run = has_next_run
+        self._has_started = False
+        self._is_past_steady = False
         self._lost_nodes: set[str] = set()
         self._stopped_nodes: set[str] = set()
-        self._released: KindCluster | None = None
+        self._cluster_to_await: KindCluster | None = None
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, _kind: type[BaseException] | None, _error: BaseException | None, _trace: TracebackType | None) -> None:
-        if self._released is not None and not Ledger(paths.FAULT_LEDGER_FILE).open_entries():
-            # Another run may have the lab by now, or the nodes may be gone.
-            with contextlib.suppress(Refused, Unavailable), run_lock(paths.LOCK, SystemClock()), prioritized(self._released):
-                await_app(self._console, self._released)
+    def __exit__(self, *_: object) -> None:
+        cluster = self._cluster_to_await
+        if cluster is None or Ledger(paths.FAULT_LEDGER_FILE).open_entries():
+            return
+
+        # Another run may have the lab by now, or the nodes may be gone.
+        with (
+            suppress(Refused, Unavailable),
+            run_lock(paths.LOCK, SystemClock()),
+            prioritized(cluster),
+        ):
+            await_app(self._console, cluster)
 
     def observe(self, event: Event) -> None:
-        """Note that the run has started, which nodes it stops, and which it lost after its steady phase."""
+        """Note which nodes the run stops on purpose, and which it loses after its steady phase."""
         self._has_started = True
-        if event.kind == "phase":
-            self._is_past_steady |= (event["phase"], event["state"]) == ("steady", "end")
+        if event.kind == "phase" and event["phase"] == "steady" and event["state"] == "end":
+            self._is_past_steady = True
         elif event.kind == "node" and self._is_past_steady and event["ready"] != "True":
             self._lost_nodes.add(event["node"])
         elif event.kind == "fault" and Effect.NODES_STOPPED in event.get("effects", ()):
             self._stopped_nodes.update(event["nodes"])
 
     def end_run(self, cluster: KindCluster) -> None:
-        """Make the next run recreate a cluster that lost nodes. A stopped node does not count, because it keeps no evicted pods."""
-        if not self._has_started or isinstance(cluster, ClusterGroup):  # The clusters of a group are removed after the run.
+        """Mark the cluster if it has collapsed, and decide whether to wait for its app."""
+        # The clusters of a group are removed after the run.
+        if not self._has_started or isinstance(cluster, ClusterGroup):
             return
-        with contextlib.suppress(Refused, OSError), run_lock(paths.LOCK, SystemClock()):  # The next run also checks the cluster itself.
-            if lost := self._lost_nodes - self._stopped_nodes:
+
+        # A stopped node does not count as lost, because it keeps no evicted pods.
+        has_collapsed = bool(self._lost_nodes - self._stopped_nodes)
+        is_about_to_be_removed = has_collapsed and self._has_next_run
+
+        # The mark may be left out, since the next run also checks the cluster itself.
+        with suppress(Refused, OSError), run_lock(paths.LOCK, SystemClock()):
+            if has_collapsed:
                 bring_up.mark_collapsed()
-            self._released = None if lost and self._has_next_run else cluster
+            self._cluster_to_await = None if is_about_to_be_removed else cluster
 
 
 def lift_caps(console: LabConsole, cluster: KindCluster) -> None:
-    """Remove the caps of the nodes and of Consul's servers, the pods' weight and the pinning. The caller holds the run lock."""
+    """Remove all CPU caps, the pods' weight and the pinning. The caller holds the run lock."""
     try:
-        if _is_running(cluster):
+        if _are_all_nodes_running(cluster):
             cluster.remove_cpu_limits()
     except LabError as error:
-        console.text(f"warning: the CPU caps are not lifted: {error.cause or error.tried}; try: lab heal")
+        problem = error.cause or error.tried
+        console.text(f"warning: the CPU caps are not lifted: {problem}; try: lab heal")
 
 
 def await_app(console: LabConsole, cluster: KindCluster) -> None:
-    """Wait until the app answers through the balancer, or print what was last seen. The caller holds the run lock."""
+    """Wait until the app answers through the balancer, or warn. The caller holds the run lock."""
     try:
-        if _is_running(cluster):
-            with contextlib.closing(cluster.kube()) as kube:
+        if _are_all_nodes_running(cluster):
+            with closing(cluster.kube()) as kube:
                 _await_answer(console, cluster, kube)
     except LabError as error:
-        console.text(f"warning: the app does not answer yet: {error.cause or error.tried}; try: lab status, or lab down && lab up")
+        problem = error.cause or error.tried
+        advice = "lab status, or lab down && lab up"
+        console.text(f"warning: the app does not answer yet: {problem}; try: {advice}")
 
 
 def _await_answer(console: LabConsole, cluster: KindCluster, kube: Kube) -> None:
-    """Restart Consul's servers if only the balancer stays stale, as it can after changes of the leader. They keep their data."""
     check = partial(why_app_is_down, cluster, kube)
     try:
         wait_until(console, cluster.clock, "the app to answer", check, APP_TIMEOUT_S)
     except TimedOut:
         if not is_only_balancer_stale(cluster, kube):
             raise
+
+        # The balancer can stay stale after changes of Consul's leader. The servers restart when
+        # they are killed, and keep their data.
         cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-x", "consul"])
-        wait_until(console, cluster.clock, "the app to answer after a restart of Consul's servers", check, CONSUL_RESTART_TIMEOUT_S)
+        goal = "the app to answer after a restart of Consul's servers"
+        wait_until(console, cluster.clock, goal, check, CONSUL_RESTART_TIMEOUT_S)
 
 
-def _is_running(cluster: KindCluster) -> bool:
-    return [node.state for node in cluster.docker.nodes(cluster.name)] == ["running"] * len(cluster.roles)
+def _are_all_nodes_running(cluster: KindCluster) -> bool:
+    nodes = cluster.docker.nodes(cluster.name)
+    return len(nodes) == len(cluster.roles) and all(node.state == "running" for node in nodes)

@@ -1,4 +1,8 @@
-"""Runs an experiment on the lab's kind cluster."""
+"""Runs an experiment on the lab's kind cluster, from starting the lab to writing the report.
+
+How much load starves a node depends on the machine. So the lab measures what a log line costs here,
+which is the *calibration*, and *corrects* the experiment's sizes, such as its backlog, to match.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -9,6 +13,7 @@ from lab.backends.kind import calibration, execution, local_lab
 from lab.backends.kind.release import Release
 from lab.backends.kind.world import KindWorld
 from lab.checkers.doubts.table import DOUBTS
+from lab.checkers.verdict import Verdict
 from lab.experiments.experiment import Experiment
 from lab.experiments.real_time import with_real_time_command
 from lab.history.sizing import SizingRecord
@@ -32,38 +37,47 @@ def run(
     arms: Sequence[Experiment] = (),
     has_next_run: bool = False,
 ) -> judging.JudgedRun:
-    """Adapt the experiment to this machine, run it, judge it and write the report.
+    """Correct the experiment for this machine, run it, judge it and write the report.
 
     Args:
         experiment: a validated experiment.
         out: the run's folder, or None for `runs/UTC-name`.
         command: the command that repeats the run, for the history.
         console: shows the run.
-        first: the sizing of the run that this one is compared with. Without it, the calibration is used.
-        arms: the experiments of the study that the run belongs to.
+        first: the sizing of the run that this one is compared with. It replaces the calibration.
+        arms: the variants of the experiment, if the run belongs to a study.
         has_next_run: the command makes another run after this one.
 
     Raises:
         LabError: the run was refused, aborted or not healed.
     """
-    choose_folder(experiment.name, out, Path("runs"), SystemClock())  # A folder that is taken is refused now, not after minutes.
+    # Refuse a bad folder or shipper now, and not after minutes.
+    choose_folder(experiment.name, out, Path("runs"), SystemClock())
     deployment = _check_shipper(experiment, console)
+
     local_lab.ensure_engine_for(console, experiment)
     start = first or calibration.starting_record(console, experiment, arms)
-    adapted = Corrections(start.calibrated_values).apply(experiment)
-    for sentence in with_real_time_command(time_lapse.real_time_differences(adapted, deployment), command, adapted.workload.backlog_s):
+    corrected = Corrections(start.calibrated_values).apply(experiment)
+
+    differences = time_lapse.real_time_differences(corrected, deployment)
+    for sentence in with_real_time_command(differences, command, corrected.workload.backlog_s):
         console.text(f"warning: {sentence}")
-    local_lab.ensure_cluster_for(console, adapted)
+
+    local_lab.ensure_cluster_for(console, corrected)
     world = KindWorld(console, experiment, start=start, deployment=deployment)
-    request = Request(adapted, command=command, git=provenance.git_state(), out=out)
+    request = Request(corrected, command=command, git=provenance.git_state(), out=out)
     with Release(console, has_next_run=has_next_run or bool(arms)) as release:
-        judged = judge_outcome(execution.execute(request, world, console, release, is_watched=True), console)
-    found = {doubt.name for doubt in judged.verdict.doubts}
-    doubts_machine = any(doubt.is_about_machine and doubt.name in found for doubt in DOUBTS)
+        outcome = execution.execute(request, world, console, release, is_watched=True)
+        judged = judge_outcome(outcome, console)
+
+    # The runs of a study keep even a doubtful calibration, so that they stay comparable.
     uses_calibration = world.sizing and world.sizing.uses_calibration
-    if uses_calibration and doubts_machine and not arms:  # The runs of a study keep it, so that they stay comparable.
+    if uses_calibration and not arms and _has_doubt_about_machine(judged.verdict):
         discard_calibration()
-        console.text("The machine may also have spoiled the calibration, so the next run measures the cost of a log line again.")
+        console.text(
+            "The machine may also have spoiled the calibration, "
+            "so the next run measures the cost of a log line again."
+        )
     return judged
 
 
@@ -71,30 +85,39 @@ def judge_outcome(outcome: RunOutcome, console: LabConsole) -> judging.JudgedRun
     """Judge a run that has ended, and write its report.
 
     Raises:
-        LabError: it was aborted or not healed.
+        LabError: the run was aborted or not healed. It still gets a report, if that is possible.
     """
     if outcome.error is not None:
-        _report_incomplete(console, outcome.folder)
+        _report_incomplete_run(outcome.folder, console)
         raise outcome.error
     return judging.judge_and_report(outcome.folder)
 
 
-def _report_incomplete(console: LabConsole, folder: Path) -> None:
-    """Write the report of an incomplete run, if possible. Errors here must not hide the run's own error."""
+def _report_incomplete_run(folder: Path, console: LabConsole) -> None:
     try:
         judging.judge_and_report(folder)
-    except Exception as error:  # noqa: BLE001  # for example a full disk; the run's own error is raised later
-        console.text(f"the incomplete run is in {folder}, but cannot be judged: {type(error).__name__}: {error}")
+    except Exception as error:  # noqa: BLE001  # A full disk must not hide the run's own error.
+        problem = f"{type(error).__name__}: {error}"
+        console.text(f"the incomplete run is in {folder}, but cannot be judged: {problem}")
     else:
         console.text(f"report of the incomplete run: {folder / 'report.html'}")
 
 
 def _check_shipper(experiment: Experiment, console: LabConsole) -> Deployment | None:
-    """Show what the user's shipper gets from the lab, and return its deployment, if it is one."""
+    """Show what the lab does with the user's shipper, and return its deployment if it has one."""
     for sentence in shipper_input.config_warnings(experiment):
         console.text(f"warning: {sentence}")
-    if deployment := shipper_input.deployment_of(experiment, console):
-        (checked,), lines = shipper_input.with_checked_images([deployment])
-        console.text(*plan_lines(deployment), *lines)
-        return checked
-    return None
+
+    deployment = shipper_input.deployment_of(experiment, console)
+    if deployment is None:
+        return None
+
+    [checked], image_lines = shipper_input.with_checked_images([deployment])
+    console.text(*plan_lines(deployment), *image_lines)
+    return checked
+
+
+def _has_doubt_about_machine(verdict: Verdict) -> bool:
+    """Return whether the machine, and not the experiment, could explain the result."""
+    machine_doubts = {doubt.name for doubt in DOUBTS if doubt.is_about_machine}
+    return any(doubt.name in machine_doubts for doubt in verdict.doubts)

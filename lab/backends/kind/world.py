@@ -1,4 +1,8 @@
-"""Sets up the system under test of a run on kind: its clusters, CPU limits, probes and load."""
+"""Supplies the system under test of a run on kind: its clusters, CPU caps, probes and load.
+
+Most experiments use only the lab's cluster. Some add *neighbours*, which are small clusters beside
+it. Others replace it with a *group* of several clusters, which acts as one.
+"""
 
 import platform
 from collections.abc import Mapping, Sequence
@@ -37,7 +41,12 @@ from lab.platform.weights import cpu_weights
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.consul import applied_index, consul_cpu_probe
 from lab.probes.cpu_limits import CpuSettingsWatch, CpuWeightWatch
-from lab.probes.neighbour import NeighbourContext, neighbour_probes, neighbour_watches, split_agents_by_pool
+from lab.probes.neighbour import (
+    NeighbourContext,
+    neighbour_probes,
+    neighbour_watches,
+    split_agents_by_pool,
+)
 from lab.probes.nodes import core_wait_probe, idle_cpu_probe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner import cpu_limits
@@ -45,16 +54,16 @@ from lab.sizing.node_sizing import NodeSizing
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
+"""The history records the versions of these Python packages."""
 
 
 class KindWorld:
-    """Implements `lab.runner.phases.World` on the lab's kind cluster.
+    """Implements `lab.runner.world.World` on the lab's kind cluster.
 
     Args:
-        console: shows the steps.
-        experiment: the experiment to run, without its corrections.
+        experiment: the experiment as the user wrote it, without the corrections for this machine.
         clusters: the main cluster and its possible neighbours, or None for those of this machine.
-        start: the record from which its sizing starts, or None for an empty one.
+        start: the record from which the sizing starts, or None for an empty one.
         deployment: the loaded `workload.deployment`, if the experiment has one.
     """
 
@@ -70,35 +79,49 @@ class KindWorld:
         self._requested = experiment
         self._start = start or SizingRecord()
         self._deployment = deployment
+        self._settings_after_reset: dict[str, Any] = {}
+        self._load: LocalLoadGenerator | None = None
+
         self._clusters = clusters or open_clusters()
         self.cluster = prepare.cluster_for(experiment, self._clusters)
         self._group = self.cluster if isinstance(self.cluster, ClusterGroup) else None
-        self._neighbours = self._clusters[1 : 1 + experiment.neighbour.clusters] if experiment.neighbour.pods else []
+        self._neighbours: Sequence[KindCluster] = []
+        if experiment.neighbour.pods:
+            self._neighbours = self._clusters[1 : 1 + experiment.neighbour.clusters]
+
+        # The clusters of a group do not exist yet, because `reset` creates them.
         if not self._group and not self.cluster.exists():
             raise Refused("run an experiment", "the lab is not running", "lab up")
-        self._checked: dict[str, Any] = {}
-        self._load: LocalLoadGenerator | None = None
         self.sizing = self._new_sizing()
 
     @property
     def _experiment(self) -> Experiment:
+        """Return the experiment with all corrections that the sizing has made so far."""
         return self.sizing.experiment if self.sizing else self._requested
 
     def _new_sizing(self) -> NodeSizing | None:
         if not self._requested.shape.capped:
             return None
-        return NodeSizing(self.cluster, self._requested, self._start, machine_key(self.cluster), self._console, self._require_disk)
+        machine = machine_key(self.cluster)
+        return NodeSizing(
+            self.cluster, self._requested, self._start, machine, self._console, self._require_disk
+        )
 
     def prepare_machine(self) -> Experiment:
-        """Build missing images, and return the experiment with its corrections and without unavailable shippers."""
+        """Build missing images. Return the corrected experiment, without unavailable shippers."""
         self._require_disk(self._experiment)
-        for cluster in self._neighbours:
-            if not cluster.exists():
-                doctor.require_free_ports(cluster.config.host_ports, f"create the cluster {cluster.name}")
-        self._requested, left_out = shippers.without_unavailable_shippers(self._console, self._requested)
-        if left_out:
-            self._console.text(*left_out)
-            self.sizing = self._new_sizing()
+        for neighbour in self._neighbours:
+            if not neighbour.exists():
+                purpose = f"create the cluster {neighbour.name}"
+                doctor.require_free_ports(neighbour.config.host_ports, purpose)
+
+        self._requested, notices = shippers.without_unavailable_shippers(
+            self._console, self._requested
+        )
+        if notices:
+            self._console.text(*notices)
+            self.sizing = self._new_sizing()  # The old sizing still has all shippers.
+
         prepare.build_images(self._console, self.cluster, self._experiment)
         if not self._group:  # A group removes all other clusters when it starts.
             prepare.remove_temporary_clusters(self._console, self._clusters)
@@ -106,82 +129,143 @@ class KindWorld:
 
     def _require_disk(self, experiment: Experiment) -> None:
         if experiment.time_lapse:
+            # The output ends with the columns "Available", "Capacity" and "Mounted on".
             free_kib = self.cluster.nodes.shell(self.cluster.core, "df -Pk /var").split()[-3]
             time_lapse.require_disk(experiment, 1024 * int(free_kib))
 
     def reset(self, pods: int) -> None:  # noqa: ARG002  # The corrected experiment has this number.
-        """Put the lab before other work, and take the steps of the preparation."""
-        experiment, overlay = self._experiment, Overlay.from_experiment(self._experiment)
-        cpu_limits.raise_priority(self.cluster, is_capped=experiment.shape.capped)
-        prepare.reset_cluster(
-            prepare.Preparation(self._console, self.cluster, experiment, overlay, self._neighbours, self._deployment, self._load)
+        """Give the lab priority over other work, and take the steps of `prepare.STEPS`."""
+        experiment = self._experiment
+        preparation = prepare.Preparation(
+            self._console,
+            self.cluster,
+            experiment,
+            Overlay.from_experiment(experiment),
+            self._neighbours,
+            self._deployment,
+            self._load,
         )
-        raised = cpu_limits.raise_priority(self.cluster, is_capped=experiment.shape.capped)  # A new cluster has new proxies for its ports.
-        if raised.refusal:
-            self._console.text(f"warning: the lab cannot come before other work here, so that work may spoil the run: {raised.refusal}")
-        self._checked = {**evictions.read_kubernetes_settings(self.cluster, experiment), "priority": asdict(raised)}
+        cpu_limits.raise_priority(self.cluster, is_capped=experiment.shape.capped)
+        prepare.reset_cluster(preparation)
+
+        # The priority is raised again, because a new cluster has new proxies for its ports.
+        priority = cpu_limits.raise_priority(self.cluster, is_capped=experiment.shape.capped)
+        if priority.refusal:
+            self._console.text(
+                "warning: the lab cannot come before other work here, "
+                f"so that work may spoil the run: {priority.refusal}"
+            )
+
+        kubernetes_settings = evictions.read_kubernetes_settings(self.cluster, experiment)
+        self._settings_after_reset = {**kubernetes_settings, "priority": asdict(priority)}
 
     def probes(self) -> Sequence[Probe]:
-        """Return the standard probes, those of the machine and of each Consul server, and those of the neighbours."""
-        cpus = [self.cluster.nodes.cpu_settings(node).cpus for node in self.cluster.app_nodes if self._experiment.shape.capped]
-        pinned_cores = {cores[0] for cores in cpus if len(cores) == 1}
-        machine = [idle_cpu_probe(self.cluster.nodes.idle_cpu_by_core, pinned_cores)]
-        if self.sizing:
-            self.sizing.speed_probe.cores = sorted(pinned_cores)
-            machine.append(self.sizing.speed_probe)
-            machine.append(core_wait_probe(self.cluster.app_nodes, self.cluster.nodes.cpu_stalls, self.cluster.clock))
+        """Return the standard probes, and those of the machine, of Consul and of the neighbours."""
+        machine_probes = self._machine_probes()
         if self._group:
-            return [*group_probes([self._context, *self._further_contexts]), *machine]
-        has_consul = self._experiment.workload.consul_and_vault
-        consul = [consul_cpu_probe(self.cluster.nodes, self.cluster.core, self.cluster.clock)] if has_consul else []
-        servers = self.cluster.nodes.consul_cgroups(self.cluster.core) if has_consul else {}
-        return [
-            *standard_probes(self._context),
-            *machine,
-            *consul,
-            *(applied_index(self._context.kube, server) for server in servers),
-            *(probe for other in self._neighbour_contexts for probe in neighbour_probes(other)),
-        ]
+            return [*group_probes([self._context, *self._further_contexts]), *machine_probes]
+
+        consul_probes = self._consul_server_probes()
+        probes = [*standard_probes(self._context), *machine_probes, *consul_probes]
+        for context in self._neighbour_contexts:
+            probes += neighbour_probes(context)
+        return probes
+
+    def _machine_probes(self) -> list[Probe]:
+        """Return the probes that show whether the machine had CPU for the nodes."""
+        nodes = self.cluster.nodes
+
+        pinned_cores = set()
+        if self._experiment.shape.capped:
+            for node in self.cluster.app_nodes:
+                cores = nodes.cpu_settings(node).cpus
+                if len(cores) == 1:
+                    pinned_cores.add(cores[0])
+
+        probes = [idle_cpu_probe(nodes.idle_cpu_by_core, pinned_cores)]
+        if self.sizing:
+            # The machine's speed is measured on the cores where the app nodes run.
+            self.sizing.speed_probe.cores = sorted(pinned_cores)
+            probes.append(self.sizing.speed_probe)
+            probes.append(
+                core_wait_probe(self.cluster.app_nodes, nodes.cpu_stalls, self.cluster.clock)
+            )
+        return probes
+
+    def _consul_server_probes(self) -> list[Probe]:
+        if not self._experiment.workload.consul_and_vault:
+            return []
+
+        cluster = self.cluster
+        cpu_probe = consul_cpu_probe(cluster.nodes, cluster.core, cluster.clock)
+        servers = cluster.nodes.consul_cgroups(cluster.core)
+        return [cpu_probe, *(applied_index(self._context.kube, server) for server in servers)]
 
     def watches(self) -> Sequence[Watch]:
-        """Return the standard watches, those of the CPU settings, and those of the neighbours."""
-        nodes = self.cluster.nodes
-        planned_caps = self.sizing.planned_caps if self.sizing else dict
-        cpu: list[Watch] = [CpuSettingsWatch(nodes, nodes.priority_weight(), planned_caps, Ledger(FAULT_LEDGER_FILE))]
-        if self.sizing:
-            wanted = cpu_weights(self._experiment.shape.pods_weight)
-            cpu.append(CpuWeightWatch(nodes, self.cluster.app_nodes, wanted, self.sizing.is_settled))
+        """Return the standard watches, and those of the CPU settings and of the neighbours."""
+        cpu_watches = self._cpu_watches()
         if self._group:
-            return [*group_watches([self._context, *self._further_contexts]), *cpu]
-        neighbours = (watch for other in self._neighbour_contexts for watch in neighbour_watches(other))
-        return [*standard_watches(self._context), *cpu, *neighbours]
+            return [*group_watches([self._context, *self._further_contexts]), *cpu_watches]
+
+        watches = [*standard_watches(self._context), *cpu_watches]
+        for context in self._neighbour_contexts:
+            watches += neighbour_watches(context)
+        return watches
+
+    def _cpu_watches(self) -> list[Watch]:
+        nodes = self.cluster.nodes
+        planned_caps = self.sizing.planned_caps if self.sizing else dict  # `dict()` means no caps.
+        ledger = Ledger(FAULT_LEDGER_FILE)
+        watches: list[Watch] = [
+            CpuSettingsWatch(nodes, nodes.priority_weight(), planned_caps, ledger)
+        ]
+
+        if self.sizing:
+            weights = cpu_weights(self._experiment.shape.pods_weight)
+            app_nodes = self.cluster.app_nodes
+            watches.append(CpuWeightWatch(nodes, app_nodes, weights, self.sizing.is_settled))
+        return watches
 
     def load_generator(self, folder: Path) -> LoadGenerator:
-        """Return Locust, with its log in `folder`."""
-        self._load = LocalLoadGenerator(
-            LoadSettings.for_workload(self._experiment.workload, folder, self.cluster.clock.now_s(), self.cluster.load_endpoints())
-        )
+        """Return Locust, which runs on this machine and writes its log into `folder`."""
+        now_s = self.cluster.clock.now_s()
+        endpoints = self.cluster.load_endpoints()
+        settings = LoadSettings.for_workload(self._experiment.workload, folder, now_s, endpoints)
+        self._load = LocalLoadGenerator(settings)
         return self._load
 
     def facts(self) -> dict[str, Any]:
-        """Return the host, versions, settings and fidelity statement. The settings include what `reset` and the sizing found."""
-        experiment, runtime = self._experiment, prepare.runtime_of(self._experiment)
-        settings = {
-            **self._checked,
-            **(self.sizing.record.to_settings() if self.sizing else {}),
-            **({"app_nodes_by_cluster": [member.app_nodes for member in self._group.members]} if self._group else {}),
-            "timers": fidelity.timers_of(experiment),
-            "workload": experiment.workload.model_dump(),
-        }
-        ahead = self.cluster.clock.utc() - SystemClock().utc()
-        return {
-            "host": {**host_facts(self.cluster.docker.info()), "nodes_clock_ahead_s": round(ahead.total_seconds(), 2)},
+        """Return the host, the versions, the settings, and how the run differs from production."""
+        experiment = self._experiment
+        runtime = prepare.runtime_of(experiment)
+        settings = self._settings()
+
+        clock_ahead = self.cluster.clock.utc() - SystemClock().utc()
+        host = host_facts(self.cluster.docker.info())
+        host["nodes_clock_ahead_s"] = round(clock_ahead.total_seconds(), 2)
+
+        facts: dict[str, Any] = {
+            "host": host,
             "versions": versions_of_run(experiment, runtime.display_name),
             "settings": settings,
-            **({"deployment": deployment_facts(self._deployment)} if self._deployment else {}),
-            "real_time_differences": time_lapse.real_time_differences(experiment, self._deployment),
-            "fidelity": fidelity.notes_for_kind(experiment),
         }
+        if self._deployment:
+            facts["deployment"] = deployment_facts(self._deployment)
+        differences = time_lapse.real_time_differences(experiment, self._deployment)
+        facts["real_time_differences"] = differences
+        facts["fidelity"] = fidelity.notes_for_kind(experiment)
+        return facts
+
+    def _settings(self) -> dict[str, Any]:
+        """Return the run's settings, with what `reset` and the sizing have found so far."""
+        settings = dict(self._settings_after_reset)
+        if self.sizing:
+            settings |= self.sizing.record.to_settings()
+        if self._group:
+            settings["app_nodes_by_cluster"] = [member.app_nodes for member in self._group.members]
+        settings["timers"] = fidelity.timers_of(self._experiment)
+        settings["workload"] = self._experiment.workload.model_dump()
+        return settings
 
     def logs_arrive(self, waited_s: float) -> bool:
         """Return whether each shipper has delivered a line."""
@@ -193,44 +277,61 @@ class KindWorld:
             return save_service_logs(self.cluster, kube, folder, last_s, on_kind=True)
 
     def count_log_lines(self) -> dict[str, Any]:
-        """Count where every log line went, except those of a calibration, which were all delivered before the fault."""
+        """Count where every log line of the experiment went."""
         further = [context.kube for context in self._further_contexts]
-        counts = observation.count_log_lines(self._experiment, self.cluster, self._context.kube, self._context.topics, further)
+        counts = observation.count_log_lines(
+            self._experiment, self.cluster, self._context.kube, self._context.topics, further
+        )
+
+        # The lines of a calibration do not count. They were all delivered before the fault.
         burst_lines = self.sizing.burst_lines if self.sizing else 0
         return counts | {name: counts[name] - burst_lines for name in ("written", "delivered")}
 
+    # The probes' contexts need running pods, so they are built at their first use, after `reset`.
+
     @cached_property
     def _context(self) -> ProbeContext:
-        return observation.probe_context(self._experiment, self.cluster, self.cluster.kube(), self._deployment)
+        kube = self.cluster.kube()
+        return observation.probe_context(self._experiment, self.cluster, kube, self._deployment)
 
     @cached_property
     def _further_contexts(self) -> list[ProbeContext]:
-        return [replace(self._context, kube=member.kube()) for member in self._group.members_with_pods[1:]] if self._group else []
+        """Return a context for each cluster of a group that has pods, except the first."""
+        if not self._group:
+            return []
+        further_members = self._group.members_with_pods[1:]
+        return [replace(self._context, kube=member.kube()) for member in further_members]
 
     @cached_property
     def _neighbour_contexts(self) -> list[NeighbourContext]:
-        _, running = split_agents_by_pool(self.cluster.nodes.consul_agents, self._experiment)
+        _, running_agents = split_agents_by_pool(self.cluster.nodes.consul_agents, self._experiment)
         return [
-            NeighbourContext(number, other, other.kube(), other.agents_port, running) for number, other in enumerate(self._neighbours, 1)
+            NeighbourContext(number, cluster, cluster.kube(), cluster.agents_port, running_agents)
+            for number, cluster in enumerate(self._neighbours, 1)
         ]
 
 
 def versions_of_run(experiment: Experiment, runtime: str) -> Mapping[str, str]:
     """Return the version of each program in a run of `experiment` with this container runtime."""
-    consul = experiment.consul.version
-    shippers = experiment.workload.shippers
-    return {
+    consul_image = image_of_part(versions.CONSUL_RECIPES[experiment.consul.version])
+    has_default_vault = experiment.vault.storage == DEFAULT_STORAGE
+    programs = {
         "python": platform.python_version(),
         "Kubernetes": versions.KUBERNETES,
-        "Consul": consul,
-        "linked into Consul": linked_modules_of_image(image_of_part(versions.CONSUL_RECIPES[consul]).tag),
+        "Consul": experiment.consul.version,
+        "linked into Consul": linked_modules_of_image(consul_image.tag),
         "Kafka": versions.KAFKA,
-        "Vault": versions.VAULT if experiment.vault.storage == DEFAULT_STORAGE else versions.VAULT_RAFT,
+        "Vault": versions.VAULT if has_default_vault else versions.VAULT_RAFT,
         "HAProxy": versions.HAPROXY,
         "consul-template": versions.CONSUL_TEMPLATE,
         "kind": versions.KIND,
         **{name: version(name) for name in PACKAGES},
         "runtime of the app nodes": runtime,
-        **({"rsyslog": versions.RSYSLOG} if any("rsyslog" in shipper.image for shipper in shippers) else {}),
-        **{shipper.name: shipper.image for shipper in shippers if shipper.image and (shipper.config or shipper.name == OWN_SHIPPER)},
     }
+
+    if any("rsyslog" in shipper.image for shipper in experiment.workload.shippers):
+        programs["rsyslog"] = versions.RSYSLOG
+    for shipper in experiment.workload.shippers:
+        if shipper.image and (shipper.config or shipper.name == OWN_SHIPPER):
+            programs[shipper.name] = shipper.image
+    return programs

@@ -11,7 +11,8 @@ import pytest
 from lab.adapters import kubeconfig
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import PATH_BY_KIND
-from lab.backends.existing import plan, remote, runner
+from lab.backends.existing import plan, remote
+from lab.backends.existing import world as existing_world
 from lab.clusters.existing import egress, install
 from lab.clusters.existing.objects import RUN_LABEL
 from lab.core.errors import Refused, TimedOut, Unavailable
@@ -269,14 +270,14 @@ def test_images_that_the_released_version_pushed_are_pulled_by_their_digest(api,
 
 
 def test_a_run_starts_its_load_pods_and_deletes_only_a_workload_that_it_has_started(api, console, monkeypatch):
-    monkeypatch.setattr(runner.measure, "await_idle", lambda *_: None)
+    monkeypatch.setattr(existing_world.measure, "await_idle", lambda *_: None)
     monkeypatch.setattr(remote.reset, "reset_platform", lambda cluster, kube, progress, pods, overlay: kube.scale("app", pods))
     monkeypatch.setattr(remote.ExistingCluster, "canary", lambda _: ("10.0.0.2", 80))
     experiment = load_experiment("cascade", ["workload.requests_per_s=500"])
     with remote.deployed(TARGET, [experiment], console) as cluster:
-        world = runner.ExistingWorld(console, experiment, cluster)
+        world = existing_world.ExistingWorld(console, experiment, cluster)
         world.reset(4)
-        runner.ExistingWorld(console, experiment, cluster).close()
+        existing_world.ExistingWorld(console, experiment, cluster).close()
         pods = api.select(PODS).keys()
         workload = api.select(PODS, "app.kubernetes.io/name=app").keys()
         assert (len(workload), len(api.select(PODS, "app.kubernetes.io/name=load"))) == (4, 3)

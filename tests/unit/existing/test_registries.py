@@ -8,7 +8,7 @@ from hypothesis import given, seed
 from hypothesis import strategies as st
 
 from lab.adapters import shell
-from lab.backends.existing.plan import read_pull_secret
+from lab.backends.existing.pull_secret import read_pull_secret
 from lab.core.errors import Refused
 from lab.core.image_names import name_in_registry, parse_registry
 from lab.images import push
