@@ -1,1 +1,5 @@
-"""Implements the clusters that the lab can use: its own kind cluster, and existing clusters."""
+"""Provides the Kubernetes nodes on which the lab runs.
+
+`kind` creates the lab's own clusters, whose nodes are containers. `existing` uses labelled nodes of
+a cluster that the user already has. The services on those nodes are the job of `lab.platform`.
+"""

@@ -1,6 +1,8 @@
-"""Adapts the lab's manifests to an existing cluster. The functions have no side effects.
+"""Adapts the lab's manifests, which are written for kind, to an existing cluster.
 
-On an existing cluster the lab has no fixed addresses and no node ports, its nodes are tainted, and its images come from a registry.
+There the lab has no fixed addresses and no node ports, its nodes are tainted, and its images come
+from a registry. Every object also gets `RUN_LABEL`, by which the lab finds and deletes it later.
+Nothing in this module talks to the cluster.
 """
 
 import json
@@ -16,13 +18,19 @@ from lab.logs.pod_specs import pod_template
 from lab.platform.components import all_containers
 
 RUN_LABEL = "cascade-lab/run"
-"""Every object that the lab creates has this label, and the lab deletes only objects that have it."""
+"""Every object that the lab creates has this label, and the lab deletes no object without it."""
+
 PULL_SECRET = "pull"  # noqa: S105  # This is the name of the Secret, not its content.
+
 NO_MESH_ANNOTATIONS = {"sidecar.istio.io/inject": "false", "linkerd.io/inject": "disabled"}
+"""These annotations keep a service mesh from adding its proxy to the lab's pods."""
+
 CONSUL_ADDRESS_PATTERN = re.compile(r"198[.]19[.]192[.]2(?=[012]:|[$][(]NUMBER)")
-"""This matches the fixed address of a Consul server (manifests/core/consul-address-*.yaml) up to its last digit, the server's number."""
+"""This matches the fixed address of a Consul server (manifests/core/consul-address-*.yaml) up to
+its last digit, which is the server's number."""
+
 RETRY_JOIN_PATTERN = re.compile(r"(retry_join +=).*?]")
-"""This matches the servers' join list. A server would resolve its own name first and stop looking, so all of them join the first server."""
+"""This matches the list of servers that a Consul server joins: `retry_join = [...]`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,9 +41,11 @@ class Installation:
         run: the value of `RUN_LABEL`.
         registry: the registry that has the images.
         has_pull_secret: whether the namespace has the Secret `PULL_SECRET`.
-        digests: the digest of each image that this machine has pushed, by tag. Other images are pulled by their tag.
+        digests: the digest of each image that this machine has pushed, by tag. Other images are
+            pulled by their tag.
         tolerated_taints: the keys of the node taints that the user lets the lab's pods tolerate.
-        selinux: whether the nodes have Red Hat's SELinux policy, which keeps unprivileged pods from writing to host paths.
+        selinux: whether the nodes have Red Hat's SELinux policy, which keeps unprivileged pods from
+            writing to host paths.
     """
 
     run: str
@@ -46,70 +56,113 @@ class Installation:
     selinux: bool = False
 
     def is_copied(self, image: str) -> bool:
-        """Return whether the nodes pull a copy of this image from the registry.
+        """Return whether the nodes pull a copy from the registry, and not the image as named."""
+        was_pushed = with_default_tag(image) in self.digests
+        if was_pushed:
+            return True
 
-        An image that is named by digest, or that is in the registry already, is pulled as it is named, unless a copy was pushed before.
-        """
-        return with_default_tag(image) in self.digests or not ("@" in image or image.startswith(f"{self.registry}/"))
+        is_named_by_digest = "@" in image
+        is_in_registry = image.startswith(f"{self.registry}/")
+        return not is_named_by_digest and not is_in_registry
 
     def image(self, image: str) -> str:
         """Return the reference that the nodes pull for an image of the manifests."""
         if not self.is_copied(image):
             return image
+
         tag = with_default_tag(image)
-        return name_in_registry(self.registry, tag) + (f"@{self.digests[tag]}" if tag in self.digests else "")
+        reference = name_in_registry(self.registry, tag)
+        if tag in self.digests:
+            reference += f"@{self.digests[tag]}"
+        return reference
 
 
 def adapt_objects(objects: Iterable[Object], installation: Installation) -> list[Object]:
     """Return copies of the objects that are ready to be applied to the cluster.
 
     Raises:
-        Refused: an object is outside the lab's namespace, or of a kind that the lab would not delete.
+        Refused: an object is outside the lab's namespace, or of a kind that the lab never deletes.
     """
-    texts = (
-        RETRY_JOIN_PATTERN.sub(r'\1 [\\"consul-0:8301\\"]', CONSUL_ADDRESS_PATTERN.sub("consul-", json.dumps(item))) for item in objects
-    )
-    return [_adapt_object(json.loads(text), installation) for text in texts]
+    adapted = []
+    for original in objects:
+        item = _copy_with_consul_names(original)
+        _adapt_object(item, installation)
+        adapted.append(item)
+    return adapted
 
 
-def _adapt_object(item: Object, installation: Installation) -> Object:
+def _copy_with_consul_names(item: Object) -> Object:
+    """Return a deep copy that names Consul's servers: `198.19.192.21:` becomes `consul-1:`."""
+    text = CONSUL_ADDRESS_PATTERN.sub("consul-", json.dumps(item))
+
+    # A server would resolve its own name first and stop looking, so all join the first server.
+    # The quotes are escaped because the list is part of a JSON string.
+    text = RETRY_JOIN_PATTERN.sub(r'\1 [\\"consul-0:8301\\"]', text)
+
+    copied: Object = json.loads(text)
+    return copied
+
+
+def _adapt_object(item: Object, installation: Installation) -> None:
+    kind = item["kind"]
     metadata = item["metadata"]
-    if item["kind"] not in PATH_BY_KIND or metadata.setdefault("namespace", NAMESPACE) != NAMESPACE:
+    metadata.setdefault("namespace", NAMESPACE)
+    if kind not in PATH_BY_KIND or metadata["namespace"] != NAMESPACE:
         raise Refused(
-            f"create {item['kind']} {metadata['name']} on this cluster",
-            f"on an existing cluster the lab only creates {', '.join(PATH_BY_KIND)}, and only in the namespace {NAMESPACE}",
+            f"create {kind} {metadata['name']} on this cluster",
+            f"on an existing cluster the lab only creates {', '.join(PATH_BY_KIND)}, "
+            f"and only in the namespace {NAMESPACE}",
             "remove it from your component",
         )
+
     metadata.setdefault("labels", {})[RUN_LABEL] = installation.run
-    if item["kind"] == "Service":
+    if kind == "Service":
         _make_service_internal(item["spec"])
     elif pod := pod_template(item):
         _adapt_pod(pod, installation)
         for container in all_containers([item]):
-            container |= {"image": installation.image(container["image"]), "imagePullPolicy": "IfNotPresent"}
-    return item
+            container["image"] = installation.image(container["image"])
+            container["imagePullPolicy"] = "IfNotPresent"
 
 
-def _make_service_internal(service: Object) -> None:
+def _make_service_internal(spec: Object) -> None:
     """Remove the node ports and the fixed cluster IP from the spec of a Service."""
-    service["type"] = "ClusterIP"
-    if service.get("clusterIP") != "None":
-        service.pop("clusterIP", None)
-    for port in service.get("ports", ()):
+    spec["type"] = "ClusterIP"
+
+    is_headless = spec.get("clusterIP") == "None"
+    if not is_headless:
+        spec.pop("clusterIP", None)
+
+    for port in spec.get("ports", ()):
         port.pop("nodePort", None)
 
 
 def _adapt_pod(pod: Object, installation: Installation) -> None:
     """Confine a pod to the lab's nodes, and add what it needs to start there."""
-    metadata, spec = pod.setdefault("metadata", {}), pod["spec"]
+    metadata = pod.setdefault("metadata", {})
     metadata.setdefault("labels", {})[RUN_LABEL] = installation.run
     metadata.setdefault("annotations", {}).update(NO_MESH_ANNOTATIONS)
+
+    spec = pod["spec"]
     tolerations = spec.setdefault("tolerations", [])
     tolerations.append({"key": ROLE_LABEL, "operator": "Exists", "effect": "NoSchedule"})
     tolerations.extend({"key": key, "operator": "Exists"} for key in installation.tolerated_taints)
-    if ROLE_LABEL not in json.dumps(spec.get("affinity", {}).get("nodeAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution")):
+
+    if not _has_role_affinity(spec):
         spec.setdefault("nodeSelector", {}).setdefault(ROLE_LABEL, "app")
-    if installation.has_pull_secret and {"name": PULL_SECRET} not in spec.setdefault("imagePullSecrets", []):
-        spec["imagePullSecrets"].append({"name": PULL_SECRET})
+
+    if installation.has_pull_secret:
+        pull_secrets = spec.setdefault("imagePullSecrets", [])
+        if {"name": PULL_SECRET} not in pull_secrets:
+            pull_secrets.append({"name": PULL_SECRET})
+
     if installation.selinux and any("hostPath" in volume for volume in spec.get("volumes", ())):
+        # spc_t is SELinux's type for privileged containers, which may write to host paths.
         spec.setdefault("securityContext", {}).setdefault("seLinuxOptions", {"type": "spc_t"})
+
+
+def _has_role_affinity(spec: Object) -> bool:
+    """Return whether a pod's required node affinity mentions the lab's role label."""
+    node_affinity = spec.get("affinity", {}).get("nodeAffinity", {})
+    required = node_affinity.get("requiredDuringSchedulingIgnoredDuringExecution")
+    return ROLE_LABEL in json.dumps(required)

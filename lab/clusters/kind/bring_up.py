@@ -1,6 +1,11 @@
 """Implements the steps of `lab up` and `lab down`. Each step is idempotent.
 
-A light cluster is one that a shipper test has started. Its nodes have no images of Consul, Vault and the load balancer.
+`up` reuses the running cluster if it can, and otherwise creates a new one. Its last step writes the
+*stamp*, a file that identifies the configuration and the nodes. A cluster whose stamp is missing or
+does not match is recreated.
+
+A *light* cluster is one that a shipper test has started. Its nodes have no images of Consul, Vault
+and the load balancer.
 """
 
 import contextlib
@@ -11,9 +16,9 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lab.adapters import kube as api
 from lab.adapters import shell
 from lab.adapters.docker import DEFAULT_CPU_SHARES, Docker
+from lab.adapters.kube import api_server_answers
 from lab.adapters.kubectl import apply_kustomization, run_kubectl
 from lab.agent.priority import CGROUP_NAME
 from lab.clusters.kind import engine, host
@@ -28,19 +33,28 @@ from lab.core.progress import Progress
 from lab.experiments.load import load_experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
+from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate
 from lab.platform.reset import reset_platform, unready_nodes
 from lab.platform.wait import wait_until
 
 READY_TIMEOUT_S = 180.0
-"""Becoming ready takes 20 s on 2 idle cores."""
+"""The nodes take 20 s to become Ready on 2 idle cores."""
+
 API_POLL_S = 1.0
-"""The API server answers about 20 s after kind starts, and is polled at this interval until then."""
+"""The API server answers about 20 s after kind starts, and is polled this often until then."""
+
 HIGH_CPU_SHARES = 16 * DEFAULT_CPU_SHARES
-"""The control plane and the core node stand for machines of their own, so they must not wait for the app nodes. While Kafka waits for a
-core, the loggers wait for Kafka, and leave their CPU to the kubelets. With cgroup v2, runc turns this into 6 to 9 times a node's weight."""
+"""The control plane and the core node stand for machines of their own, so they must not wait for
+the app nodes. While Kafka waits for a core, the loggers wait for Kafka, and leave their CPU to the
+kubelets. With cgroup v2, runc turns these shares into 6 to 9 times a node's weight."""
+
 COLLAPSED_STAMP = "collapsed"
+"""This text replaces the stamp after a run in which the cluster lost nodes."""
+
 EARLY_KUBECONFIG = paths.STATE / "early-kubeconfig"
+"""This file holds the control plane's own credentials until kind has written a kubeconfig."""
+
 ENDPOINTS = {
     "Consul (API and UI)": f"http://{HOST}:{KindCluster.endpoints.consul_servers}/ui/",
     "a pod's Consul agent": f"http://{HOST}:{KindCluster.endpoints.consul_agents}/v1/agent/self",
@@ -51,109 +65,98 @@ ENDPOINTS = {
     "Kubernetes": f"KUBECONFIG={paths.KUBECONFIG}",
     "kubectl": str(paths.cache() / "bin" / "kubectl"),
 }
+"""`lab up` prints this table, which tells the user how to reach each service."""
 
 
 def up(
     progress: Progress,
     cluster: KindCluster,
     runtime: NodeRuntime | None = None,
-    first: overlays.Overlay | None = None,
+    first: Overlay | None = None,
     *,
     light: bool = False,
 ) -> bool:
-    """Start the lab, and return whether anything had to be created.
+    """Start the lab, and return whether a cluster had to be created.
 
-    The app nodes get this container `runtime`; without one, a running cluster keeps its own. A new cluster gets the overlay `first`, and
-    the caller starts its pods. Without one, it gets the platform of `cascade`, so that this run restarts nothing.
+    A cluster is recreated if its creation was interrupted, its nodes have stopped (after a reboot
+    or a killed engine), or a run has damaged it.
 
-    A cluster is recreated if its creation was interrupted, its nodes have stopped (after a reboot or a killed engine), or a run has damaged
-    it.
-
-    With `light`, a new cluster is light, so `first` must run neither Consul nor Vault. Without it, a light cluster is recreated.
+    Args:
+        progress: shows the steps.
+        cluster: the lab's main cluster.
+        runtime: the app nodes' container runtime. Without it, a running cluster keeps its own.
+        first: the overlay for a new cluster, whose pods the caller then starts. Without it, a new
+            cluster gets the platform and the pods of `cascade`, so that this run restarts nothing.
+        light: a light cluster is enough, so `first` must run neither Consul nor Vault.
 
     Raises:
-        Refused: another cluster, not the lab's, has its name.
+        Refused: another cluster, not the lab's, has the same name.
         Aborted: something did not become ready; the message has the last state.
     """
     host.apply_host_settings(cluster.nodes.transport)
-    if why := why_unusable(cluster) or runtime_mismatch(cluster, runtime):
+
+    why = why_unusable(cluster) or runtime_mismatch(cluster, runtime)
+    if why:
         return recreate(progress, cluster, why, runtime, first, light=light)
     if not light and is_light(cluster.docker):
-        return recreate(progress, cluster, "its nodes lack the images of Consul and Vault", runtime, first)
+        why = "its nodes lack the images of Consul and Vault"
+        return recreate(progress, cluster, why, runtime, first)
+
     if cluster.exists():
-        with contextlib.closing(cluster.kube()) as kube:
-            why = needs_recreate(cluster, kube, progress, keep=True)
-            applied = "" if why else overlays.read_applied_annotation(kube)
-        if why or applied == overlays.UNFINISHED_ANNOTATION_VALUE:  # There is no Vault to unseal.
-            return recreate(progress, cluster, why or "a change of its manifests was interrupted", None, first, light=light)
-        if json.loads(applied or "{}").get("consul_and_vault", True):
-            cluster.unseal_vault(progress, overlays.vault_storage_of(applied))  # A restarted pod is sealed.
-        return False
-    cluster.delete_tallies()  # They belong to an earlier cluster.
-    cascade = load_experiment("cascade")
-    overlay = first or overlays.Overlay.from_experiment(cascade)
-    with progress.step(f"Creating a Kubernetes cluster of {len(cluster.roles)} nodes with kind"):
-        create_with_manifests(progress, cluster, runtime or CONTAINERD, overlay, light=light)
-    if light:  # Kafka is not awaited, because the test restarts it with the shipper's listeners.
-        with contextlib.closing(cluster.kube()) as kube:
-            wait_until(progress, cluster.clock, "all nodes to be Ready", lambda: unready_nodes(kube), READY_TIMEOUT_S)
-    if first is None:
-        with progress.step(f"Starting Kafka, Consul, Vault, the load balancer and {cascade.workload.pods} pods"):
-            start_pods(progress, cluster, cascade.workload.pods, overlay)
-        cluster.mark_pristine(cascade.workload.pods)
-    write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
+        return _reuse_or_recreate(progress, cluster, first, light=light)
+
+    _create(progress, cluster, runtime or CONTAINERD, first, light=light)
     return True
 
 
-def start_pods(progress: Progress, cluster: KindCluster, pods: int, overlay: overlays.Overlay) -> None:
-    """Start the workload on unused services. From now on, these and the control plane get the CPU first."""
-    for node in (cluster.control, cluster.core):
-        cluster.docker.set_cpu_weight(node, HIGH_CPU_SHARES)
+def _reuse_or_recreate(
+    progress: Progress, cluster: KindCluster, first: Overlay | None, *, light: bool
+) -> bool:
+    """Keep a running cluster unless its platform is damaged. Return whether it was recreated."""
     with contextlib.closing(cluster.kube()) as kube:
-        reset_platform(cluster, kube, progress, pods, overlay)
+        why = needs_recreate(cluster, kube, progress, keep=True)
+        applied_overlay = "" if why else overlays.read_applied_annotation(kube)
+
+    if applied_overlay == overlays.UNFINISHED_ANNOTATION_VALUE:  # There is no Vault to unseal.
+        why = "a change of its manifests was interrupted"
+    if why:
+        return recreate(progress, cluster, why, None, first, light=light)
+
+    has_vault = json.loads(applied_overlay or "{}").get("consul_and_vault", True)
+    if has_vault:
+        # Vault is sealed after a restart of its pod.
+        cluster.unseal_vault(progress, overlays.vault_storage_of(applied_overlay))
+    return False
 
 
-def mark_collapsed() -> None:
-    """Make the next command recreate the cluster. After a cascade, that is faster than ending the pods that its nodes have kept."""
-    write_atomically(paths.CLUSTER_STAMP, COLLAPSED_STAMP)
+def _create(
+    progress: Progress,
+    cluster: KindCluster,
+    runtime: NodeRuntime,
+    first: Overlay | None,
+    *,
+    light: bool,
+) -> None:
+    cluster.delete_tallies()  # These counters belong to the pods of an earlier cluster.
 
+    cascade = load_experiment("cascade")
+    overlay = first or Overlay.from_experiment(cascade)
+    with progress.step(f"Creating a Kubernetes cluster of {len(cluster.roles)} nodes with kind"):
+        create_with_manifests(progress, cluster, runtime, overlay, light=light)
 
-def is_up() -> bool:
-    """Return whether the lab has a cluster."""
-    return engine.find_running_engine() is not None and bool(Docker().nodes())
+    if light:
+        # Kafka is not awaited, because the test restarts it with the shipper's listeners.
+        with contextlib.closing(cluster.kube()) as kube:
+            title = "all nodes to be Ready"
+            wait_until(progress, cluster.clock, title, lambda: unready_nodes(kube), READY_TIMEOUT_S)
 
+    if first is None:
+        pods = cascade.workload.pods
+        with progress.step(f"Starting Kafka, Consul, Vault, the load balancer and {pods} pods"):
+            start_pods(progress, cluster, pods, overlay)
+        cluster.mark_pristine(pods)
 
-def is_light(docker: Docker) -> bool:
-    """Return whether the lab has a light cluster."""
-    return any(docker.inspect(node.name)["Config"]["Image"].endswith(LIGHT_TAG_SUFFIX) for node in docker.nodes())
-
-
-def why_unusable(cluster: KindCluster) -> str | None:
-    """Return why the lab's current cluster cannot be reused, or None if it can or there is none."""
-    nodes = cluster.docker.nodes()
-    if not nodes:
-        return None
-    if stopped := [node.name for node in nodes if node.state != "running"]:
-        return f"{len(stopped)} of {len(nodes)} nodes are not running"
-    if len(nodes) != len(cluster.roles):
-        return f"it has {len(nodes)} nodes instead of {len(cluster.roles)}, as in kind-config.yaml"
-    if not cluster.kubeconfig.exists():
-        return f"{cluster.kubeconfig} is gone"
-    stamp = paths.CLUSTER_STAMP.read_text(encoding="ascii") if paths.CLUSTER_STAMP.exists() else ""
-    if stamp == COLLAPSED_STAMP:
-        return "it lost nodes in the last run"
-    return (
-        None
-        if stamp == _cluster_stamp(cluster)
-        else "its creation was interrupted, its nodes were restarted, or kind-config.yaml or the lab has changed"
-    )
-
-
-def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str | None:
-    """Return how the app nodes' container runtime differs from the wanted one, or None if it does not."""
-    if wanted is None or not cluster.exists() or (here := cluster.runtime) == wanted:
-        return None
-    return f"its app nodes have {here.display_name} instead of {wanted.display_name}"
+    write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
 
 
 def recreate(
@@ -161,87 +164,182 @@ def recreate(
     cluster: KindCluster,
     why: str,
     runtime: NodeRuntime | None = None,
-    first: overlays.Overlay | None = None,
+    first: Overlay | None = None,
     *,
     light: bool = False,
 ) -> bool:
-    """Recreate the cluster, keeping the images and the host's settings. Without `runtime`, the app nodes keep their container runtime."""
-    runtime = runtime or cluster.runtime
+    """Replace the cluster with a new one, keeping the images and the host's settings.
+
+    The user sees `why` as the reason. The other arguments and the result are those of `up`.
+    """
+    runtime = runtime or cluster.runtime  # Only the old nodes know their runtime.
     with progress.step("Removing the old cluster") as step:
         step.set_detail(why)
         cluster.remove()
     paths.CLUSTER_STAMP.unlink(missing_ok=True)
+
     return up(progress, cluster, runtime, first, light=light)
 
 
-def _cluster_stamp(cluster: KindCluster) -> str:
-    """Return a hash of configuration and cgroups, and the nodes' ids and start times. They identify a completely created cluster."""
-    config = hashlib.sha256(json.dumps([cluster.config.document, CGROUP_NAME, KUBELET]).encode()).hexdigest()
-    started = (f"{node.id} {cluster.docker.inspect(node.name)['State']['StartedAt']}" for node in cluster.docker.nodes())
-    return "\n".join([config, *started])
-
-
 def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
-    """Remove these clusters with their network, and undo the changes to the host. Idempotent. The caller removes the state folder and the
-    engine.
+    """Remove the clusters of `open_clusters` and their network, and undo the changes to the host.
+
+    The caller removes the state folder and the engine.
     """
     with progress.step("Removing the cluster"):
         for cluster in reversed(clusters):
             cluster.remove()
+
         main = clusters[0]
         main.docker.remove_network()
+
+        # The node agent restores the settings, so it is removed only afterwards.
         if main.docker.has_agent():
             host.restore_host_settings(main.nodes.transport)
         main.docker.remove_agent()
         main.docker.remove_cgroup_parent()
 
 
-def create_with_manifests(
-    progress: Progress, cluster: KindCluster, runtime: NodeRuntime, first: overlays.Overlay, *, light: bool = False
-) -> None:
-    """Create the cluster. Meanwhile set up the network of booting nodes, and apply the manifests as soon as the API server answers.
+def start_pods(progress: Progress, cluster: KindCluster, pods: int, overlay: Overlay) -> None:
+    """Put the control plane and the core node first for CPU, and start the platform afresh."""
+    for node in (cluster.control, cluster.core):
+        cluster.docker.set_cpu_weight(node, HIGH_CPU_SHARES)
 
-    This way the services' pods are already scheduled when the nodes become ready. No workload pod is started.
+    with contextlib.closing(cluster.kube()) as kube:
+        reset_platform(cluster, kube, progress, pods, overlay)
+
+
+def mark_collapsed() -> None:
+    """Make the next command recreate the cluster.
+
+    After a cascade, that is faster than ending the pods that the nodes have kept.
     """
-    connected = applied = False
+    write_atomically(paths.CLUSTER_STAMP, COLLAPSED_STAMP)
+
+
+def is_up() -> bool:
+    """Return whether an engine is running and has nodes of the lab."""
+    return engine.find_running_engine() is not None and bool(Docker().nodes())
+
+
+def is_light(docker: Docker) -> bool:
+    """Return whether the lab has a light cluster."""
+    images = (docker.inspect(node.name)["Config"]["Image"] for node in docker.nodes())
+    return any(image.endswith(LIGHT_TAG_SUFFIX) for image in images)
+
+
+def why_unusable(cluster: KindCluster) -> str | None:
+    """Return why the lab's current cluster cannot be reused, or None if it can or there is none."""
+    nodes = cluster.docker.nodes()
+    if not nodes:
+        return None
+
+    stopped = [node for node in nodes if node.state != "running"]
+    if stopped:
+        return f"{len(stopped)} of {len(nodes)} nodes are not running"
+    if len(nodes) != len(cluster.roles):
+        return f"it has {len(nodes)} nodes instead of {len(cluster.roles)}, as in kind-config.yaml"
+    if not cluster.kubeconfig.exists():
+        return f"{cluster.kubeconfig} is gone"
+    return _why_stamp_differs(cluster)
+
+
+def _why_stamp_differs(cluster: KindCluster) -> str | None:
+    stamp = paths.CLUSTER_STAMP.read_text(encoding="ascii") if paths.CLUSTER_STAMP.exists() else ""
+    if stamp == COLLAPSED_STAMP:
+        return "it lost nodes in the last run"
+    if stamp != _cluster_stamp(cluster):
+        return (
+            "its creation was interrupted, its nodes were restarted, "
+            "or kind-config.yaml or the lab has changed"
+        )
+    return None
+
+
+def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str | None:
+    """Say how the app nodes' container runtime differs from the wanted one, if it does."""
+    if wanted is None or not cluster.exists():
+        return None
+
+    current = cluster.runtime
+    if current == wanted:
+        return None
+    return f"its app nodes have {current.display_name} instead of {wanted.display_name}"
+
+
+def _cluster_stamp(cluster: KindCluster) -> str:
+    """Return a hash of the configuration and cgroups, followed by each node's id and start time."""
+    settings = json.dumps([cluster.config.document, CGROUP_NAME, KUBELET])
+    lines = [hashlib.sha256(settings.encode()).hexdigest()]
+    for node in cluster.docker.nodes():
+        started_at = cluster.docker.inspect(node.name)["State"]["StartedAt"]
+        lines.append(f"{node.id} {started_at}")
+    return "\n".join(lines)
+
+
+def create_with_manifests(
+    progress: Progress,
+    cluster: KindCluster,
+    runtime: NodeRuntime,
+    overlay: Overlay,
+    *,
+    light: bool = False,
+) -> None:
+    """Create the cluster with its network and the overlay's manifests, but no workload pods.
+
+    While kind is still working, the booting nodes get their network, and the manifests are applied
+    as soon as the API server answers. This way the services' pods are already scheduled when the
+    nodes become Ready.
+    """
+    is_connected = False
+    has_manifests = False
     with ThreadPoolExecutor(1) as pool:
-        creating = pool.submit(cluster.create, progress, runtime, light=light)
+        creation = pool.submit(cluster.create, progress, runtime, light=light)
         try:
-            while not applied and not creating.done():
+            while not has_manifests and not creation.done():
                 cluster.clock.sleep(API_POLL_S)
-                with contextlib.suppress(LabError):  # If this is too early, it is retried below.
-                    connected = connected or cluster.connect()
-                    applied = applied or _apply_manifests_early(cluster, first)
-            creating.result()
-        except BaseException:  # Ctrl-C does not reach kind, which has its own session
-            shell.terminate_all()
+                with contextlib.suppress(LabError):  # An attempt that is too early is repeated.
+                    is_connected = is_connected or cluster.connect()
+                    has_manifests = _apply_manifests_early(cluster, overlay)
+            creation.result()
+        except BaseException:
+            shell.terminate_all()  # Ctrl-C does not reach kind, which has its own session.
             raise
     EARLY_KUBECONFIG.unlink(missing_ok=True)
+
     with progress.step("Setting up network and manifests"):
-        if not connected and not cluster.connect():
+        if not is_connected and not cluster.connect():
             raise Aborted("connect the nodes", "some of them have no address", "lab down && lab up")
-        if not applied:
-            _apply_manifests(cluster.kubeconfig, first)
-        with contextlib.closing(cluster.kube()) as kube:  # The early manifests lack the Secret, and nothing has recorded their objects.
-            overlays.apply_overlay(first, kube, cluster.apply if first.components else lambda _: None)
+        if not has_manifests:
+            _apply_manifests(cluster.kubeconfig, overlay)
+
+        # The manifests so far lack the Secret, and nothing has recorded their objects.
+        apply_objects = cluster.apply if overlay.components else lambda _: None
+        with contextlib.closing(cluster.kube()) as kube:
+            overlays.apply_overlay(overlay, kube, apply_objects)
+
     cluster.mark_pristine(0)
 
 
-def _apply_manifests_early(cluster: KindCluster, first: overlays.Overlay) -> bool:
-    """Apply the manifests with the control plane's credentials, before kind provides others; return False if the API is not up yet."""
-    place = cluster.config.api
-    if not api.api_server_answers(place):
+def _apply_manifests_early(cluster: KindCluster, overlay: Overlay) -> bool:
+    """Apply the manifests before kind provides a kubeconfig. Return False if the API is not up."""
+    api_url = cluster.config.api
+    if not api_server_answers(api_url):
         return False
-    own = cluster.nodes.read(cluster.control, "/etc/kubernetes/admin.conf")
+
+    admin_kubeconfig = cluster.nodes.read(cluster.control, "/etc/kubernetes/admin.conf")
+    local_kubeconfig = re.sub(r"server: \S+", f"server: {api_url}", admin_kubeconfig)
     EARLY_KUBECONFIG.touch(mode=0o600)
-    EARLY_KUBECONFIG.write_text(re.sub(r"server: \S+", f"server: {place}", own), encoding="utf-8")
-    _apply_manifests(EARLY_KUBECONFIG, first)
+    EARLY_KUBECONFIG.write_text(local_kubeconfig, encoding="utf-8")
+
+    _apply_manifests(EARLY_KUBECONFIG, overlay)
     return True
 
 
-def _apply_manifests(kubeconfig: Path, first: overlays.Overlay) -> None:
-    """Apply the lab's manifests and its change to CoreDNS."""
-    manifests = paths.project() / "manifests"
-    patch = ["patch", "deployment", "coredns", "--namespace", "kube-system", "--patch-file", str(manifests / "coredns-patch.yaml")]
-    run_kubectl(kubeconfig, *patch)
-    apply_kustomization(kubeconfig, overlays.write_kustomization(first, pods=0))
+def _apply_manifests(kubeconfig: Path, overlay: Overlay) -> None:
+    """Apply the lab's change to CoreDNS, and then its manifests."""
+    patch_file = paths.project() / "manifests" / "coredns-patch.yaml"
+    coredns = ["deployment", "coredns", "--namespace", "kube-system"]
+    run_kubectl(kubeconfig, "patch", *coredns, "--patch-file", str(patch_file))
+
+    apply_kustomization(kubeconfig, overlays.write_kustomization(overlay, pods=0))

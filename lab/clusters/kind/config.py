@@ -1,9 +1,14 @@
-"""Reads kind's configuration of the lab's main cluster and of its neighbour clusters."""
+"""Reads and varies kind's configuration of the lab's clusters.
 
-import ipaddress
+kind-config.yaml describes the main cluster, and kind-neighbour.yaml the first of the small
+*neighbour* clusters that some experiments add. All other configurations are derived from these two
+files: further neighbours, other node images, and the clusters of a run with `clusters.count`.
+"""
+
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
@@ -17,143 +22,218 @@ from lab.experiments.clusters import Clusters
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform.cluster import Role
 
-MAIN_CONFIG_FILE, NEIGHBOUR_CONFIG_FILE = "kind-config.yaml", "kind-neighbour.yaml"
+MAIN_CONFIG_FILE = "kind-config.yaml"
+NEIGHBOUR_CONFIG_FILE = "kind-neighbour.yaml"
+
 DEFAULT_COUNTERS_FOLDER = "/var/lib/docker/volumes/cascade-lab-node-agent/_data/tally"
-"""kind-config.yaml mounts this folder for the pods' counters. The path is right for an engine with default settings."""
+"""kind-config.yaml mounts this folder for the pods' counters. The path is right for an engine with
+default settings."""
+
 NEIGHBOURS_MAX = 3
 """The lab's address ranges have room for this many neighbour clusters."""
+
 APP_NODE_PORT = 30080
 """This is the NodePort of the app's service (manifests/workload)."""
+
 IMAGES_WITH_LIGHT_VARIANT = ("cascade-lab/node-core", CONTAINERD.image)
+
+_NodeEntry = dict[str, Any]
+"""One item of the list `nodes` in kind's configuration."""
 
 
 @dataclass(frozen=True, slots=True)
 class KindConfig:
-    """Wraps the content of one kind configuration file."""
+    """Wraps the parsed content of one kind configuration file."""
 
     document: Mapping[str, Any]
 
     @property
     def name(self) -> str:
-        """Return the cluster's name."""
         return str(self.document["name"])
 
     @property
     def roles(self) -> dict[str, Role]:
-        """Return the role of each node by name, with kind's names."""
-        workers, roles = 0, dict[str, Role]()
-        for entry in self.document.get("nodes") or []:
-            if entry["role"] == "control-plane":
+        """Return the role of each node, by the name that kind gives to the node.
+
+        The names are NAME-control-plane, NAME-worker, NAME-worker2 and so on.
+        """
+        roles: dict[str, Role] = {}
+        workers = 0
+        for node in self.document.get("nodes") or []:
+            if node["role"] == "control-plane":
                 roles[f"{self.name}-control-plane"] = "control-plane"
             else:
                 workers += 1
-                roles[f"{self.name}-worker{workers if workers > 1 else ''}"] = entry.get("labels", {}).get("lab.role", "app")
+                suffix = "worker" if workers == 1 else f"worker{workers}"
+                roles[f"{self.name}-{suffix}"] = node.get("labels", {}).get("lab.role", "app")
         return roles
 
     @property
     def networking(self) -> dict[str, Any]:
-        """Return the address of the API server, and the ranges of pods and services."""
+        """Return kind's section with the API server's address and the cluster's address ranges."""
         return dict(self.document["networking"])
 
     @property
+    def pod_subnet(self) -> str:
+        return str(self.networking["podSubnet"])
+
+    @property
+    def service_subnet(self) -> str:
+        return str(self.networking["serviceSubnet"])
+
+    @property
     def api(self) -> str:
-        """Return the address of the API server."""
+        """Return the URL of the API server."""
         return f"https://{self.networking['apiServerAddress']}:{self.networking['apiServerPort']}"
 
     @property
     def ports(self) -> dict[int, int]:
-        """Return the host port on 127.0.0.1 for each published node port."""
-        return {port["containerPort"]: port["hostPort"] for node in self.document["nodes"] for port in node.get("extraPortMappings", ())}
+        """Return the port on 127.0.0.1 for each published node port, such as `{30080: 18080}`."""
+        mappings = _port_mappings(self.document)
+        return {mapping["containerPort"]: mapping["hostPort"] for mapping in mappings}
 
     @property
     def host_ports(self) -> list[int]:
-        """Return all ports on 127.0.0.1 that the cluster needs."""
+        """Return all ports on 127.0.0.1 that the cluster needs, including the API server's."""
         return [int(self.networking["apiServerPort"]), *self.ports.values()]
+
+    def with_nodes(self, nodes: list[_NodeEntry]) -> "KindConfig":
+        """Return a copy that has these nodes instead of its own."""
+        return KindConfig({**self.document, "nodes": nodes})
 
     def with_runtime(self, runtime: NodeRuntime) -> "KindConfig":
         """Return a copy in which the app nodes have this container runtime."""
-        return KindConfig({**self.document, "nodes": [_node_with_runtime(runtime, node) for node in self.document["nodes"]]})
+        nodes = [_node_with_runtime(node, runtime) for node in self.document["nodes"]]
+        return self.with_nodes(nodes)
 
     def with_light_images(self) -> "KindConfig":
-        """Return a copy in which the nodes' images hold neither Consul, Vault nor the load balancer."""
-        return KindConfig({**self.document, "nodes": [_node_with_light_image(node) for node in self.document["nodes"]]})
+        """Return a copy whose node images hold neither Consul, Vault nor the load balancer."""
+        nodes = [_node_with_light_image(node) for node in self.document["nodes"]]
+        return self.with_nodes(nodes)
 
     def with_counters(self, folder: str) -> "KindConfig":
-        """Return a copy in which the pods write their counters to this folder of the engine's machine."""
-        text = json.dumps(self.document).replace(json.dumps(DEFAULT_COUNTERS_FOLDER), json.dumps(folder))
+        """Return a copy whose pods write their counters to this folder of the engine's machine."""
+        text = json.dumps(self.document)
+        text = text.replace(json.dumps(DEFAULT_COUNTERS_FOLDER), json.dumps(folder))
         return KindConfig(json.loads(text))
 
     def write(self) -> Path:
-        """Write the configuration to a file for kind, and return its path."""
-        file = paths.STATE / f"{self.name}.kind.json"
+        """Write the configuration to a file for kind, and return the file's path."""
+        file = paths.STATE / f"{self.name}.kind.json"  # JSON is valid YAML.
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(json.dumps(self.document, indent=1), encoding="utf-8")  # JSON is valid YAML.
+        file.write_text(json.dumps(self.document, indent=1), encoding="utf-8")
         return file
 
 
-def _read_yaml(file: Path) -> Any:
-    """Use LibYAML if it is there, because one command reads these files many times."""
-    return yaml.load(file.read_text(encoding="utf-8"), getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506  # Both are safe.
-
-
 def main_config() -> KindConfig:
-    """Return the configuration of the lab's cluster.
+    """Return the configuration of the lab's main cluster.
 
     Raises:
-        Refused: the file is invalid, or has no core node or no app node.
+        Refused: the cluster has another name, or lacks a control plane, a core node or an app node.
     """
-    place = paths.project() / MAIN_CONFIG_FILE
-    config = KindConfig(_read_yaml(place))
+    file = paths.project() / MAIN_CONFIG_FILE
+    config = KindConfig(_read_yaml(file))
+
+    name = config.document.get("name")
     roles = set(config.roles.values())
-    if config.document.get("name") != CLUSTER or not roles >= {"control-plane", "core", "app"}:
+    if name != CLUSTER or not roles.issuperset({"control-plane", "core", "app"}):
         raise Refused(
-            f"use {place}",
-            f"name {config.document.get('name')}, roles {sorted(roles)}",
+            f"use {file}",
+            f"name {name}, roles {sorted(roles)}",
             f"keep the name {CLUSTER} and at least one core and one app node",
         )
     return config
 
 
 def neighbour_config(number: int = 0) -> KindConfig:
-    """Return the configuration of a neighbour cluster, numbered from 0. Each has its own name, ports and address ranges."""
+    """Return the configuration of a neighbour cluster.
+
+    The file describes neighbour 0. Each further one gets a suffix ("-2" for number 1), the next
+    ports, and the next address ranges.
+    """
     document = _read_yaml(paths.project() / NEIGHBOUR_CONFIG_FILE)
-    if number:
-        document["name"] += f"-{number + 1}"
-        network = document["networking"]
-        network["apiServerPort"] += number
-        for name in ("podSubnet", "serviceSubnet"):
-            first = ipaddress.IPv4Network(network[name])
-            network[name] = str(ipaddress.IPv4Network((int(first.network_address) + number * first.num_addresses, first.prefixlen)))
-        for port in (port for node in document["nodes"] for port in node.get("extraPortMappings", ())):
-            port["hostPort"] += number
+    if number == 0:
+        return KindConfig(document)
+
+    document["name"] += f"-{number + 1}"
+
+    networking = document["networking"]
+    for key in ("podSubnet", "serviceSubnet"):
+        networking[key] = _shift_subnet(networking[key], number)
+
+    networking["apiServerPort"] += number
+    for mapping in _port_mappings(document):
+        mapping["hostPort"] += number
     return KindConfig(document)
 
 
 def group_configs(layout: Clusters) -> list[KindConfig]:
-    """Return the configurations of a run with several clusters. All have the main cluster's timers and its kind of app node."""
+    """Return the configurations of a run with several clusters.
+
+    All have the main cluster's timers and its kind of app node. Only the first has a core node. The
+    others take the names, ports and address ranges of the neighbours.
+    """
     main = main_config()
-    nodes_by_role = dict(zip(main.roles.values(), main.document["nodes"], strict=True))
-    control, core, app = (nodes_by_role[role] for role in ("control-plane", "core", "app"))
-    first, *further = layout.app_nodes_per_cluster
-    configs = [KindConfig({**main.document, "nodes": [control, core, *[app] * first]})]
-    for index, app_nodes in enumerate(further):
-        neighbour = neighbour_config(index)
+    node_by_role = dict(zip(main.roles.values(), main.document["nodes"], strict=True))
+    control_plane = node_by_role["control-plane"]
+    app_node = node_by_role["app"]
+
+    first_count, *further_counts = layout.app_nodes_per_cluster
+    configs = [main.with_nodes([control_plane, node_by_role["core"]] + [app_node] * first_count)]
+
+    for number, app_count in enumerate(further_counts):
+        neighbour = neighbour_config(number)
+        ports = {**neighbour.ports, APP_NODE_PORT: main.ports[APP_NODE_PORT] + 1 + number}
+
         # The control plane forwards the ports, because it has no CPU cap and no fault.
-        ports = {**neighbour.ports, APP_NODE_PORT: main.ports[APP_NODE_PORT] + 1 + index}
-        mappings = [{"listenAddress": "127.0.0.1", "hostPort": port, "containerPort": node_port} for node_port, port in ports.items()]
-        nodes = [{**control, "extraPortMappings": mappings}, *[app] * app_nodes]
-        configs.append(KindConfig({**main.document, "name": neighbour.name, "networking": neighbour.networking, "nodes": nodes}))
+        nodes = [_node_with_ports(control_plane, ports)] + [app_node] * app_count
+        changes = {"name": neighbour.name, "networking": neighbour.networking, "nodes": nodes}
+        configs.append(KindConfig({**main.document, **changes}))
     return configs
 
 
-def _node_with_light_image(node: dict[str, Any]) -> dict[str, Any]:
-    has_variant = node["image"].rpartition(":")[0] in IMAGES_WITH_LIGHT_VARIANT
-    return {**node, "image": f"{node['image']}{LIGHT_TAG_SUFFIX}"} if has_variant else node
+def _read_yaml(file: Path) -> Any:
+    # Use LibYAML if it is installed, because one command reads these files many times.
+    safe_loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+    return yaml.load(file.read_text(encoding="utf-8"), safe_loader)  # noqa: S506
 
 
-def _node_with_runtime(runtime: NodeRuntime, node: dict[str, Any]) -> dict[str, Any]:
-    name, _, tag = node["image"].rpartition(":")
-    if name != CONTAINERD.image or runtime == CONTAINERD:
+def _shift_subnet(cidr: str, steps: int) -> str:
+    """Return a later range of the same size: two steps after 10.0.0.0/24 comes 10.0.2.0/24."""
+    subnet = IPv4Network(cidr)
+    start = int(subnet.network_address) + steps * subnet.num_addresses
+    return str(IPv4Network((start, subnet.prefixlen)))
+
+
+def _port_mappings(document: Mapping[str, Any]) -> list[dict[str, Any]]:
+    mappings = []
+    for node in document["nodes"]:
+        mappings += node.get("extraPortMappings", ())
+    return mappings
+
+
+def _node_with_ports(node: _NodeEntry, ports: Mapping[int, int]) -> _NodeEntry:
+    mappings = [
+        {"listenAddress": "127.0.0.1", "hostPort": host_port, "containerPort": node_port}
+        for node_port, host_port in ports.items()
+    ]
+    return {**node, "extraPortMappings": mappings}
+
+
+def _node_with_light_image(node: _NodeEntry) -> _NodeEntry:
+    image_name, _, _ = node["image"].rpartition(":")
+    if image_name not in IMAGES_WITH_LIGHT_VARIANT:
         return node
-    joins = {"kind": "JoinConfiguration", "nodeRegistration": {"criSocket": f"unix:///{runtime.socket}"}}
-    return {**node, "image": f"{runtime.image}:{tag}", "kubeadmConfigPatches": [json.dumps(joins)]}
+    return {**node, "image": f"{node['image']}{LIGHT_TAG_SUFFIX}"}
+
+
+def _node_with_runtime(node: _NodeEntry, runtime: NodeRuntime) -> _NodeEntry:
+    """Give an app node the runtime's image and socket. Other nodes stay as they are."""
+    image_name, _, tag = node["image"].rpartition(":")
+    is_app_node = image_name == CONTAINERD.image
+    if not is_app_node or runtime == CONTAINERD:
+        return node
+
+    registration = {"criSocket": f"unix:///{runtime.socket}"}
+    patch = {"kind": "JoinConfiguration", "nodeRegistration": registration}
+    return {**node, "image": f"{runtime.image}:{tag}", "kubeadmConfigPatches": [json.dumps(patch)]}

@@ -1,7 +1,9 @@
 """Creates and removes the kind clusters of a run with several clusters (`clusters.count`).
 
-They take the names, ports and address ranges of the lab's cluster and its neighbours. Each run gets new clusters, because most runs lose
-nodes, and repairing those takes longer than creating them.
+Such a *group* takes the names, ports and address ranges of the lab's cluster and its neighbours.
+The first cluster runs Kafka and all Consul servers. Each *further* cluster, numbered from 2, has a
+gossip pool of its own. Each run gets new clusters, because most runs lose nodes, and repairing
+those takes longer than creating them.
 """
 
 import contextlib
@@ -26,9 +28,9 @@ from lab.platform.wait import wait_until
 
 
 class ClusterGroup(KindCluster):
-    """Presents the nodes of several clusters as one cluster, so that sizing and faults treat all app nodes alike.
+    """Presents several clusters as one, so that sizing and faults treat all app nodes alike.
 
-    Its Kubernetes API, Consul servers and Kafka are those of the first cluster.
+    The group's Kubernetes API, Consul servers and Kafka are those of the first cluster.
 
     Args:
         replaced: the lab's cluster and its possible neighbours, from `open_clusters`.
@@ -36,120 +38,179 @@ class ClusterGroup(KindCluster):
 
     Attributes:
         members: all clusters of the group.
-        members_with_pods: the clusters that have app nodes.
+        members_with_pods: the clusters that have app nodes, which come first in `members`.
     """
 
     def __init__(self, replaced: Sequence[KindCluster], layout: Clusters) -> None:
-        docker, agent, clock = replaced[0].docker, replaced[0].nodes.transport, replaced[0].clock
         self._replaced = replaced
-        self.members = [KindCluster(docker, agent, clock, config) for config in group_configs(layout)]
+        docker = replaced[0].docker
+        agent = replaced[0].nodes.transport
+        clock = replaced[0].clock
+
+        configs = group_configs(layout)
+        self.members = [KindCluster(docker, agent, clock, config) for config in configs]
         self.members_with_pods = self.members[: layout.count_with_pods]
-        super().__init__(docker, agent, clock, self.members[0].config)
-        self.roles = {node: role for member in self.members for node, role in member.roles.items()}
-        further_apps = tuple(member.config.ports[APP_NODE_PORT] for member in self.members_with_pods[1:])
-        self.endpoints = replace(self.endpoints, further_apps=further_apps)
+        super().__init__(docker, agent, clock, configs[0])
+
+        self.roles = {}
+        for member in self.members:
+            self.roles.update(member.roles)
+
+        app_ports = [member.config.ports[APP_NODE_PORT] for member in self.members_with_pods[1:]]
+        self.endpoints = replace(self.endpoints, further_apps=tuple(app_ports))
 
     def running_nodes(self) -> list[str]:
         return [node for member in self.members for node in member.running_nodes()]
 
+    def _node_ids(self) -> dict[str, str]:
+        ids_by_name = {}
+        for member in self.members:
+            ids_by_name.update(member._node_ids())
+        return ids_by_name
+
     def create_members(self, progress: Progress, overlay: Overlay) -> None:
-        """Create the clusters in place of the lab's.
+        """Create the clusters in place of the lab's, with their manifests but no workload pods.
 
         Raises:
             Refused: a port is in use.
         """
-        paths.CLUSTER_STAMP.unlink(missing_ok=True)  # Without the stamp, no other experiment reuses the first cluster.
+        # Without the stamp, no other experiment reuses the first cluster.
+        paths.CLUSTER_STAMP.unlink(missing_ok=True)
         write_atomically(paths.CLUSTER_GROUP_MARKER, "")
+
         _remove_in_parallel(progress, self._replaced)
         self._create_in_parallel(progress, overlay)
         self._apply_further_manifests(progress, overlay)
 
     def _create_in_parallel(self, progress: Progress, overlay: Overlay) -> None:
-        first, *further = self.members
-        doctor.require_free_ports([port for member in self.members for port in member.config.host_ports], "create the clusters")
+        ports = [port for member in self.members for port in member.config.host_ports]
+        doctor.require_free_ports(ports, "create the clusters")
+
         host.apply_host_settings(self.nodes.transport)
         self.docker.ensure_network(network.SUBNET)  # Otherwise each cluster would try to create it.
         self.delete_tallies()
+
+        first, *further = self.members
         with ThreadPoolExecutor(len(further)) as pool:
-            creating = [pool.submit(_create_further_cluster, progress, member) for member in further]
+            creations = [pool.submit(_create_further, progress, member) for member in further]
             try:
                 bring_up.create_with_manifests(progress, first, CONTAINERD, overlay)
-                for future in creating:
-                    future.result()
-            except BaseException:  # Ctrl-C does not reach kind, which has its own session.
-                shell.terminate_all()
+                for creation in creations:
+                    creation.result()
+            except BaseException:
+                shell.terminate_all()  # Ctrl-C does not reach kind, which has its own session.
                 raise
         self.nodes.clear_id_cache()
 
     def _apply_further_manifests(self, progress: Progress, overlay: Overlay) -> None:
-        """Start a Consul server for each further cluster. Give those with app nodes their workload, and routes to the first cluster."""
-        first = self.members[0]
-        with progress.step("Setting up the further clusters"), contextlib.closing(first.kube()) as kube:
-            kafka = kube.get(f"{NAMESPACES}/{NAMESPACE}/services/kafka")["spec"]["clusterIP"]
-            for number, member in enumerate(self.members[1:], 2):
-                server = further_clusters.server_address(first.config.networking["serviceSubnet"], number)
-                further_clusters.apply_manifests(first, further_clusters.write_server_manifests(number, server))
-                if member.app_nodes:
-                    member.connect([first])
-                    folder = further_clusters.write_workload_manifests(member.name, overlay.lines_per_request, server, kafka)
-                    further_clusters.apply_manifests(member, folder)
+        """Give each further cluster a Consul server and, if it has app nodes, its workload."""
+        first, *further = self.members
+        with (
+            progress.step("Setting up the further clusters"),
+            contextlib.closing(first.kube()) as kube,
+        ):
+            kafka_service = kube.get(f"{NAMESPACES}/{NAMESPACE}/services/kafka")
+            kafka_address = kafka_service["spec"]["clusterIP"]
+
+            for number, member in enumerate(further, start=2):
+                server = further_clusters.server_address(first.config.service_subnet, number)
+                server_manifests = further_clusters.write_server_manifests(number, server)
+                further_clusters.apply_manifests(first, server_manifests)
+                if not member.app_nodes:
+                    continue
+
+                member.connect([first])  # Its pods need routes to their server and to Kafka.
+                workload_manifests = further_clusters.write_workload_manifests(
+                    member.name, overlay.lines_per_request, server, kafka_address
+                )
+                further_clusters.apply_manifests(member, workload_manifests)
 
     def start_pods(self, progress: Progress, pods: int, overlay: Overlay) -> None:
-        """Start `pods` pods in all.
+        """Divide `pods` among the clusters with app nodes, and wait until all are ready.
 
         Raises:
             Aborted: something did not become ready; the message has the last state.
         """
         pods_each = pods // len(self.members_with_pods)
         with contextlib.ExitStack() as stack:
-            kubes = [stack.enter_context(contextlib.closing(member.kube())) for member in self.members_with_pods]
+            kubes = [
+                stack.enter_context(contextlib.closing(member.kube()))
+                for member in self.members_with_pods
+            ]
             wait_until(
                 progress,
                 self.clock,
                 "all nodes to be Ready",
-                lambda: ", ".join(filter(None, map(reset.unready_nodes, kubes))) or None,
+                lambda: _describe_unready_nodes(kubes),
                 bring_up.READY_TIMEOUT_S,
             )
+
             for kube in kubes[1:]:
                 kube.scale(further_clusters.DEPLOYMENT, pods_each)
             bring_up.start_pods(progress, self.members[0], pods_each, overlay)
-            title = "the pods and gossip pools of the further clusters"
-            wait_until(progress, self.clock, title, lambda: self._describe_unready(kubes, pods_each), reset.SETTLE_TIMEOUT_S)
 
-    def _describe_unready(self, kubes: Sequence[Kube], pods_each: int) -> str | None:
-        """Describe the first further cluster that lacks its Consul server, a pod, or a pool of exactly its agents and that server."""
-        for number, member in enumerate(self.members[1:], 2):
-            if not any(map(reset.pod_ready, kubes[0].pods(label_selector(further_clusters.server_label(number))))):
+            wait_until(
+                progress,
+                self.clock,
+                "the pods and gossip pools of the further clusters",
+                lambda: self._describe_unready_cluster(kubes, pods_each),
+                reset.SETTLE_TIMEOUT_S,
+            )
+
+    def _describe_unready_cluster(self, kubes: Sequence[Kube], pods_each: int) -> str | None:
+        """Say what the first unready further cluster lacks, or return None if all are ready.
+
+        `kubes` has the API of each cluster in `members_with_pods`.
+        """
+        for number, member in enumerate(self.members[1:], start=2):
+            server_pods = kubes[0].pods(label_selector(further_clusters.server_label(number)))
+            if not any(map(reset.pod_ready, server_pods)):
                 return f"cluster {number}: its Consul server is not ready"
             if not member.app_nodes:
                 continue
+
             if missing := reset.describe_missing_pods(kubes[number - 1], pods_each):
                 return f"cluster {number}: {missing}"
-            alive = sum(state == "alive" for state in Consul(member.agents_port, keep=False).members().values())
-            if alive != pods_each + 1:
-                return f"cluster {number}: its pool has {alive} members instead of {pods_each + 1}"
-        return None
 
-    def _node_ids(self) -> dict[str, str]:
-        return {node.name: node.id for member in self.members for node in self.docker.nodes(member.name)}
+            # The pool must consist of exactly one agent for each pod, and the server.
+            expected = pods_each + 1
+            states = Consul(member.agents_port, keep=False).members().values()
+            alive = sum(state == "alive" for state in states)
+            if alive != expected:
+                return f"cluster {number}: its pool has {alive} members instead of {expected}"
+        return None
 
 
 def remove_group(progress: Progress, clusters: Sequence[KindCluster]) -> bool:
-    """Remove all of these clusters, from `open_clusters`, if they belong to a group. Return whether they did."""
+    """Remove the clusters of `open_clusters` if they form a group, and return whether they did."""
     if not paths.CLUSTER_GROUP_MARKER.exists():
         return False
+
     _remove_in_parallel(progress, clusters)
     paths.CLUSTER_GROUP_MARKER.unlink()
     return True
 
 
 def _remove_in_parallel(progress: Progress, clusters: Sequence[KindCluster]) -> None:
-    if present := [cluster for cluster in clusters if cluster.exists() or cluster.kind_create_pids()]:
-        with progress.step(f"Removing {', '.join(cluster.name for cluster in present)}"), ThreadPoolExecutor(len(present)) as pool:
-            list(pool.map(lambda cluster: cluster.remove(), present))
+    present = [cluster for cluster in clusters if _exists_or_is_being_created(cluster)]
+    if not present:
+        return
+
+    names = ", ".join(cluster.name for cluster in present)
+    with progress.step(f"Removing {names}"), ThreadPoolExecutor(len(present)) as pool:
+        list(pool.map(lambda cluster: cluster.remove(), present))
 
 
-def _create_further_cluster(progress: Progress, cluster: KindCluster) -> None:
+def _exists_or_is_being_created(cluster: KindCluster) -> bool:
+    return cluster.exists() or bool(cluster.kind_create_pids())
+
+
+def _create_further(progress: Progress, cluster: KindCluster) -> None:
     cluster.create(progress)
     cluster.connect()
     further_clusters.stop_coredns(cluster)
+
+
+def _describe_unready_nodes(kubes: Sequence[Kube]) -> str | None:
+    descriptions = [reset.unready_nodes(kube) for kube in kubes]
+    return ", ".join(filter(None, descriptions)) or None

@@ -1,7 +1,8 @@
-"""Changes settings of the nodes' machine for the lab, through the node agent. The old values are saved first, and `lab down` restores them.
+"""Changes two settings of the machine that runs the nodes, and restores them for `lab down`.
 
-They are a higher inotify limit, for seven nodes with systemd, and a blackhole route for the lab's address range, so that traffic to removed
-nodes is dropped.
+Seven nodes with systemd need a higher inotify limit. A blackhole route for the lab's address range
+makes sure that traffic to removed nodes is dropped. The engine may be on another machine, so the
+node agent makes both changes, and also keeps the old values.
 """
 
 import json
@@ -11,44 +12,54 @@ from lab.agent.protocol import Transport, send
 from lab.core import paths
 
 INOTIFY_INSTANCES = 2048
-"""With cgroup v2, containerd takes an instance for each container, so the 512 that kind recommends are too few for about 75 pods."""
+"""With cgroup v2, containerd takes an instance for each container, so the 512 that kind recommends
+are too few for about 75 pods."""
+
 LAB_ADDRESS_RANGE = "198.19.0.0/16"
-"""This is the upper half of RFC 2544's benchmark range, which no real network uses. Proxies that hand out fake addresses (sing-box,
-Clash) start in the lower half."""
+"""This is the upper half of RFC 2544's benchmark range, which no real network uses. Proxies that
+hand out fake addresses (sing-box, Clash) start in the lower half."""
+
 LEGACY_ADDRESS_RANGE = "198.18.0.0/15"
 """A saved record without the key `blackhole` stands for a route to this range."""
-
 
 SAVED_SETTINGS_NAME = "machine"
 """The node agent saves the old values under this name, on the engine's machine."""
 
 
-def _saved_settings(agent: Transport) -> str:
-    """Return the saved old values, from the node agent or else from the local state folder; "" if nothing was changed."""
-    earlier = paths.STATE / "host.json"
-    return send(agent, Handlers.load_text, name=SAVED_SETTINGS_NAME) or (earlier.read_text(encoding="utf-8") if earlier.exists() else "")
-
-
 def apply_host_settings(agent: Transport) -> None:
-    """Save the old values, then raise the inotify limit and add the route. Repeating the call changes nothing."""
-    if not _saved_settings(agent):
-        before = {
-            "inotify_instances": send(agent, Handlers.raise_inotify, at_least=0),
+    """Save the old values, then raise the inotify limit and add the route. Idempotent."""
+    # A second call must not save the lab's own values as the old ones.
+    if not _read_saved_settings(agent):
+        old_values = {
+            "inotify_instances": send(agent, Handlers.raise_inotify, at_least=0),  # It only reads.
             "blackhole": send(agent, Handlers.has_blackhole, cidr=LAB_ADDRESS_RANGE),
         }
-        send(agent, Handlers.save_text, name=SAVED_SETTINGS_NAME, text=json.dumps(before))
+        send(agent, Handlers.save_text, name=SAVED_SETTINGS_NAME, text=json.dumps(old_values))
+
     send(agent, Handlers.raise_inotify, at_least=INOTIFY_INSTANCES)
     send(agent, Handlers.blackhole, cidr=LAB_ADDRESS_RANGE, there=True)
 
 
 def restore_host_settings(agent: Transport) -> None:
-    """Undo `apply_host_settings`. Idempotent."""
-    saved = _saved_settings(agent)
+    """Undo `apply_host_settings`, but keep a route that was there before. Idempotent."""
+    saved = _read_saved_settings(agent)
     if not saved:
         return
-    before = json.loads(saved)
-    send(agent, Handlers.restore_inotify, instances=before["inotify_instances"])
-    if "blackhole" not in before:
+
+    old_values = json.loads(saved)
+    send(agent, Handlers.restore_inotify, instances=old_values["inotify_instances"])
+
+    if "blackhole" not in old_values:
         send(agent, Handlers.blackhole, cidr=LEGACY_ADDRESS_RANGE, there=False)
-    if not before.get("blackhole"):
+    if not old_values.get("blackhole"):
         send(agent, Handlers.blackhole, cidr=LAB_ADDRESS_RANGE, there=False)
+
+
+def _read_saved_settings(agent: Transport) -> str:
+    """Return the old values as JSON, from the node agent or else the state folder; "" if none."""
+    saved: str = send(agent, Handlers.load_text, name=SAVED_SETTINGS_NAME)
+    if saved:
+        return saved
+
+    local_file = paths.STATE / "host.json"
+    return local_file.read_text(encoding="utf-8") if local_file.exists() else ""

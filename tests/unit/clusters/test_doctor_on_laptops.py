@@ -79,7 +79,7 @@ def laptop(tmp_path, monkeypatch, capsys, docker_socket):
         (obstacles, "DOCKERD_PID_FILE", tmp_path / "absent"),
         (doctor, "is_port_free", lambda _: True),
         (doctor, "has_kernel_log", lambda _: True),
-        (doctor, "_hard_open_files", lambda: 2**20),
+        (doctor, "_open_files_hard_limit", lambda: 2**20),
         (disks, "CONTAINERD_CONFIG", tmp_path / "config.toml"),
         (power, "CPUS_FOLDER", tmp_path / "cpus"),
     ]
