@@ -1,14 +1,20 @@
-"""Lists the components of the lab's own builds of the Collector and Filebeat, which have fewer than their makers' images.
+"""Knows which components the lab's own builds of the OpenTelemetry Collector and Filebeat have.
 
-A component is named `SECTION.TYPE`, such as `receivers.filelog`.
+These builds stand in for the makers' images when no registry answers. They have fewer components,
+so a config that needs a missing one is refused before the run. A component is named
+`SECTION.TYPE`, such as `receivers.filelog`.
 """
 
 from collections.abc import Iterable
 
-_COLLECTOR = {
-    "receivers": "file_log filelog host_metrics hostmetrics jaeger kubelet_stats kubeletstats otlp prometheus zipkin",
+_COLLECTOR_TYPES_BY_SECTION = {
+    "receivers": (
+        "file_log filelog host_metrics hostmetrics jaeger kubelet_stats kubeletstats otlp "
+        "prometheus zipkin"
+    ),
     "processors": (
-        "attributes batch filter groupbyattrs k8s_attributes k8sattributes memory_limiter probabilistic_sampler resource transform"
+        "attributes batch filter groupbyattrs k8s_attributes k8sattributes memory_limiter "
+        "probabilistic_sampler resource transform"
     ),
     "exporters": "debug kafka nop otlp otlp_grpc otlp_http otlphttp",
     "connectors": "forward",
@@ -17,8 +23,11 @@ _COLLECTOR = {
 """images/otel-collector/main.go has these components. Some have an old and a new name."""
 
 _FILEBEAT_INPUTS = frozenset(["container", "filestream", "log", "stdin", "syslog"])
+"""The lab's Filebeat has only these inputs."""
+
 _FILEBEAT_LEFT_OUT = frozenset(
     [
+        # `lab.images.slim` removes these.
         "providers.jolokia",
         "processors.add_cloud_metadata",
         "processors.dns",
@@ -34,17 +43,23 @@ _FILEBEAT_LEFT_OUT = frozenset(
         "providers.nomad",
     ]
 )
+"""Outside the section `inputs`, the lab's Filebeat has all components except these."""
 
 
 def missing_components(part: str, needed: Iterable[str]) -> list[str]:
-    """Return the needed components that the lab's build of this part lacks, in order."""
+    """Return the needed components that the lab's build of this part lacks, sorted."""
     return sorted({component for component in needed if not _has_component(part, component)})
 
 
 def _has_component(part: str, component: str) -> bool:
-    section, _, name = component.partition(".")
+    section, _, component_type = component.partition(".")
+
     if part == "otel-collector":
-        return name in _COLLECTOR.get(section, "").split()
+        return component_type in _COLLECTOR_TYPES_BY_SECTION.get(section, "").split()
+
     if part == "filebeat":
-        return name in _FILEBEAT_INPUTS if section == "inputs" else component not in _FILEBEAT_LEFT_OUT
-    return True
+        if section == "inputs":
+            return component_type in _FILEBEAT_INPUTS
+        return component not in _FILEBEAT_LEFT_OUT
+
+    return True  # The lab keeps no such list for other programs.

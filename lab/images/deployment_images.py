@@ -1,4 +1,10 @@
-"""Gets the images of a shipper's deployment: from the engine, from a registry, or as the lab's own build of the same program."""
+"""Gets the images that a user's shipper deployment names.
+
+An image comes from the engine if that has it, and otherwise from a registry. If the registry does
+not answer or lacks the architecture, the lab may use a *stand-in*: its own image of the same
+program. `ImageChecker` decides all this before the cluster starts, and changes nothing.
+`ensure_deployment_images` then carries the decision out.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -7,7 +13,7 @@ from typing import Literal
 
 from lab.adapters import registry as registries
 from lab.adapters.engine_address import address, ping
-from lab.core.errors import LabError, Refused
+from lab.core.errors import Refused
 from lab.core.image_names import split_image_name, with_default_tag
 from lab.core.paths import cache
 from lab.core.progress import Progress
@@ -15,17 +21,26 @@ from lab.images import containers, pull, shippers, target
 from lab.images.auto import REGISTRY_LONG_TIMEOUT_S, REGISTRY_TIMEOUT_S, registry_timeout_s
 from lab.images.components import missing_components
 from lab.images.parts import read_json
-from lab.images.table import IMAGES, ON_REQUEST_IMAGES, Image, image_of_part
+from lab.images.table import ALL_IMAGES, ON_REQUEST_IMAGES, Image, image_of_part
 from lab.logs.formats.otel_removed import removal_version
 
 STAND_IN_PARTS = {
-    **dict.fromkeys(("opentelemetry-collector-contrib", "opentelemetry-collector-k8s"), "otel-collector"),
-    **dict.fromkeys(("filebeat", "filebeat-oss", "filebeat-wolfi"), "filebeat"),
+    "opentelemetry-collector-contrib": "otel-collector",
+    "opentelemetry-collector-k8s": "otel-collector",
+    "filebeat": "filebeat",
+    "filebeat-oss": "filebeat",
+    "filebeat-wolfi": "filebeat",
     "syslog-ng": "syslog-ng",
 }
-"""This maps the last part of a makers' repository to the part that builds the same program."""
+"""The part that builds the same program, by the last component of a makers' repository."""
 
-_DIFFERENCES = {"otel-collector": " Unless the pod names a user, it runs as root; the makers' user 10001 may not read /var/log/pods."}
+_BUILD_DIFFERENCES = {
+    "otel-collector": (
+        "Unless the pod names a user, it runs as root; "
+        "the makers' user 10001 may not read /var/log/pods."
+    )
+}
+"""How the lab's build of a part behaves differently from the makers' image."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,9 +48,9 @@ class ImageCheck:
     """Holds the result of `ImageChecker.check`.
 
     Args:
-        stand_ins: the tag of the lab's image that replaces an image, by the name of the replaced one.
+        stand_ins: the tag of each stand-in, by the name of the image that it replaces.
         substitutions: a sentence for each replaced image.
-        unchecked: a sentence for each image of which the lab cannot tell yet whether it is available.
+        unchecked: a sentence for each image whose availability is not known yet.
     """
 
     stand_ins: Mapping[str, str]
@@ -48,23 +63,32 @@ class _Source:
     """Says where an image comes from.
 
     Args:
-        way: "unchecked" means that its registry could not be asked.
+        kind: "lab" means one of the lab's own names, and "unchecked" that the image's registry
+            could not be asked.
         name: the name to pull, or the tag in the engine.
         note: a sentence for the plan, if there is something to tell.
-        built: the lab's image, if it is built from source and therefore has fewer components.
+        lab_build: the lab's image, if it is built from source and so has fewer components.
     """
 
-    way: Literal["engine", "registry", "lab", "stand-in", "unchecked"]
+    kind: Literal["engine", "registry", "lab", "stand-in", "unchecked"]
     name: str
     note: str = ""
-    built: Image | None = None
+    lab_build: Image | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _NotFound:
+    """Says why neither the engine (such as "Docker is not running") nor a registry has an image."""
+
+    engine_reason: str
+    answer: registries.Answer
 
 
 class ImageChecker:
-    """Decides once for each image whether it is available or replaced. It needs no running engine, and pulls nothing.
+    """Decides once for each image whether it is available or replaced. It needs no running engine.
 
     Args:
-        dry_run: whether a registry gets only a few seconds, after which the image counts as unchecked.
+        dry_run: give a registry only a few seconds, after which the image counts as unchecked.
     """
 
     def __init__(self, *, dry_run: bool = False) -> None:
@@ -72,48 +96,45 @@ class ImageChecker:
         self._sources: dict[str, _Source] = {}
 
     def check(self, images: Collection[str], components: Collection[str] = ()) -> ImageCheck:
-        """Check the images of one deployment, whose config needs these components (lab.images.components).
+        """Check the images of one deployment, whose config needs these `lab.images.components`.
 
         Raises:
-            Refused: an image is not available, or only as a build that lacks one of the components.
+            Refused: an image is not available, or only as a build that lacks a component.
         """
-        has_engine = ping(address().unencrypted_host) in ("answers", "silent")
-        new = [image for image in dict.fromkeys(images) if image not in self._sources]
-        with ThreadPoolExecutor() as pool:
-            found = pool.map(lambda image: _choose_source(with_default_tag(image), has_engine=has_engine, dry_run=self._dry_run), new)
-            self._sources.update(zip(new, found, strict=True))
-        sources = {image: self._sources[image] for image in images}
-        for image, source in sources.items():
+        self._choose_new_sources(images)
+
+        stand_ins = {}
+        substitutions = []
+        unchecked = []
+        for image in dict.fromkeys(images):
+            source = self._sources[image]
             _require_components(image, source, components)
-        replaced = {image: source for image, source in sources.items() if source.way == "stand-in"}
-        return ImageCheck(
-            {image: source.name for image, source in replaced.items()},
-            tuple(source.note for source in replaced.values()),
-            tuple(source.note for source in sources.values() if source.way == "unchecked"),
-        )
+            if source.kind == "stand-in":
+                stand_ins[image] = source.name
+                substitutions.append(source.note)
+            elif source.kind == "unchecked":
+                unchecked.append(source.note)
+        return ImageCheck(stand_ins, tuple(substitutions), tuple(unchecked))
+
+    def _choose_new_sources(self, images: Collection[str]) -> None:
+        has_engine = ping(address().unencrypted_host) in ("answers", "silent")
+
+        def choose(image: str) -> _Source:
+            tag = with_default_tag(image)
+            return _choose_source(tag, has_engine=has_engine, dry_run=self._dry_run)
+
+        new_images = [image for image in dict.fromkeys(images) if image not in self._sources]
+        with ThreadPoolExecutor() as pool:
+            self._sources.update(zip(new_images, pool.map(choose, new_images), strict=True))
 
 
-def _require_components(image: str, source: _Source, components: Collection[str]) -> None:
-    if source.built and (missing := missing_components(source.built.part, components)):
-        makers = image if source.way == "stand-in" else source.built.pulled_from
-        for component in missing:
-            if version := removal_version(component, makers or image):
-                raise Refused(
-                    f"run the config with {image}",
-                    f"it needs {component}, which was removed from the Collector in {version}",
-                    "give an older version with --image, or an older chart with --version",
-                )
-        raise Refused(
-            f"run the config with {source.built.tag}",
-            f"the makers' image cannot be pulled, and the lab's own build lacks {', '.join(missing)}",
-            f"bring {makers} into Docker (docker pull, or docker load) and name it with --image; or leave these out of the config",
-        )
+def ensure_deployment_images(
+    progress: Progress, images: Iterable[str], stand_ins: Mapping[str, str]
+) -> dict[str, str]:
+    """Pull or build the images that the running engine lacks, and return each one's tag there.
 
-
-def ensure_deployment_images(progress: Progress, images: Iterable[str], stand_ins: Mapping[str, str]) -> dict[str, str]:
-    """Pull or build the images that the running engine lacks, and return the engine's tag for each name.
-
-    Exactly the images in `stand_ins`, which comes from `ImageChecker.check`, are replaced. The report therefore names what ran.
+    Exactly the images in `stand_ins`, from `ImageChecker.check`, are replaced, so that the report
+    names what ran.
 
     Raises:
         Refused: an image is not available.
@@ -121,94 +142,185 @@ def ensure_deployment_images(progress: Progress, images: Iterable[str], stand_in
     """
     tags = {image: with_default_tag(stand_ins.get(image, image)) for image in images}
     for tag in dict.fromkeys(tags.values()):
-        if own := _lab_image(tag):
-            if own in ON_REQUEST_IMAGES:
-                shippers.ensure_image(progress, own)
-            continue
-        source = _locate(tag, REGISTRY_LONG_TIMEOUT_S, has_engine=True)
-        if isinstance(source, _Unavailable):
-            raise _refusal(tag, source)
-        if source.way == "registry":
-            with progress.step(f"Pulling {source.name}", pull.PULL_TIMEOUT_S):
-                pull.pull_as(source.name, tag)
+        lab_image = _find_lab_image(tag)
+        if lab_image is None:
+            _pull_if_missing(progress, tag)
+        elif lab_image in ON_REQUEST_IMAGES:
+            shippers.ensure_image(progress, lab_image)
     return tags
 
 
-@dataclass(frozen=True, slots=True)
-class _Unavailable:
-    """Says why neither the engine nor the registry has an image. `in_engine` is a clause."""
+def _pull_if_missing(progress: Progress, tag: str) -> None:
+    source = _locate(tag, REGISTRY_LONG_TIMEOUT_S, has_engine=True)
+    if isinstance(source, _NotFound):
+        raise _not_found_error(tag, source)
 
-    in_engine: str
-    answer: registries.Answer
+    if source.kind == "registry":
+        with progress.step(f"Pulling {source.name}", pull.PULL_TIMEOUT_S):
+            pull.pull_as(source.name, tag)
 
 
-def _locate(image: str, timeout_s: float, *, has_engine: bool) -> _Source | _Unavailable:
+def _choose_source(image: str, *, has_engine: bool, dry_run: bool) -> _Source:
+    """Decide where an image comes from, and refuse one that is missing and has no stand-in."""
+    timeout_s = _lookup_timeout_s(dry_run=dry_run)
+
+    if lab_image := _find_lab_image(image):
+        is_built = _will_be_built(lab_image, timeout_s, has_engine=has_engine)
+        return _Source("lab", lab_image.tag, lab_build=lab_image if is_built else None)
+
+    location = _locate(image, timeout_s, has_engine=has_engine)
+    if isinstance(location, _Source):
+        return location
+
+    outcome = location.answer.outcome
+    part = _stand_in_part(image)
+    if outcome == "login" and not has_engine:
+        return _unchecked(image, "it needs a login and Docker is not running.")
+    if outcome == "no answer" and dry_run:
+        if part:
+            fallback = f"Without the registry, a run uses the lab's own build of {part}."
+        else:
+            fallback = "Without the registry, a run needs the image in Docker (docker load)."
+        return _unchecked(image, f"its registry does not answer. {fallback}")
+
+    # A wrong tag or a missing login gets no stand-in, because that is the user's to correct.
+    if part and outcome in ("no answer", "other architecture"):
+        stand_in = image_of_part(part)
+        is_built = _will_be_built(stand_in, timeout_s, has_engine=has_engine)
+        return _replace_image(image, stand_in, location.answer, is_built=is_built)
+    raise _not_found_error(image, location)
+
+
+def _lookup_timeout_s(*, dry_run: bool) -> float:
+    if dry_run:
+        return REGISTRY_TIMEOUT_S
+    if pull.pulled_parts():
+        # Where a registry has served the lab before, a late answer is more likely than a firewall.
+        return REGISTRY_LONG_TIMEOUT_S
+    return registry_timeout_s()
+
+
+def _unchecked(image: str, reason: str) -> _Source:
+    return _Source("unchecked", image, f"The image {image} is unchecked, because {reason}")
+
+
+def _replace_image(
+    image: str, stand_in: Image, answer: registries.Answer, *, is_built: bool
+) -> _Source:
+    why = "its registry does not answer" if answer.outcome == "no answer" else answer.cause
+    if not is_built:
+        note = f"The image {image} is replaced by {stand_in.pulled_from}, because {why}."
+        return _Source("stand-in", stand_in.tag, note)
+
+    build = f"the lab's own build of {stand_in.part} {stand_in.version}"
+    note = f"The image {image} is replaced by {build}, because {why}."
+    if stand_in.part in _BUILD_DIFFERENCES:
+        note += f" {_BUILD_DIFFERENCES[stand_in.part]}"
+    return _Source("stand-in", stand_in.tag, note, lab_build=stand_in)
+
+
+def _locate(image: str, timeout_s: float, *, has_engine: bool) -> _Source | _NotFound:
     """Look for an image in the engine, then in the mirror, and then in its own registry."""
-    architecture = target.engine_architecture() if has_engine else target.HOST_ARCH
-    local = containers.image_architecture(image) if has_engine else architecture if _is_in_stopped_engine(image) else None
-    if local == architecture:
+    if has_engine:
+        architecture = target.engine_architecture()
+        local_architecture = containers.image_architecture(image)
+    else:
+        architecture = target.HOST_ARCH
+        local_architecture = architecture if _is_in_stopped_engine(image) else None
+    if local_architecture == architecture:
         return _Source("engine", image)
+
     for name in pull.names_to_pull(image):
         answer = registries.look_up(name, architecture, timeout_s, through_engine=has_engine)
         if answer.outcome == "found":
             return _Source("registry", name)
-    in_engine = f"Docker has it only for {local}" if local else "Docker does not have it" if has_engine else "Docker is not running"
-    return _Unavailable(in_engine, answer)
+
+    # The last answer is that of the image's own registry.
+    if local_architecture:
+        return _NotFound(f"Docker has it only for {local_architecture}", answer)
+    if has_engine:
+        return _NotFound("Docker does not have it", answer)
+    return _NotFound("Docker is not running", answer)
 
 
-def _choose_source(image: str, *, has_engine: bool, dry_run: bool) -> _Source:
-    # Where a registry has served the lab before, a late answer is more likely than a firewall.
-    timeout_s = REGISTRY_TIMEOUT_S if dry_run else REGISTRY_LONG_TIMEOUT_S if pull.pulled_parts() else registry_timeout_s()
-    if own := _lab_image(image):
-        return _Source("lab", own.tag, built=own if _is_built(own, timeout_s, has_engine=has_engine) else None)
-    found = _locate(image, timeout_s, has_engine=has_engine)
-    if isinstance(found, _Source):
-        return found
-    answer, part = found.answer, STAND_IN_PARTS.get(split_image_name(image)[1].rpartition("/")[2])
-    if answer.outcome == "login" and not has_engine:
-        return _Source("unchecked", image, f"The image {image} is unchecked, because it needs a login and Docker is not running.")
-    if answer.outcome == "no answer" and dry_run:
-        then = f"uses the lab's own build of {part}" if part else "needs the image in Docker (docker load)"
-        note = f"The image {image} is unchecked, because its registry does not answer. Without the registry, a run {then}."
-        return _Source("unchecked", image, note)
-    if part and answer.outcome in ("no answer", "other architecture"):  # A wrong tag or a missing login is the user's to correct.
-        own = image_of_part(part)
-        built = own if _is_built(own, timeout_s, has_engine=has_engine) else None
-        why = "its registry does not answer" if answer.outcome == "no answer" else answer.cause
-        instead = f"the lab's own build of {part} {own.version}" if built else own.pulled_from
-        note = f"The image {image} is replaced by {instead}, because {why}.{_DIFFERENCES.get(part, '') if built else ''}"
-        return _Source("stand-in", own.tag, note, built)
-    raise _refusal(image, found)
+def _is_in_stopped_engine(image: str) -> bool:
+    """Return whether the lab's own engine, which `lab down` stops, has the image in its store."""
+    for index_file in (cache() / "engine" / "image").glob("*/repositories.json"):
+        for tags in read_json(index_file).get("Repositories", {}).values():
+            if any(split_image_name(tag) == split_image_name(image) for tag in tags):
+                return True
+    return False
 
 
-def _refusal(image: str, unavailable: _Unavailable) -> LabError:
-    answer = unavailable.answer
-    advice = {
-        "login": f"docker login {split_image_name(image)[0]}, and check the image's name",
-        "missing": "correct the image's name and tag, or name another image with --image; a private image needs docker login",
-        "other architecture": "name an image for this architecture with --image",
-    }.get(answer.outcome, f"bring it into Docker (docker pull {image}, or docker load), or set {pull.REGISTRY_VARIABLE} to a mirror")
-    registry = f"its registry does not answer ({answer.cause})" if answer.outcome == "no answer" else answer.cause
-    return Refused(f"get the image {image}", f"{unavailable.in_engine}, and {registry}", advice)
+def _find_lab_image(tag: str) -> Image | None:
+    return next((image for image in ALL_IMAGES if image.tag == tag), None)
 
 
-def _lab_image(tag: str) -> Image | None:
-    return next((image for image in (*IMAGES, *ON_REQUEST_IMAGES) if image.tag == tag), None)
+def _stand_in_part(image: str) -> str | None:
+    _, repository, _ = split_image_name(image)
+    return STAND_IN_PARTS.get(repository.rpartition("/")[2])
 
 
-def _is_built(image: Image, timeout_s: float, *, has_engine: bool) -> bool:
-    """Return whether the lab builds this image of its own, instead of pulling the makers'. A lab without images asks the registry."""
+def _will_be_built(image: Image, timeout_s: float, *, has_engine: bool) -> bool:
+    """Return whether the lab builds this image of its own, instead of pulling the makers'."""
     if not image.pulled_from:
         return True
     if shippers.prefers_pulling(image):
         return False
     if pull.has_default_images():
         return True
+
+    # The lab has no images yet, so only the registry can tell.
     name = pull.names_to_pull(image.pulled_from)[0]
-    return registries.look_up(name, target.HOST_ARCH, timeout_s, through_engine=has_engine).outcome != "found"
+    answer = registries.look_up(name, target.HOST_ARCH, timeout_s, through_engine=has_engine)
+    return answer.outcome != "found"
 
 
-def _is_in_stopped_engine(image: str) -> bool:
-    """Return whether the lab's own engine, which `lab down` stops, has the image in its store."""
-    stores = (read_json(path).get("Repositories", {}) for path in (cache() / "engine" / "image").glob("*/repositories.json"))
-    return any(split_image_name(tag) == split_image_name(image) for store in stores for tags in store.values() for tag in tags)
+def _require_components(image: str, source: _Source, components: Collection[str]) -> None:
+    """Refuse a config that needs a component which the lab's own build lacks."""
+    build = source.lab_build
+    if build is None:
+        return
+    missing = missing_components(build.part, components)
+    if not missing:
+        return
+
+    # If the makers have removed a component, their image would not help either.
+    makers_image = image if source.kind == "stand-in" else build.pulled_from
+    for component in missing:
+        if version := removal_version(component, makers_image or image):
+            raise Refused(
+                f"run the config with {image}",
+                f"it needs {component}, which was removed from the Collector in {version}",
+                "give an older version with --image, or an older chart with --version",
+            )
+
+    raise Refused(
+        f"run the config with {build.tag}",
+        f"the makers' image cannot be pulled, and the lab's own build lacks {', '.join(missing)}",
+        f"bring {makers_image} into Docker (docker pull, or docker load) and name it with --image; "
+        "or leave these out of the config",
+    )
+
+
+def _not_found_error(image: str, not_found: _NotFound) -> Refused:
+    answer = not_found.answer
+    cause = f"{not_found.engine_reason}, and {answer.cause}"
+
+    if answer.outcome == "login":
+        registry, _, _ = split_image_name(image)
+        advice = f"docker login {registry}, and check the image's name"
+    elif answer.outcome == "missing":
+        advice = (
+            "correct the image's name and tag, or name another image with --image; "
+            "a private image needs docker login"
+        )
+    elif answer.outcome == "other architecture":
+        advice = "name an image for this architecture with --image"
+    else:
+        cause = f"{not_found.engine_reason}, and its registry does not answer ({answer.cause})"
+        advice = (
+            f"bring it into Docker (docker pull {image}, or docker load), "
+            f"or set {pull.REGISTRY_VARIABLE} to a mirror"
+        )
+    return Refused(f"get the image {image}", cause, advice)

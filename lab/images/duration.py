@@ -1,4 +1,8 @@
-"""Estimates the time to get missing images from the cache's stamps, without an engine."""
+"""Estimates how long it takes to get the missing images, so that a plan can tell the user.
+
+The estimate needs no engine. It reads only the cache's stamps, so an image counts as present if it
+was ever made.
+"""
 
 from collections.abc import Iterable
 
@@ -9,16 +13,19 @@ from lab.images.table import IMAGES, ON_REQUEST_IMAGES
 
 DEFAULT_IMAGES_S = 540.0
 """Building all images of a new cluster takes about this long on 2 cores. Pulling is quicker."""
+
 ONE_IMAGE_S = 60.0
 """Pulling one further image, or building it from finished programs, takes up to this long."""
 
 
 def estimate_missing_images_s(requested_parts: Iterable[str]) -> float:
-    """Return the time to get those of the default and the requested images that were never made."""
+    """Return the time to get the missing default images, and the requested parts beyond those."""
     total_s = DEFAULT_IMAGES_S * state.missing_image_share()
 
-    images = {image.part: image for image in ON_REQUEST_IMAGES}
-    compile_s = {f"go-{one.name or one.recipe}": one.expect_s for one in PROGRAMS}
+    images_by_part = {image.part: image for image in ON_REQUEST_IMAGES}
+    compile_s_by_part = {program.part: program.expect_s for program in PROGRAMS}
+
+    # Walk from the requested parts through their dependencies, and count each part once.
     counted = {image.part for image in IMAGES}
     pending = list(requested_parts)
     while pending:
@@ -27,10 +34,11 @@ def estimate_missing_images_s(requested_parts: Iterable[str]) -> float:
             continue
         counted.add(part)
 
-        if part in compile_s and not last_build_result(part):
-            total_s += compile_s[part]
-        elif part in images and not last_build_result(images[part].stamp):
+        image = images_by_part.get(part)
+        if part in compile_s_by_part and not last_build_result(part):
+            total_s += compile_s_by_part[part]
+        elif image and not last_build_result(image.stamp):
             total_s += ONE_IMAGE_S
-            if not shippers.prefers_pulling(images[part]):
-                pending += images[part].needs
+            if not shippers.prefers_pulling(image):  # A pulled image has no dependencies.
+                pending += image.needs
     return total_s

@@ -1,30 +1,41 @@
-"""Pulls official images and tags them with the lab's names."""
+"""Pulls official images, and gives them the lab's names in the engine.
+
+The result of a pulled part records the name that was pulled. From that, later commands know which
+images were pulled, and whether they came from a *mirror*: a registry that has the official images
+under its own address.
+"""
 
 import os
 import shutil
-from collections.abc import Mapping
 from functools import partial
-from typing import Any
 
 from lab.adapters import shell
 from lab.adapters.kubeconfig import installed_kubectl
 from lab.core.errors import LabError, Refused, Unavailable
-from lab.images import containers, golang, nodes, target
-from lab.images.parts import BuildContext, Part, are_files_present, files_stamp, last_build_result
+from lab.core.progress import Progress
+from lab.images import containers, golang, node_scripts, nodes, target
+from lab.images.parts import (
+    BuildContext,
+    BuildResult,
+    Part,
+    are_files_present,
+    describe_files,
+    last_build_result,
+)
 from lab.images.table import IMAGES, ON_REQUEST_IMAGES, Image, image_of_part
 
 REGISTRY_VARIABLE = "CASCADE_LAB_REGISTRY"
-"""This environment variable holds HOST:PORT of a registry with the official images."""
+"""This environment variable holds HOST:PORT of a mirror."""
 
 PULL_TIMEOUT_S = 1800.0
 """This allows for the 350 MB of kindest/node at 2 Mbit/s."""
 
 PULLABLE_PARTS = frozenset(image.part for image in IMAGES if image.pulled_from)
-"""The images of these parts can be pulled."""
+"""These default parts have an official image."""
 
 
 class ImageNotPulled(Unavailable):
-    """The registry answers but does not provide this image."""
+    """The registry answers, but does not provide the image `source` for this `part`."""
 
     def __init__(self, part: str, source: str, cause: str) -> None:
         super().__init__(f"pull {source}", cause, f"docker pull {source}")
@@ -32,117 +43,170 @@ class ImageNotPulled(Unavailable):
         self.source = source
 
 
+def announce_build_instead(progress: Progress, error: ImageNotPulled) -> None:
+    """Tell the user that an image will be built, and why it could not be pulled."""
+    with progress.step(f"Cannot pull {error.source}; building it instead") as step:
+        step.set_detail(error.cause)
+
+
 def pulled_parts() -> frozenset[str]:
-    """Return the parts whose images were last pulled, not built."""
-    return frozenset(part for part in PULLABLE_PARTS if "pulled" in last_build_result(image_of_part(part).stamp))
+    """Return the default parts whose images were last pulled, and not built."""
+    return frozenset(
+        part for part in PULLABLE_PARTS if "pulled" in last_build_result(image_of_part(part).stamp)
+    )
 
 
 def has_default_images() -> bool:
-    """Return whether the lab has got its images before, in either way."""
+    """Return whether the lab has pulled or built its images before."""
     return bool(last_build_result(image_of_part("python").stamp))
 
 
 def mirror() -> str:
-    """Return the registry that replaces the publishers' own: the one in `REGISTRY_VARIABLE`, or else the one that the images came from."""
-    pulled = (
-        (str(last_build_result(image.stamp).get("pulled", "")), f"/{image.pulled_from}".partition("@")[0])
-        for image in IMAGES
-        if image.pulled_from
-    )
-    return os.environ.get(REGISTRY_VARIABLE) or next((name.removesuffix(end) for name, end in pulled if name.endswith(end)), "")
+    """Return the mirror in `REGISTRY_VARIABLE`, or else the one that served the images, or ""."""
+    if chosen := os.environ.get(REGISTRY_VARIABLE):
+        return chosen
+
+    for image in IMAGES:
+        if image.pulled_from:
+            pulled_name = str(last_build_result(image.stamp).get("pulled", ""))
+            path_in_mirror = f"/{_without_digest(image.pulled_from)}"
+            if pulled_name.endswith(path_in_mirror):
+                return pulled_name.removesuffix(path_in_mirror)
+    return ""
 
 
 def names_to_pull(image: str) -> list[str]:
-    """Return the names under which to look for an image: in the mirror, if there is one, and then in its own registry."""
-    return [f"{registry}/{image}", image] if (registry := mirror()) else [image]
+    """Return the names to try for an image: in the mirror, if any, and then in its own registry."""
+    registry = mirror()
+    return [f"{registry}/{image}", image] if registry else [image]
 
 
 def pull_as(source: str, tag: str) -> None:
-    """Pull an image, and leave it in the engine under `tag`.
+    """Pull an image that is no part, and leave it in the engine under `tag`.
+
+    The name `source` stays in the engine only if it was there before, or is the tag.
 
     Raises:
-        Refused: it is made for another architecture.
-        LabError: the registry does not provide it.
+        Refused: the image is made for another architecture.
+        LabError: the registry does not provide the image.
     """
     was_present = containers.image_id(source) is not None
     shell.run(["docker", "pull", "--quiet", source], timeout_s=PULL_TIMEOUT_S)
-    mismatch = _architecture_mismatch(source)
-    if not mismatch:
-        shell.run(["docker", "tag", source, tag], timeout_s=60)
-    if not was_present and (mismatch or source != tag):
-        shell.run(["docker", "image", "rm", source], timeout_s=60)
-    if mismatch:
+
+    if mismatch := _architecture_mismatch(source):
+        if not was_present:
+            _remove_name(source)
         raise Refused(f"use the image {source}", mismatch, "name an image for this architecture")
 
-
-def _architecture_mismatch(tag: str) -> str | None:
-    """Return why the nodes cannot run this image. Docker pulls an image that exists for one architecture on any machine."""
-    found, needed = containers.image_architecture(tag), target.engine_architecture()
-    return None if found == needed else f"it is made for {found}, but Docker runs on {needed}"
-
-
-def _is_usable(made: Mapping[str, Any]) -> bool:
-    return containers.is_image_present(made) and not _architecture_mismatch(made["tag"])
+    shell.run(["docker", "tag", source, tag], timeout_s=60)
+    if not was_present and source != tag:
+        _remove_name(source)
 
 
 def pulled_image_part(image: Image, registry: str = "") -> Part:
-    """Return a part that pulls an official image.
+    """Return a part that pulls an official image, from the mirror `registry` if one is given.
 
-    It is up to date whichever registry it came from.
+    The mirror is not in the cache key, so the part is up to date whichever registry it came from.
     """
-    make = containers.removing_old_image(image.stamp, partial(_pull_image, image=image, registry=registry))
-    adapted = (nodes.ADAPT_NODE,) if image.part == "kindest-node" else ()
-    settings = ("pulled", str(image.pulled_from), image.tag, *adapted)
+    settings = ["pulled", str(image.pulled_from), image.tag]
+    if image.part == "kindest-node":
+        settings.append(node_scripts.FOR_PULLED_KINDEST_NODE)
+
+    pull_image = partial(_pull_image, image=image, registry=registry)
     return Part(
         image.part,
-        make,
-        _is_usable if image in ON_REQUEST_IMAGES else containers.is_image_present,
-        settings=settings,
+        containers.removing_old_image(image.stamp, pull_image),
+        _is_present_and_runs if image in ON_REQUEST_IMAGES else containers.is_image_present,
+        settings=tuple(settings),
         expect_s=60,
         stamp=image.stamp,
     )
 
 
-def kubectl_part() -> Part:
-    """Return a part that copies kubectl from the pulled node image, or the user's own if that one cannot run on this machine."""
+def _pull_image(context: BuildContext, image: Image, registry: str) -> BuildResult:
+    source = str(image.pulled_from)
+    if registry:  # A mirror has the same tag, but not the publisher's digest.
+        source = f"{registry}/{_without_digest(source)}"
+    name_in_engine = _name_after_pull(source)
+    was_present = containers.image_id(name_in_engine) is not None
 
-    def make(context: BuildContext) -> dict[str, Any]:
-        program = golang.binary_path("kubectl")
-        program.parent.mkdir(parents=True, exist_ok=True)
-        if not target.is_native_platform():
-            if (own := installed_kubectl()) is None:
-                raise Unavailable("find kubectl", "it is not installed", "brew install kubectl")
-            program.unlink(missing_ok=True)  # Homebrew's file is read-only, and so is an earlier copy.
-            shutil.copy(own, program)
-            return files_stamp(program)
-        with containers.temporary_container(str(context.made["kindest-node"]["image"])) as container:
-            shell.run(["docker", "cp", f"{container}:/usr/bin/kubectl", str(program)], timeout_s=120)
-        return files_stamp(program)
-
-    return Part("kubectl", make, are_files_present, ("kindest-node",), expect_s=3)
-
-
-def _pull_image(context: BuildContext, image: Image, registry: str) -> dict[str, Any]:
-    asked = str(image.pulled_from)
-    if registry:  # Other registries have the same tag, but not the publisher's digest.
-        asked = f"{registry}/{asked.partition('@')[0]}"
-    name, _, digest = asked.partition("@")
-    here = f"{name.rpartition(':')[0]}@{digest}" if digest else name
-    was_present = containers.image_id(here) is not None
-    context.step.set_detail(f"pulling {asked}, log {context.log}")
+    context.step.set_detail(f"pulling {source}, log {context.log}")
     try:
-        shell.run(["docker", "pull", "--quiet", asked], timeout_s=PULL_TIMEOUT_S, log=context.log)
-    except LabError as refused:
-        raise ImageNotPulled(image.part, asked, refused.cause) from refused
-    if mismatch := _architecture_mismatch(here):
+        shell.run(["docker", "pull", "--quiet", source], timeout_s=PULL_TIMEOUT_S, log=context.log)
+    except LabError as error:
+        raise ImageNotPulled(image.part, source, error.cause) from error
+
+    if mismatch := _architecture_mismatch(name_in_engine):
         if not was_present:
-            shell.run(["docker", "image", "rm", here], timeout_s=60)
-        raise ImageNotPulled(image.part, asked, mismatch)
+            _remove_name(name_in_engine)
+        raise ImageNotPulled(image.part, source, mismatch)
+
     if image.part == "kindest-node":
-        made = nodes.adapt_published_node(here, image.tag)
+        result = nodes.adapt_published_node(name_in_engine, image.tag)
     else:
-        shell.run(["docker", "tag", here, image.tag], timeout_s=60)
-        made = containers.image_stamp(image.tag)
+        shell.run(["docker", "tag", name_in_engine, image.tag], timeout_s=60)
+        result = containers.describe_image(image.tag)
+
     if not was_present:
-        shell.run(["docker", "image", "rm", here], timeout_s=60)
-    return {**made, "pulled": asked}
+        _remove_name(name_in_engine)
+    return {**result, "pulled": source}
+
+
+def kubectl_part() -> Part:
+    """Return a part that provides kubectl where the node image is pulled."""
+    return Part("kubectl", _copy_kubectl, are_files_present, needs=("kindest-node",), expect_s=3)
+
+
+def _copy_kubectl(context: BuildContext) -> BuildResult:
+    """Copy the node image's kubectl into the cache, or the user's if that one cannot run here."""
+    destination = golang.binary_path("kubectl")
+    destination.parent.mkdir(parents=True, exist_ok=True)
+
+    if target.is_native_platform():
+        node_image = str(context.results["kindest-node"]["image"])
+        with containers.temporary_container(node_image) as container:
+            argv = ["docker", "cp", f"{container}:/usr/bin/kubectl", str(destination)]
+            shell.run(argv, timeout_s=120)
+    else:
+        users_kubectl = installed_kubectl()
+        if users_kubectl is None:
+            raise Unavailable("find kubectl", "it is not installed", "brew install kubectl")
+        destination.unlink(missing_ok=True)  # Homebrew's file is read-only, and so is a copy.
+        shutil.copy(users_kubectl, destination)
+
+    return describe_files(destination)
+
+
+def _is_present_and_runs(result: BuildResult) -> bool:
+    return containers.is_image_present(result) and not _architecture_mismatch(result["tag"])
+
+
+def _architecture_mismatch(tag: str) -> str | None:
+    """Return why the nodes cannot run this image, or None if they can.
+
+    An image that exists for only one architecture is pulled on any machine, without an error.
+    """
+    actual = containers.image_architecture(tag)
+    needed = target.engine_architecture()
+    if actual == needed:
+        return None
+    return f"it is made for {actual}, but Docker runs on {needed}"
+
+
+def _name_after_pull(source: str) -> str:
+    """Return the engine's name for a pulled image. NAME:TAG@DIGEST becomes NAME@DIGEST."""
+    tagged_name, _, digest = source.partition("@")
+    if not digest:
+        return tagged_name
+
+    repository, _, _ = tagged_name.rpartition(":")
+    return f"{repository}@{digest}"
+
+
+def _without_digest(name: str) -> str:
+    return name.partition("@")[0]
+
+
+def _remove_name(name: str) -> None:
+    """Remove one name of an image. The engine deletes the image with its last name."""
+    shell.run(["docker", "image", "rm", name], timeout_s=60)

@@ -1,4 +1,8 @@
-"""Provides the programs that render charts and kustomizations on this machine. They need no container engine."""
+"""Provides helm and kubectl, with which the lab renders a user's charts and kustomizations.
+
+Both run on this machine and need no container engine. If the user has not installed one of them,
+it is downloaded from conda-forge into the lab's cache on first use.
+"""
 
 from pathlib import Path
 
@@ -9,38 +13,57 @@ from lab.core.paths import cache
 from lab.core.progress import Progress
 from lab.images import conda, golang
 
+HELM_INSTALL_URL = "https://helm.sh/docs/intro/install"
+KUBECTL_INSTALL_URL = "https://kubernetes.io/docs/tasks/tools"
+
 
 def ensure_helm(progress: Progress) -> Path:
-    """Return the user's helm, which knows their repositories and plugins, or else the lab's, which is downloaded on first use.
+    """Return the user's helm, which knows their repositories and plugins, or else the lab's.
 
     Raises:
         Unavailable: helm is not installed and cannot be downloaded.
     """
-    return shell.which("helm") or _download_once(progress, "helm", conda.HELM, "https://helm.sh/docs/intro/install")
+    if users_helm := shell.which("helm"):
+        return users_helm
+    return _download_once(progress, "helm", conda.HELM, HELM_INSTALL_URL)
 
 
 def ensure_kubectl(progress: Progress) -> Path:
-    """Return the kubectl of the lab's cluster, or else the user's, or else one that is downloaded on first use.
+    """Return the kubectl of the lab's cluster, or else the user's, or else a downloaded one.
 
     Raises:
         Unavailable: kubectl is not installed and cannot be downloaded.
     """
-    if (own := golang.binary_path("kubectl")).is_file():
-        return own
-    return installed_kubectl() or _download_once(progress, "kubectl", conda.KUBECTL, "https://kubernetes.io/docs/tasks/tools")
+    clusters_kubectl = golang.binary_path("kubectl")
+    if clusters_kubectl.is_file():
+        return clusters_kubectl
+
+    if users_kubectl := installed_kubectl():
+        return users_kubectl
+    return _download_once(progress, "kubectl", conda.KUBECTL, KUBECTL_INSTALL_URL)
 
 
-def _download_once(progress: Progress, name: str, packages: conda.PrebuiltPackages, instructions: str) -> Path:
-    path = cache() / "tools" / f"{name}-{packages.version}" / name
-    if path.is_file():
-        return path
+def _download_once(
+    progress: Progress, name: str, packages: conda.PrebuiltPackages, install_url: str
+) -> Path:
+    """Return the path of the program `name` in the cache, after downloading it if necessary."""
+    program = cache() / "tools" / f"{name}-{packages.version}" / name
+    if program.is_file():
+        return program
+
     log = cache() / "logs" / f"{name}.log"
     log.parent.mkdir(parents=True, exist_ok=True)
     log.unlink(missing_ok=True)
+
+    title = f"Downloading {name} {packages.version} into the cache"
     try:
-        with progress.step(f"Downloading {name} {packages.version} into the cache", conda.FETCH_TIMEOUT_S) as step:
-            conda.download_programs(step, log, packages, {name: path})
-    except LabError as failed:
-        cause = f"it is not on PATH, and the download from conda-forge failed: {conda.short_cause(failed)}"
-        raise Unavailable(f"get {name}", cause, f"install it ({instructions}), then run the same command again") from failed
-    return path
+        with progress.step(title, conda.FETCH_TIMEOUT_S) as step:
+            conda.download_programs(step, log, packages, {name: program})
+    except LabError as error:
+        reason = conda.short_cause(error)
+        raise Unavailable(
+            f"get {name}",
+            f"it is not on PATH, and the download from conda-forge failed: {reason}",
+            f"install it ({install_url}), then run the same command again",
+        ) from error
+    return program

@@ -11,7 +11,7 @@ import pytest
 from lab.adapters import shell
 from lab.adapters.registry import why_image_unavailable
 from lab.core.errors import LabError, Refused, Unavailable
-from lab.images import auto, build, containers, golang, nodes, parts, pull, shippers, state
+from lab.images import auto, build, built_parts, containers, golang, node_scripts, nodes, parts, pull, shippers, state
 from lab.images.parts import Part
 from lab.images.table import image_of_part
 from tests.support.fakes import FakeProgress, FakeStep
@@ -104,7 +104,7 @@ def test_a_light_start_gets_no_consul_vault_or_balancer_and_a_full_start_adds_on
             made[part.name] = {"pulled": part.name} if "pulled" in part.settings else {"image": part.name}
             return made[part.name]
 
-        return replace(part, make=make, present=bool, tools=())
+        return replace(part, make=make, is_present=bool, tools=())
 
     monkeypatch.setattr(auto, "default_parts", lambda *words, **named: list(map(recorded, real_parts(*words, **named))))
     monkeypatch.setattr(auto, "registry_error", lambda *_: refusal)
@@ -128,7 +128,7 @@ def build_node(monkeypatch, part):
     monkeypatch.setattr(shell, "run", lambda argv, **_: "")
     monkeypatch.setattr(nodes, "import_images", lambda _, __, tags, drop: imported.extend(tags))
     monkeypatch.setattr(nodes, "commit_node_image", lambda _, tag: {"tag": tag})
-    build._part_to_build(part).make(parts.BuildContext(FakeStep(), "log", {}))
+    built_parts.part_to_build(part).make(parts.BuildContext(FakeStep(), "log", {}))
     return ran, imported
 
 
@@ -189,8 +189,8 @@ def test_a_certificate_bundle_that_is_a_link_reaches_the_builder_as_a_file(monke
 
     monkeypatch.setenv("PIP_CERT", str(tmp_path / "link.crt"))
     monkeypatch.setattr(shell, "run", docker_build)
-    monkeypatch.setattr(containers, "image_stamp", lambda tag: {"tag": tag})
-    build._build_with_pip("workload", parts.BuildContext(FakeStep(), "log", {}))
+    monkeypatch.setattr(containers, "describe_image", lambda tag: {"tag": tag})
+    built_parts._build_with_pip("workload", parts.BuildContext(FakeStep(), "log", {}))
     assert packed == [b"certificates"]
 
 
@@ -199,7 +199,7 @@ def test_a_pulled_node_gives_containerd_a_finite_limit_of_open_files(tmp_path):
     for file, text in ((unit, "[Service]\nLimitNOFILE=infinity\n"), (tmp_path / "etc/containerd/config.toml", "")):
         file.parent.mkdir(parents=True)
         file.write_text(text)
-    shell.run(["sh", "-c", re.sub(r"(?<=[ >])/(?=etc/|kind/)", f"{tmp_path}/", nodes.ADAPT_NODE)], timeout_s=10)
+    shell.run(["sh", "-c", re.sub(r"(?<=[ >])/(?=etc/|kind/)", f"{tmp_path}/", node_scripts.FOR_PULLED_KINDEST_NODE)], timeout_s=10)
     settings = "".join(file.read_text() for file in (unit, *unit.parent.glob("containerd.service.d/*.conf")))
     (limit,) = re.findall(r"LimitNOFILE=(.*)", settings)
     assert int(limit) > 16_384, "a patched Fluent Bit may hold one file for each of this many chunks"

@@ -4,7 +4,7 @@ import pytest
 
 from lab.core.errors import LabError, Refused
 from lab.images import build, schedule
-from lab.images.parts import Part, build_record_path, cached_result
+from lab.images.parts import Part, cached_result, stamp_path
 from tests.support.fakes import FakeClock, FakeProgress
 
 
@@ -22,7 +22,7 @@ class PartFactory:
                 raise LabError(f"make {name}", "told to fail")
             self.made.append(name)
             self.gone.discard(name)
-            return {"name": name, "from": sorted(context.made)}
+            return {"name": name, "from": sorted(context.results)}
 
         return Part(name, make, lambda _: name not in self.gone, needs, **more)
 
@@ -75,7 +75,7 @@ def test_a_failed_build_resumes_after_the_finished_parts(factory):
 def test_a_broken_stamp_counts_as_none(factory):
     part = factory.part("base")
     make([part])
-    build_record_path("base").write_text('{"key": ')
+    stamp_path("base").write_text('{"key": ')
     assert cached_result(part, {}) is None
 
 
