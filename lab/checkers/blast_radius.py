@@ -1,6 +1,8 @@
-"""Measures the blast radius in a run with several clusters: which pods stopped answering users, and when each cluster recovered.
+"""Measures the blast radius of a run with several clusters: which pods stopped answering users.
 
-A pod of the steady phase and its successive replacements count as one, so an evicted pod's gap ends when a replacement answers.
+Frequent `answers` events list the pods that have answered a request. A pod of the steady phase and
+its successive replacements form one *lineage*, and count as one pod. So the gap of an evicted pod
+ends when its replacement answers.
 """
 
 from collections import defaultdict
@@ -11,17 +13,17 @@ from typing import Literal
 from pydantic import Field
 
 from lab.checkers.links.nodes_not_ready import ready_intervals
+from lab.checkers.periods import Period, length_s
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.history.history import Event, History
 
 POD_DOWN_AFTER_S = 30.0
-"""A pod is down if it answers no request for longer than this. Losing a node and replacing its pods takes about as long."""
+"""A pod is down after this time without an answer. Replacing a lost node's pods takes as long."""
 REQUESTS_PER_GAP_MIN = 9.0
-"""A pod must get this many requests in `POD_DOWN_AFTER_S` on average. With fewer, a healthy pod may get none by chance."""
+"""With fewer requests in `POD_DOWN_AFTER_S` on average, a healthy pod may get none by chance."""
 UNOBSERVED_S_MAX = 10.0
 """A longer time without an `answers` event could hide a gap."""
-
 
 _Outcome = Literal["unaffected", "recovered", "may have recovered", "not recovered"]
 
@@ -31,8 +33,12 @@ class PodResult(VerdictPart):
 
     pod: str
     node: str
-    hit: bool = Field(description="a fault acted on the pod or its node; a Kafka outage hits all pods")
-    gaps_s: list[tuple[float, float]] = Field(description="start and end of each period of over 30 s without an answer, on the run clock")
+    hit: bool = Field(
+        description="a fault acted on the pod or its node; a Kafka outage hits all pods"
+    )
+    gaps_s: list[tuple[float, float]] = Field(
+        description="start and end of each period of over 30 s without an answer, on the run clock"
+    )
 
 
 class ClusterResult(VerdictPart):
@@ -45,7 +51,8 @@ class ClusterResult(VerdictPart):
     pods_down: int
     outcome: _Outcome
     recovered_after_s: float | None = Field(
-        description="time from the end of the steady phase until all nodes were Ready and all pods answered again; null for other outcomes"
+        description="time from the end of the steady phase until all nodes were Ready "
+        "and all pods answered again; null for other outcomes"
     )
     pod_results: list[PodResult]
 
@@ -62,98 +69,163 @@ class BlastRadius(VerdictPart):
     clusters: list[ClusterResult]
 
 
-def unknown_reasons(history: History, times: RunTimes) -> list[str]:
-    """Return the reasons why the blast radius of a run with several clusters cannot be measured."""
-    if not _app_nodes_by_cluster(history):
-        return []
-    workload = history.experiment.workload
-    observed_s = [times.steady_end_s, *(event.at_s for event in history.events_of("answers") if times.is_judged(event.at_s)), times.end_s]
-    if (unobserved_s := max(end_s - begin_s for begin_s, end_s in pairwise(observed_s))) > UNOBSERVED_S_MAX:
-        return [f"the pods' answers were not observed for {unobserved_s:.0f} s"]
-    if not any(event.at_s < times.steady_end_s for event in history.events_of("pod")):
-        return ["the pods of the steady phase were not recorded"]
-    if workload.requests_per_s < (needed := REQUESTS_PER_GAP_MIN * workload.pods / POD_DOWN_AFTER_S):
-        return [f"a healthy pod may get no request for {POD_DOWN_AFTER_S:.0f} s: raise workload.requests_per_s to {needed:g}"]
-    return []
-
-
 def measure_blast_radius(history: History, times: RunTimes) -> BlastRadius | None:
-    """Return the blast radius, or None if the run has a single cluster or there are `unknown_reasons`."""
-    layout = _app_nodes_by_cluster(history)
-    if not layout or unknown_reasons(history, times):
+    """Return the blast radius, or None with one cluster or if there are `unknown_reasons`."""
+    nodes_by_cluster = _app_nodes_by_cluster(history)
+    if not nodes_by_cluster or unknown_reasons(history, times):
         return None
-    app_nodes = [node for nodes in layout for node in nodes]
-    hit_nodes = {node for fault in history.faults for node in fault.nodes or app_nodes}
+
+    # A fault that names no nodes, such as an outage of Kafka, hits them all.
+    app_nodes = [node for nodes in nodes_by_cluster for node in nodes]
+    hit_nodes: set[str] = set()
+    for fault in history.faults:
+        hit_nodes.update(fault.nodes or app_nodes)
+
     answers_s = defaultdict(list)
-    for event in history.events_of("answers"):
-        for pod in event["pods"] if times.is_judged(event.at_s) else ():
-            answers_s[pod].append(event.at_s)
-    clusters = [_judge_cluster(history, times, number, hit_nodes, answers_s) for number, nodes in enumerate(layout, 1) if nodes]
-    down = [bool(pod.gaps_s) for cluster in clusters for pod in cluster.pod_results]
-    not_hit_down = [bool(pod.gaps_s) for cluster in clusters for pod in cluster.pod_results if not pod.hit]
+    for event in times.judged_events(history, "answers"):
+        for name in event["pods"]:
+            answers_s[name].append(event.at_s)
+
+    clusters = [
+        _judge_cluster(history, times, number, nodes, hit_nodes, answers_s)
+        for number, nodes in enumerate(nodes_by_cluster, start=1)
+        if nodes
+    ]
+
+    pods = [pod for cluster in clusters for pod in cluster.pod_results]
+    not_hit = [pod for pod in pods if not pod.hit]
     return BlastRadius(
-        pods=len(down),
-        pods_down=sum(down),
-        pods_down_share=sum(down) / max(1, len(down)),
-        pods_not_hit=len(not_hit_down),
-        pods_not_hit_down=sum(not_hit_down),
-        pods_not_hit_down_share=sum(not_hit_down) / len(not_hit_down) if not_hit_down else None,
+        pods=len(pods),
+        pods_down=_count_down(pods),
+        pods_down_share=_count_down(pods) / max(1, len(pods)),
+        pods_not_hit=len(not_hit),
+        pods_not_hit_down=_count_down(not_hit),
+        pods_not_hit_down_share=_count_down(not_hit) / len(not_hit) if not_hit else None,
         clusters=clusters,
     )
 
 
+def unknown_reasons(history: History, times: RunTimes) -> list[str]:
+    """Say why the blast radius of a run with several clusters cannot be measured."""
+    if not _app_nodes_by_cluster(history):
+        return []
+
+    observed_s = [event.at_s for event in times.judged_events(history, "answers")]
+    unobserved_s = max(map(length_s, _pauses_between(observed_s, times)))
+    if unobserved_s > UNOBSERVED_S_MAX:
+        return [f"the pods' answers were not observed for {unobserved_s:.0f} s"]
+
+    if not any(event.at_s < times.steady_end_s for event in history.events_of("pod")):
+        return ["the pods of the steady phase were not recorded"]
+
+    workload = history.experiment.workload
+    needed_per_s = REQUESTS_PER_GAP_MIN * workload.pods / POD_DOWN_AFTER_S
+    if workload.requests_per_s < needed_per_s:
+        problem = f"a healthy pod may get no request for {POD_DOWN_AFTER_S:.0f} s"
+        return [f"{problem}: raise workload.requests_per_s to {needed_per_s:g}"]
+    return []
+
+
 def _app_nodes_by_cluster(history: History) -> list[list[str]]:
-    return list((history.header.get("settings") or {}).get("app_nodes_by_cluster", ()))
+    settings = history.header.get("settings") or {}
+    return list(settings.get("app_nodes_by_cluster", ()))
 
 
 def _judge_cluster(
-    history: History, times: RunTimes, number: int, hit_nodes: Collection[str], answers_s: Mapping[str, list[float]]
+    history: History,
+    times: RunTimes,
+    number: int,
+    nodes: Sequence[str],
+    hit_nodes: Collection[str],
+    answers_s: Mapping[str, list[float]],
 ) -> ClusterResult:
-    nodes = _app_nodes_by_cluster(history)[number - 1]
     events = [event for event in history.events_of("pod") if event.get("cluster") == number]
-    steady = {event["pod"]: event for event in events if event.at_s < times.steady_end_s}
     replacements = _pair_replacements([event for event in events if times.is_judged(event.at_s)])
-    results, trouble_ends_s = [], []
-    for node, pod in sorted((str(last.get("node")), pod) for pod, last in steady.items() if last["change"] == "running"):
-        successors: list[str | None] = [pod]
-        while (latest := successors[-1]) in replacements:
-            successors.append(replacements.pop(latest or ""))
-        moments_s = sorted(at_s for name in successors for at_s in answers_s.get(name or "", ()))
-        gaps_s = [
-            (begin_s, end_s)
-            for begin_s, end_s in pairwise([times.steady_end_s, *moments_s, times.end_s])
-            if end_s - begin_s > POD_DOWN_AFTER_S
-        ]
-        results.append(PodResult(pod=pod, node=node, hit=node in hit_nodes, gaps_s=gaps_s))
+
+    pods = []
+    trouble_ends_s = []
+    for node, pod in _steady_pods(events, times):
+        lineage = _pop_lineage(pod, replacements)
+        answered_s = sorted(at_s for name in lineage for at_s in answers_s.get(name, ()))
+        pauses_s = _pauses_between(answered_s, times)
+        gaps_s = [pause_s for pause_s in pauses_s if length_s(pause_s) > POD_DOWN_AFTER_S]
+        pods.append(PodResult(pod=pod, node=node, hit=node in hit_nodes, gaps_s=gaps_s))
+
+        # Even without a gap, the trouble lasts until the last replacement has answered.
         trouble_ends_s += [end_s for _, end_s in gaps_s]
-        if latest != pod:
-            trouble_ends_s.append(min(answers_s.get(latest or "", ()), default=times.end_s))
-    intervals = ready_intervals(history, times.end_s)
-    lost = [
-        (node, part.end_s) for node in nodes for part in intervals.get(node, ()) if part.ready != "True" and times.is_judged(part.end_s)
-    ]
-    last_s = max([*trouble_ends_s, *(end_s for _, end_s in lost)], default=None)
-    outcome: _Outcome = "unaffected" if last_s is None else _recovery_outcome(times.end_s - last_s, history.experiment.recovery_stable_s)
+        if lineage[-1] != pod:
+            trouble_ends_s.append(min(answers_s.get(lineage[-1], ()), default=times.end_s))
+
+    lost_until_s = _lost_nodes_until_s(history, times, nodes)
+    trouble_end_s = max([*trouble_ends_s, *lost_until_s.values()], default=None)
+
+    outcome: _Outcome = "unaffected"
+    recovered_after_s = None
+    if trouble_end_s is not None:
+        outcome = _outcome(times.end_s - trouble_end_s, history.experiment.recovery_stable_s)
+        if outcome == "recovered":
+            recovered_after_s = round(trouble_end_s - times.steady_end_s, 1)
+
     return ClusterResult(
         cluster=number,
         app_nodes=len(nodes),
-        nodes_lost=len(dict(lost)),
-        pods=len(results),
-        pods_down=sum(bool(result.gaps_s) for result in results),
+        nodes_lost=len(lost_until_s),
+        pods=len(pods),
+        pods_down=_count_down(pods),
         outcome=outcome,
-        recovered_after_s=round(last_s - times.steady_end_s, 1) if last_s is not None and outcome == "recovered" else None,
-        pod_results=results,
+        recovered_after_s=recovered_after_s,
+        pod_results=pods,
     )
 
 
-def _recovery_outcome(steady_s: float, needed_s: float) -> _Outcome:
-    if steady_s <= 0:
-        return "not recovered"
-    return "recovered" if steady_s >= needed_s else "may have recovered"
+def _steady_pods(events: Sequence[Event], times: RunTimes) -> list[tuple[str, str]]:
+    """Return the node and name of each pod that ran when the steady phase ended, sorted."""
+    last_events = {event["pod"]: event for event in events if event.at_s < times.steady_end_s}
+    running = [event for event in last_events.values() if event["change"] == "running"]
+    return sorted((str(event.get("node")), event["pod"]) for event in running)
 
 
-def _pair_replacements(events: Sequence[Event]) -> dict[str, str | None]:
-    """Map each pod that was removed to its replacement, or to None. A ReplicaSet does not name the pairs, so they are matched in order."""
-    removed = dict.fromkeys(event["pod"] for event in events if event["change"] in ("evicting", "failed", "deleted"))
+def _pair_replacements(events: Sequence[Event]) -> dict[str, str]:
+    """Map each pod that was removed to its replacement, or to "" if it got none."""
+    removals = [event for event in events if event["change"] in ("evicting", "failed", "deleted")]
+    removed = dict.fromkeys(event["pod"] for event in removals)
+
+    # A ReplicaSet does not name the pairs, so they are matched in order.
     created = iter([event["pod"] for event in events if event["change"] == "created"])
-    return {pod: next(created, None) for pod in removed}
+    return {pod: next(created, "") for pod in removed}
+
+
+def _pop_lineage(pod: str, replacements: dict[str, str]) -> list[str]:
+    """Return the pod and its successive replacements, which are removed from `replacements`."""
+    lineage = [pod]
+    while lineage[-1] in replacements:
+        lineage.append(replacements.pop(lineage[-1]))
+    return lineage
+
+
+def _pauses_between(moments_s: Sequence[float], times: RunTimes) -> list[Period]:
+    return list(pairwise([times.steady_end_s, *moments_s, times.end_s]))
+
+
+def _lost_nodes_until_s(
+    history: History, times: RunTimes, nodes: Sequence[str]
+) -> dict[str, float]:
+    """Return the nodes that were lost, each with the end of its last loss."""
+    intervals = ready_intervals(history, times.end_s)
+
+    lost_until_s = {}
+    for node in nodes:
+        for state in intervals.get(node, ()):
+            if state.is_lost and times.is_judged(state.end_s):
+                lost_until_s[node] = state.end_s
+    return lost_until_s
+
+
+def _outcome(stable_s: float, needed_s: float) -> _Outcome:
+    if stable_s <= 0:
+        return "not recovered"
+    return "recovered" if stable_s >= needed_s else "may have recovered"
+
+
+def _count_down(pods: Sequence[PodResult]) -> int:
+    return sum(1 for pod in pods if pod.gaps_s)

@@ -1,4 +1,8 @@
-"""Decides whether a run that is expected to hold is calm enough to stop early."""
+"""Decides whether a run that is expected to hold is calm enough to stop early.
+
+The runner asks this while the run is in progress. Being calm is stricter than having recovered:
+no link may be unknown, no node may be starved, and no flood of logs may be yet to come.
+"""
 
 from collections.abc import Sequence
 
@@ -10,31 +14,41 @@ from lab.checkers.series import present_values, samples_between
 from lab.history.history import History
 
 CALM_S = 60.0
-"""Chosen: this is three grace periods of a node in `cascade`, and as long as a collapse is watched after its last link."""
+"""The platform must be calm for this long. Chosen: three grace periods of a node in `cascade`,
+and as long as a collapse is watched after its last link."""
 
 
 def is_calm(history: History, times: RunTimes, links: Sequence[LinkResult]) -> bool:
-    """Return whether the platform has been steady for the last `CALM_S`, and the backlog of logs has drained or is draining."""
+    """Return whether the platform has been steady for `CALM_S`, and the backlog is draining."""
     if any(link.status == "unknown" for link in links):
         return False
-    by_number = {link.link: link for link in links}
-    conditions = {**recovery.platform_conditions(history, times), **recovery.link_conditions(links)}
-    starved = by_number[node_starved.LINK.number]
-    if starved.status == "fired":  # A recovery allows starved nodes, but here they may only be slow to fail.
-        conditions[recovery.Problem("nodes were starved")] = starved.recovered_at_s
-    if recovery.recovered_at_s(conditions, times.end_s, max(CALM_S, history.experiment.recovery_stable_s)) is None:
+
+    links_by_number = {link.link: link for link in links}
+    conditions = recovery.all_conditions(history, times, links)
+
+    # A recovery allows starved nodes, but here they may only be slow to fail.
+    starvation = links_by_number[node_starved.LINK.number]
+    if starvation.status == "fired":
+        conditions[recovery.Problem("nodes were starved")] = starvation.recovered_at_s
+
+    needed_s = max(CALM_S, history.experiment.recovery_stable_s)
+    if recovery.recovered_at_s(conditions, times.end_s, needed_s) is None:
         return False
-    logs = by_number[log_flood.LINK.number]
-    return logs.status == "unmeasured" or _is_draining(history, times, logs)
+
+    flood = links_by_number[log_flood.LINK.number]
+    return flood.status == "unmeasured" or _is_draining(history, times, flood)
 
 
-def _is_draining(history: History, times: RunTimes, logs: LinkResult) -> bool:
-    """Check each node, because the total can shrink while one node's shippers still wait to retry, and their flood is yet to come."""
-    growth = log_flood.growth_bytes_per_s([logs])
+def _is_draining(history: History, times: RunTimes, flood: LinkResult) -> bool:
+    """Return whether the backlog does not grow, and is small or shrinking on every node."""
+    growth = log_flood.growth_bytes_per_s([flood])
     if growth is None or growth > 0:
         return False
+
+    # The total can shrink while one node's shippers still wait to retry, and have yet to flood.
     for node in history.targets("log_backlog_bytes"):
-        sizes = present_values(samples_between(history.samples("log_backlog_bytes", node), times.end_s - CALM_S, times.end_s))
-        if not sizes or sizes[-1] >= max(sizes[0], logs.evidence["backlog_bound_bytes"]):
+        backlog = history.samples("log_backlog_bytes", node)
+        sizes = present_values(samples_between(backlog, times.end_s - CALM_S, times.end_s))
+        if not sizes or sizes[-1] >= max(sizes[0], flood.evidence["backlog_bound_bytes"]):
             return False
     return True

@@ -1,40 +1,69 @@
-"""Removes jumps of the wall clock from the leases' ages. The clock jumps when a virtual machine resumes, or when NTP sets it."""
+"""Removes jumps of the wall clock from the ages of the nodes' leases.
+
+A lease's age, its *gap*, is measured with the wall clock, which jumps when a virtual machine
+resumes or NTP sets it. All leases then look overdue at once. The run clock does not jump, so a jump
+shows as many leases that age by the same amount more than the time that has passed.
+"""
 
 from collections import Counter
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import pairwise
+from operator import attrgetter
 
-from lab.checkers.series import by_target, timed_values
+from lab.checkers.series import Series, by_target, timed_values
 from lab.history.history import History, Sample
 
 SERIES = "lease_gap_s"
 JUMP_S_MIN = 2
-"""A smaller jump cannot make a lease look overdue, because it is within the interval of the renewals."""
+"""A smaller jump is within the interval of the renewals, and cannot make a lease look overdue."""
 
 
 def find_jumps_s(history: History) -> dict[float, int]:
-    """Return the length of each jump by its time. At a jump, many leases age by the same amount more than the time that has passed."""
+    """Return the length of each jump by its time, such as `{120.5: 45}`."""
     nodes = history.targets(SERIES)
-    excesses = Counter(
-        (at_s, round(excess_s))
-        for node in nodes
-        for (before_s, earlier_gap_s), (at_s, gap_s) in pairwise(timed_values(history.samples(SERIES, node)))
-        if (excess_s := gap_s - earlier_gap_s - (at_s - before_s)) >= JUMP_S_MIN
-    )
-    return {at_s: jump_s for (at_s, jump_s), count in excesses.items() if count >= max(2, len(nodes) / 3)}
+
+    nodes_by_jump: Counter[tuple[float, int]] = Counter()
+    for node in nodes:
+        gaps = timed_values(history.samples(SERIES, node))
+        for (earlier_s, earlier_gap_s), (at_s, gap_s) in pairwise(gaps):
+            excess_s = gap_s - earlier_gap_s - (at_s - earlier_s)
+            if excess_s >= JUMP_S_MIN:
+                nodes_by_jump[at_s, round(excess_s)] += 1
+
+    nodes_min = max(2, len(nodes) / 3)
+    return {at_s: jump_s for (at_s, jump_s), count in nodes_by_jump.items() if count >= nodes_min}
 
 
 def lease_gaps(history: History) -> list[Sample]:
-    """Return the leases' ages. From a jump until its next renewal, a lease ages only by the time on the run clock."""
-    samples = history.samples(SERIES)
-    if not (jumps := find_jumps_s(history)):
-        return samples
-    corrected = []
-    for points in by_target(samples).values():
-        renewed_s, has_jumped = 0.0, False
-        for point in points:
-            if point.value is not None:
-                has_jumped = (has_jumped or point.at_s in jumps) and point.value > point.at_s - renewed_s
-                renewed_s = renewed_s if has_jumped else point.at_s - point.value
-            corrected.append(replace(point, value=round(point.at_s - renewed_s, 3)) if has_jumped and point.value else point)
-    return sorted(corrected, key=lambda point: point.at_s)
+    """Return the lease gaps of all nodes in order of time, without the clock's jumps."""
+    gaps = history.samples(SERIES)
+    jumps_s = find_jumps_s(history)
+    if not jumps_s:
+        return gaps
+
+    corrected: list[Sample] = []
+    for node_gaps in by_target(gaps).values():
+        corrected += _without_jumps(node_gaps, jumps_s)
+    return sorted(corrected, key=attrgetter("at_s"))
+
+
+def _without_jumps(gaps: Series, jumped_at_s: Collection[float]) -> Iterator[Sample]:
+    """Yield one node's gaps. From a jump until the next renewal, the run clock measures them."""
+    renewed_at_s = 0.0
+    is_distorted = False
+    for gap in gaps:
+        if gap.value is None:
+            yield gap
+            continue
+
+        true_gap_s = gap.at_s - renewed_at_s
+        if is_distorted or gap.at_s in jumped_at_s:
+            is_distorted = gap.value > true_gap_s
+        if not is_distorted:
+            renewed_at_s = gap.at_s - gap.value
+
+        if is_distorted and gap.value:
+            yield replace(gap, value=round(true_gap_s, 3))
+        else:
+            yield gap

@@ -1,14 +1,23 @@
-"""Keeps a check that raises an error from costing a run its whole verdict."""
+"""Keeps a check that raises an error from costing a run its whole verdict.
+
+The judge runs its checks through `Crashes.attempt`, and goes on without the result of one that
+crashed. It then reports each crash as a doubt, so such a run can never count as held.
+"""
 
 from collections.abc import Callable
 from typing import Any, TypeVar
+
+CRASHED = "crashed"
+"""The evidence of a link has this key if its check raised an error."""
+DESCRIPTION_LENGTH_MAX = 300
 
 T = TypeVar("T")
 
 
 def describe_crash(error: Exception) -> str:
-    """Return the cause of a crash in one line."""
-    return " ".join(f"{type(error).__name__}: {error}".split())[:300]
+    """Return the error in one line, such as "ZeroDivisionError: division by zero"."""
+    words = f"{type(error).__name__}: {error}".split()
+    return " ".join(words)[:DESCRIPTION_LENGTH_MAX]
 
 
 class Crashes:
@@ -18,9 +27,13 @@ class Crashes:
         self.reasons: list[str] = []
 
     def attempt(self, check: Callable[..., T], *arguments: Any, name: str = "") -> T | None:
-        """Return the result of the check, or None if it crashed."""
+        """Return `check(*arguments)`, or None if it crashed.
+
+        The sentence about a crash uses `name`, or by default the name of the function.
+        """
         try:
             return check(*arguments)
         except Exception as error:  # noqa: BLE001  # The verdict is unknown, and names the cause.
-            self.reasons.append(f"the check {name or check.__name__} crashed: {describe_crash(error)}")
+            name = name or check.__name__
+            self.reasons.append(f"the check {name} crashed: {describe_crash(error)}")
             return None

@@ -1,23 +1,36 @@
-"""Defines the clock on which people read the times of a run. Its zero is Kafka's return. Files keep the run clock."""
+"""Defines the clock on which people read the times of a run.
+
+Files keep the *run clock*, which starts when the history is opened. Messages and charts use the
+*incident clock* instead, whose zero is the event that matters most, usually Kafka's return.
+"""
 
 from collections.abc import Collection
 from dataclasses import dataclass
+from typing import Self
 
 from lab.checkers.links.log_flood import broker_heal_events, broker_release_s
+from lab.checkers.periods import length_s
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import offset
 from lab.faults.effects import Effect
 from lab.history.history import History
 
-KAFKA_RETURN, LAST_KAFKA_RETURN = "Kafka's return", "Kafka's last return"
-FIRST_FAULT, FLOOD_START = "the first fault", "the start of the flood phase"
-STEADY_START, STEADY_END = "the start of the steady phase", "the end of the steady phase"
-_FAULT_EVENTS = {Effect.NODES_STOPPED: "the node failure", Effect.LEADER_KILLED: "the loss of Consul's leader"}
+# These are the names of the events that can be the clock's zero.
+KAFKA_RETURN = "Kafka's return"
+LAST_KAFKA_RETURN = "Kafka's last return"
+FIRST_FAULT = "the first fault"
+FLOOD_START = "the start of the flood phase"
+STEADY_START = "the start of the steady phase"
+STEADY_END = "the end of the steady phase"
 
 
 def name_first_fault(effects: Collection[str]) -> str:
     """Return what the clock calls its zero if a fault with these effects is injected first."""
-    return next((name for effect, name in _FAULT_EVENTS.items() if effect in effects), FIRST_FAULT)
+    if Effect.NODES_STOPPED in effects:
+        return "the node failure"
+    if Effect.LEADER_KILLED in effects:
+        return "the loss of Consul's leader"
+    return FIRST_FAULT
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,29 +39,36 @@ class IncidentClock:
 
     Args:
         zero_s: the time of that event on the run clock.
-        event: its name, such as `Kafka's return`.
+        event: the name of that event, such as "Kafka's return".
     """
 
     zero_s: float
     event: str
 
     @classmethod
-    def from_history(cls, history: History) -> "IncidentClock":
-        """Count from Kafka's last return, or else from the first fault.
-
-        A run without a fault counts from its flood phase, which begins when Kafka returns in the run that it is the control of.
-        """
-        if (times := RunTimes.from_history(history)) is None:
+    def from_history(cls, history: History) -> Self:
+        """Count from Kafka's last return, or else from the first fault."""
+        times = RunTimes.from_history(history)
+        if times is None:
             return cls(history.origin_s, STEADY_START)
-        if (returned_s := broker_release_s(history, times)) is not None and returned_s <= times.end_s:
-            return cls(returned_s, KAFKA_RETURN if len(broker_heal_events(history)) == 1 else LAST_KAFKA_RETURN)
-        if fault := next((fault for fault in history.faults if "injected" in fault.changes), None):
-            return cls(fault.injected_s, name_first_fault(fault.effects))
-        flood = history.phase_span_s("flood")
-        return cls(flood[0], FLOOD_START) if flood and flood[1] - flood[0] >= 1 else cls(times.steady_end_s, STEADY_END)
+
+        returned_s = broker_release_s(history, times)
+        if returned_s is not None and returned_s <= times.end_s:
+            returned_once = len(broker_heal_events(history)) == 1
+            return cls(returned_s, KAFKA_RETURN if returned_once else LAST_KAFKA_RETURN)
+
+        for fault in history.faults:
+            if "injected" in fault.changes:
+                return cls(fault.injected_s, name_first_fault(fault.effects))
+
+        # A control has no fault. Its flood phase begins when Kafka returns in the other run.
+        flood_s = history.phase_span_s("flood")
+        if flood_s and length_s(flood_s) >= 1:
+            return cls(flood_s[0], FLOOD_START)
+        return cls(times.steady_end_s, STEADY_END)
 
     def describe(self, at_s: float) -> str:
-        """Format a time of the run clock, as `+21 s from Kafka's return`."""
+        """Format a time of the run clock, as in "+21 s from Kafka's return"."""
         return f"{offset(at_s - self.zero_s)} from {self.event}"
 
     @property

@@ -1,8 +1,10 @@
-"""Judges whether the failure spread through the gossip pool to the neighbour, a second cluster without faults. It uses the checkers of the
-first cluster.
+"""Judges whether the failure spread through the gossip pool to a neighbour.
 
-It counts as poisoned if its nodes stay healthy, but its agents see the pool churn (link 5) or answer slowly (link 6). If one of its own
-nodes fails, the trouble of its agents proves nothing about the pool.
+A *neighbour* is a further cluster without faults. Its samples and events are in the run's history
+under a prefix. Without that prefix, the checks of the first cluster's links can judge them.
+
+The neighbour is *poisoned* if its nodes stay healthy, but its agents see the pool churn or answer
+slowly. If one of its own nodes fails, the trouble of its agents proves nothing about the pool.
 """
 
 from collections.abc import Sequence
@@ -19,9 +21,11 @@ from lab.checkers.sight import require_sight
 from lab.experiments.neighbour import NAME_PREFIX, ObservedState, is_neighbour, series_prefix
 from lab.history.history import Event, History
 
-_CONDITIONS_WORST_FIRST: Sequence[ObservedState] = ("poisoned", "unknown", "calm")
+NODE_LINKS = (node_starved.LINK, nodes_not_ready.LINK)
+POOL_LINKS = (gossip_churn.LINK, consul_slow.LINK)
+STATES_WORST_FIRST: Sequence[ObservedState] = ("poisoned", "unknown", "calm")
 FIRST_CLUSTER_EVENTS = ("node", "pod", "member_change", "kube_event", "locust", "accounting")
-"""These kinds of events concern only the first cluster."""
+"""Without a prefix, these kinds of events concern only the first cluster."""
 
 
 class NeighbourVerdict(VerdictPart):
@@ -31,59 +35,81 @@ class NeighbourVerdict(VerdictPart):
     condition: ObservedState
     reason: str
     links: list[LinkResult] = Field(description="links 2, 3, 5 and 6 for the neighbour")
-    held_for_failed: int = Field(description="how often a running agent of the neighbour was marked as failed, in either cluster")
-    after_the_kills: Pool | None = Field(description="evidence.pool as the neighbour's agents see it; null if no agents were killed")
+    held_for_failed: int = Field(
+        description="how often a running agent of the neighbour was marked as failed, "
+        "in either cluster"
+    )
+    after_the_kills: Pool | None = Field(
+        description="evidence.pool as the neighbour's agents see it; null if no agents were killed"
+    )
 
 
 def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | None:
-    """Judge the neighbour, or return None if the run had none. Of several neighbours, the one in the worst state counts."""
+    """Judge the neighbour, if the run had one. Of several, the one in the worst state counts."""
     config = history.experiment.neighbour
     if config is None or not config.pods:
         return None
-    verdicts = [_judge_one_neighbour(history, times, config.pool, number + 1) for number in range(config.clusters)]
-    return min(verdicts, key=lambda verdict: _CONDITIONS_WORST_FIRST.index(verdict.condition))
+
+    numbers = range(1, config.clusters + 1)
+    verdicts = [_judge_cluster(history, times, config.pool, number) for number in numbers]
+    return min(verdicts, key=lambda verdict: STATES_WORST_FIRST.index(verdict.condition))
 
 
-def _judge_one_neighbour(history: History, times: RunTimes, pool: Literal["shared", "own"], number: int) -> NeighbourVerdict:
-    own_history = neighbour_history(history, number)
-    checked = (node_starved.LINK, nodes_not_ready.LINK, gossip_churn.LINK, consul_slow.LINK)
-    links = [require_sight(link, link.check(own_history, times), own_history, times) for link in checked if link.check]
-    condition, reason = _state_and_reason(links)
+def _judge_cluster(
+    history: History, times: RunTimes, pool: Literal["shared", "own"], number: int
+) -> NeighbourVerdict:
+    neighbour = neighbour_history(history, number)
+    results = [
+        require_sight(link, link.check(neighbour, times), neighbour, times)
+        for link in NODE_LINKS + POOL_LINKS
+        if link.check
+    ]
+
+    state, reason = _state_and_reason(results)
+    false_failures = _count_false_failures(history, times) + _count_false_failures(neighbour, times)
     return NeighbourVerdict(
         pool=pool,
-        condition=condition,
+        condition=state,
         reason=reason,
-        links=links,
-        held_for_failed=_count_false_positives(history, times) + _count_false_positives(own_history, times),
-        after_the_kills=measure_pool_recovery(own_history, times),
+        links=results,
+        held_for_failed=false_failures,
+        after_the_kills=measure_pool_recovery(neighbour, times),
     )
 
 
 def neighbour_history(history: History, number: int = 1) -> History:
-    """Return a neighbour's part of the history, with the prefix removed from the names of its samples and events."""
+    """Return the history as a neighbour saw it, without the prefix in its names."""
     prefix = series_prefix(number)
-    probes = Event(-1, 0.0, "probes", None, {"names": [name.removeprefix(prefix) for name in history.probes if name.startswith(prefix)]})
-    return History([probes, *(own for event in history.events if (own := _neighbour_event(event, prefix)) is not None)])
+    probes = [name.removeprefix(prefix) for name in history.probes if name.startswith(prefix)]
+
+    events = [Event(seq=-1, at_s=0.0, kind="probes", cause=None, fields={"names": probes})]
+    for event in history.events:
+        if event.kind == "sample":
+            series = str(event["series"])
+            if series.startswith(prefix):
+                fields = {**event.fields, "series": series.removeprefix(prefix)}
+                events.append(replace(event, fields=fields))
+        elif event.kind.startswith(prefix):
+            events.append(replace(event, kind=event.kind.removeprefix(prefix)))
+        elif event.kind not in FIRST_CLUSTER_EVENTS and not event.kind.startswith(NAME_PREFIX):
+            events.append(event)  # Phases and faults, for example, belong to all clusters.
+    return History(events)
 
 
-def _neighbour_event(event: Event, prefix: str) -> Event | None:
-    if event.kind == "sample":
-        series = str(event["series"])
-        return replace(event, fields={**event.fields, "series": series.removeprefix(prefix)}) if series.startswith(prefix) else None
-    if event.kind.startswith(prefix):
-        return replace(event, kind=event.kind.removeprefix(prefix))
-    return None if event.kind in FIRST_CLUSTER_EVENTS or event.kind.startswith(NAME_PREFIX) else event
+def _state_and_reason(results: Sequence[LinkResult]) -> tuple[ObservedState, str]:
+    fired = [result for result in results if result.status == "fired"]
+    node_link_numbers = {link.number for link in NODE_LINKS}
 
+    node_failures = [result for result in fired if result.link in node_link_numbers]
+    if node_failures:
+        return "unknown", f"its own nodes had trouble: {_describe_links(node_failures)}"
+    if fired:
+        pool_trouble = _describe_links(fired)
+        return "poisoned", f"it had no fault and its nodes stayed Ready, but {pool_trouble}"
 
-def _state_and_reason(links: Sequence[LinkResult]) -> tuple[ObservedState, str]:
-    """Return the neighbour's state and the reason. Failures of its own nodes come first, then effects of the pool, then missing data."""
-    by_link = {result.link: result for result in links}
-    if own := [by_link[link] for link in (2, 3) if by_link[link].status == "fired"]:
-        return "unknown", f"its own nodes had trouble: {_describe_links(own)}"
-    if affected := [by_link[link] for link in (5, 6) if by_link[link].status == "fired"]:
-        return "poisoned", f"it had no fault and its nodes stayed Ready, but {_describe_links(affected)}"
-    if unseen := [result for result in links if result.status == "unknown"]:
-        return "unknown", _describe_links(unseen)
+    unknown = [result for result in results if result.status == "unknown"]
+    if unknown:
+        return "unknown", _describe_links(unknown)
     return "calm", "its nodes stayed Ready, its agents saw no churn and answered as before"
 
 
@@ -91,7 +117,8 @@ def _describe_links(results: Sequence[LinkResult]) -> str:
     return "; ".join(f"link {result.link} ({result.title}): {result.reason}" for result in results)
 
 
-def _count_false_positives(history: History, times: RunTimes) -> int:
-    """Count how often a running agent of the neighbour was marked as failed."""
-    failed = (event for event in times.judged_events(history, "member_change") if event["state"] == "failed" and event.get("living"))
-    return sum(is_neighbour(str(event["member"])) for event in failed)
+def _count_false_failures(history: History, times: RunTimes) -> int:
+    """Count how often this history marks a running agent of a neighbour as failed."""
+    changes = times.judged_events(history, "member_change")
+    failures = [event for event in changes if event["state"] == "failed"]
+    return sum(is_neighbour(str(event["member"])) for event in failures if event.get("living"))

@@ -1,6 +1,9 @@
-"""Measures how a gossip pool recovers after agents were killed: time until calm, returning members, false positives.
+"""Measures how a gossip pool recovers after a fault has killed agents.
 
-These figures compare arms, such as Consul versions or pool sizes. They do not affect the links.
+A *phantom* is a dead member that the pool lists as alive again. A *false positive* is a running
+member that the pool marks as failed. The pool is *calm* once both its changes and its false
+positives are as rare as in the steady phase. These figures compare variants, such as versions of
+Consul or sizes of the pool, and do not affect the links.
 """
 
 from collections import Counter
@@ -8,7 +11,8 @@ from statistics import fmean
 
 from pydantic import Field
 
-from lab.checkers.links.gossip_churn import FALSE_POSITIVES_ALLOWED, count_changed_members, steady_pool_size
+from lab.checkers.members import FALSE_POSITIVES_ALLOWED, count_changed_members, steady_pool_size
+from lab.checkers.periods import Period
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -26,28 +30,35 @@ from lab.faults.effects import Effect
 from lab.history.history import Event, History
 
 EXTRA_MEMBER_CHANGES_MAX = 1
-"""The pool still counts as calm if this many more members change in a window than in the steady state, because a large pool always flaps
-a little."""
+"""A calm window may have this many more changes than a steady one, as a large pool always flaps."""
 PRESENT_MEMBERS_SHARE_MIN = 0.9
-"""A calm pool must have this share of its steady members, because an almost empty pool has no changes either."""
+"""A calm pool needs this share of its members, since an almost empty one has no changes either."""
 SETTLED_AFTER_S = 30.0
-"""The pool must stay calm for this many seconds, which is longer than the pause between two waves."""
-SERVER_FP_SERIES, ANY_AGENT_FP_SERIES, HEALTHY_AGENT_FP_SERIES = "gossip_false_positives", "gossip_fp", "gossip_fp_minus"
-"""These series count running members that are marked as failed, as seen by one server, by random agents, and by healthy agents."""
-MISSING_MEMBERS_SERIES = "gossip_missing"
+"""The pool must stay calm for longer than the pause between two waves of phantoms."""
 FINAL_WINDOW_S = 60.0
-"""The figures for the end of a run cover this many seconds, which gives at least twelve samples."""
-DROPPED_MESSAGES_SERIES = "gossip_handoff_dropped"
+"""The figures for the end of a run cover this time, which has at least twelve samples."""
 SAMPLE_GAP_S_MAX = 15.0
-"""A sample counts for at most this many seconds, which is the interval plus the time-out of the slowest probe."""
+"""A sample counts for at most the interval plus the time-out of the slowest probe."""
+
+# These series count false positives as one server, random agents, and healthy agents see them.
+SERVER_FP_SERIES = "gossip_false_positives"
+ANY_AGENT_FP_SERIES = "gossip_fp"
+HEALTHY_AGENT_FP_SERIES = "gossip_fp_minus"
+
+MISSING_MEMBERS_SERIES = "gossip_missing"
+DROPPED_MESSAGES_SERIES = "gossip_handoff_dropped"
 
 
 class MemberTime(VerdictPart):
-    """Counts running members that were marked as failed, or not known as alive, after the last kill."""
+    """Counts running members that were marked as failed, or not known as alive, after the last
+    kill.
+    """
 
     peak: float
     member_s: float = Field(description="member-seconds: number of members times duration")
-    at_end: float | None = Field(description="mean number in the last 60 s of the run; null if not measured")
+    at_end: float | None = Field(
+        description="mean number in the last 60 s of the run; null if not measured"
+    )
 
 
 class Latency(VerdictPart):
@@ -65,19 +76,31 @@ class Pool(VerdictPart):
     last_kill_at_s: float
     watched_s: float = Field(description="duration of the run after the last kill")
     calm_after_s: float | None = Field(
-        description="seconds from the last kill until the pool was calm: as few members change or are wrongly marked as failed "
-        "as in the steady state, and at least nine tenths are present; null if it was never calm for 30 s"
+        description="seconds from the last kill until the pool was calm: as few members change "
+        "or are wrongly marked as failed as in the steady state, and at least nine tenths are "
+        "present; null if it was never calm for 30 s"
     )
     restless_until_s: float | None = Field(
-        None, description="seconds from the last kill to the last sign of instability, a lower bound for calm_after_s; null if not measured"
+        None,
+        description="seconds from the last kill to the last sign of instability, "
+        "a lower bound for calm_after_s; null if not measured",
     )
-    phantoms: int = Field(description="returns of members without a running process, because they were replaced or their pod was deleted")
+
+    phantoms: int = Field(
+        description="returns of members without a running process, "
+        "because they were replaced or their pod was deleted"
+    )
     phantom_members: int = Field(description="distinct members among the phantoms")
     waves: int = Field(description="most returns of a single phantom")
     refuted: int = Field(description="returns of members that may have been running the whole time")
+
     false_positives: MemberTime | None = Field(description="as one server sees it")
-    false_positives_at_any: MemberTime | None = Field(description="FP: as random agents see it; null if not measured")
-    false_positives_at_healthy: MemberTime | None = Field(description="FP-: as healthy random agents see it; null if not measured")
+    false_positives_at_any: MemberTime | None = Field(
+        description="FP: as random agents see it; null if not measured"
+    )
+    false_positives_at_healthy: MemberTime | None = Field(
+        description="FP-: as healthy random agents see it; null if not measured"
+    )
     missing: MemberTime | None = Field(
         None,
         description="running agents that one server does not know as alive; null if not measured. "
@@ -85,134 +108,196 @@ class Pool(VerdictPart):
     )
     handoff_dropped: int | None = Field(
         None,
-        description="messages that agents dropped because their hand-off queue was full, after the steady phase; null if not measured",
+        description="messages that agents dropped because their hand-off queue was full, "
+        "after the steady phase; null if not measured",
     )
+
     agent_reads_steady: Latency | None
     agent_reads_after: Latency | None
-    agent_reads_at_end: Latency | None = Field(None, description="in the last 60 s of the run; null if not measured")
+    agent_reads_at_end: Latency | None = Field(
+        None, description="in the last 60 s of the run; null if not measured"
+    )
     server_reads_steady: Latency | None
     server_reads_after: Latency | None
+
     throttled_steady: float | None = Field(
         None,
-        description="share of scheduler periods in which a node with agents was CPU-throttled, mean of these nodes; null if not measured",
+        description="share of scheduler periods in which a node with agents was CPU-throttled, "
+        "mean of these nodes; null if not measured",
     )
-    throttled_at_end: float | None = Field(None, description="the same in the last 60 s of the run; null if not measured")
+    throttled_at_end: float | None = Field(
+        None, description="the same in the last 60 s of the run; null if not measured"
+    )
 
 
 def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
-    """Compute the figures, or return None if no agents were killed or the fault was never healed."""
-    ends = [fault.healed_s for fault in history.faults_with(Effect.AGENTS_LOST) if "healed" in fault.changes]
-    if not ends or max(ends) >= times.end_s:
+    """Compute the figures, or return None if no agents were killed or the kills never ended."""
+    kills = history.faults_with(Effect.AGENTS_LOST)
+    last_kill_s = max((kill.healed_s for kill in kills if "healed" in kill.changes), default=None)
+    if last_kill_s is None or last_kill_s >= times.end_s:
         return None
-    killed_s = max(ends)
-    watched_s = round(times.end_s - killed_s, 3)
-    unstable_s = _unstable_until_s(history, times, killed_s)
-    phantoms, refuted = rejoined_members(history, killed_s, times.end_s)
-    returned = Counter(str(event["member"]) for event in phantoms)
+
+    steady = (times.settled_s, times.steady_end_s)
+    after_kills = (last_kill_s, times.end_s)
+    at_end = (max(last_kill_s, times.end_s - FINAL_WINDOW_S), times.end_s)
+
+    watched_s = round(times.end_s - last_kill_s, 3)
+    unstable_for_s = _unstable_for_s(history, times, last_kill_s)
+    has_settled = unstable_for_s is not None and unstable_for_s <= watched_s - SETTLED_AFTER_S
+
+    phantoms, refuted = _returned_members(history, after_kills)
+    returns_by_phantom = Counter(phantoms)
     return Pool(
-        last_kill_at_s=killed_s,
+        last_kill_at_s=last_kill_s,
         watched_s=watched_s,
-        calm_after_s=None if unstable_s is None or unstable_s > watched_s - SETTLED_AFTER_S else unstable_s,
-        restless_until_s=unstable_s,
-        phantoms=returned.total(),
-        phantom_members=len(returned),
-        waves=max(returned.values(), default=0),
+        calm_after_s=unstable_for_s if has_settled else None,
+        restless_until_s=unstable_for_s,
+        phantoms=len(phantoms),
+        phantom_members=len(returns_by_phantom),
+        waves=max(returns_by_phantom.values(), default=0),
         refuted=len(refuted),
-        false_positives=_sum_member_seconds(history, SERVER_FP_SERIES, killed_s, times.end_s),
-        false_positives_at_any=_sum_member_seconds(history, ANY_AGENT_FP_SERIES, killed_s, times.end_s),
-        false_positives_at_healthy=_sum_member_seconds(history, HEALTHY_AGENT_FP_SERIES, killed_s, times.end_s),
-        missing=_sum_member_seconds(history, MISSING_MEMBERS_SERIES, killed_s, times.end_s),
+        false_positives=_member_time(history, SERVER_FP_SERIES, after_kills),
+        false_positives_at_any=_member_time(history, ANY_AGENT_FP_SERIES, after_kills),
+        false_positives_at_healthy=_member_time(history, HEALTHY_AGENT_FP_SERIES, after_kills),
+        missing=_member_time(history, MISSING_MEMBERS_SERIES, after_kills),
         handoff_dropped=_dropped_messages(history, times),
-        agent_reads_steady=_summarize_latency(history, "agent_read_ms", times.settled_s, times.steady_end_s),
-        agent_reads_after=_summarize_latency(history, "agent_read_ms", killed_s, times.end_s),
-        agent_reads_at_end=_summarize_latency(history, "agent_read_ms", max(killed_s, times.end_s - FINAL_WINDOW_S), times.end_s),
-        server_reads_steady=_summarize_latency(history, "consul_read_ms", times.settled_s, times.steady_end_s),
-        server_reads_after=_summarize_latency(history, "consul_read_ms", killed_s, times.end_s),
-        throttled_steady=_mean_throttled_ratio(history, times.settled_s, times.steady_end_s),
-        throttled_at_end=_mean_throttled_ratio(history, max(killed_s, times.end_s - FINAL_WINDOW_S), times.end_s),
+        agent_reads_steady=_latency(history, "agent_read_ms", steady),
+        agent_reads_after=_latency(history, "agent_read_ms", after_kills),
+        agent_reads_at_end=_latency(history, "agent_read_ms", at_end),
+        server_reads_steady=_latency(history, "consul_read_ms", steady),
+        server_reads_after=_latency(history, "consul_read_ms", after_kills),
+        throttled_steady=_mean_throttled_ratio(history, steady),
+        throttled_at_end=_mean_throttled_ratio(history, at_end),
     )
 
 
-def rejoined_members(history: History, begin_s: float, end_s: float) -> tuple[list[Event], list[Event]]:
-    """Return the events of members that came back in this period, in two lists: those known to be dead, and the others.
-
-    A member is dead if it had no running process. Without that record, it is dead if its replacement has joined or its pod was deleted.
-    """
+def _returned_members(history: History, period_s: Period) -> tuple[list[str], list[str]]:
+    """Name the member of each return in the period, in two lists: the phantoms, and the rest."""
     gone: set[str] = set()
-    newest: dict[tuple[str, int], int] = {}
-    deleted: set[str] = set()
-    phantoms: list[Event] = []
-    others: list[Event] = []
+    deleted_pods: set[str] = set()
+    newest_generation: dict[tuple[str, int], int] = {}
+    phantoms = []
+    refuted = []
+
     for event in history.events:
         if event.kind == "pod" and event["change"] == "deleted":
-            deleted.add(str(event["pod"]))
+            deleted_pods.add(str(event["pod"]))
         if event.kind != "member_change":
             continue
+
         name = str(event["member"])
-        who = parse_member_name(name)
+        member = parse_member_name(name)
         if event["state"] != "alive":
             gone.add(name)
             continue
-        newest[who.pod, who.slot] = max(who.generation, newest.get((who.pod, who.slot), 0))
-        if name in gone and begin_s <= event.at_s <= end_s:
-            living = event.get("living")
-            dead = who.generation < newest[who.pod, who.slot] or who.pod in deleted if living is None else not living
-            (phantoms if dead else others).append(event)
+
+        slot = (member.pod, member.slot)
+        newest_generation[slot] = max(member.generation, newest_generation.get(slot, 0))
+        if name in gone and period_s[0] <= event.at_s <= period_s[1]:
+            was_replaced = member.generation < newest_generation[slot]
+            if _is_dead(event, seems_dead=was_replaced or member.pod in deleted_pods):
+                phantoms.append(name)
+            else:
+                refuted.append(name)
         gone.discard(name)
-    return phantoms, others
+    return phantoms, refuted
 
 
-def _unstable_until_s(history: History, times: RunTimes, killed_s: float) -> float | None:
-    """Return the seconds from the last kill to the last sign of instability, or None if no members were recorded."""
-    changes = [(event.at_s, str(event["member"])) for event in history.events_of("member_change") if event.at_s <= times.end_s]
-    seen = samples_between(history.samples("members_alive"), killed_s, times.end_s)
-    size = steady_pool_size(history, times)
-    if not seen or not size:
+def _is_dead(change: Event, *, seems_dead: bool) -> bool:
+    """Return whether the member had no running process. Without that record, signs decide."""
+    is_living = change.get("living")
+    return seems_dead if is_living is None else not is_living
+
+
+def _unstable_for_s(history: History, times: RunTimes, last_kill_s: float) -> float | None:
+    """Return the time from the last kill to the last sign of instability, if that was measured."""
+    alive = samples_between(history.samples("members_alive"), last_kill_s, times.end_s)
+    pool_size = steady_pool_size(history, times)
+    if not alive or not pool_size:
         return None
-    usual = max((count_changed_members(changes, at_s) for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s), default=0)
-    unstable_at_s = [
-        at_s for at_s, _ in changes if at_s > killed_s and count_changed_members(changes, at_s) > usual + EXTRA_MEMBER_CHANGES_MAX
-    ]
+
+    unstable_at_s = _high_churn_moments_s(history, times, last_kill_s)
+
     false_positives = history.samples(SERVER_FP_SERIES)
-    slack = max(steady_values(false_positives, times), default=0) + FALSE_POSITIVES_ALLOWED
-    unstable_at_s += [at_s for at_s, count in timed_values(samples_between(false_positives, killed_s, times.end_s)) if count > slack]
-    unstable_at_s += [at_s for at_s, alive in timed_values(seen) if alive < PRESENT_MEMBERS_SHARE_MIN * size]
-    unstable_at_s += [point.at_s for point in seen[-1:] if point.value is None]  # A missing sample does not prove calm.
-    return round(max(unstable_at_s, default=killed_s) - killed_s, 3)
+    allowed = max(steady_values(false_positives, times), default=0) + FALSE_POSITIVES_ALLOWED
+    later_counts = timed_values(samples_between(false_positives, last_kill_s, times.end_s))
+    unstable_at_s += [at_s for at_s, count in later_counts if count > allowed]
+
+    needed = PRESENT_MEMBERS_SHARE_MIN * pool_size
+    unstable_at_s += [at_s for at_s, count in timed_values(alive) if count < needed]
+
+    if alive[-1].value is None:  # A missing sample does not prove calm.
+        unstable_at_s.append(alive[-1].at_s)
+    return round(max(unstable_at_s, default=last_kill_s) - last_kill_s, 3)
 
 
-def _sum_member_seconds(history: History, series: str, begin_s: float, end_s: float) -> MemberTime | None:
+def _high_churn_moments_s(history: History, times: RunTimes, since_s: float) -> list[float]:
+    """Return the times after `since_s` at which more members changed than in the steady phase."""
+    events = [event for event in history.events_of("member_change") if event.at_s <= times.end_s]
+    changes = [(event.at_s, str(event["member"])) for event in events]
+
+    steady_s = [at_s for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s]
+    steady_count = max((count_changed_members(changes, at_s) for at_s in steady_s), default=0)
+    allowed = steady_count + EXTRA_MEMBER_CHANGES_MAX
+
+    later_s = [at_s for at_s, _ in changes if at_s > since_s]
+    return [at_s for at_s in later_s if count_changed_members(changes, at_s) > allowed]
+
+
+def _member_time(history: History, series: str, period_s: Period) -> MemberTime | None:
+    """Integrate a count of members over the period. Each sample holds until the next one."""
+    begin_s, end_s = period_s
     counts = timed_values(samples_between(history.samples(series), begin_s, end_s))
     if not counts:
         return None
-    last = [value for at_s, value in counts if at_s >= end_s - FINAL_WINDOW_S]
-    ends_s = [*(at_s for at_s, _ in counts[1:]), end_s]
-    total = sum(value * min(until_s - at_s, SAMPLE_GAP_S_MAX) for (at_s, value), until_s in zip(counts, ends_s, strict=True))
-    return MemberTime(peak=max(value for _, value in counts), member_s=round(total, 1), at_end=round(fmean(last), 1) if last else None)
+
+    next_times_s = [at_s for at_s, _ in counts[1:]] + [end_s]
+    member_s = sum(
+        count * min(next_s - at_s, SAMPLE_GAP_S_MAX)
+        for (at_s, count), next_s in zip(counts, next_times_s, strict=True)
+    )
+
+    final_counts = [count for at_s, count in counts if at_s >= end_s - FINAL_WINDOW_S]
+    return MemberTime(
+        peak=max(count for _, count in counts),
+        member_s=round(member_s, 1),
+        at_end=round(fmean(final_counts), 1) if final_counts else None,
+    )
 
 
 def _dropped_messages(history: History, times: RunTimes) -> int | None:
     """Return how much the nodes' counters of dropped messages grew since the steady phase."""
-    grown: list[float] = []
-    for points in by_target(history.samples(DROPPED_MESSAGES_SERIES)).values():
-        counts = timed_values(point for point in points if point.at_s <= times.end_s)
-        before = [value for at_s, value in counts if at_s < times.steady_end_s]
-        grown += [counts[-1][1] - (before[-1] if before else 0)] if counts else []
-    return round(sum(grown)) if grown else None
+    increases = []
+    for samples in by_target(history.samples(DROPPED_MESSAGES_SERIES)).values():
+        counts = timed_values(sample for sample in samples if sample.at_s <= times.end_s)
+        if not counts:
+            continue
+
+        steady_counts = [count for at_s, count in counts if at_s < times.steady_end_s]
+        count_before = steady_counts[-1] if steady_counts else 0
+        _, last_count = counts[-1]
+        increases.append(last_count - count_before)
+    return round(sum(increases)) if increases else None
 
 
-def _mean_throttled_ratio(history: History, begin_s: float, end_s: float) -> float | None:
-    """Return the mean throttled share of the nodes that run agents, which are those with samples from agents' logs."""
-    nodes = set(history.targets(DROPPED_MESSAGES_SERIES))
-    ratios = samples_between(history.samples("node_throttled_ratio"), begin_s, end_s)
-    shares = present_values(point for point in ratios if point.target in nodes)
-    return round(fmean(shares), 3) if shares else None
+def _mean_throttled_ratio(history: History, period_s: Period) -> float | None:
+    # The dropped messages come from the agents' logs, so only nodes with agents have that series.
+    agent_nodes = set(history.targets(DROPPED_MESSAGES_SERIES))
+    samples = samples_between(history.samples("node_throttled_ratio"), *period_s)
+    ratios = present_values(sample for sample in samples if sample.target in agent_nodes)
+    return round(fmean(ratios), 3) if ratios else None
 
 
-def _summarize_latency(history: History, series: str, begin_s: float, end_s: float) -> Latency | None:
-    numbers = present_values(samples_between(latencies_ms(history, series), begin_s, end_s))
-    if not numbers:
+def _latency(history: History, series: str, period_s: Period) -> Latency | None:
+    values_ms = present_values(samples_between(latencies_ms(history, series), *period_s))
+    if not values_ms:
         return None
-    attempts = samples_between(attempted_samples(history, series), begin_s, end_s)
-    failed = sum(point.value is None and not point.timed_out for point in attempts)
-    return Latency(p50=percentile(numbers, 0.5), p99=percentile(numbers, 0.99), n=len(numbers) - failed, failed=failed)
+
+    requests = samples_between(attempted_samples(history, series), *period_s)
+    failed = sum(request.value is None and not request.timed_out for request in requests)
+    return Latency(
+        p50=percentile(values_ms, 0.5),
+        p99=percentile(values_ms, 0.99),
+        n=len(values_ms) - failed,
+        failed=failed,
+    )

@@ -1,13 +1,16 @@
-"""Summarizes the users' requests of a run from the raw data, because the load generator rounds its own percentiles.
+"""Summarizes the requests of the load generator, and offers them to the limits as samples.
 
-All figures, limits and exports count the users' page requests in every load profile, without those of the synthetic log burst.
-A request that fails or gets no answer counts with the time-out.
+The figures come from the raw requests, because the load generator rounds its own percentiles. The
+*users' requests* are the page requests of every load profile, without those of the synthetic log
+burst. All figures, limits and exports count these. A request that fails or gets no answer counts
+with the time-out.
 """
 
 from collections.abc import Iterator, Sequence
 
 from pydantic import Field
 
+from lab.checkers.periods import Period
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import percentile
@@ -21,11 +24,14 @@ PHASES = {
     "recovery": "in the recovery phase",
     "after_steady": "after the steady phase",
 }
-"""Users' requests are summarized for these periods. The values are their names in reports."""
+"""The periods for which the users' requests are summarized, each with its words in reports."""
 
 
 class ProfileSummary(VerdictPart):
-    """Summarizes a subset of the requests. In the percentiles (nearest rank), a failed or unanswered one counts as 10 s, the time-out."""
+    """Summarizes a subset of the requests.
+
+    In the percentiles (nearest rank), a failed or unanswered one counts as 10 s, the time-out.
+    """
 
     n: int
     failed: int
@@ -38,50 +44,79 @@ class RequestSummary(VerdictPart):
 
     n: int
     failed: int
-    profiles: dict[str, ProfileSummary] = Field(default_factory=dict, description="by load profile, including the synthetic log burst")
+    profiles: dict[str, ProfileSummary] = Field(
+        default_factory=dict, description="by load profile, including the synthetic log burst"
+    )
     users: dict[str, ProfileSummary] = Field(
-        default_factory=dict, description="the users' requests by phase, and `after_steady` for all phases after the steady one"
+        default_factory=dict,
+        description="the users' requests by phase, "
+        "and `after_steady` for all phases after the steady one",
     )
 
 
-def summarize_requests(requests: Sequence[LoadRequest], history: History, times: RunTimes | None) -> RequestSummary:
-    """Return counts and percentiles by profile, and of the users' requests by phase."""
-    profiles = sorted({request.profile for request in requests})
-    by_phase = {
-        name: [request for request in requests if request.by_user and period[0] <= request.at_s < period[1]]
-        for name in PHASES
-        if times is not None and (period := phase_period_s(history, times, name)) is not None
-    }
-    return RequestSummary(
-        n=len(requests),
-        failed=sum(request.failed for request in requests),
-        profiles={name: _summarize_subset([request for request in requests if request.profile == name]) for name in profiles},
-        users={name: _summarize_subset(rows) for name, rows in by_phase.items() if rows},
-    )
+def summarize_requests(
+    requests: Sequence[LoadRequest], history: History, times: RunTimes | None
+) -> RequestSummary:
+    """Summarize all requests by load profile, and the users' requests by phase."""
+    by_profile = {}
+    for profile in sorted({request.profile for request in requests}):
+        of_profile = [request for request in requests if request.profile == profile]
+        by_profile[profile] = _summarize(of_profile)
+
+    by_phase = {}
+    for phase in PHASES:
+        period_s = phase_period_s(history, times, phase) if times else None
+        if period_s and (in_phase := requests_of_users(requests, period_s)):
+            by_phase[phase] = _summarize(in_phase)
+
+    failed = count_failed(requests)
+    return RequestSummary(n=len(requests), failed=failed, profiles=by_profile, users=by_phase)
 
 
-def requests_as_samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
-    """Yield the users' requests as samples of the series `request_latency_ms` and `requests_failed_ratio`."""
-    for request in requests:
-        if request.by_user:
-            common = {"target": "users", "reason": "no answer" if request.failed else None}
-            yield Event(-1, request.at_s, "sample", None, {"series": "request_latency_ms", "value": request.waited_ms, **common})
-            yield Event(-1, request.at_s, "sample", None, {"series": "requests_failed_ratio", "value": float(request.failed), **common})
-
-
-def phase_period_s(history: History, times: RunTimes, phase: str) -> tuple[float, float] | None:
-    """Return the start and end of one of `PHASES` on the run clock, or None if it never began. The steady phase starts when the load has
-    settled.
-    """
-    own = {"steady": (times.settled_s, times.steady_end_s), "after_steady": (times.steady_end_s, times.end_s)}
-    return own.get(phase) or history.phase_span_s(phase)
-
-
-def _summarize_subset(rows: Sequence[LoadRequest]) -> ProfileSummary:
-    waited_ms = [row.waited_ms for row in rows]
+def _summarize(requests: Sequence[LoadRequest]) -> ProfileSummary:
+    waited_ms = [request.waited_ms for request in requests]
     return ProfileSummary(
-        n=len(rows),
-        failed=sum(row.failed for row in rows),
+        n=len(requests),
+        failed=count_failed(requests),
         latency_ms_p50=percentile(waited_ms, 0.5),
         latency_ms_p99=percentile(waited_ms, 0.99),
     )
+
+
+def requests_of_users(requests: Sequence[LoadRequest], period_s: Period) -> list[LoadRequest]:
+    """Return the users' requests from the begin of the period up to, but without, its end."""
+    begin_s, end_s = period_s
+    in_period = [request for request in requests if begin_s <= request.at_s < end_s]
+    return [request for request in in_period if request.by_user]
+
+
+def count_failed(requests: Sequence[LoadRequest]) -> int:
+    """Count the requests that failed or got no answer."""
+    return sum(request.failed for request in requests)
+
+
+def phase_period_s(history: History, times: RunTimes, phase: str) -> Period | None:
+    """Return the period of one of the `PHASES`, or None if that phase never began."""
+    if phase == "steady":
+        return times.settled_s, times.steady_end_s  # It counts only once the load has settled.
+    if phase == "after_steady":
+        return times.steady_end_s, times.end_s
+    return history.phase_span_s(phase)
+
+
+def requests_as_samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
+    """Yield the users' requests as samples of `request_latency_ms` and `requests_failed_ratio`."""
+    for request in requests:
+        if not request.by_user:
+            continue
+
+        shared = {"target": "users", "reason": "no answer" if request.failed else None}
+        latency = {"series": "request_latency_ms", "value": request.waited_ms, **shared}
+        failure = {"series": "requests_failed_ratio", "value": float(request.failed), **shared}
+        yield Event(-1, request.at_s, "sample", None, latency)
+        yield Event(-1, request.at_s, "sample", None, failure)
+
+
+def requests_as_history(requests: Sequence[LoadRequest] | None) -> History:
+    """Return a history that has nothing but the `requests_as_samples`."""
+    return History(list(requests_as_samples(requests or ())))

@@ -1,13 +1,19 @@
-"""Reads from a history the times that the checkers need."""
+"""Reads the main moments of a run from its history.
+
+A run has the phases steady, outage, flood and recovery, and then heals. The checkers take the
+normal ranges from the steady phase, and *judge* the time from its end to the end of the recovery
+phase. The *release* is the moment at which the last fault is healed.
+"""
 
 from dataclasses import dataclass
+from typing import Self
 
 from lab.history.history import Event, History
 
-WARM_UP_S_MAX = 15.0
 WARM_UP_SHARE = 1 / 3
-"""The steady range leaves out this share of the steady phase, at most `WARM_UP_S_MAX` seconds, because on a busy host the load generator
-needs 12 s until its first request."""
+WARM_UP_S_MAX = 15.0
+"""The steady range leaves out the first third of the steady phase, but at most this time. On a busy
+host, the load generator needs 12 s until its first request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -15,12 +21,13 @@ class RunTimes:
     """Holds the main moments of a run, in seconds on the run clock.
 
     Args:
-        begin_s: start of the steady phase.
-        settled_s: the load has settled and the nodes are sized; the steady range is measured from here.
-        steady_end_s: end of the steady phase; no link fires before.
-        release_s: heal of the last fault; None without one.
-        flood_end_s: planned end of the flood phase; None without one. `log_flood.flood_period_s` has the measured end.
-        end_s: end of the recovery phase; later events are not judged.
+        begin_s: the start of the steady phase.
+        settled_s: the load has settled and the nodes are sized. The steady range begins here.
+        steady_end_s: the end of the steady phase. No link fires before it.
+        release_s: the heal of the last fault, if there was one.
+        flood_end_s: the planned end of the flood phase, if there was one.
+            `log_flood.flood_period_s` has the measured end.
+        end_s: the end of the recovery phase. Later events are not judged.
     """
 
     begin_s: float
@@ -31,31 +38,44 @@ class RunTimes:
     end_s: float
 
     @classmethod
-    def from_history(cls, history: History) -> "RunTimes | None":
-        """Return the times of `history`, or None if it has no complete steady phase."""
-        steady = history.phase_span_s("steady")
-        if steady is None or history.first_event("phase", phase="steady", state="end") is None:
+    def from_history(cls, history: History) -> Self | None:
+        """Read the times of a run, or return None if it has no complete steady phase."""
+        steady_s = history.phase_span_s("steady")
+        if steady_s is None or history.first_event("phase", phase="steady", state="end") is None:
             return None
-        settled_s = max(settled_at_s(*steady), history.sized_at_s(steady[1]))
-        return cls(steady[0], settled_s, steady[1], _last_heal_s(history), _flood_end_s(history), max(_judged_until_s(history), steady[1]))
+
+        begin_s, steady_end_s = steady_s
+        return cls(
+            begin_s=begin_s,
+            settled_s=max(settled_at_s(begin_s, steady_end_s), history.sized_at_s(steady_end_s)),
+            steady_end_s=steady_end_s,
+            release_s=_last_heal_s(history),
+            flood_end_s=_flood_end_s(history),
+            end_s=max(_judged_until_s(history), steady_end_s),
+        )
 
     @classmethod
-    def without_steady_phase(cls, history: History) -> "RunTimes":
+    def without_steady_phase(cls, history: History) -> Self:
         """Return times by which nothing is judged, for a run whose steady phase never ended."""
-        return cls(history.end_s, history.end_s, history.end_s, None, None, history.end_s)
-
-    def is_judged(self, at_s: float) -> bool:
-        """Return whether this moment is judged, which means that it lies between the end of the steady phase and the end of the run."""
-        return self.steady_end_s <= at_s <= self.end_s
-
-    def judged_events(self, history: History, kind: str) -> list[Event]:
-        """Return the events of one kind between the end of the steady phase and the end of the run."""
-        return [event for event in history.events_of(kind) if self.is_judged(event.at_s)]
+        end_s = history.end_s
+        return cls(end_s, end_s, end_s, release_s=None, flood_end_s=None, end_s=end_s)
 
     @property
     def from_release_s(self) -> float:
-        """Return the time at which the last fault was healed, or the end of the steady phase if there was no fault."""
+        """Return the release, or the end of the steady phase if there was no fault."""
         return self.steady_end_s if self.release_s is None else self.release_s
+
+    def is_judged(self, at_s: float) -> bool:
+        """Return whether a moment lies between the end of the steady phase and that of the run."""
+        return self.steady_end_s <= at_s <= self.end_s
+
+    def judged_events(self, history: History, kind: str) -> list[Event]:
+        """Return the events of one kind that happened in the judged time."""
+        return [event for event in history.events_of(kind) if self.is_judged(event.at_s)]
+
+    def firing_time_s(self, onset_s: float) -> float:
+        """Return when a problem with this onset fires its link: not within the steady phase."""
+        return round(max(onset_s, self.steady_end_s), 4)
 
 
 def settled_at_s(begin_s: float, end_s: float) -> float:
@@ -64,21 +84,28 @@ def settled_at_s(begin_s: float, end_s: float) -> float:
 
 
 def _last_heal_s(history: History) -> float | None:
-    steps = [e.at_s for e in history.events_of("step") if e.get("step") == "release" and e.get("state") != "end"]
-    healed = [fault.healed_s for fault in history.faults if "healed" in fault.changes and not fault.is_remedy]
-    return max(steps) if steps else max(healed, default=None)
+    releases = [step for step in history.events_of("step") if step.get("step") == "release"]
+    releases_s = [step.at_s for step in releases if step.get("state") != "end"]
+    if releases_s:
+        return max(releases_s)
+
+    healed = [fault for fault in history.faults if "healed" in fault.changes]
+    return max((fault.healed_s for fault in healed if not fault.is_remedy), default=None)
 
 
 def _flood_end_s(history: History) -> float | None:
-    flood = history.phase_span_s("flood")
-    if flood is not None and flood[1] > flood[0]:
-        return flood[1]
-    return max((e.at_s for e in history.events_of("locust") if e.get("profile") == "flood" and e.get("change") == "stop"), default=None)
+    flood_s = history.phase_span_s("flood")
+    if flood_s is not None and flood_s[1] > flood_s[0]:
+        return flood_s[1]
+
+    # Without a flood phase, the end of a synthetic log burst counts.
+    burst = [event for event in history.events_of("locust") if event.get("profile") == "flood"]
+    return max((event.at_s for event in burst if event.get("change") == "stop"), default=None)
 
 
 def _judged_until_s(history: History) -> float:
-    heal = history.phase_span_s("heal")
-    if heal is not None:
-        return heal[0]
-    recovery = history.phase_span_s("recovery")
-    return history.end_s if recovery is None else recovery[1]
+    if heal_s := history.phase_span_s("heal"):
+        return heal_s[0]
+    if recovery_s := history.phase_span_s("recovery"):
+        return recovery_s[1]
+    return history.end_s

@@ -1,86 +1,153 @@
-"""Names the failures of single services that the links do not show: an exit, a balancer that stays stale, a Consul server that lags."""
+"""Warns of failures of single services that the links do not show.
+
+A container or a kubelet can exit, the load balancer can keep an old configuration, and a Consul
+server can fall behind the others. Each may explain a verdict, but none changes it.
+"""
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
+from operator import itemgetter
 
 from lab.checkers.doubts.run import Run
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.periods import Period, length_s
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import by_target, periods_above, samples_after_steady, timed_values
+from lab.checkers.series import Series, by_target, periods_above, samples_after_steady, timed_values
 from lab.core.formatting import short_node
 from lab.faults.effects import Effect
 from lab.history.history import Event, History
 from lab.history.planned_losses import find_node_stops
 
 STUCK_S_MIN = 60
-"""Chosen: consul-template renews its blocking queries after this time, and an election takes seconds."""
+"""A service is stuck after this time. Chosen: consul-template renews its blocking queries after it,
+and an election takes seconds."""
 
 
 def service_warnings(run: Run) -> list[str]:
-    """Return a sentence for each such failure."""
-    history, clock = run.history, IncidentClock.from_history(run.history)
-    stuck = [*_lagging_servers(history, run.times, clock), *_stale_balancer(history, run.times, clock)]
-    return [*_container_exits(history, clock), *_kubelet_exits(history), *stuck]
+    """Return a sentence for each failure of a single service."""
+    clock = IncidentClock.from_history(run.history)
+    return [
+        *_container_exits(run.history, clock),
+        *_kubelet_exits(run.history),
+        *_lagging_servers(run.history, run.times, clock),
+        *_stale_balancer(run.history, run.times, clock),
+    ]
 
 
 def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
-    verbs = {"OOMKilled": "was OOM-killed", "Deleted": "was deleted"}
-    exits: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
+    """Yield one sentence for each service and way of exiting."""
     kills_s = [fault.opened_s for fault in history.faults_with(Effect.LEADER_KILLED)]
+
+    exits: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
     for event in history.events_of("service_exit"):
-        if kills_s and kills_s[0] <= event.at_s and event["service"].startswith("consul-") and event["reason"] == "Error":
+        is_consul_error = event["service"].startswith("consul-") and event["reason"] == "Error"
+        if is_consul_error and kills_s and kills_s[0] <= event.at_s:
             kills_s.pop(0)  # This exit is the fault itself.
-            continue
-        exits[event["service"], verbs.get(event["reason"], f"exited with code {event.get('exit_code')}")].append(event)
-    for (service, verb), events in exits.items():
-        repeated = f" ({len(events)} times in all)" if len(events) > 1 else ""
-        doubt = ", so later failures may be due to a lack of memory" if events[0]["reason"] == "OOMKilled" else ""
-        yield f"{service} {verb} at {clock.describe(events[0].at_s)}{repeated}{doubt}"
+        else:
+            exits[event["service"], _describe_exit(event)].append(event)
+
+    for (service, how), events in exits.items():
+        warning = f"{service} {how} at {clock.describe(events[0].at_s)}"
+        if len(events) > 1:
+            warning += f" ({len(events)} times in all)"
+        if events[0]["reason"] == "OOMKilled":
+            warning += ", so later failures may be due to a lack of memory"
+        yield warning
+
+
+def _describe_exit(event: Event) -> str:
+    if event["reason"] == "OOMKilled":
+        return "was OOM-killed"
+    if event["reason"] == "Deleted":
+        return "was deleted"
+    return f"exited with code {event.get('exit_code')}"
 
 
 def _kubelet_exits(history: History) -> Iterator[str]:
-    if not history.first_event("phase", phase="steady"):  # The logs then cover the preparation, which may start kubelets.
+    # Without a steady phase, the logs cover the preparation, which may start kubelets.
+    if not history.first_event("phase", phase="steady"):
         return
-    by_fault = [f"kubelet-{short_node(node)}" for stop in find_node_stops(history) for node in stop.nodes]
-    for file in history.events_of("log_file"):
-        if (count := file.get("oom_kills") or (file.get("restarts") or 0) - by_fault.count(file["name"])) > 0:
-            verb = "was OOM-killed" if file.get("oom_kills") else "restarted"
-            yield f"{file['name']} {verb} {'once' if count == 1 else f'{count} times'}; see logs/{file['name']}.log"
 
+    stopped_nodes = [node for stop in find_node_stops(history) for node in stop.nodes]
+    planned_restarts = [f"kubelet-{short_node(node)}" for node in stopped_nodes]
 
-def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
-    """Describe the longest period without a new config in which each comparison with the catalog found a difference."""
-    renders = timed_values(history.samples("lb_rerenders"))
-    rendered_s = [at_s for (_, before), (at_s, count) in pairwise(renders) if count != before]
-    differences = samples_after_steady(history.samples("lb_config_differs"), times) if renders else []
-    per_config = groupby(differences, key=lambda sample: bisect_right(rendered_s, sample.at_s))
-    if periods := [period for _, samples in per_config for period in periods_above(samples, 1, STUCK_S_MIN)]:
-        yield f"the load balancer got no new config {_describe_longest(periods, clock)}, although Consul's catalog had other backends"
+    for log_file in history.events_of("log_file"):
+        name = log_file["name"]
+        if log_file.get("oom_kills"):
+            how = "was OOM-killed"
+            count = log_file["oom_kills"]
+        else:
+            how = "restarted"
+            count = (log_file.get("restarts") or 0) - planned_restarts.count(name)
+
+        if count > 0:
+            how_often = "once" if count == 1 else f"{count} times"
+            yield f"{name} {how} {how_often}; see logs/{name}.log"
 
 
 def _lagging_servers(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
-    """Describe each server that kept its index while the others reported new ones. Without a leader, no index moves."""
+    """Describe each Consul server that kept its Raft index while the others reported new ones."""
     indexes = samples_after_steady(history.samples("consul_applied_index"), times)
-    of_all = timed_values(indexes)
-    for server, samples in by_target(indexes).items():
-        periods = []
-        for index, unchanged in groupby(timed_values(samples), key=lambda point: point[1]):
-            seen_s = [at_s for at_s, _ in unchanged]
-            if seen_s[-1] - seen_s[0] >= STUCK_S_MIN:
-                first_seen_s = {other: at_s for at_s, other in reversed(of_all) if other > index and seen_s[0] <= at_s <= seen_s[-1]}
-                begin_s, end_s = min(first_seen_s.values(), default=0), max(first_seen_s.values(), default=0)
-                periods += [(begin_s, end_s)] if end_s - begin_s >= STUCK_S_MIN else []
-        if periods and history.first_event("log_file", name=f"{server}-goroutines", raft_is_blocked=True):
+    all_indexes = timed_values(indexes)
+
+    for server, server_indexes in by_target(indexes).items():
+        periods_s = _lagging_periods_s(server_indexes, all_indexes)
+        if not periods_s:
+            continue
+
+        when = _describe_longest(periods_s, clock)
+        if history.first_event("log_file", name=f"{server}-goroutines", raft_is_blocked=True):
             yield (
-                f"{server} deadlocked after changes of the leader (hashicorp/consul#6852), and answered stale reads with old data "
-                f"{_describe_longest(periods, clock)}; a restart of that server ends it"
+                f"{server} deadlocked after changes of the leader (hashicorp/consul#6852), "
+                f"and answered stale reads with old data {when}; a restart of that server ends it"
             )
-        elif periods:
-            yield f"the applied Raft index of {server} stood still {_describe_longest(periods, clock)}, while others advanced"
+        else:
+            yield f"the applied Raft index of {server} stood still {when}, while others advanced"
 
 
-def _describe_longest(periods: list[tuple[float, float]], clock: IncidentClock) -> str:
-    begin_s, end_s = max(periods, key=lambda period: period[1] - period[0])
+def _lagging_periods_s(
+    server_indexes: Series, all_indexes: Sequence[tuple[float, float]]
+) -> list[Period]:
+    periods_s = []
+    for stuck_index, unchanged in groupby(timed_values(server_indexes), key=itemgetter(1)):
+        seen_s = [at_s for at_s, _ in unchanged]
+        if seen_s[-1] - seen_s[0] < STUCK_S_MIN:
+            continue
+
+        # Without a leader no index moves, so only the time in which new ones appeared counts.
+        appeared_at_s: dict[float, float] = {}
+        for at_s, index in all_indexes:
+            if index > stuck_index and seen_s[0] <= at_s <= seen_s[-1]:
+                appeared_at_s.setdefault(index, at_s)
+
+        moments_s = appeared_at_s.values()
+        if moments_s and max(moments_s) - min(moments_s) >= STUCK_S_MIN:
+            periods_s.append((min(moments_s), max(moments_s)))
+    return periods_s
+
+
+def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
+    """Describe the longest time in which one config of the balancer differed from the catalog."""
+    renders = timed_values(history.samples("lb_rerenders"))
+    if not renders:
+        return
+
+    rendered_at_s = [at_s for (_, before), (at_s, count) in pairwise(renders) if count != before]
+    comparisons = samples_after_steady(history.samples("lb_config_differs"), times)
+    by_config = groupby(comparisons, key=lambda sample: bisect_right(rendered_at_s, sample.at_s))
+
+    periods_s = []
+    for _, config_comparisons in by_config:
+        periods_s += periods_above(config_comparisons, threshold=1, sustained_s=STUCK_S_MIN)
+    if periods_s:
+        yield (
+            f"the load balancer got no new config {_describe_longest(periods_s, clock)}, "
+            "although Consul's catalog had other backends"
+        )
+
+
+def _describe_longest(periods_s: Sequence[Period], clock: IncidentClock) -> str:
+    begin_s, end_s = max(periods_s, key=length_s)
     return f"for at least {int(end_s - begin_s)} s, starting at {clock.describe(begin_s)}"

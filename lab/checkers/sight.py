@@ -1,4 +1,9 @@
-"""Finds the periods in which the lab did not see a series. Without this check, a probe or a watch that was lost would look like calm."""
+"""Finds the periods in which the lab did not see a series.
+
+A lost probe or watch would otherwise look like calm. A *gap* is a pause between two usable samples
+that is much longer than the series' usual interval. A series counts as *unseen* in a period if one
+gap is longer than `UNSEEN_S_MAX`, or if its gaps cover most of the period.
+"""
 
 from collections.abc import Iterable, Sequence
 from itertools import groupby, pairwise
@@ -6,9 +11,18 @@ from operator import attrgetter
 from statistics import median
 
 from lab.checkers.clock_jumps import lease_gaps
+from lab.checkers.periods import Period, length_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import MISSING_SHARE_MAX, by_target, peak_value, present_values, samples_between, steady_samples
+from lab.checkers.series import (
+    MISSING_SHARE_MAX,
+    Series,
+    by_target,
+    peak_value,
+    present_values,
+    samples_between,
+    steady_samples,
+)
 from lab.core.formatting import short_node
 from lab.core.reasons import ReasonCode
 from lab.core.series import APP_NODE_SERIES, TIMED_OUT_MS, find_series
@@ -18,9 +32,9 @@ from lab.history.history import History, Sample
 UNSEEN_S_MAX = 30.0
 """A longer gap in a series can hide a whole event, such as a node that is lost and returns."""
 GAP_INTERVALS_MIN = 3
-"""A pause counts as a gap once it exceeds this many of the series' usual intervals, in addition to the time-out of its probe."""
+"""A pause is a gap once it exceeds this many usual intervals plus the time-out of its probe."""
 INTERVAL_S_MIN = 2.0
-"""No series counts as more frequent than this, so that a short stall of a busy machine is no gap."""
+"""No series counts as more frequent than this, so that a busy machine's short stall is no gap."""
 WATCHING_PROBES = frozenset({"nodes", "pods"})
 """These probes read watches, which keep their last state if the API server hangs."""
 UNSEEN_AT_END = "unseen_at_end"
@@ -28,58 +42,107 @@ UNSEEN_AT_END = "unseen_at_end"
 
 
 def require_sight(link: Link, result: LinkResult, history: History, times: RunTimes) -> LinkResult:
-    """Make a quiet link unknown if one of its sources has gaps, and deny the recovery of a link that was not measured at the end."""
-    sources = [name for name in link.sources if history.experiment.workload.logging or Need.LOGGING not in find_series(name).needs]
-    sources = [name for name in sources if name == link.sources[0] or is_required(history, name)]
+    """Withdraw what a result claims without having seen it.
+
+    A quiet link becomes unknown if one of its sources was unseen. A link that was not measured at
+    the end of the run loses its recovery.
+    """
+    sources = _required_sources(link, history)
     changes: dict[str, object] = {}
-    used = {link.sources[0]: link.used_samples(history)} if link.used_samples and result.status == "quiet" else {}
+
+    used_samples: dict[str, Series] = {}
     if result.status == "quiet":
-        period_s = times.steady_end_s, times.end_s
-        gaps = [describe_gaps(history, times, name, period_s, used.get(name)) for name in sources]
-        gaps += [describe_unseen_target(history, times, name, period_s, _app_nodes_of(history, name)) for name in sources]
-        if why := next(filter(None, gaps), None):
-            changes = {"status": "unknown", "reason": why}
-    if sources and (why := describe_gaps_at_end(history, times, sources[0], used.get(sources[0]))):
-        changes |= {"recovered_at_s": None, "evidence": {**result.evidence, UNSEEN_AT_END: why}}
+        if link.used_samples:
+            used_samples[link.sources[0]] = link.used_samples(history)
+        if gap := _describe_first_gap(history, times, sources, used_samples):
+            changes.update(status="unknown", reason=gap)
+
+    if sources:
+        final_gap = describe_gaps_at_end(history, times, sources[0], used_samples.get(sources[0]))
+        if final_gap:
+            evidence = {**result.evidence, UNSEEN_AT_END: final_gap}
+            changes.update(recovered_at_s=None, evidence=evidence)
+
     return result.model_copy(update=changes) if changes else result
 
 
+def _required_sources(link: Link, history: History) -> list[str]:
+    sources = []
+    for series in link.sources:
+        if not history.experiment.workload.logging and Need.LOGGING in find_series(series).needs:
+            continue
+        # A run may lack the other sources, but not that of the link's measure.
+        if series == link.sources[0] or is_required(history, series):
+            sources.append(series)
+    return sources
+
+
+def _describe_first_gap(
+    history: History, times: RunTimes, sources: Sequence[str], used_samples: dict[str, Series]
+) -> str | None:
+    """Name the first source that was unseen as a whole, or else on one of the app nodes."""
+    judged_s = (times.steady_end_s, times.end_s)
+    for series in sources:
+        if gap := describe_gaps(history, times, series, judged_s, used_samples.get(series)):
+            return gap
+
+    for series in sources:
+        app_nodes = _app_nodes_of(history, series)
+        if gap := describe_unseen_target(history, times, series, judged_s, app_nodes):
+            return gap
+    return None
+
+
 def is_required(history: History, series: str) -> bool:
-    """Return whether the run should have this series. A probe that skipped all its requests, for lack of a permission, does not count."""
+    """Return whether the run should have this series.
+
+    A probe that skipped all its requests, for lack of a permission, is not required.
+    """
     samples = history.samples(series)
-    return any(point.asked for point in samples) if samples else history.should_have(series)
-
-
-def describe_gaps_at_end(history: History, times: RunTimes, series: str, samples: Sequence[Sample] | None = None) -> str | None:
-    """Apply `describe_gaps` to the last `UNSEEN_S_MAX` of the run."""
-    return describe_gaps(history, times, series, (max(times.steady_end_s, times.end_s - UNSEEN_S_MAX), times.end_s), samples)
+    if not samples:
+        return history.should_have(series)
+    return any(sample.asked for sample in samples)
 
 
 def describe_gaps(
-    history: History, times: RunTimes, series: str, period_s: tuple[float, float], samples: Sequence[Sample] | None = None
+    history: History, times: RunTimes, series: str, period_s: Period, samples: Series | None = None
 ) -> str | None:
-    """Return a sentence if a series was not seen for `UNSEEN_S_MAX` in a row within the period, or for most of it.
+    """Return a sentence if the series was unseen in the period.
 
-    Absent samples count like those without a value. `samples` replace those of the history.
+    Absent samples count like those without a value. If `samples` are given, they replace those of
+    the history.
     """
-    seen = _seen_samples(history, series, history.samples(series) if samples is None else samples)
-    pause_s_max = _pause_s_max(series, steady_samples(seen, times))
-    unseen = _describe_unseen_time(history, times, period_s, seen, pause_s_max)
+    if samples is None:
+        samples = history.samples(series)
+
+    usable = _usable_samples(history, series, samples)
+    pause_s_max = _pause_s_max(series, steady_samples(usable, times))
+    unseen = _describe_unseen_time(history, times, period_s, usable, pause_s_max)
     return f"{series} was not measured {unseen}" if unseen else None
 
 
-def describe_unseen_target(
-    history: History, times: RunTimes, series: str, period_s: tuple[float, float], targets: Iterable[str]
+def describe_gaps_at_end(
+    history: History, times: RunTimes, series: str, samples: Series | None = None
 ) -> str | None:
-    """Apply the rule of `describe_gaps` to each target, such as a node. The other targets' samples would hide its gaps."""
-    seen = _seen_samples(history, series, history.samples(series))
-    pause_s_max = _pause_s_max(series, seen)  # A probe that takes its targets in turn has too few samples in the steady phase.
-    seen_by_target = by_target(seen)
+    """Apply `describe_gaps` to the last `UNSEEN_S_MAX` of the run."""
+    begin_s = max(times.steady_end_s, times.end_s - UNSEEN_S_MAX)
+    return describe_gaps(history, times, series, (begin_s, times.end_s), samples)
+
+
+def describe_unseen_target(
+    history: History, times: RunTimes, series: str, period_s: Period, targets: Iterable[str]
+) -> str | None:
+    """Apply the rule of `describe_gaps` to each target, whose gaps the other targets would hide."""
+    usable = _usable_samples(history, series, history.samples(series))
+    usable_by_target = by_target(usable)
+    # A probe that takes its targets in turn has too few samples in the steady phase alone.
+    pause_s_max = _pause_s_max(series, usable)
+
     for target in sorted(targets):
-        if not seen_by_target[target]:
+        samples = usable_by_target[target]
+        if not samples:
             return f"{series} was never measured on {short_node(target)}"
-        unseen = _describe_unseen_time(history, times, period_s, seen_by_target[target], pause_s_max)
-        if unseen:
+        if unseen := _describe_unseen_time(history, times, period_s, samples, pause_s_max):
             return f"{series} was not measured on {short_node(target)} {unseen}"
     return None
 
@@ -92,50 +155,87 @@ def expected_targets(history: History, series: str) -> set[str]:
 def _app_nodes_of(history: History, series: str) -> set[str]:
     """Return all app nodes if the series is one of nodes, and otherwise none."""
     app_nodes = {node for name in APP_NODE_SERIES for node in history.targets(name)}
-    app_nodes &= {event["node"] for event in history.events_of("node")}  # A large simulated run has one more target for all other nodes.
+    # A large simulated run has one more target, which stands for all other nodes.
+    app_nodes &= {event["node"] for event in history.events_of("node")}
+
     if find_series(series).is_sparse or app_nodes.isdisjoint(history.targets(series)):
         return set()
     return app_nodes
 
 
 def _describe_unseen_time(
-    history: History, times: RunTimes, period_s: tuple[float, float], seen: Sequence[Sample], pause_s_max: float
+    history: History, times: RunTimes, period_s: Period, usable: Series, pause_s_max: float
 ) -> str | None:
+    """Return words such as "for 45 of 300 s, first at 120 s", if the gaps are too long."""
     begin_s, end_s = period_s
-    moments_s = [times.begin_s, *(point.at_s for point in samples_between(seen, times.begin_s, times.end_s)), times.end_s]
-    gaps = [(max(last_s, begin_s), min(next_s, end_s)) for last_s, next_s in pairwise(moments_s) if next_s - last_s > pause_s_max]
-    gaps = [(from_s, to_s) for from_s, to_s in gaps if from_s < to_s]
-    if not gaps:
+    seen_s = [sample.at_s for sample in samples_between(usable, times.begin_s, times.end_s)]
+
+    gaps_s = []
+    for last_s, next_s in pairwise([times.begin_s, *seen_s, times.end_s]):
+        if next_s - last_s > pause_s_max:
+            within_period_s = (max(last_s, begin_s), min(next_s, end_s))
+            if length_s(within_period_s) > 0:
+                gaps_s.append(within_period_s)
+    if not gaps_s:
         return None
-    lengths_s = [to_s - from_s for from_s, to_s in gaps]
-    if max(lengths_s) <= UNSEEN_S_MAX and sum(lengths_s) <= MISSING_SHARE_MAX * (end_s - begin_s):
+
+    longest_s = max(map(length_s, gaps_s))
+    total_s = sum(map(length_s, gaps_s))
+    if longest_s <= UNSEEN_S_MAX and total_s <= MISSING_SHARE_MAX * length_s(period_s):
         return None
-    return f"for {sum(lengths_s):.0f} of {end_s - begin_s:.0f} s, first at {gaps[0][0] - history.origin_s:.0f} s"
+
+    first_s = gaps_s[0][0] - history.origin_s
+    return f"for {total_s:.0f} of {length_s(period_s):.0f} s, first at {first_s:.0f} s"
 
 
-def _pause_s_max(series: str, usual: Sequence[Sample]) -> float:
-    return GAP_INTERVALS_MIN * _interval_s(usual) + TIMED_OUT_MS.get(series, 0) / 1000
+def _pause_s_max(series: str, usual_samples: Series) -> float:
+    """Return the longest pause between two samples of a target that is not yet a gap."""
+    pauses_s = []
+    for samples in by_target(usual_samples).values():
+        pauses_s += [later.at_s - earlier.at_s for earlier, later in pairwise(samples)]
+
+    interval_s = max(median(pauses_s), INTERVAL_S_MIN) if pauses_s else INTERVAL_S_MIN
+    return GAP_INTERVALS_MIN * interval_s + TIMED_OUT_MS.get(series, 0) / 1000
 
 
-def _seen_samples(history: History, series: str, samples: Sequence[Sample]) -> list[Sample]:
+def _usable_samples(history: History, series: str, samples: Series) -> list[Sample]:
+    """Return the samples that show that the lab was able to see."""
     definition = find_series(series)
+
+    # A request without an answer is an observation too, unless the probe itself failed.
     if definition.is_request or definition.timeout_ms:
-        return [point for point in samples if point.asked and point.reason_code != ReasonCode.PROBE_FAILED]
-    stale = stale_periods(history) if WATCHING_PROBES.intersection(definition.probes) else []
-    return [point for point in samples if point.value is not None and not any(first < point.at_s <= last for first, last in stale)]
+        asked = [sample for sample in samples if sample.asked]
+        return [sample for sample in asked if sample.reason_code != ReasonCode.PROBE_FAILED]
+
+    usable = [sample for sample in samples if sample.value is not None]
+    if WATCHING_PROBES.intersection(definition.probes):
+        for begin_s, end_s in stale_periods(history):
+            usable = [sample for sample in usable if not begin_s < sample.at_s <= end_s]
+    return usable
 
 
-def stale_periods(history: History) -> list[tuple[float, float]]:
-    """Return the periods in which no lease at all was renewed for over `UNSEEN_S_MAX`. The simulator has only app nodes, and no watch."""
-    peaks_s = [peak_value(history.samples("lease_gap_s", node)) or 0 for node in history.targets("lease_gap_s")]
-    if history.is_simulated or min(peaks_s, default=0) <= UNSEEN_S_MAX:
+def stale_periods(history: History) -> list[Period]:
+    """Return the periods of over `UNSEEN_S_MAX` in which no lease at all was renewed.
+
+    The lab's watches of Kubernetes are then stale.
+    """
+    # The simulator has only app nodes, which may all starve, and has no watch.
+    if history.is_simulated:
         return []
+
+    nodes = history.targets("lease_gap_s")
+    peaks_s = [peak_value(history.samples("lease_gap_s", node)) or 0 for node in nodes]
+    if min(peaks_s, default=0) <= UNSEEN_S_MAX:
+        return []
+
     ticks = groupby(lease_gaps(history), key=attrgetter("at_s"))
-    newest = [(at_s, min(present_values(points), default=0)) for at_s, points in ticks]
-    stale = [list(row) for is_stale, row in groupby(newest, key=lambda tick: tick[1] > UNSEEN_S_MAX) if is_stale]
-    return [(row[0][0] - row[0][1], row[-1][0]) for row in stale]
+    youngest = [(at_s, min(present_values(gaps), default=0)) for at_s, gaps in ticks]
 
-
-def _interval_s(usual: Sequence[Sample]) -> float:
-    pauses_s = [later.at_s - earlier.at_s for points in by_target(usual).values() for earlier, later in pairwise(points)]
-    return max(median(pauses_s), INTERVAL_S_MIN) if pauses_s else INTERVAL_S_MIN
+    periods_s = []
+    for is_stale, group in groupby(youngest, key=lambda tick: tick[1] > UNSEEN_S_MAX):
+        if is_stale:
+            stale_ticks = list(group)
+            first_s, age_s = stale_ticks[0]
+            last_s, _ = stale_ticks[-1]
+            periods_s.append((first_s - age_s, last_s))  # It began with the last renewal.
+    return periods_s

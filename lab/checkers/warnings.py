@@ -1,4 +1,9 @@
-"""Lists the warnings, which may explain a verdict but never change it."""
+"""Lists the warnings, which may explain a verdict but never change it.
+
+Each warning is a function that yields a sentence for everything that it finds. The warnings run
+after the doubts, and leave out what a doubt has already said. A *cap* is the most CPU that a node
+may use, and its *multiple* is the cap divided by the node's use at rest.
+"""
 
 from collections.abc import Iterator
 
@@ -13,48 +18,72 @@ from lab.checkers.speed import measure_slowdown, measure_speed_up
 from lab.experiments.real_time import with_real_time_command
 
 CAP_MULTIPLE_MIN = 1.08
-"""App nodes whose cap is a lower multiple of their use can fail without a fault."""
+"""App nodes with a lower multiple can fail without a fault."""
 MULTIPLE_TOLERANCE = 0.05
-"""The sizing aims for the asked multiple within this share of it, but accepts more if the nodes' use keeps swinging."""
+"""The sizing aims this close to the asked multiple, but accepts more if the use keeps swinging."""
 CORE_THROTTLED_SHARE_MAX = 0.2
-"""If the core node is throttled in more of the steady phase's periods, Vault and Consul can fail before any app node is starved."""
+"""With more throttling of the core node, Vault and Consul can fail before any app node starves."""
 LATE_SAMPLES_SHARE_MAX = 0.01
 """A larger share of late samples causes a warning. Late samples are marked but still valid."""
 LAB_CPU_CORES_MAX = 0.05
-"""If samples were late and the lab's own processes used more cores than this, the lab may have delayed them itself."""
+"""If the lab's own processes use more, they may themselves have delayed the samples."""
 
 
 def _wrong_caps(run: Run) -> Iterator[str]:
+    """Warn if the sizing gave the nodes other caps than the experiment asks for."""
     figures = run.history.sizing.sizing
     if figures is None:
         return
+
     achieved = figures.achieved_multiple
-    asked = figures.asked_multiple
     if 0 < achieved < CAP_MULTIPLE_MIN:
-        yield f"the app nodes' cap was only {achieved:.2f} times their use before the fault, so they may have failed without it"
+        yield (
+            f"the app nodes' cap was only {achieved:.2f} times their use before the fault, "
+            "so they may have failed without it"
+        )
+
+    asked = figures.asked_multiple
     has_sized_itself = not figures.fixed and achieved > 0 and asked > 0
     if has_sized_itself and abs(achieved - asked) > MULTIPLE_TOLERANCE * asked:
-        capacity = "more" if achieved > asked else "less"
-        yield f"the app nodes' cap was {achieved:.2f} times their use instead of {asked:g} times, so they had {capacity} capacity"
+        more_or_less = "more" if achieved > asked else "less"
+        yield (
+            f"the app nodes' cap was {achieved:.2f} times their use instead of {asked:g} times, "
+            f"so they had {more_or_less} capacity"
+        )
+
     share = figures.core_throttled_share
     if share > CORE_THROTTLED_SHARE_MAX:
-        yield f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods, so Consul may have failed without it"
+        yield (
+            f"the core node was CPU-throttled before the fault, in {share:.0%} of the periods, "
+            "so Consul may have failed without it"
+        )
 
 
 def _busy_machine(run: Run) -> Iterator[str]:
-    losses_s = first_loss_times_s(run.history, run.times)
+    """Warn of the signs of a busy machine that are too weak for a doubt."""
     grace_s = run.history.experiment.shape.node_grace_period_s
-    short = [node for node, at_s in losses_s.items() if describe_shortage(run.history, node, at_s, grace_s)]
-    if short and "saturation" not in run.doubts:
-        yield f"the machine itself was saturated before it lost {join_names(short)}, so the number of lost nodes may be too high"
+    short_of_cpu = [
+        node
+        for node, lost_s in first_loss_times_s(run.history, run.times).items()
+        if describe_shortage(run.history, node, lost_s, grace_s)
+    ]
+    if short_of_cpu and "saturation" not in run.doubts:
+        yield (
+            f"the machine itself was saturated before it lost {join_names(short_of_cpu)}, "
+            "so the number of lost nodes may be too high"
+        )
+
     cost = measure_lab_cost(run.history)
     if LATE_SAMPLES_SHARE_MAX < cost.late_share <= machine.LATE_SAMPLES_SHARE_MAX:
         yield cost.describe_late_samples()
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
             yield f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core"
-    stolen_share = high_steal_share(run.history)
-    if stolen_share:
-        yield f"the hypervisor gave {stolen_share:.0%} of this machine's CPU to other machines: run again at a quieter time"
+
+    if stolen_share := high_steal_share(run.history):
+        yield (
+            f"the hypervisor gave {stolen_share:.0%} of this machine's CPU to other machines: "
+            "run again at a quieter time"
+        )
 
 
 def _changed_cpu_settings(run: Run) -> list[str]:
@@ -68,23 +97,32 @@ def _clock_jumps(run: Run) -> Iterator[str]:
 
 
 def _differences_from_real_time(run: Run) -> list[str]:
-    header, backlog_s = run.history.header, run.history.experiment.workload.backlog_s
+    """Say how a simulation or a time-lapse differs from a real outage on containers."""
     if run.history.is_simulated:
         return simulated_order_warnings(run.links)
-    return with_real_time_command(header.get("real_time_differences") or [], header.get("command", ""), backlog_s)
+
+    header = run.history.header
+    differences = header.get("real_time_differences") or []
+    backlog_s = run.history.experiment.workload.backlog_s
+    return with_real_time_command(differences, header.get("command", ""), backlog_s)
 
 
 def _changed_speed(run: Run) -> Iterator[str]:
-    """Name a change of speed only if it works towards the verdict: a faster machine causes no failure, and a slower one prevents none."""
+    """Name a change of speed only if it works towards the verdict.
+
+    A faster machine causes no failure, and a slower one prevents none.
+    """
     faster = measure_speed_up(run.history, run.times)
     if faster and run.answer == "held":
         yield f"{faster.description}, so the nodes had more capacity than the experiment asks for"
+
     slower = measure_slowdown(run.history, run.times)
     if slower and run.answer == "deviated" and "slower-machine" not in run.doubts:
         yield f"{slower.description}, so the nodes had less capacity than the experiment asks for"
 
 
 def _short_load(run: Run) -> list[str]:
+    """Warn of a short load that explained no result, and so did not become a doubt."""
     if "short-load" in run.doubts:
         return []
     return [finding.reason for finding in load.short_load(run)]
@@ -100,3 +138,4 @@ WARNINGS: tuple[Check, ...] = (
     _changed_speed,
     _short_load,
 )
+"""All warnings, in the order in which the verdict lists them."""

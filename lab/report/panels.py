@@ -13,7 +13,6 @@ from lab.checkers.consul_reads import found_no_agent, reads_at_servers
 from lab.checkers.links.consul_slow import agent_reads, judged_p99
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.log_flood import total_backlog
-from lab.checkers.links.node_starved import system_cpu_shares
 from lab.checkers.machine import IDLE_SHARE_MIN
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -26,6 +25,7 @@ from lab.checkers.series import (
     steady_range,
     with_timeouts_as_values,
 )
+from lab.checkers.system_cpu import system_cpu_shares
 from lab.core.formatting import format_range, number, short_node
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample

@@ -1,65 +1,80 @@
-"""Raises the doubts of a run, and makes the links and limits that they could explain unknown."""
+"""Raises the doubts of a run, and makes the links and limits that they could explain unknown.
+
+Each finding of an unconditional doubt is *raised*, which means that it appears in the verdict. A
+finding of a conditional doubt is raised only if it explains a result that matters.
+"""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from lab.checkers.crashes import Crashes
 from lab.checkers.doubts.explained import Explained, find_explained
-from lab.checkers.doubts.finding import Finding, Period, Scope
+from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import Run
 from lab.checkers.doubts.table import DOUBTS, Doubt
 from lab.checkers.limits import LimitResult
+from lab.checkers.periods import Period
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import DoubtResult
 from lab.core.formatting import join_with_and
 
 
-@dataclass(slots=True)
-class Doubts:
+@dataclass(frozen=True, slots=True)
+class RaisedDoubts:
     """Holds the doubts that were raised, and whether one of them rules out the verdict held."""
 
-    raised: list[DoubtResult] = field(default_factory=list)
-    rules_out_held: bool = False
+    results: list[DoubtResult]
+    rules_out_held: bool
 
 
-def raise_doubts(run: Run, crashes: Crashes, *, has_steady_phase: bool) -> Doubts:
-    """Check every doubt of the table."""
-    found: list[tuple[Doubt, Finding]] = []
+def raise_doubts(run: Run, crashes: Crashes, *, has_steady_phase: bool) -> RaisedDoubts:
+    """Check every doubt of the table, and work out what each finding could explain."""
+    candidates: list[tuple[Doubt, Finding]] = []
     for doubt in DOUBTS:
         if has_steady_phase or not doubt.needs_steady_phase:
             findings = crashes.attempt(doubt.findings, run, name=doubt.find.__name__) or []
-            found += [(doubt, finding) for finding in findings]
-    all_findings = [finding for _, finding in found]
-    doubts = Doubts()
-    for doubt, finding in found:
-        explained = crashes.attempt(find_explained, finding, all_findings, run) or Explained([], [])
-        if not doubt.is_conditional:
-            doubts.rules_out_held = True
-        elif not _matters(explained, run) or _is_repeated(doubt, explained, doubts.raised):
-            continue
-        doubts.raised.append(_result(doubt, finding, explained, run))
-    return doubts
+            candidates += [(doubt, finding) for finding in findings]
 
+    all_findings = [finding for _, finding in candidates]
+    results: list[DoubtResult] = []
+    for doubt, finding in candidates:
+        explained = crashes.attempt(find_explained, finding, all_findings, run)
+        explained = explained or Explained(links=[], limits=[])
 
-def _is_repeated(doubt: Doubt, explained: Explained, raised: Sequence[DoubtResult]) -> bool:
-    """Return whether an earlier finding of this doubt explains the same links. A limit can need the periods of several findings."""
-    if explained.limits:
-        return False
-    return any(earlier.name == doubt.name and set(explained.links) <= set(earlier.links) for earlier in raised)
+        if doubt.is_conditional:
+            is_needed = _matters(explained, run) and not _is_repeated(doubt, explained, results)
+            if not is_needed:
+                continue
+        results.append(_as_result(doubt, finding, explained, run))
+
+    rules_out_held = any(not doubt.is_conditional for doubt, _ in candidates)
+    return RaisedDoubts(results, rules_out_held)
 
 
 def _matters(explained: Explained, run: Run) -> bool:
-    """Return whether the verdict or the expectation rests on one of these results."""
+    """Return whether the verdict or the expectation rests on one of the explained results."""
     expected = run.history.experiment.expected
     if explained.limits or set(explained.links).intersection(expected.links):
         return True
+
     statuses = {result.status for result in run.hypothesis if result.link in explained.links}
     if run.answer == "deviated" and expected.verdict == "deviated":
+        # An expected failure does not rest on the links that stayed quiet.
         return "fired" in statuses
     return bool(statuses)
 
 
-def _result(doubt: Doubt, finding: Finding, explained: Explained, run: Run) -> DoubtResult:
+def _is_repeated(doubt: Doubt, explained: Explained, raised: Sequence[DoubtResult]) -> bool:
+    """Return whether an earlier finding of the same doubt explains all of these links."""
+    # A limit can need the periods of several findings, so none of them is redundant.
+    if explained.limits:
+        return False
+
+    links = set(explained.links)
+    return any(earlier.name == doubt.name and links <= set(earlier.links) for earlier in raised)
+
+
+def _as_result(doubt: Doubt, finding: Finding, explained: Explained, run: Run) -> DoubtResult:
     return DoubtResult(
         name=doubt.name,
         reason=finding.reason,
@@ -71,9 +86,12 @@ def _result(doubt: Doubt, finding: Finding, explained: Explained, run: Run) -> D
 
 
 def _judged_periods_s(scope: Scope | None, run: Run) -> list[Period]:
-    """Return the parts of the scope's periods that lie between the end of the steady phase and the end of the run."""
+    """Cut the scope's periods to the time between the steady phase and the end of the run."""
+    if scope is None:
+        return []
+
     periods_s = []
-    for begin_s, end_s in scope.periods_s if scope else ():
+    for begin_s, end_s in scope.periods_s:
         first_s = max(begin_s, run.times.steady_end_s)
         last_s = min(end_s, run.times.end_s)
         if first_s <= last_s:
@@ -82,14 +100,15 @@ def _judged_periods_s(scope: Scope | None, run: Run) -> list[Period]:
 
 
 def doubt_links(links: Sequence[LinkResult], doubts: Sequence[DoubtResult]) -> list[LinkResult]:
-    """Return the links, of which those that a doubt could explain are unknown, and are no other link's cause."""
+    """Return all links. One that a doubt could explain is unknown, and is no other link's cause."""
     doubted = {link for doubt in doubts for link in doubt.links}
+
     results = []
     for result in links:
         if result.link in doubted:
             names = [doubt.name for doubt in doubts if result.link in doubt.links]
-            measured = "it fired" if result.status == "fired" else "it stayed quiet"
-            results.append(result.as_doubted(_describe_doubted(measured, result.reason, names)))
+            outcome = "it fired" if result.status == "fired" else "it stayed quiet"
+            results.append(result.as_doubted(_describe_doubted(outcome, result.reason, names)))
         elif result.after in doubted:
             results.append(result.model_copy(update={"after": None, "lag_s": None}))
         else:
@@ -98,7 +117,7 @@ def doubt_links(links: Sequence[LinkResult], doubts: Sequence[DoubtResult]) -> l
 
 
 def doubt_limits(limits: Sequence[LimitResult], doubts: Sequence[DoubtResult]) -> list[LimitResult]:
-    """Return the limits, of which those that a doubt could explain are unknown."""
+    """Return all limits. One that a doubt could explain is unknown."""
     results = []
     for result in limits:
         names = [doubt.name for doubt in doubts if result.name in doubt.limits]
@@ -110,7 +129,7 @@ def doubt_limits(limits: Sequence[LimitResult], doubts: Sequence[DoubtResult]) -
     return results
 
 
-def _describe_doubted(measured: str, reason: str, names: Sequence[str]) -> str:
-    distinct = list(dict.fromkeys(names))
-    noun = "doubt" if len(distinct) == 1 else "doubts"
-    return f"{measured}, but the {noun} {join_with_and(distinct)} could explain that: {reason}"
+def _describe_doubted(outcome: str, reason: str, doubt_names: Sequence[str]) -> str:
+    names = list(dict.fromkeys(doubt_names))
+    noun = "doubt" if len(names) == 1 else "doubts"
+    return f"{outcome}, but the {noun} {join_with_and(names)} could explain that: {reason}"

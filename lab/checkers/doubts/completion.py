@@ -1,23 +1,35 @@
-"""Checks that the run finished, and that its history is whole."""
+"""Checks whether the run finished, and whether its history is whole.
+
+The manual shows the docstrings of the doubts, as `table.py` explains.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import pairwise
+from typing import NamedTuple
 
 from lab.checkers.doubts.explained import ONSET_S
-from lab.checkers.doubts.finding import Finding, Scope, merge_periods, since
+from lab.checkers.doubts.finding import Finding, Scope, since
 from lab.checkers.doubts.run import Run
+from lab.checkers.periods import merge_periods
 from lab.checkers.shippers import read_log_accounting
 from lab.core.reasons import ReasonCode
 from lab.history.history import Event, History
 
 
-def read_end_status(history: History) -> tuple[str, str]:
-    """Return the status and reason of the last `end` event, or "interrupted" if there is none."""
-    event = history.last_event("end")
-    if event is None or event.get("status") not in {"completed", "aborted", "interrupted"}:
-        return "interrupted", "the history ends without an end event"
-    return str(event["status"]), str(event.get("reason") or "")
+class EndStatus(NamedTuple):
+    """Says how a run ended: completed, aborted or interrupted. The reason may be empty."""
+
+    status: str
+    reason: str
+
+
+def read_end_status(history: History) -> EndStatus:
+    """Read the last `end` event. A run without one counts as interrupted."""
+    end = history.last_event("end")
+    if end is None or end.get("status") not in {"completed", "aborted", "interrupted"}:
+        return EndStatus("interrupted", "the history ends without an end event")
+    return EndStatus(str(end["status"]), str(end.get("reason") or ""))
 
 
 def unfinished_run(run: Run) -> Iterator[Finding]:
@@ -26,16 +38,19 @@ def unfinished_run(run: Run) -> Iterator[Finding]:
     It could explain quiet links, and kept limits whose period had not ended, unless the recovery
     phase was over.
     """
-    status, reason = read_end_status(run.history)
-    if status == "completed":
+    end = read_end_status(run.history)
+    if end.status == "completed":
         return
 
-    sentence = f"the run was {status}: {reason}" if reason else f"the run was {status}"
+    reason = f"the run was {end.status}"
+    if end.reason:
+        reason += f": {end.reason}"
+
     if run.history.first_event("phase", phase="recovery", state="end"):
         # Only the healing or the clean-up failed, so every link and limit had its full time.
-        yield Finding(sentence)
+        yield Finding(reason)
     else:
-        yield Finding(sentence, quiet=Scope(periods_s=since(run.times.end_s)))
+        yield Finding(reason, quiet=Scope(periods_s=since(run.times.end_s)))
 
 
 def missing_events(run: Run) -> Iterator[Finding]:
@@ -43,9 +58,11 @@ def missing_events(run: Run) -> Iterator[Finding]:
 
     It could explain quiet results, and later failures.
     """
+    # Events are numbered without holes. The first hole covers all later ones.
     for earlier, later in pairwise(run.history.events):
         if later.seq > earlier.seq + 1:
-            reason = f"{run.history.events_missing:,} events are missing from the history: restore the file"
+            count = run.history.events_missing
+            reason = f"{count:,} events are missing from the history: restore the file"
             yield Finding(reason, failures=Scope(periods_s=since(earlier.at_s)), quiet=Scope())
             return
 
@@ -55,14 +72,18 @@ def crashed_probe(run: Run) -> Iterator[Finding]:
 
     It could explain results that read its series, at that time.
     """
-    crashes: dict[str, list[Event]] = defaultdict(list)
-    for event in run.history.events_of("sample"):
-        if event["value"] is None and event.reason_code == ReasonCode.PROBE_FAILED and event.at_s <= run.times.end_s:
-            crashes[event.get("probe", event["series"])].append(event)
-    for probe, events in crashes.items():
-        periods_s = merge_periods([(event.at_s, event.at_s) for event in events], ONSET_S)
-        scope = Scope(periods_s=periods_s, series={event["series"] for event in events})
-        yield Finding(f"the probe {probe} crashed: {events[-1].get('reason')}", failures=scope, quiet=scope)
+    crashes_by_probe: dict[str, list[Event]] = defaultdict(list)
+    for sample in run.history.events_of("sample"):
+        has_crashed = sample["value"] is None and sample.reason_code == ReasonCode.PROBE_FAILED
+        if has_crashed and sample.at_s <= run.times.end_s:
+            probe = sample.get("probe", sample["series"])
+            crashes_by_probe[probe].append(sample)
+
+    for probe, crashes in crashes_by_probe.items():
+        periods_s = merge_periods([(crash.at_s, crash.at_s) for crash in crashes], gap_s=ONSET_S)
+        scope = Scope(periods_s=periods_s, series={crash["series"] for crash in crashes})
+        last_error = crashes[-1].get("reason")
+        yield Finding(f"the probe {probe} crashed: {last_error}", failures=scope, quiet=scope)
 
 
 def nothing_measured(run: Run) -> Iterator[Finding]:
@@ -81,8 +102,10 @@ def unaccounted_lines(run: Run) -> Iterator[Finding]:
     if lines is None:
         yield Finding("the log lines were not accounted for")
         return
+
     if lines.unaccounted:
         yield Finding(f"{lines.unaccounted:,} log lines are unaccounted for")
-    balance = lines.written - lines.delivered - lines.backlog - lines.lost - lines.filtered
-    if balance:
-        yield Finding(f"the log accounting does not add up by {balance:,} lines")
+
+    difference = lines.written - lines.delivered - lines.backlog - lines.lost - lines.filtered
+    if difference:
+        yield Finding(f"the log accounting does not add up by {difference:,} lines")

@@ -1,29 +1,40 @@
-"""Decides which links and limits a finding could explain."""
+"""Decides which links and limits a finding could explain.
 
-from collections.abc import Collection, Sequence
+The finding's scopes say which results it can affect, and when. Within a scope:
+
+* A fired link is explained if its failure began and ended around one of the scope's periods. A
+  failure that began earlier, or lasted much longer, has another cause.
+* A broken limit is explained if it would be kept without the periods of all findings.
+* A quiet link or a kept limit is explained if the scope overlaps the time that it covers.
+"""
+
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from lab.checkers.doubts.finding import Finding, Period, Scope, merge_periods
+from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import Run
 from lab.checkers.limit_samples import limited_samples
-from lab.checkers.limits import checked_period_s, measure
+from lab.checkers.limits import LimitStatus, checked_period_s, measure
 from lab.checkers.links import nodes_not_ready
-from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER
+from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER, fired_platform_links
 from lab.checkers.links.table import LINKS
 from lab.checkers.order import ORDER_TOLERANCE_S
-from lab.checkers.requests import requests_as_samples
-from lab.checkers.result import LinkResult
+from lab.checkers.periods import Period, merge_periods, subtract_periods
+from lab.checkers.requests import requests_as_history
+from lab.checkers.result import LinkResult, Status
 from lab.checkers.series import present_values
 from lab.experiments.limits import Limit
 from lab.experiments.links import METASTABLE_LINK
-from lab.history.history import History, Sample
+from lab.history.history import Sample
 
 TRIGGER_LINKS = (0, 1)
 """A fault of Kafka fires these links directly, whatever the machine does."""
 ONSET_S = 30.0
-"""A failure may begin this long after its cause has ended. Chosen: it covers a node's grace period and the eviction of its pods."""
+"""A failure may begin this long after its cause has ended. Chosen: it covers a node's grace period
+and the eviction of its pods."""
 RECOVERY_S = 60.0
-"""A failure may outlast its cause by this long. Chosen: the default of `metastable_after_s`, after which a failure sustains itself."""
+"""A failure may outlast its cause by this long. Chosen: the default of `metastable_after_s`, after
+which a failure sustains itself."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,101 +45,114 @@ class Explained:
     limits: list[str]
 
 
-def find_explained(finding: Finding, others: Sequence[Finding], run: Run) -> Explained:
-    """Return what the finding could explain. The `others` matter if a limit was broken in the periods of several findings."""
+def find_explained(finding: Finding, all_findings: Sequence[Finding], run: Run) -> Explained:
+    """Return what one finding could explain. A broken limit may need `all_findings` together."""
     links = []
     limits = []
+
     if finding.failures:
-        links += _fired_links(finding.failures, run)
-        scopes = [other.failures for other in others if other.failures]
-        limits += [limit.name for limit in _limits_in(finding.failures, "broken", run) if not _is_broken_outside(limit, scopes, run)]
+        links += _explained_fired_links(finding.failures, run)
+        all_scopes = [peer.failures for peer in all_findings if peer.failures]
+        broken = _selected_limits(finding.failures, "broken", run)
+        limits += [limit for limit in broken if not _is_broken_outside(limit, all_scopes, run)]
+
     if finding.quiet:
-        links += _quiet_links(finding.quiet, run)
-        limits += [limit.name for limit in _limits_in(finding.quiet, "kept", run)]
-    return Explained(sorted(links), limits)
+        links += _explained_quiet_links(finding.quiet, run)
+        limits += _selected_limits(finding.quiet, "kept", run)
+
+    return Explained(sorted(links), [limit.name for limit in limits])
 
 
 def with_effects_of_lost_nodes(cause_s: Period, run: Run) -> Period:
-    """Extend the period over the failures that follow without a break, if the lost nodes were lost and returned around it.
+    """Extend the period of a cause over the collapse that it started, if it started one.
 
-    Lost nodes start a collapse, which goes on when the machine is back to normal.
+    Lost nodes start a collapse, which goes on when the machine is back to normal. So if nodes were
+    lost and returned around the period, it grows by the failures that follow without a break.
     """
-    failures_s = {}
-    for result in run.links:
-        if result.status == "fired" and result.link in LINKS_THAT_MUST_RECOVER:
-            failures_s[result.link] = _failure_period_s(result, run)
-    lost_s = failures_s.get(nodes_not_ready.LINK.number)
-    if lost_s is None or not _lies_around(lost_s, cause_s):
+    fired = fired_platform_links(run.links)
+    failures_s = {result.link: _failure_period_s(result, run) for result in fired}
+    nodes_lost_s = failures_s.get(nodes_not_ready.LINK.number)
+    if nodes_lost_s is None or not _lies_around(nodes_lost_s, cause_s):
         return cause_s
-    later_s = [period_s for period_s in failures_s.values() if period_s[0] >= cause_s[0]]
-    return merge_periods([cause_s, *later_s], ONSET_S)[0]
+
+    later_failures_s = [period_s for period_s in failures_s.values() if period_s[0] >= cause_s[0]]
+    return merge_periods([cause_s, *later_failures_s], gap_s=ONSET_S)[0]
 
 
-def _failure_period_s(result: LinkResult, run: Run) -> Period:
-    """Return the time from a fired link's onset to its last recovery, or else to the end of the run."""
-    return result.fired_at_s or 0.0, result.recovered_at_s or run.times.end_s
+def _unspared_links(scope: Scope, status: Status, run: Run) -> dict[int, LinkResult]:
+    results = [result for result in run.links if result.status == status]
+    return {result.link: result for result in results if result.link not in scope.spared_links}
 
 
-def _fired_links(scope: Scope, run: Run) -> list[int]:
-    """Return the links that fired and recovered around one of the periods. Link 10 is explained if the links behind it are."""
-    fired = {result.link: result for result in run.links if result.status == "fired" and result.link not in scope.spared_links}
-    lasting = fired.pop(METASTABLE_LINK, None)
+def _explained_fired_links(scope: Scope, run: Run) -> list[int]:
+    fired = _unspared_links(scope, "fired", run)
+    metastable = fired.pop(METASTABLE_LINK, None)
+
     explained = []
     for link, result in fired.items():
-        if _was_injected(result, run) or not _reads_series(LINKS[link].sources, scope):
+        if _was_fired_by_fault(result, run) or not scope.affects_any(LINKS[link].sources):
             continue
-        if any(_lies_around(_failure_period_s(result, run), period_s) for period_s in scope.periods_s):
+        failure_s = _failure_period_s(result, run)
+        if any(_lies_around(failure_s, period_s) for period_s in scope.periods_s):
             explained.append(link)
-    if lasting and set(lasting.evidence["still_out"]) <= set(explained):
+
+    # Link 10 only says that other links did not recover, so it is explained if all of those are.
+    if metastable and set(metastable.evidence["still_out"]) <= set(explained):
         explained.append(METASTABLE_LINK)
     return explained
 
 
-def _lies_around(failure_s: Period, cause_s: Period) -> bool:
-    begins_in_time = cause_s[0] - ORDER_TOLERANCE_S <= failure_s[0] <= cause_s[1] + ONSET_S
-    return begins_in_time and failure_s[1] <= cause_s[1] + RECOVERY_S
-
-
-def _was_injected(result: LinkResult, run: Run) -> bool:
-    """Return whether a fault fired the link directly."""
-    if result.evidence.get("faults"):
-        return True
-    if result.link not in TRIGGER_LINKS:
-        return False
-    fired_s, _ = _failure_period_s(result, run)
-    return any(fault.opened_s - ORDER_TOLERANCE_S <= fired_s <= fault.healed_s for fault in run.history.faults)
-
-
-def _quiet_links(scope: Scope, run: Run) -> list[int]:
-    if not _overlaps(scope.periods_s, (run.times.steady_end_s, run.times.end_s)):
+def _explained_quiet_links(scope: Scope, run: Run) -> list[int]:
+    if not scope.overlaps((run.times.steady_end_s, run.times.end_s)):
         return []
-    quiet = [result.link for result in run.links if result.status == "quiet" and result.link not in scope.spared_links]
-    explained = {link for link in quiet if _reads_series(LINKS[link].sources, scope)}
+
+    quiet = _unspared_links(scope, "quiet", run)
+    explained = {link for link in quiet if scope.affects_any(LINKS[link].sources)}
+
+    # Link 10 has no series of its own, but rests on those of the links that must recover.
     if METASTABLE_LINK in quiet and explained.intersection(LINKS_THAT_MUST_RECOVER):
         explained.add(METASTABLE_LINK)
     return list(explained)
 
 
-def _reads_series(sources: Collection[str], scope: Scope) -> bool:
-    return scope.series is None or not set(sources).isdisjoint(scope.series)
+def _failure_period_s(result: LinkResult, run: Run) -> Period:
+    """Return the time from a fired link's onset to its recovery, or else to the end of the run."""
+    return result.fired_at_s or 0.0, result.recovered_at_s or run.times.end_s
 
 
-def _overlaps(periods_s: Sequence[Period], other_s: Period) -> bool:
-    return any(begin_s <= other_s[1] and other_s[0] <= end_s for begin_s, end_s in periods_s)
+def _lies_around(failure_s: Period, cause_s: Period) -> bool:
+    """Return whether a failure began and ended close enough to a cause to be its effect."""
+    fired_s, recovered_s = failure_s
+    cause_begin_s, cause_end_s = cause_s
+    begins_in_time = cause_begin_s - ORDER_TOLERANCE_S <= fired_s <= cause_end_s + ONSET_S
+    return begins_in_time and recovered_s <= cause_end_s + RECOVERY_S
 
 
-def _limits_in(scope: Scope, status: str, run: Run) -> list[Limit]:
+def _was_fired_by_fault(result: LinkResult, run: Run) -> bool:
+    if result.evidence.get("faults"):
+        return True
+    if result.link not in TRIGGER_LINKS:
+        return False
+
+    fired_s, _ = _failure_period_s(result, run)
+    faults = run.history.faults
+    return any(fault.opened_s - ORDER_TOLERANCE_S <= fired_s <= fault.healed_s for fault in faults)
+
+
+def _selected_limits(scope: Scope, status: LimitStatus, run: Run) -> list[Limit]:
     """Return the limits with this status that the scope selects."""
     names = {result.name for result in run.limits if result.status == status}
-    return [limit for limit in run.history.experiment.limits if limit.name in names and _selects_limit(scope, limit, run)]
+    limits = [limit for limit in run.history.experiment.limits if limit.name in names]
+    return [limit for limit in limits if _selects_limit(scope, limit, run)]
 
 
 def _selects_limit(scope: Scope, limit: Limit, run: Run) -> bool:
-    sources = {limit.definition.name, *limit.definition.sources}
-    if any(sources.intersection(LINKS[link].sources) for link in scope.spared_links):
+    series = {limit.definition.name, *limit.definition.sources}
+    if any(series.intersection(LINKS[link].sources) for link in scope.spared_links):
         return False
+
     period_s = checked_period_s(limit, run.history, run.times)
-    return period_s is not None and _overlaps(scope.periods_s, period_s) and _reads_series(sources, scope)
+    return period_s is not None and scope.overlaps(period_s) and scope.affects_any(series)
 
 
 def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: Run) -> bool:
@@ -136,41 +160,37 @@ def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: Run) -> bool:
     excused_s = []
     for scope in scopes:
         if _selects_limit(scope, limit, run):
-            excused_s += [(begin_s - ORDER_TOLERANCE_S, end_s + ONSET_S) for begin_s, end_s in scope.periods_s]
-    checked_s = checked_period_s(limit, run.history, run.times) or (run.times.steady_end_s, run.times.end_s)
-    remaining_s = _without(checked_s, excused_s)
+            excused_s += [
+                (begin_s - ORDER_TOLERANCE_S, end_s + ONSET_S) for begin_s, end_s in scope.periods_s
+            ]
+
+    judged_s = (run.times.steady_end_s, run.times.end_s)
+    checked_s = checked_period_s(limit, run.history, run.times) or judged_s
+    remaining_s = subtract_periods(checked_s, excused_s)
     if not remaining_s:
         return False
-    if limit.definition.origin == "total":  # A total has no samples, so a part of the run cannot explain it.
+
+    # A total has no samples, so a part of the run cannot explain it.
+    if limit.definition.origin == "total":
         return True
-    points = _samples_in(limit, remaining_s, run)
-    if not present_values(points):
+
+    samples = _limit_samples_in(limit, remaining_s, run)
+    if not present_values(samples):
         return False
-    value, _ = measure(limit, points)
+    value, _ = measure(limit, samples)
     return limit.is_broken_by(value)
 
 
-def _without(period_s: Period, holes_s: Collection[Period]) -> list[Period]:
-    """Return the parts of the period that lie in none of the holes."""
-    begin_s, end_s = period_s
-    parts_s = []
-    for hole_begin_s, hole_end_s in sorted(holes_s):
-        parts_s.append((begin_s, min(hole_begin_s, end_s)))
-        begin_s = max(begin_s, hole_end_s)
-    parts_s.append((begin_s, end_s))
-    return [(first_s, last_s) for first_s, last_s in parts_s if first_s < last_s]
+def _limit_samples_in(limit: Limit, periods_s: Sequence[Period], run: Run) -> list[Sample]:
+    series = limit.definition
+    source = requests_as_history(run.requests) if series.origin == "requests" else run.history
 
-
-def _samples_in(limit: Limit, periods_s: Sequence[Period], run: Run) -> list[Sample]:
-    """Return the limit's samples in these periods. A counter goes on from its total at the end of the previous period."""
-    source = run.history
-    if limit.definition.origin == "requests":
-        source = History(list(requests_as_samples(run.requests or ())))
-    points: list[Sample] = []
+    samples: list[Sample] = []
     for period_s in periods_s:
-        found = limited_samples(limit.definition, source, run.times, period_s)
-        if limit.definition.is_counter and points:
-            total = points[-1].value or 0.0
-            found = [replace(point, value=total + (point.value or 0.0)) for point in found]
-        points += found
-    return points
+        in_period = limited_samples(series, source, run.times, period_s)
+        if series.is_counter and samples:
+            # A counter goes on from its total at the end of the previous period.
+            total = samples[-1].value or 0.0
+            in_period = [replace(count, value=total + (count.value or 0.0)) for count in in_period]
+        samples += in_period
+    return samples

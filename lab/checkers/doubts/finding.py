@@ -1,11 +1,20 @@
-"""Defines what a doubt finds: a reason, and the results that it could explain."""
+"""Defines what a doubt finds: a reason, and the results that it could explain.
+
+A doubt seldom explains everything. A slow machine, for example, could explain failures while it was
+slow, but no link that stayed quiet. So a finding has one *scope* for failures, and one for quiet
+results:
+
+    Finding("the machine was slow", failures=Scope(periods_s=[(120, 180)]))
+"""
 
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import KW_ONLY, dataclass
 
-Period = tuple[float, float]
-"""A period has a begin and an end on the run clock."""
+from lab.checkers.periods import Period
+
+LINKS_BEFORE_GOSSIP = range(5)
+"""A scope that spares these links selects only those from link 5 on, which involve Consul."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -14,18 +23,27 @@ class Scope:
 
     Args:
         periods_s: when the doubt applied.
-        spared_links: the links that it cannot affect. Limits on their series are spared too.
-        series: it affects only the links and limits that read one of these series; None if it can affect any.
+        spared_links: the links that the doubt cannot affect. Limits on their series are spared too.
+        series: if given, only the links and limits that read one of these series are selected.
     """
 
     periods_s: Sequence[Period] = ((-math.inf, math.inf),)
     spared_links: Collection[int] = ()
     series: Collection[str] | None = None
 
+    def overlaps(self, period_s: Period) -> bool:
+        """Return whether the doubt applied at any time in this period."""
+        first_s, last_s = period_s
+        return any(begin_s <= last_s and first_s <= end_s for begin_s, end_s in self.periods_s)
+
+    def affects_any(self, series: Collection[str]) -> bool:
+        """Return whether the doubt can affect a result that reads these series."""
+        return self.series is None or not set(series).isdisjoint(self.series)
+
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Holds one instance of a doubt.
+    """Holds one instance of a doubt. Without any scope, it explains no particular result.
 
     Args:
         reason: what happened, and what to try.
@@ -42,14 +60,3 @@ class Finding:
 def since(begin_s: float) -> list[Period]:
     """Return the time from `begin_s` on, as the periods of a scope."""
     return [(begin_s, math.inf)]
-
-
-def merge_periods(periods_s: Collection[Period], gap_s: float = 0.0) -> list[Period]:
-    """Return the periods in order of time. Those that are at most `gap_s` apart are joined."""
-    merged: list[Period] = []
-    for begin_s, end_s in sorted(periods_s):
-        if merged and begin_s <= merged[-1][1] + gap_s:
-            merged[-1] = merged[-1][0], max(merged[-1][1], end_s)
-        else:
-            merged.append((begin_s, end_s))
-    return merged

@@ -1,19 +1,32 @@
-"""Checks that the lab measured what the verdict relies on. What was not measured never passes."""
+"""Checks whether the lab measured what the verdict relies on.
+
+What was not measured never passes. A link with gaps in its own series is already unknown
+(`lab.checkers.sight`), so these doubts cover the remaining ways of not seeing a failure. The manual
+shows their docstrings, as `table.py` explains.
+"""
 
 from collections.abc import Iterator
 
 from lab.checkers import blast_radius
 from lab.checkers.consul_reads import port_closed_at_s
-from lab.checkers.doubts.finding import Finding, Period, Scope, since
+from lab.checkers.doubts.finding import LINKS_BEFORE_GOSSIP, Finding, Scope, since
 from lab.checkers.doubts.run import Run
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links import log_flood
 from lab.checkers.links.table import LINKS
+from lab.checkers.periods import Period, length_s
 from lab.checkers.sight import UNSEEN_S_MAX, describe_gaps, is_required, stale_periods
 from lab.experiments.links import FIRST_PLATFORM_LINK
 from lab.faults.effects import Effect
 
-SUPPORTING_SERIES = ("pods_running", "pods_pending", "pods_terminating", "members_left", "consul_write_ms", "vault_sealed")
+SUPPORTING_SERIES = (
+    "pods_running",
+    "pods_pending",
+    "pods_terminating",
+    "members_left",
+    "consul_write_ms",
+    "vault_sealed",
+)
 """The links read these series besides their sources."""
 
 
@@ -25,10 +38,14 @@ def lost_consul_port(run: Run) -> Iterator[Finding]:
     closed_s = port_closed_at_s(run.history)
     if closed_s is None:
         return
-    problem = f"its port on this machine was closed at {IncidentClock.from_history(run.history).describe(closed_s)}"
-    cause = "Docker's proxy for it has probably ended, as it does without enough open files"
-    reason = f"the lab lost its connection to Consul: {problem}, so {cause}; run `lab down`, then run again"
-    scope = Scope(periods_s=since(closed_s), spared_links=range(5))
+
+    when = IncidentClock.from_history(run.history).describe(closed_s)
+    reason = (
+        f"the lab lost its connection to Consul: its port on this machine was closed at {when}, "
+        "so Docker's proxy for it has probably ended, as it does without enough open files; "
+        "run `lab down`, then run again"
+    )
+    scope = Scope(periods_s=since(closed_s), spared_links=LINKS_BEFORE_GOSSIP)
     yield Finding(reason, failures=scope, quiet=scope)
 
 
@@ -37,11 +54,16 @@ def lost_kubernetes(run: Run) -> Iterator[Finding]:
 
     It could explain failures that read the leases, at that time.
     """
-    periods_s = [period_s for period_s in stale_periods(run.history) if run.times.is_judged(period_s[1])]
+    stale_s = stale_periods(run.history)
+    periods_s = [(begin_s, end_s) for begin_s, end_s in stale_s if run.times.is_judged(end_s)]
     if not periods_s:
         return
+
     since_s = periods_s[0][0] - run.history.origin_s
-    reason = f"the lab lost sight of Kubernetes: from {since_s:.0f} s on it saw no node renew its lease, not even one without workload"
+    reason = (
+        f"the lab lost sight of Kubernetes: from {since_s:.0f} s on "
+        "it saw no node renew its lease, not even one without workload"
+    )
     yield Finding(reason, failures=Scope(periods_s=periods_s, series=("lease_gap_s",)))
 
 
@@ -62,46 +84,58 @@ def unmeasured_hypothesis(run: Run) -> Iterator[Finding]:
     """A link of the hypothesis was not measured."""
     if run.answer != "held":
         return
+
     experiment = run.history.experiment
     unmeasured = [result for result in run.hypothesis if result.status == "unmeasured"]
+    is_nothing_measured = len(unmeasured) == len(run.hypothesis)
+
     for result in unmeasured:
-        is_measurable = result.link in experiment.hypothesis_links and result.link not in experiment.unmeasured_links
-        if is_measurable or len(unmeasured) == len(run.hypothesis):
-            yield Finding(f"link {result.link} ({result.title}) is part of the hypothesis, but was not measured")
+        is_named = result.link in experiment.hypothesis_links
+        is_measurable = result.link not in experiment.unmeasured_links
+        if is_nothing_measured or (is_named and is_measurable):
+            link = f"link {result.link} ({result.title})"
+            yield Finding(f"{link} is part of the hypothesis, but was not measured")
 
 
 def unseen_platform(run: Run) -> Iterator[Finding]:
     """Links 3 to 10 held, but a series on Kafka or the platform has a gap outside the faults."""
-    if run.answer != "held":
+    if run.answer != "held" or not _claims_whole_platform_held(run):
         return
-    platform = [result for result in run.links if result.link >= FIRST_PLATFORM_LINK and result.status != "unmeasured"]
-    if any(result.status != "quiet" or result not in run.hypothesis for result in platform):
-        return
+
     # If Kafka stops answering again, for example, the nodes are spared a part of the flood.
-    load_series = [name for link in LINKS.values() if link.number < FIRST_PLATFORM_LINK for name in link.sources]
-    for name in (*load_series, *SUPPORTING_SERIES):
-        gap = _first_gap_without_fault(run, name)
-        if gap:
+    load_links = [link for link in LINKS.values() if link.number < FIRST_PLATFORM_LINK]
+    load_series = [series for link in load_links for series in link.sources]
+
+    for series in (*load_series, *SUPPORTING_SERIES):
+        if gap := _describe_gap_without_fault(run, series):
             yield Finding(f"{gap}, so it is unknown whether the whole platform held")
 
 
-def _first_gap_without_fault(run: Run, series: str) -> str | None:
+def _claims_whole_platform_held(run: Run) -> bool:
+    """Return whether every measured link from 3 on is quiet, and is part of the hypothesis."""
+    platform = [result for result in run.links if result.link >= FIRST_PLATFORM_LINK]
+    measured = [result for result in platform if result.status != "unmeasured"]
+    return all(result.status == "quiet" and result in run.hypothesis for result in measured)
+
+
+def _describe_gap_without_fault(run: Run, series: str) -> str | None:
     if not is_required(run.history, series):
         return None
-    answered = [point for point in run.history.samples(series) if point.value is not None]
-    for begin_s, end_s in _periods_without_fault(run):
-        if end_s - begin_s <= UNSEEN_S_MAX:
+
+    answered = [sample for sample in run.history.samples(series) if sample.value is not None]
+    for period_s in _periods_without_fault(run):
+        if length_s(period_s) <= UNSEEN_S_MAX:
             continue
-        gap = describe_gaps(run.history, run.times, series, (begin_s, end_s), answered)
-        if gap:
+        if gap := describe_gaps(run.history, run.times, series, period_s, answered):
             return gap
     return None
 
 
 def _periods_without_fault(run: Run) -> Iterator[Period]:
-    """Yield the judged periods in which no fault was active. An update of the pods is normal operation, and does not count."""
+    """Yield the judged periods in which no fault was active."""
     begin_s = run.times.steady_end_s
     for fault in run.history.faults:
+        # An update of the pods is normal operation, and does not count as a fault.
         if Effect.PODS_UPDATED not in fault.effects and run.times.is_judged(fault.injected_s):
             yield begin_s, fault.injected_s
             begin_s = max(begin_s, fault.healed_s)
@@ -111,6 +145,9 @@ def _periods_without_fault(run: Run) -> Iterator[Period]:
 def unseen_backlog(run: Run) -> Iterator[Finding]:
     """A large backlog that must not keep growing was watched for under 15 s."""
     experiment = run.history.experiment
-    is_needed = experiment.workload.logging and not experiment.expected.backlog_may_grow
-    if is_needed and log_flood.growth_bytes_per_s(run.links) is None:
-        yield Finding("it is unknown whether the backlog keeps growing: it has too few samples after the last fault; raise recovery_s")
+    must_not_grow = experiment.workload.logging and not experiment.expected.backlog_may_grow
+    if must_not_grow and log_flood.growth_bytes_per_s(run.links) is None:
+        yield Finding(
+            "it is unknown whether the backlog keeps growing: "
+            "it has too few samples after the last fault; raise recovery_s"
+        )

@@ -1,19 +1,26 @@
-"""Checks that the users sent the requests that the experiment asks for. Shares and percentiles leave out those that were never sent."""
+"""Checks whether the users sent the requests that the experiment asks for.
+
+Shares and percentiles leave out the requests that were never sent, so a load generator that falls
+behind makes a platform look better. The manual shows the doubt's docstring, as `table.py` explains.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
-from lab.checkers.doubts.finding import Finding, Period, Scope, merge_periods
+from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import Run
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.periods import Period, merge_periods
+from lab.checkers.requests import requests_of_users
 from lab.history.history import History
 
 RATE_SHARE_MIN = 0.95
-"""The load falls behind while it sends less than this share of its rate. Recorded runs without time-outs sent over 99 %."""
+"""The load falls behind below this share of its rate. Runs without time-outs sent over 99 %."""
 BEHIND_S_MAX = 5.0
-"""The load may fall behind by the requests of this many seconds. Chosen: Locust needs up to 3 s to change its profile."""
+"""The load may fall behind by this much. Chosen: Locust needs up to 3 s to change its profile."""
 SENT_SHARE_MIN = 0.9
-"""With a smaller share of the whole run's requests, the platform had an easier test. Chosen: twice the tolerance of the nodes' caps."""
+"""With a smaller share of the whole run's requests, the platform had an easier test. Chosen: twice
+the tolerance of the nodes' caps."""
 SIMULATED_REQUESTS_PER_S_MAX = 60
 """The simulator records only a sample of a higher rate."""
 REQUEST_SERIES = ("request_latency_ms", "requests_failed_ratio")
@@ -22,47 +29,66 @@ REQUEST_SERIES = ("request_latency_ms", "requests_failed_ratio")
 def short_load(run: Run) -> Iterator[Finding]:
     """The users' requests fell over 5 s behind 95 % of `workload.requests_per_s`.
 
-    It could explain kept limits on requests at that time, and all quiet results if a tenth of the run's requests is missing.
+    It could explain kept limits on requests at that time, and all quiet results if a tenth of the
+    run's requests is missing.
     """
-    if not run.requests or run.history.first_event("locust", change="start", profile="steady") is None:
+    load_start = run.history.first_event("locust", change="start", profile="steady")
+    if not run.requests or load_start is None:
         return
+
+    # The steady phase matters only if a limit judges it.
+    has_steady_limit = any(limit.during == "steady" for limit in run.history.experiment.limits)
+    begin_s = run.times.settled_s if has_steady_limit else run.times.steady_end_s
+    end_s = run.times.end_s
+
     rate_per_s = _asked_rate_per_s(run.history)
-    begin_s = run.times.steady_end_s
-    if any(limit.during == "steady" for limit in run.history.experiment.limits):
-        begin_s = run.times.settled_s
-    sent_s = sorted(request.at_s for request in run.requests if request.by_user and begin_s <= request.at_s < run.times.end_s)
-    periods_s = _short_periods_s([begin_s, *sent_s, run.times.end_s], rate_per_s)
+    sent_s = sorted(request.at_s for request in requests_of_users(run.requests, (begin_s, end_s)))
+    periods_s = _short_periods_s([begin_s, *sent_s, end_s], rate_per_s)
     if not periods_s:
         return
-    asked = round(rate_per_s * (run.times.end_s - begin_s))
+
+    asked = round(rate_per_s * (end_s - begin_s))
     when = IncidentClock.from_history(run.history).describe(periods_s[0][0])
     reason = (
-        f"the load fell short, first at {when}: the users sent {len(sent_s):,} of {asked:,} requests; "
+        f"the load fell short, first at {when}: "
+        f"the users sent {len(sent_s):,} of {asked:,} requests; "
         "read locust.log in the run's folder, or lower workload.requests_per_s"
     )
-    series = REQUEST_SERIES if len(sent_s) >= SENT_SHARE_MIN * asked else None
-    yield Finding(reason, quiet=Scope(periods_s=periods_s, series=series))
+    if len(sent_s) >= SENT_SHARE_MIN * asked:
+        yield Finding(reason, quiet=Scope(periods_s=periods_s, series=REQUEST_SERIES))
+    else:
+        yield Finding(reason, quiet=Scope(periods_s=periods_s))
 
 
 def _asked_rate_per_s(history: History) -> float:
     rate_per_s: float = history.experiment.workload.requests_per_s
     if not history.is_simulated:
         return rate_per_s
-    scaled = history.header.get("settings", {}).get("workload", {})  # The rate grows with the number of simulated agents.
-    return float(min(scaled.get("requests_per_s", rate_per_s), SIMULATED_REQUESTS_PER_S_MAX))
+
+    # The rate grows with the number of simulated agents.
+    scaled_workload = history.header.get("settings", {}).get("workload", {})
+    scaled_rate_per_s = scaled_workload.get("requests_per_s", rate_per_s)
+    return float(min(scaled_rate_per_s, SIMULATED_REQUESTS_PER_S_MAX))
 
 
-def _short_periods_s(moments_s: Sequence[float], rate_per_s: float) -> list[Period]:
-    """Return the periods in which requests at these moments fell too far behind the rate. That finds a pause, and also a low rate."""
+def _short_periods_s(sent_s: Sequence[float], rate_per_s: float) -> list[Period]:
+    """Return the periods in which requests at these moments fell too far behind the rate.
+
+    The lag grows with the time that passes, and each request takes one interval off it. That finds
+    a pause as well as a low rate. The count starts anew once the lag is gone or has been reported.
+    """
     interval_s = 1 / rate_per_s
-    periods_s = []
-    since_s = moments_s[0]
+    since_s = sent_s[0]
     behind_s = 0.0
-    for last_s, next_s in pairwise(moments_s):
+
+    periods_s = []
+    for last_s, next_s in pairwise(sent_s):
         behind_s += RATE_SHARE_MIN * (next_s - last_s) - interval_s
         if behind_s > BEHIND_S_MAX:
-            margin_s = min(1.5 * interval_s, (next_s - since_s) / 2)  # A pause at the edge of a phase must not touch the adjacent one.
+            # A pause at the edge of a phase must not touch the adjacent phase.
+            margin_s = min(1.5 * interval_s, (next_s - since_s) / 2)
             periods_s.append((since_s + margin_s, next_s - margin_s))
+
         if behind_s > BEHIND_S_MAX or behind_s <= 0:
             since_s = next_s
             behind_s = 0.0

@@ -1,4 +1,8 @@
-"""Defines what every doubt and every warning gets to see of a run."""
+"""Defines what every doubt and every warning gets to see of a run.
+
+The judge builds a `Run` twice. The doubts get the first, with the results as they were measured.
+The warnings get the second, in which the results that a doubt could explain are unknown.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
@@ -12,13 +16,23 @@ from lab.core.requests import LoadRequest
 from lab.history.history import History
 
 Answer = Literal["held", "deviated", "unknown"]
+"""Whether the platform stayed in its steady state, left it, or the run cannot tell."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
-    """Holds a history and what has been measured in it. `hypothesis` has the links that decide.
+    """Holds a history, and what has been measured in it.
 
-    A doubt sees the results as they were measured. A warning sees them after the doubts, whose names are then in `doubts`.
+    Args:
+        history: the events of the run.
+        times: its main moments. Without a steady phase, they all lie at the end of the history.
+        requests: the load generator's requests, or None if they are missing or unreadable.
+        links: the results of all links.
+        hypothesis: the results of the links that decide the answer.
+        limits: the results of the experiment's limits.
+        actions: what became of the operator's actions.
+        answer: what the deciding results add up to.
+        doubts: the names of the doubts that were raised. It is empty before they are checked.
     """
 
     history: History
@@ -32,10 +46,12 @@ class Run:
     doubts: Collection[str] = ()
 
     @property
-    def misses_expected_link(self) -> bool:
-        """Return whether a link that should have fired is quiet."""
-        return any(result.status == "quiet" and result.link in self.history.experiment.expected.links for result in self.links)
+    def missed_links(self) -> list[int]:
+        """Return the numbers of the links that were expected to fire, but are quiet."""
+        expected = self.history.experiment.expected.links
+        quiet = [result.link for result in self.links if result.status == "quiet"]
+        return [link for link in quiet if link in expected]
 
 
 Check = Callable[[Run], Iterable[str]]
-"""A check yields one sentence for each thing that it finds."""
+"""A function, such as a warning, that yields one sentence for each thing that it finds."""

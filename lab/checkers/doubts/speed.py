@@ -1,63 +1,86 @@
-"""Checks that the machine kept the speed for which the nodes' caps were set."""
+"""Checks whether the machine kept the speed for which the nodes' caps were set.
+
+Under a fixed CPU cap, a faster machine can prevent a collapse, and a slower one can cause it.
+`lab.checkers.speed` measures the speed. A run is *compared* if it is judged against another run, as
+a fix is against its control. The manual shows the docstrings of the doubts, as `table.py` explains.
+"""
 
 from collections.abc import Iterator
 
+from lab.checkers import speed
 from lab.checkers.doubts.explained import ONSET_S, TRIGGER_LINKS, with_effects_of_lost_nodes
-from lab.checkers.doubts.finding import Finding, Period, Scope
+from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import Run
 from lab.checkers.links import nodes_not_ready
+from lab.checkers.periods import Period
+from lab.checkers.result import find_result
 from lab.checkers.sight import describe_gaps
-from lab.checkers.speed import SERIES, SPEED_FACTOR_MAX, find_slowdowns, is_compared, measure_speed_up, reference_settings
 
 
 def faster_machine(run: Run) -> Iterator[Finding]:
-    """The machine was over 1.3 times as fast, and an expected link stayed quiet or the run is compared.
+    """The machine was over 1.3 times as fast, and an expected link stayed quiet or the run is
+    compared.
 
     It could explain quiet results from link 2 on.
     """
     could_pass = run.answer == "held" or run.history.experiment.expected.verdict == "held"
-    is_compared_pass = could_pass and is_compared(run.history)
-    if not run.misses_expected_link and not is_compared_pass:
+    is_compared_pass = could_pass and speed.is_compared(run.history)
+    if not run.missed_links and not is_compared_pass:
         return
-    change = measure_speed_up(run.history, run.times)
-    if change:
-        advice = "run again; if the CPU's clock rises with the load, select the performance governor or power mode first"
-        yield Finding(f"{change.description}, so the quiet links prove nothing: {advice}", quiet=Scope(spared_links=TRIGGER_LINKS))
+
+    change = speed.measure_speed_up(run.history, run.times)
+    if change is None:
+        return
+
+    reason = (
+        f"{change.description}, so the quiet links prove nothing: run again; if the CPU's clock "
+        "rises with the load, select the performance governor or power mode first"
+    )
+    yield Finding(reason, quiet=Scope(spared_links=TRIGGER_LINKS))
 
 
 def slower_machine(run: Run) -> Iterator[Finding]:
-    """The machine was over 1.3 times as slow for 30 s, or `shape.cap_multiple` times in an expected collapse that is not compared.
+    """The machine was over 1.3 times as slow for 30 s, or `shape.cap_multiple` times in an expected
+    collapse that is not compared.
 
     It could explain failures at that time.
     """
     experiment = run.history.experiment
-    factor_min = SPEED_FACTOR_MAX
-    if experiment.expected.verdict == "deviated" and not is_compared(run.history):
-        # A flood can itself slow down cores that share a cache, so the collapse counts unless the normal load filled the nodes.
+    factor_min = speed.SPEED_FACTOR_MAX
+    if experiment.expected.verdict == "deviated" and not speed.is_compared(run.history):
+        # A flood can itself slow down cores that share a cache. So the collapse counts, unless the
+        # machine was so slow that the normal load filled the nodes.
         factor_min = max(factor_min, experiment.shape.cap_multiple)
-    for period_s, change in find_slowdowns(run.history, run.times, factor_min).items():
-        cause_s = _until_lost_nodes_returned(period_s, run)
+
+    for slow_s, change in speed.find_slowdowns(run.history, run.times, factor_min).items():
+        cause_s = _until_lost_nodes_returned(slow_s, run)
         scope = Scope(periods_s=[with_effects_of_lost_nodes(cause_s, run)])
-        yield Finding(f"{change.description}, which could explain the failure: run again", failures=scope)
+        reason = f"{change.description}, which could explain the failure: run again"
+        yield Finding(reason, failures=scope)
 
 
 def _until_lost_nodes_returned(slow_s: Period, run: Run) -> Period:
-    """Extend the period until the nodes returned, if all were lost in it. A slower machine also lengthens the flood that starves them."""
-    begin_s, end_s = slow_s
-    lost = next(result for result in run.links if result.link == nodes_not_ready.LINK.number)
+    """Extend a slow period until the lost nodes returned, if all of them were lost in it.
+
+    A slower machine also lengthens the flood that starves the nodes.
+    """
+    returned_s = find_result(run.links, nodes_not_ready.LINK.number).recovered_at_s
     losses_s = nodes_not_ready.first_loss_times_s(run.history, run.times).values()
-    if lost.recovered_at_s is None or not losses_s:
+    if returned_s is None or not losses_s:
         return slow_s
+
+    begin_s, end_s = slow_s
     if min(losses_s) < begin_s or max(losses_s) > end_s + ONSET_S:
         return slow_s
-    return begin_s, max(end_s, lost.recovered_at_s)
+    return begin_s, max(end_s, returned_s)
 
 
 def unseen_speed(run: Run) -> Iterator[Finding]:
     """The platform held, but the machine's speed has a gap."""
-    was_probed = "speed" in run.history.probes or reference_settings(run.history)
+    was_probed = "speed" in run.history.probes or speed.reference_settings(run.history)
     if run.answer != "held" or not was_probed:
         return
-    gaps = describe_gaps(run.history, run.times, SERIES, (run.times.steady_end_s, run.times.end_s))
-    if gaps:
+
+    judged_s = (run.times.steady_end_s, run.times.end_s)
+    if gaps := describe_gaps(run.history, run.times, speed.SERIES, judged_s):
         yield Finding(f"the machine's speed is unknown, because {gaps}")

@@ -1,4 +1,11 @@
-"""Lists every doubt. A doubt makes the links and limits that it could explain unknown, and a run that has one is never as expected."""
+"""Lists every doubt.
+
+A doubt makes the links and limits that it could explain unknown, and a run that has one is never as
+expected. To add a doubt, write a function that yields findings, and give it a line in `DOUBTS`.
+
+Users see that function's name and docstring in docs/reference/verdict.md. The first paragraph says
+when the doubt is raised. The second, if there is one, begins with "It could explain".
+"""
 
 import inspect
 from collections.abc import Callable, Iterable
@@ -7,6 +14,7 @@ from dataclasses import dataclass
 from lab.checkers.doubts import completion, faults, gaps, load, machine, speed, time_lapse
 from lab.checkers.doubts.finding import Finding
 from lab.checkers.doubts.run import Run
+from lab.core.formatting import unwrap
 
 
 @dataclass(frozen=True, slots=True)
@@ -14,10 +22,10 @@ class Doubt:
     """Declares one doubt.
 
     Args:
-        find: the check, which gives the doubt its name. The reference shows the paragraphs of its docstring: when the doubt is raised,
-            and what it could explain.
-        is_conditional: it is raised only if it explains a result that matters. Any other doubt always rules out the verdict held.
-        needs_steady_phase: it is not checked in a run whose steady phase never ended.
+        find: the function that checks a run, and gives the doubt its name and its description.
+        is_conditional: the doubt is raised only if it explains a result that matters. Any other
+            doubt always rules out the verdict held.
+        needs_steady_phase: the doubt is not checked in a run whose steady phase never ended.
         is_about_machine: the calibration may be wrong too, so the next run measures again.
     """
 
@@ -28,7 +36,7 @@ class Doubt:
 
     @property
     def name(self) -> str:
-        """Return the name that verdict.json uses."""
+        """Return the name that verdict.json uses, such as "late-samples"."""
         return self.find.__name__.replace("_", "-")
 
     @property
@@ -38,16 +46,17 @@ class Doubt:
 
     @property
     def explains(self) -> str:
-        """Return the results that the doubt could explain, in words. It is empty if the doubt only rules out the verdict held."""
-        return " ".join(self._paragraphs()[1:]).removeprefix("It could explain ").removesuffix(".")
+        """Return words such as "quiet results", or "" if the doubt only rules out held."""
+        sentence = " ".join(self._paragraphs()[1:])
+        return sentence.removeprefix("It could explain ").removesuffix(".")
 
     def findings(self, run: Run) -> list[Finding]:
-        """Run the check."""
+        """Run the check to its end, so that any error in it is raised here."""
         return list(self.find(run))
 
     def _paragraphs(self) -> list[str]:
         docstring = inspect.getdoc(self.find) or ""
-        return [" ".join(paragraph.split()) for paragraph in docstring.split("\n\n")]
+        return [unwrap(paragraph) for paragraph in docstring.split("\n\n")]
 
 
 DOUBTS = (
@@ -79,5 +88,7 @@ DOUBTS = (
     Doubt(gaps.unseen_backlog),
     Doubt(speed.unseen_speed),
 )
+"""All doubts, in the order in which the verdict and the manual list them."""
+
 CRASHED_CHECK = "crashed-check"
 """A check that raises an error gives a doubt with this name, which rules out the verdict held."""

@@ -1,11 +1,17 @@
-"""Checks link 9: deploys fail."""
+"""Checks link 9: deploys fail.
+
+A probe keeps deploying a canary service in the steps of `CAUSES_BY_STEP`. Each deploy leaves one
+sample, with its duration or with the step that failed. That step tells which earlier link is the
+likely cause.
+"""
 
 from collections import Counter
 from dataclasses import replace
+from typing import Any
 
 from lab.checkers.conditions import consecutive_failures
 from lab.checkers.onset import turned_bad_at_s
-from lab.checkers.result import Link, LinkResult, SteadyRange
+from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
@@ -19,60 +25,104 @@ from lab.checkers.series import (
 from lab.core.formatting import pluralize
 from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
-from lab.history.history import History, Sample
+from lab.history.history import Event, History, Sample
 
 CONSECUTIVE_FAILURES = 2
-"""This many consecutive failures fire the link, because users retry once and two failures in a row are not chance."""
+"""Users retry once, and two failures in a row are not chance."""
 STEADY_DEPLOYS_MIN = 3
-"""The steady phase must have this many deploys; the shortest one has six."""
+"""The steady phase must have this many deploys. The shortest steady phase has six."""
 NOT_STARTED = (ReasonCode.NOT_ASKED, ReasonCode.PROBE_FAILED)
-CAUSES_BY_STEP = {"token": (7, 6), "register": (6,), "serve": (8, 6), "deregister": (6,), "revoke": (7, 6)}
-"""Each step of a deploy depends on these links. Vault and the load balancer in turn depend on Consul."""
+"""A sample with one of these reasons is no failed deploy, because the probe never began it."""
+
+CAUSES_BY_STEP = {
+    "token": (7, 6),
+    "register": (6,),
+    "serve": (8, 6),
+    "deregister": (6,),
+    "revoke": (7, 6),
+}
+"""The links that each step depends on. Vault (7) and the balancer (8) in turn need Consul (6)."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """The link fires when `CONSECUTIVE_FAILURES` deploys in a row fail at any step."""
-    started = started_deploys(history)
-    before, later = steady_samples(started, times), samples_after_steady(started, times)
+    """Fire if `CONSECUTIVE_FAILURES` deploys in a row fail, at any step."""
+    deploys = started_deploys(history)
+    before = steady_samples(deploys, times)
+    later = samples_after_steady(deploys, times)
     if len(before) < STEADY_DEPLOYS_MIN or not later or not present_values(before):
-        return LINK.result("unknown", f"only {pluralize(len(before), 'deploy')} in the steady phase and {len(later)} after it")
-    usual = SteadyRange(low=0, high=max(present_values(consecutive_failures(before))), n=len(before))
-    failed, steps = consecutive_failures(later), _failures_by_step(later)
-    evidence = _collect_evidence(before, later)
-    common = {"steady": usual, "peak": peak_value(failed), "evidence": evidence}
-    reached = next((place for place, point in enumerate(failed) if point.value == CONSECUTIVE_FAILURES), None)
-    if reached is None:
-        some = f"{steps.total()} of {len(later)} deploys failed, but never {CONSECUTIVE_FAILURES} in a row"
-        return LINK.result("quiet", some if steps else f"none of {len(later)} deploys failed", **common)
-    where = ", ".join(f"{count} at {step}" for step, count in steps.most_common())
-    reason = f"up to {peak_value(failed):,.0f} deploys in a row failed; failures of {len(later)} deploys: {where}"
-    first = later[reached - CONSECUTIVE_FAILURES + 1]
-    first_s = max(turned_bad_at_s(first), times.steady_end_s)
-    evidence["explained_by"] = list(CAUSES_BY_STEP.get(first.failed_step, ()))
-    return LINK.result("fired", reason, fired_at_s=first_s, recovered_at_s=recovery_time_s(failed, 0, first_s), **common)
+        count = pluralize(len(before), "deploy")
+        return LINK.result("unknown", f"only {count} in the steady phase and {len(later)} after it")
+
+    steady_streak = max(present_values(consecutive_failures(before)))
+    steady = SteadyRange(low=0, high=steady_streak, n=len(before))
+    streaks = consecutive_failures(later)
+    measurement = Measurement(LINK, steady, peak_value(streaks), _collect_evidence(before, later))
+
+    failures = _failures_by_step(later)
+    if not failures:
+        return measurement.quiet(f"none of {len(later)} deploys failed")
+
+    first_failure = _start_of_first_streak(later, streaks)
+    if first_failure is None:
+        return measurement.quiet(
+            f"{failures.total()} of {len(later)} deploys failed, "
+            f"but never {CONSECUTIVE_FAILURES} in a row"
+        )
+
+    steps = ", ".join(f"{count} at {step}" for step, count in failures.most_common())
+    reason = (
+        f"up to {measurement.peak:,.0f} deploys in a row failed; "
+        f"failures of {len(later)} deploys: {steps}"
+    )
+    fired_at_s = max(turned_bad_at_s(first_failure), times.steady_end_s)
+    measurement.evidence["explained_by"] = list(CAUSES_BY_STEP.get(first_failure.failed_step, ()))
+    return measurement.fired(reason, fired_at_s, recovery_time_s(streaks, 0, fired_at_s))
 
 
 def started_deploys(history: History) -> list[Sample]:
     """Return the deploys that succeeded or failed, without those that the probe could not start."""
-    return [point for point in history.samples("deploy_ms") if point.reason_code not in NOT_STARTED]
+    deploys = history.samples("deploy_ms")
+    return [deploy for deploy in deploys if deploy.reason_code not in NOT_STARTED]
+
+
+def _start_of_first_streak(deploys: Series, streaks: Series) -> Sample | None:
+    """Return the first of the failed deploys that fire the link. `streaks` has one count each."""
+    for index, streak in enumerate(streaks):
+        if streak.value == CONSECUTIVE_FAILURES:
+            return deploys[index - CONSECUTIVE_FAILURES + 1]
+    return None
 
 
 def _failures_by_step(deploys: Series) -> Counter[str]:
-    return Counter(point.failed_step for point in deploys if point.value is None)
+    return Counter(deploy.failed_step for deploy in deploys if deploy.value is None)
 
 
-def _collect_evidence(before: Series, later: Series) -> dict[str, object]:
-    waited = [replace(point, value=TIMED_OUT_MS["deploy_ms"]) if point.value is None else point for point in later]
+def _collect_evidence(before: Series, later: Series) -> dict[str, Any]:
+    failures = _failures_by_step(later)
+
+    # A failed deploy counts with the time-out, so that failures cannot improve the durations.
+    durations = [
+        replace(deploy, value=TIMED_OUT_MS["deploy_ms"]) if deploy.value is None else deploy
+        for deploy in later
+    ]
     return {
         "deploys": len(later),
-        "failed": sum(_failures_by_step(later).values()),
-        "failed_at": dict(_failures_by_step(later)),
-        "failed_in_steady": sum(_failures_by_step(before).values()),
+        "failed": failures.total(),
+        "failed_at": dict(failures),
+        "failed_in_steady": _failures_by_step(before).total(),
         "deploy_ms_p50_steady": series_percentile(before, 0.5),
         "deploy_ms_max_steady": peak_value(before),
-        "deploy_ms_p50_after": series_percentile(waited, 0.5),
-        "deploy_ms_max_after": peak_value(waited),
+        "deploy_ms_p50_after": series_percentile(durations, 0.5),
+        "deploy_ms_max_after": peak_value(durations),
     }
+
+
+def _is_failed_deploy(deploy: Event, _: LinkResult) -> bool:
+    return deploy["value"] is None and deploy.reason_code not in NOT_STARTED
+
+
+def _describe_failures(result: LinkResult, _: RunTimes) -> str:
+    return f"{result.evidence['failed']} of {result.evidence['deploys']} deploys failed"
 
 
 LINK = Link(
@@ -84,7 +134,7 @@ LINK = Link(
     causes=(2, 6, 7, 8),
     series="deploy_ms",
     sources=("deploy_ms",),
-    shown_if={"deploy_ms": lambda sample, _: sample["value"] is None and sample.reason_code not in NOT_STARTED},
+    shown_if={"deploy_ms": _is_failed_deploy},
     check=check,
-    describe=lambda result, _: f"{result.evidence['failed']} of {result.evidence['deploys']} deploys failed",
+    describe=_describe_failures,
 )

@@ -1,6 +1,10 @@
-"""Checks link 8: the load balancer has an old configuration, has lost its backends, or does not answer."""
+"""Checks link 8: the load balancer fails its users.
 
-import itertools
+The balancer gets its backends from Consul's catalog. Any of three conditions fires the link: its
+configuration is stale, it has lost too many backends, or too many requests through it fail.
+"""
+
+from itertools import pairwise
 
 from lab.checkers.conditions import Condition, is_unanswered, judge_conditions, passed_age_at_s
 from lab.checkers.onset import failures_onset_s
@@ -16,100 +20,154 @@ from lab.checkers.series import (
     series_percentile,
     steady_range,
     steady_samples,
+    steady_values,
     timed_values,
 )
-from lab.history.history import History, Sample
+from lab.history.history import Event, History, Sample
 
 STALE_CONFIG_AGE_S = 15
-"""A configuration is stale after this many seconds, which is five times the normal delay of a change."""
+"""A configuration is stale at this age, which is five times the normal delay of a change."""
+
 LOST_SHARE_MIN = 0.5
-"""The link fires if this share of the backends is lost. One lost node in five is 0.2; half is an outage for the users."""
+"""Losing this share of the backends is an outage for the users. One node in five is only 0.2."""
 BACKENDS_DOWN_S = 4
-"""The loss must last this many seconds (three samples). A reload alone loses no backends."""
-WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN, FAILED_SHARE_MIN = 20, 10, 3, 0.2
-"""The link fires if a fifth of the requests in a window fail, and at least three, as for Consul's reads (link 6)."""
+"""The loss must last for three samples. A reload alone loses no backends."""
 LOST_BACKENDS_CAUSES = (4, 5, 2)
-"""Backends are lost when their pods are evicted, when gossip removes them from the catalog, or when their nodes starve."""
+"""Backends are lost to evictions (4), to gossip that removes them (5), or to starvation (2)."""
+
+WINDOW_S = 20
+WINDOW_REQUESTS_MIN = 10
+FAILURES_MIN = 3
+FAILED_SHARE_MIN = 0.2
+"""A fifth of a window's requests must fail, and at least three, as for Consul's reads (link 6)."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire when the configuration is stale, when too many backends do not answer, or when requests through the balancer fail."""
-    age = history.samples("lb_config_age_s")
-    later = samples_after_steady(age, times)
-    usual = steady_range(age, times)
-    if usual is None or not present_values(later):
-        if present_values(steady_samples(age, times)):
-            return LINK.result("unknown", f"too few lb_config_age_s samples{'; raise steady_s' if usual is None else ''}")
-        return LINK.result("unknown", "the balancer never matched Consul's catalog in the steady phase")
-    lost = _percent_after_steady(_lost_backend_share(history, times), times)
-    common = {"steady": usual, "peak": peak_value(later), "evidence": _collect_evidence(history, times)}
-    answers = history.samples("lb_answer_ms")
-    failing = _percent_after_steady(failing_share(answers, WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN), times)
-    stale_s, fresh_s = max(STALE_CONFIG_AGE_S, 3 * usual.high), max(STALE_CONFIG_AGE_S / 2, usual.high)
+    """Fire if the configuration is stale, backends are lost, or requests fail."""
+    ages = history.samples("lb_config_age_s")
+    if not steady_values(ages, times):
+        reason = "the balancer never matched Consul's catalog in the steady phase"
+        return LINK.result("unknown", reason)
+
+    steady_age = steady_range(ages, times)
+    if steady_age is None:
+        return LINK.result("unknown", "too few lb_config_age_s samples; raise steady_s")
+
+    later_ages = samples_after_steady(ages, times)
+    if not present_values(later_ages):
+        return LINK.result("unknown", "too few lb_config_age_s samples")
+
     conditions = [
-        Condition(
-            later,
-            stale_s,
-            fresh_s,
-            "its configuration was up to {peak} s old",
-            summary="the load balancer's configuration was up to {peak} s old",
-            began_at_s=lambda age: passed_age_at_s(age, stale_s),
-            explained_by=(6,),
-        ),
-        Condition(
-            lost,
-            100 * LOST_SHARE_MIN,
-            50 * LOST_SHARE_MIN,
-            "up to {peak} % of its backends did not answer",
-            BACKENDS_DOWN_S,
-            summary="up to {peak} % of the load balancer's backends did not answer",
-            explained_by=LOST_BACKENDS_CAUSES,
-        ),
-        Condition(
-            failing,
-            100 * FAILED_SHARE_MIN,
-            0,
-            "up to {peak} % of the requests through it failed",
-            summary="up to {peak} % of the requests through the load balancer failed",
-            began_at_s=lambda share: failures_onset_s(answers, WINDOW_S, share.at_s),
-            explained_by=LOST_BACKENDS_CAUSES,
-        ),
+        _stale_config_condition(later_ages, steady_age.high),
+        _lost_backends_condition(history, times),
+        _failed_requests_condition(history, times),
     ]
-    return judge_conditions(LINK, conditions, times, "it matched Consul's catalog, and its backends answered", **common)
+    return judge_conditions(
+        LINK,
+        conditions,
+        times,
+        quiet_reason="it matched Consul's catalog, and its backends answered",
+        steady=steady_age,
+        peak=peak_value(later_ages),
+        evidence=_collect_evidence(history, times),
+    )
+
+
+def _stale_config_condition(ages: Series, steady_age_s: float) -> Condition:
+    stale_s = max(STALE_CONFIG_AGE_S, 3 * steady_age_s)
+    return Condition(
+        ages,
+        threshold=stale_s,
+        recovery_threshold=max(STALE_CONFIG_AGE_S / 2, steady_age_s),
+        description="its configuration was up to {peak} s old",
+        summary="the load balancer's configuration was up to {peak} s old",
+        began_at_s=lambda age: passed_age_at_s(age, stale_s),
+        explained_by=(6,),
+    )
+
+
+def _lost_backends_condition(history: History, times: RunTimes) -> Condition:
+    threshold_percent = 100 * LOST_SHARE_MIN
+    return Condition(
+        _percent_after_steady(_lost_backend_share(history, times), times),
+        threshold=threshold_percent,
+        recovery_threshold=threshold_percent / 2,
+        sustained_s=BACKENDS_DOWN_S,
+        description="up to {peak} % of its backends did not answer",
+        summary="up to {peak} % of the load balancer's backends did not answer",
+        explained_by=LOST_BACKENDS_CAUSES,
+    )
+
+
+def _failed_requests_condition(history: History, times: RunTimes) -> Condition:
+    requests = history.samples("lb_answer_ms")
+    failed_share = failing_share(requests, WINDOW_S, WINDOW_REQUESTS_MIN, FAILURES_MIN)
+    return Condition(
+        _percent_after_steady(failed_share, times),
+        threshold=100 * FAILED_SHARE_MIN,
+        recovery_threshold=0,
+        description="up to {peak} % of the requests through it failed",
+        summary="up to {peak} % of the requests through the load balancer failed",
+        began_at_s=lambda share: failures_onset_s(requests, WINDOW_S, share.at_s),
+        explained_by=LOST_BACKENDS_CAUSES,
+    )
 
 
 def _lost_backend_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady backends that is missing at each sample, never below 0."""
-    live = history.samples("lb_backends_live")
-    backends = series_percentile(steady_samples(live, times), 0.5)
-    if not backends:
+    live_counts = history.samples("lb_backends_live")
+    steady_count = series_percentile(steady_samples(live_counts, times), 0.5)
+    if not steady_count:
         return []
-    return [Sample(p.at_s, None if p.value is None else max(0.0, 1 - p.value / backends), p.reason) for p in live]
+
+    shares = []
+    for live in live_counts:
+        share = None if live.value is None else max(0.0, 1 - live.value / steady_count)
+        shares.append(Sample(live.at_s, share, live.reason))
+    return shares
 
 
 def _percent_after_steady(shares: Series, times: RunTimes) -> list[Sample]:
-    return [Sample(point.at_s, None if point.value is None else 100 * point.value) for point in samples_after_steady(shares, times)]
+    return [
+        Sample(share.at_s, None if share.value is None else 100 * share.value)
+        for share in samples_after_steady(shares, times)
+    ]
 
 
 def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
-    live, renders = history.samples("lb_backends_live"), history.samples("lb_rerenders")
+    backends = history.samples("lb_backends_live")
+    later_backends = present_values(samples_after_steady(backends, times))
+    steady_answers = steady_samples(history.samples("lb_answer_ms"), times)
+    later_answers = samples_after_steady(latencies_ms(history, "lb_answer_ms"), times)
+    renders = history.samples("lb_rerenders")
+
     return {
-        "backends_steady": series_percentile(steady_samples(live, times), 0.5),
-        "backends_least_after": min(present_values(samples_after_steady(live, times)), default=None),
-        "answer_ms_p99_steady": series_percentile(steady_samples(history.samples("lb_answer_ms"), times), 0.99),
-        "answer_ms_p99_after": series_percentile(samples_after_steady(latencies_ms(history, "lb_answer_ms"), times), 0.99),
+        "backends_steady": series_percentile(steady_samples(backends, times), 0.5),
+        "backends_least_after": min(later_backends, default=None),
+        "answer_ms_p99_steady": series_percentile(steady_answers, 0.99),
+        "answer_ms_p99_after": series_percentile(later_answers, 0.99),
         "rerenders_per_min_steady": _renders_per_min(steady_samples(renders, times)),
         "rerenders_per_min_after": _renders_per_min(samples_after_steady(renders, times)),
     }
 
 
-def _renders_per_min(counted: Series) -> float | None:
-    """Return the renderings per minute between the first and last sample. A restart, which resets the counter, counts as 0."""
-    counts = timed_values(counted)
-    if len(counts) < 2 or counts[-1][0] <= counts[0][0]:
+def _renders_per_min(counter: Series) -> float | None:
+    """Return how often the configuration was rendered between the first and the last sample."""
+    counts = timed_values(counter)
+    watched_s = counts[-1][0] - counts[0][0] if counts else 0
+    if watched_s <= 0:
         return None
-    grown = sum(max(0.0, late - early) for (_, early), (_, late) in itertools.pairwise(counts))
-    return round(60 * grown / (counts[-1][0] - counts[0][0]), 2)
+
+    # A restart resets the counter, and that step counts as 0.
+    renders = sum(max(0.0, after - before) for (_, before), (_, after) in pairwise(counts))
+    return round(60 * renders / watched_s, 2)
+
+
+def _shows_lost_backends(live: Event, result: LinkResult) -> bool:
+    if live["value"] is None:
+        return False
+    steady_count = result.evidence["backends_steady"] or 0
+    return bool(live["value"] <= (1 - LOST_SHARE_MIN) * steady_count)
 
 
 LINK = Link(
@@ -122,10 +180,8 @@ LINK = Link(
     series="lb_config_age_s",
     sources=("lb_config_age_s", "lb_backends_live", "lb_answer_ms"),
     shown_if={
-        "lb_config_age_s": lambda sample, _: (sample["value"] or 0) >= STALE_CONFIG_AGE_S,
-        "lb_backends_live": lambda sample, result: (
-            sample["value"] is not None and sample["value"] <= (1 - LOST_SHARE_MIN) * (result.evidence["backends_steady"] or 0)
-        ),
+        "lb_config_age_s": lambda age, _: (age["value"] or 0) >= STALE_CONFIG_AGE_S,
+        "lb_backends_live": _shows_lost_backends,
         "lb_answer_ms": is_unanswered,
     },
     check=check,

@@ -1,24 +1,34 @@
-"""Checks link 1: logs pile up while the broker is down, then flood it."""
+"""Checks link 1: logs pile up while the broker is away, and then flood it.
 
-import itertools
+The *backlog* is the size of the log lines that are written but not yet delivered. The *flood* is
+the time in which the shippers catch up. The link fires if the backlog, or the rate at which lines
+reach the broker, is far above the steady range. Later links count from the flood, so this module
+also tells when it began and ended.
+"""
+
 import math
 from collections.abc import Sequence
-from statistics import fmean, linear_regression
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import Any
 
 from lab.checkers.links.broker_away import answered_at_s
-from lab.checkers.result import Link, LinkResult
+from lab.checkers.periods import Period
+from lab.checkers.result import Link, LinkResult, Measurement, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
     combined_samples,
-    first_target_to_reach,
+    first_crossing,
+    fit_line,
     has_enough_samples,
+    peak_after_steady,
     peak_value,
     percentile,
-    present_values,
     recovery_time_s,
     samples_after_steady,
     samples_between,
+    steady_mean,
     steady_range,
     steady_samples,
     steady_values,
@@ -29,168 +39,68 @@ from lab.history.history import Event, History, Sample
 
 LINE_BYTES = 200
 """A log line has about this size."""
+
 BACKLOG_GROWTH_FACTOR = 10
 """The link fires at this multiple of the steady backlog. Normal batches easily double it."""
 BACKLOG_SHIPPING_S_MIN = 10
-"""The backlog must also equal this many seconds of steady shipping, because a stalled host causes 2 to 5 s."""
+"""The backlog must also equal this much steady shipping, because a stalled host causes 2 to 5 s."""
 BACKLOG_GROWTH_S_MAX = 30
-"""Growth by this many seconds of steady shipping is always enough. Filebeat flushes every 10 s, so ten times its backlog is 100 s."""
+"""Growth by this much steady shipping is always enough. Filebeat flushes every 10 s, so ten times
+its backlog would be 100 s."""
 BACKLOG_BYTES_MIN = 20_000
-"""With almost idle loggers, the backlog must still reach about 100 lines."""
+"""With almost idle shippers, the backlog must still reach about 100 lines."""
 BACKLOG_SUSTAINED_S = 3
 """The backlog must last for more than one sample."""
+
 RATE_GROWTH_FACTOR = 3
 LINES_PER_S_MIN = 100
-"""These are the thresholds for lines per second. Catching up after a short stall triples the rate for one sample."""
 RATE_SUSTAINED_S = 1
+"""A high rate must last, because catching up after a short stall triples it for one sample."""
+
 WATCHED_S_MIN = 15.0
-"""The trend needs this many seconds of samples. A shorter period can lie between two flushes of a shipper."""
+"""A trend needs this many seconds. A shorter period can lie between two flushes of a shipper."""
 
 
-def backlog_growth_bytes_per_s(backlog: Series, times: RunTimes, normal_bytes: float, noise_bytes: float) -> float | None:
-    """Return how fast the backlog grew in the second half of the time after the last fault and the flood phase.
+@dataclass(frozen=True, slots=True)
+class _BacklogLevels:
+    """Holds the backlog that fires the link, and the backlog up to which it counts as normal."""
 
-    The first half is left out, because a shipper may still pause between retries. The result is negative if the backlog shrank, 0 if it
-    changed by no more than `noise_bytes`, and None if it is above `normal_bytes` and was not watched for long enough.
-    """
-    calm_from_s = max(times.from_release_s, times.flood_end_s or 0.0)
-    samples = samples_between(backlog, (calm_from_s + times.end_s) / 2, times.end_s)
-    points = timed_values(samples)
-    if not has_enough_samples(samples) or (watched_s := points[-1][0] - points[0][0]) < WATCHED_S_MIN:
-        latest = timed_values(samples_between(backlog, times.end_s - WATCHED_S_MIN, times.end_s))
-        return 0.0 if latest and latest[-1][1] <= normal_bytes else None
-    slope = linear_regression([at_s for at_s, _ in points], [size for _, size in points]).slope
-    return round(slope, 1) if abs(slope) * watched_s > noise_bytes else 0.0
+    threshold_bytes: float
+    normal_bytes: float
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire when the backlog or the rate of lines that reach the broker is far above the steady range."""
+    """Fire if the backlog, or the rate of shipped lines, is far above its steady range."""
     backlog = total_backlog(history)
-    shipped = history.samples("shipped_lines_per_s")
-    usual, usual_rate = steady_range(backlog, times), steady_range(shipped, times)
-    later = samples_after_steady(backlog, times)
-    if usual is None or not present_values(later):
+    steady_backlog = steady_range(backlog, times)
+    later_backlog = samples_after_steady(backlog, times)
+    peak_bytes = peak_value(later_backlog)
+    if steady_backlog is None or peak_bytes is None:
         return LINK.result("unknown", "too few log_backlog_bytes samples")
-    threshold, normal_bytes = _backlog_levels(history, backlog, times)
-    # A shipper that falls behind even before the fault has a large and growing steady backlog, and neither is noise.
-    variation = _variation_bytes(steady_samples(backlog, times))
-    level = min(fmean(steady_values(backlog, times)), variation)
-    noise_bytes = max(2 * variation, backlog_threshold(level, fmean(steady_values(shipped, times) or [0.0])) / 5)
-    evidence = {
-        "backlog_bound_bytes": threshold,
-        "backlog_growth_bytes_per_s": backlog_growth_bytes_per_s(backlog, times, normal_bytes, noise_bytes),
-        "shipped_lines_per_s_steady": usual_rate.model_dump() if usual_rate else None,
-        "shipped_lines_per_s_peak": peak_value(samples_after_steady(shipped, times)),
-    }
-    if (released_s := flood_at_s(history, times)) is not None:
-        evidence["flood_at_s"] = released_s
-    common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
-    flood_rate = max(RATE_GROWTH_FACTOR * usual_rate.high, LINES_PER_S_MIN) if usual_rate else math.inf
-    flood = first_target_to_reach(samples_after_steady(shipped, times), flood_rate, RATE_SUSTAINED_S)
-    onsets = [onset[0] for onset in (first_target_to_reach(later, threshold, BACKLOG_SUSTAINED_S), flood) if onset]
-    if onsets:
-        reason = f"the backlog reached {_format_bytes(peak_value(later) or 0)}; in the steady state it was {_format_bytes(usual.high, 1)}"
-        back_s = recovery_time_s(later, normal_bytes, min(onsets))
-        evidence["behind_s"] = _behind_s(samples_between(later, min(onsets), math.inf), threshold, normal_bytes)
-        return LINK.result("fired", reason, fired_at_s=min(onsets), recovered_at_s=back_s, **common)
-    if not has_enough_samples(later):
-        return LINK.result("unknown", "more than half of the backlog samples are missing", **common)
-    if (peak_value(later) or 0) >= threshold:
-        return LINK.result("quiet", f"the backlog was above {_format_bytes(threshold)} for less than {BACKLOG_SUSTAINED_S} s", **common)
-    return LINK.result("quiet", f"the backlog stayed below {_format_bytes(threshold)}", **common)
 
+    levels = _backlog_levels(history, backlog, times)
+    evidence = _collect_evidence(history, times, backlog, levels)
+    measurement = Measurement(LINK, steady_backlog, peak_bytes, evidence)
 
-def _backlog_levels(history: History, backlog: Series, times: RunTimes) -> tuple[float, float]:
-    """Return the backlog in bytes that fires the link, and the one up to which it is normal."""
-    steady = steady_values(backlog, times) or [0.0]
-    threshold = backlog_threshold(fmean(steady), fmean(steady_values(history.samples("shipped_lines_per_s"), times) or [0.0]))
-    return threshold, max(2 * percentile(steady, 0.99), threshold / 5)
+    fired_at_s = _fired_at_s(history, times, later_backlog, levels)
+    if fired_at_s is not None:
+        reason = (
+            f"the backlog reached {_format_bytes(peak_bytes)}; "
+            f"in the steady state it was {_format_bytes(steady_backlog.high, decimals=1)}"
+        )
+        recovered_at_s = recovery_time_s(later_backlog, levels.normal_bytes, fired_at_s)
+        since_fired = samples_between(later_backlog, fired_at_s, math.inf)
+        evidence["behind_s"] = _time_behind_s(since_fired, levels)
+        return measurement.fired(reason, fired_at_s, recovered_at_s)
 
+    if not has_enough_samples(later_backlog):
+        return measurement.unknown("more than half of the backlog samples are missing")
 
-def _variation_bytes(backlog: Series) -> float:
-    """Return the width of the band in which the backlog varies around its trend."""
-    points = timed_values(backlog)
-    slope = linear_regression([at_s for at_s, _ in points], [size for _, size in points]).slope
-    residuals = [size - slope * at_s for at_s, size in points]
-    return percentile(residuals, 0.99) - percentile(residuals, 0.01)
-
-
-def _behind_s(backlog: Series, threshold: float, normal_bytes: float) -> float:
-    """Add up the periods that begin when the backlog reaches the threshold, and end when it is normal again."""
-    total_s, is_behind = 0.0, True
-    for (at_s, size), (next_s, _) in itertools.pairwise(timed_values(backlog)):
-        is_behind = size >= threshold or (is_behind and size > normal_bytes)
-        total_s += next_s - at_s if is_behind else 0.0
-    return round(total_s, 1)
-
-
-def drained_at_s(history: History, times: RunTimes, since_s: float) -> float | None:
-    """Return when the backlog that waited at `since_s` had drained, or None if the run did not see that.
-
-    It has drained once it is below the link's threshold, and is normal or falls no further. A later backlog is an effect of the failure.
-    """
-    if not (backlog := total_backlog(history)):
-        return since_s
-    threshold, normal_bytes = _backlog_levels(history, backlog, times)
-    earlier = timed_values(samples_between(backlog, since_s - BACKLOG_SUSTAINED_S, since_s))[-1:]
-    points = [*earlier, *timed_values(samples_between(backlog, since_s, times.end_s))]
-    for (at_s, size), (_, next_size) in itertools.pairwise([*points, (times.end_s, -1.0)]):
-        if size <= normal_bytes or (size < threshold and next_size >= size):
-            return max(at_s, since_s)
-    return None
-
-
-def burst_end_s(history: History, times: RunTimes) -> float:
-    """Return when the synthetic log burst ended, or 0 if the run had none."""
-    return (times.flood_end_s or times.end_s) if history.first_event("locust", profile="flood") else 0.0
-
-
-def flood_period_s(history: History, times: RunTimes) -> tuple[float, float] | None:
-    """Return the time from Kafka's return or a synthetic burst until the backlog had drained, or else until the end of the run.
-
-    Return None without a flood: an outage whose backlog stayed below the link's threshold has none.
-    """
-    if burst := history.first_event("locust", profile="flood", change="start"):
-        return burst.at_s, drained_at_s(history, times, burst_end_s(history, times)) or times.end_s
-    if (begin_s := flood_at_s(history, times)) is None or check(history, times).status != "fired":
-        return None
-    return begin_s, drained_at_s(history, times, begin_s) or times.end_s
-
-
-def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
-    """Format a size in the largest of kB, MB and GB that leaves at least two digits."""
-    factor, unit = next((pair for pair in ((1e9, "GB"), (1e6, "MB")) if size_bytes >= 10 * pair[0]), (1e3, "kB"))
-    return f"{size_bytes / factor:,.{decimals}f} {unit}"
-
-
-def broker_heal_events(history: History) -> list[Event]:
-    """Return the events that heal a fault of the broker."""
-    heals = {fault.heal_seq for fault in history.faults_with(Effect.KAFKA_AWAY)}
-    return [event for event in history.events_of("fault") if event.seq in heals]
-
-
-def broker_release_s(history: History, times: RunTimes) -> float | None:
-    """Return when the last fault of the broker was healed, or None if none was. Another fault may be healed later."""
-    healed = broker_heal_events(history)
-    return min(times.release_s, healed[-1].at_s) if healed and times.release_s is not None else None
-
-
-def flood_at_s(history: History, times: RunTimes) -> float | None:
-    """Return when Kafka answered again after an outage; None without an outage, or with a synthetic log burst."""
-    if (released_s := broker_release_s(history, times)) is None or history.first_event("locust", profile="flood") is not None:
-        return None
-    return answered_at_s(history, released_s)
-
-
-def backlog_threshold(steady_bytes: float, shipped_lines_per_s: float) -> float:
-    """Return the backlog in bytes that fires the link.
-
-    It uses the means of the steady state, because loggers that send at the same time make single samples vary between nothing and twice
-    the usual.
-    """
-    bytes_per_s = shipped_lines_per_s * LINE_BYTES
-    grown = min(BACKLOG_GROWTH_FACTOR * steady_bytes, steady_bytes + BACKLOG_GROWTH_S_MAX * bytes_per_s if bytes_per_s else math.inf)
-    return max(grown, BACKLOG_SHIPPING_S_MIN * bytes_per_s, BACKLOG_BYTES_MIN)
+    threshold = _format_bytes(levels.threshold_bytes)
+    if peak_bytes >= levels.threshold_bytes:
+        reason = f"the backlog was above {threshold} for less than {BACKLOG_SUSTAINED_S} s"
+        return measurement.quiet(reason)
+    return measurement.quiet(f"the backlog stayed below {threshold}")
 
 
 def total_backlog(history: History) -> list[Sample]:
@@ -198,9 +108,197 @@ def total_backlog(history: History) -> list[Sample]:
     return combined_samples(history, "log_backlog_bytes")
 
 
+def _fired_at_s(
+    history: History, times: RunTimes, later_backlog: Series, levels: _BacklogLevels
+) -> float | None:
+    """Return when the backlog or the rate first passed its threshold."""
+    rates = history.samples("shipped_lines_per_s")
+    steady_rate = steady_range(rates, times)
+    flood_rate = math.inf
+    if steady_rate:
+        flood_rate = max(RATE_GROWTH_FACTOR * steady_rate.high, LINES_PER_S_MIN)
+
+    crossings = [
+        first_crossing(later_backlog, levels.threshold_bytes, BACKLOG_SUSTAINED_S),
+        first_crossing(samples_after_steady(rates, times), flood_rate, RATE_SUSTAINED_S),
+    ]
+    return min((crossing.at_s for crossing in crossings if crossing), default=None)
+
+
+def _backlog_levels(history: History, backlog: Series, times: RunTimes) -> _BacklogLevels:
+    # The threshold derives from means, because shippers that send at the same time make single
+    # samples vary between nothing and twice the usual.
+    lines_per_s = steady_mean(history.samples("shipped_lines_per_s"), times)
+    threshold_bytes = _threshold_bytes(steady_mean(backlog, times), lines_per_s)
+
+    steady_p99_bytes = percentile(steady_values(backlog, times) or [0.0], 0.99)
+    return _BacklogLevels(threshold_bytes, max(2 * steady_p99_bytes, threshold_bytes / 5))
+
+
+def _threshold_bytes(steady_bytes: float, shipped_lines_per_s: float) -> float:
+    bytes_per_s = shipped_lines_per_s * LINE_BYTES
+
+    grown_bytes = BACKLOG_GROWTH_FACTOR * steady_bytes
+    if bytes_per_s:
+        grown_bytes = min(grown_bytes, steady_bytes + BACKLOG_GROWTH_S_MAX * bytes_per_s)
+    return max(grown_bytes, BACKLOG_SHIPPING_S_MIN * bytes_per_s, BACKLOG_BYTES_MIN)
+
+
+def _time_behind_s(backlog: Series, levels: _BacklogLevels) -> float:
+    """Add up the periods that begin at the threshold, and end when the backlog is normal again."""
+    total_s = 0.0
+    is_behind = True
+    for (at_s, size), (next_s, _) in pairwise(timed_values(backlog)):
+        if size >= levels.threshold_bytes:
+            is_behind = True
+        elif size <= levels.normal_bytes:
+            is_behind = False
+
+        if is_behind:
+            total_s += next_s - at_s
+    return round(total_s, 1)
+
+
+def _collect_evidence(
+    history: History, times: RunTimes, backlog: Series, levels: _BacklogLevels
+) -> dict[str, Any]:
+    rates = history.samples("shipped_lines_per_s")
+    steady_rate = steady_range(rates, times)
+    noise_bytes = _noise_bytes(backlog, steady_mean(rates, times), times)
+
+    evidence = {
+        "backlog_bound_bytes": levels.threshold_bytes,
+        "backlog_growth_bytes_per_s": _final_growth(backlog, times, levels, noise_bytes),
+        "shipped_lines_per_s_steady": steady_rate.model_dump() if steady_rate else None,
+        "shipped_lines_per_s_peak": peak_after_steady(rates, times),
+    }
+    flood_begin_s = flood_at_s(history, times)
+    if flood_begin_s is not None:
+        evidence["flood_at_s"] = flood_begin_s
+    return evidence
+
+
+def _noise_bytes(backlog: Series, shipped_lines_per_s: float, times: RunTimes) -> float:
+    """Return by how much the backlog may change without that being a trend."""
+    # A shipper that falls behind even before the fault has a large and growing steady backlog.
+    # Neither is noise, so only the variation around the trend counts.
+    sizes = timed_values(steady_samples(backlog, times))
+    slope = fit_line(sizes).slope
+    residuals = [size - slope * at_s for at_s, size in sizes]
+    variation_bytes = percentile(residuals, 0.99) - percentile(residuals, 0.01)
+
+    level_bytes = min(steady_mean(backlog, times), variation_bytes)
+    return max(2 * variation_bytes, _threshold_bytes(level_bytes, shipped_lines_per_s) / 5)
+
+
+def _final_growth(
+    backlog: Series, times: RunTimes, levels: _BacklogLevels, noise_bytes: float
+) -> float | None:
+    """Measure the figure that `growth_bytes_per_s` describes."""
+    # Only the second half of the time after the last fault and the flood phase counts, because a
+    # shipper may still pause between retries in the first.
+    undisturbed_s = max(times.from_release_s, times.flood_end_s or 0.0)
+    samples = samples_between(backlog, (undisturbed_s + times.end_s) / 2, times.end_s)
+    sizes = timed_values(samples)
+
+    watched_s = sizes[-1][0] - sizes[0][0] if has_enough_samples(samples) else 0.0
+    if watched_s >= WATCHED_S_MIN:
+        slope = fit_line(sizes).slope
+        return round(slope, 1) if abs(slope) * watched_s > noise_bytes else 0.0
+
+    latest = timed_values(samples_between(backlog, times.end_s - WATCHED_S_MIN, times.end_s))
+    ends_normal = bool(latest) and latest[-1][1] <= levels.normal_bytes
+    return 0.0 if ends_normal else None
+
+
 def growth_bytes_per_s(links: Sequence[LinkResult]) -> float | None:
-    """Return `backlog_growth_bytes_per_s` from the results of all links."""
-    return next(result.evidence.get("backlog_growth_bytes_per_s") for result in links if result.link == LINK.number)
+    """Return how fast the backlog grew at the end of the run, from the results of the links.
+
+    The figure is negative if the backlog shrank, and 0 if its change was only noise. It is None if
+    the backlog was above normal, but not watched for long enough.
+    """
+    return find_result(links, LINK.number).evidence.get("backlog_growth_bytes_per_s")
+
+
+def broker_heal_events(history: History) -> list[Event]:
+    """Return the events that heal a fault of the broker."""
+    heal_seqs = {fault.heal_seq for fault in history.faults_with(Effect.KAFKA_AWAY)}
+    return [event for event in history.events_of("fault") if event.seq in heal_seqs]
+
+
+def broker_release_s(history: History, times: RunTimes) -> float | None:
+    """Return when the broker's last fault was healed, if any was. Other faults may end later."""
+    heals = broker_heal_events(history)
+    if not heals or times.release_s is None:
+        return None
+    return min(times.release_s, heals[-1].at_s)
+
+
+def flood_at_s(history: History, times: RunTimes) -> float | None:
+    """Return when Kafka answered again after an outage, unless a synthetic burst is the flood."""
+    released_s = broker_release_s(history, times)
+    if released_s is None or has_burst(history):
+        return None
+    return answered_at_s(history, released_s)
+
+
+def has_burst(history: History) -> bool:
+    """Return whether the load generator caused a synthetic burst of log lines."""
+    return history.first_event("locust", profile="flood") is not None
+
+
+def burst_end_s(history: History, times: RunTimes) -> float:
+    """Return when the synthetic log burst ended, or 0 if the run had none."""
+    if not has_burst(history):
+        return 0.0
+    return times.flood_end_s or times.end_s
+
+
+def flood_period_s(history: History, times: RunTimes) -> Period | None:
+    """Return the time from Kafka's return, or from a burst, until the backlog had drained.
+
+    If it never drained, the flood lasts until the end of the run. An outage whose backlog stayed
+    below the link's threshold has no flood.
+    """
+    burst = history.first_event("locust", profile="flood", change="start")
+    if burst:
+        return burst.at_s, drained_at_s(history, times, burst_end_s(history, times)) or times.end_s
+
+    begin_s = flood_at_s(history, times)
+    if begin_s is None or check(history, times).status != "fired":
+        return None
+    return begin_s, drained_at_s(history, times, begin_s) or times.end_s
+
+
+def drained_at_s(history: History, times: RunTimes, since_s: float) -> float | None:
+    """Return when the backlog that waited at `since_s` had drained, if the run saw that.
+
+    The backlog has drained once it is normal, or is below the link's threshold and falls no
+    further. A backlog that builds up later is an effect of the failure.
+    """
+    backlog = total_backlog(history)
+    if not backlog:
+        return since_s
+    levels = _backlog_levels(history, backlog, times)
+
+    just_before = timed_values(samples_between(backlog, since_s - BACKLOG_SUSTAINED_S, since_s))
+    sizes = just_before[-1:] + timed_values(samples_between(backlog, since_s, times.end_s))
+    # The last sample has no successor. This one lets it count as still falling.
+    sizes.append((times.end_s, -1.0))
+
+    for (at_s, size), (_, next_size) in pairwise(sizes):
+        has_levelled_off = size < levels.threshold_bytes and next_size >= size
+        if size <= levels.normal_bytes or has_levelled_off:
+            return max(at_s, since_s)
+    return None
+
+
+def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
+    """Format a size in the largest of kB, MB and GB that leaves at least two digits."""
+    for factor, unit in ((1e9, "GB"), (1e6, "MB")):
+        if size_bytes >= 10 * factor:
+            return f"{size_bytes / factor:,.{decimals}f} {unit}"
+    return f"{size_bytes / 1e3:,.{decimals}f} kB"
 
 
 LINK = Link(

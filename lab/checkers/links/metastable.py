@@ -1,11 +1,18 @@
-"""Checks link 10: the bad state stays after the cause is gone (metastable failure)."""
+"""Checks link 10: the failure outlasts its cause, which makes it a metastable failure.
+
+This link has no probe, and is judged from the results of the *platform links*, those from 3 on.
+The *trigger* is a fault or a synthetic log burst. The *cause* is gone once the trigger has ended
+and the backlog of logs has drained. From then on, the platform has `metastable_after_s` to recover.
+"""
 
 import math
 from collections.abc import Sequence
+from dataclasses import dataclass
+from operator import itemgetter
 from typing import Any
 
 from lab.checkers.links.broker_away import answered_at_s
-from lab.checkers.links.log_flood import burst_end_s, drained_at_s, total_backlog
+from lab.checkers.links.log_flood import burst_end_s, drained_at_s, has_burst, total_backlog
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import latest_time_s, samples_between, timed_values
@@ -16,110 +23,205 @@ from lab.history.history import History
 from lab.history.planned_losses import find_planned_losses
 
 LINK_NUMBER = METASTABLE_LINK
-LINKS_THAT_MUST_RECOVER = tuple(link for link in range(FIRST_PLATFORM_LINK, 100) if link != LINK_NUMBER)
-"""These links must recover, including any that are added later."""
+LINKS_THAT_MUST_RECOVER = tuple(
+    link for link in range(FIRST_PLATFORM_LINK, 100) if link != LINK_NUMBER
+)
+"""The numbers of the platform links, including any that are added later."""
 STALLED_S = 60.0
-"""A backlog that has not shrunk for this long is no longer a flood. Chosen: Filebeat's longest pause between two retries."""
+"""A backlog that has not shrunk for this long is no longer a flood. Chosen: Filebeat's longest
+pause between two retries."""
+
+
+@dataclass(frozen=True, slots=True)
+class _CauseEnd:
+    """Holds the time from which the platform must recover, and a clause for what happened then."""
+
+    at_s: float
+    clause: str
 
 
 def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> LinkResult:
-    """The link fires when a link from 3 on has fired and not recovered `metastable_after_s` after the measured end of the flood."""
-    effects = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
-    lost_until_the_end = find_planned_losses(history) and not history.experiment.recovery_s
-    if lost_until_the_end or (times.release_s is None and had_fault(history)):
+    """Fire if one of the `earlier` platform links has not recovered in time."""
+    platform = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
+
+    nodes_stay_away = find_planned_losses(history) and not history.experiment.recovery_s
+    if nodes_stay_away or (times.release_s is None and had_fault(history)):
         return LINK.result("unknown", "no fault was healed before the run ended")
     if not _had_trigger(history, times):
-        return _judge_without_trigger(effects)
-    if (ended_s := trigger_ended_at_s(history, times)) is None:
+        return _judge_without_trigger(platform)
+
+    trigger_end_s = _trigger_end_s(history, times)
+    if trigger_end_s is None:
         return LINK.result("unknown", "the broker did not answer again before the run ended")
-    return _judge_after_trigger(history, times, effects, ended_s)
+
+    cause_end = _find_cause_end(history, times, trigger_end_s)
+    if cause_end is None:
+        return _judge_during_flood(history, times, platform)
+    return _judge_after_cause(history, times, platform, cause_end)
 
 
-def _judge_after_trigger(history: History, times: RunTimes, effects: Sequence[LinkResult], ended_s: float) -> LinkResult:
-    fired = [result for result in effects if result.status == "fired"]
-    is_failing = any(result.recovered_at_s is None for result in fired)
-    if (gone := _cause_gone(history, times, ended_s)) is None:
-        if fired and (gaps := describe_gaps_at_end(history, times, "log_backlog_bytes", total_backlog(history))):
+def _judge_without_trigger(platform: Sequence[LinkResult]) -> LinkResult:
+    if not _is_failing_at_end(platform):
+        return LINK.result("quiet", "there was no fault and no flood to recover from")
+
+    reason = (
+        "links were out of their steady range at the end, "
+        "but their cause was not injected and may still act"
+    )
+    return LINK.result("unknown", reason)
+
+
+def _judge_during_flood(
+    history: History, times: RunTimes, platform: Sequence[LinkResult]
+) -> LinkResult:
+    """Judge a run that did not see the end of its flood."""
+    if fired_platform_links(platform):
+        gaps = describe_gaps_at_end(history, times, "log_backlog_bytes", total_backlog(history))
+        if gaps:
             return LINK.result("unknown", f"the end of the flood is unknown, because {gaps}")
-        if is_failing:
-            return LINK.result("unknown", "the run ended before the backlog of logs had drained")
-        return _judge_calm(effects, {"still_out": []})
-    gone_s, event = gone
-    judged_s, when = gone_s + history.experiment.metastable_after_s, f"{history.experiment.metastable_after_s:.0f} s after {event}"
-    evidence: dict[str, Any] = {"cause_gone_at_s": gone_s, "judged_at_s": judged_s}
-    if judged_s > times.end_s and is_failing:
-        advice = "; to watch for a recovery, run it without --stop-early" if history.experiment.stop_early else ""
-        return LINK.result("unknown", f"the run ended {math.ceil(judged_s - times.end_s)} s too early to tell{advice}", evidence=evidence)
-    later = [result for result in fired if (result.fired_at_s or 0.0) > judged_s]
-    out = [r for r in fired if r not in later and UNSEEN_AT_END not in r.evidence and (r.recovered_at_s or math.inf) > judged_s]
-    evidence["still_out"] = [result.link for result in out]
-    if not out:
-        late = join_with_and([f"link {result.link}" for result in later])
-        return _judge_calm(effects, evidence, f"{when}, all links from 3 on were steady, but {late} fired later" if later else "")
-    evidence["explained_by"] = evidence["still_out"]
-    back_s = latest_time_s([result.recovered_at_s for result in out])
-    reason = f"{when}, these links had not recovered: {', '.join(f'{result.link} ({result.title})' for result in out)}"
-    return LINK.result("fired", reason, fired_at_s=judged_s, peak=float(len(out)), recovered_at_s=back_s, evidence=evidence)
+
+    if _is_failing_at_end(platform):
+        return LINK.result("unknown", "the run ended before the backlog of logs had drained")
+    return _quiet_unless_unseen(platform, {"still_out": []})
 
 
-def _judge_calm(effects: Sequence[LinkResult], evidence: dict[str, Any], reason: str = "") -> LinkResult:
+def _judge_after_cause(
+    history: History, times: RunTimes, platform: Sequence[LinkResult], cause_end: _CauseEnd
+) -> LinkResult:
+    allowed_s = history.experiment.metastable_after_s
+    deadline_s = cause_end.at_s + allowed_s
+    evidence: dict[str, Any] = {"cause_gone_at_s": cause_end.at_s, "judged_at_s": deadline_s}
+
+    if deadline_s > times.end_s and _is_failing_at_end(platform):
+        reason = f"the run ended {math.ceil(deadline_s - times.end_s)} s too early to tell"
+        if history.experiment.stop_early:
+            reason += "; to watch for a recovery, run it without --stop-early"
+        return LINK.result("unknown", reason, evidence=evidence)
+
+    fired_later = []
+    still_out = []
+    for result in fired_platform_links(platform):
+        recovered_at_s = result.recovered_at_s or math.inf
+        if (result.fired_at_s or 0.0) > deadline_s:
+            fired_later.append(f"link {result.link}")
+        elif recovered_at_s > deadline_s and UNSEEN_AT_END not in result.evidence:
+            still_out.append(result)
+    evidence["still_out"] = [result.link for result in still_out]
+
+    when = f"{allowed_s:.0f} s after {cause_end.clause}"
+    if still_out:
+        evidence["explained_by"] = evidence["still_out"]
+        names = ", ".join(f"{result.link} ({result.title})" for result in still_out)
+        return LINK.result(
+            "fired",
+            f"{when}, these links had not recovered: {names}",
+            fired_at_s=deadline_s,
+            peak=float(len(still_out)),
+            recovered_at_s=latest_time_s([result.recovered_at_s for result in still_out]),
+            evidence=evidence,
+        )
+
+    if fired_later:
+        names = join_with_and(fired_later)
+        reason = f"{when}, all links from 3 on were steady, but {names} fired later"
+        return _quiet_unless_unseen(platform, evidence, reason)
+    return _quiet_unless_unseen(platform, evidence)
+
+
+def _quiet_unless_unseen(
+    platform: Sequence[LinkResult],
+    evidence: dict[str, Any],
+    reason: str = "all links from 3 on returned to their steady range in time",
+) -> LinkResult:
     """Return a quiet result, unless a link could not be judged or its recovery was not measured."""
-    if unknown := [r.link for r in effects if r.status == "unknown" or (r.status == "fired" and UNSEEN_AT_END in r.evidence)]:
+    unknown = []
+    for result in platform:
+        has_unseen_recovery = result.status == "fired" and UNSEEN_AT_END in result.evidence
+        if result.status == "unknown" or has_unseen_recovery:
+            unknown.append(result.link)
+    if unknown:
         return LINK.result("unknown", f"links {unknown} are unknown", evidence=evidence)
-    if first_failure_s(effects) is None:
+
+    if first_failure_s(platform) is None:
         reason = "no link from 3 on fired"
-    return LINK.result("quiet", reason or "all links from 3 on returned to their steady range in time", peak=0.0, evidence=evidence)
+    return LINK.result("quiet", reason, peak=0.0, evidence=evidence)
 
 
-def _cause_gone(history: History, times: RunTimes, ended_s: float) -> tuple[float, str] | None:
-    """Return the time from which the platform must recover and what happened then, or None while the backlog is draining."""
-    if (drained_s := drained_at_s(history, times, ended_s) if history.experiment.workload.logging else ended_s) is not None:
-        return drained_s, "the flood had ended" if drained_s > ended_s else "the cause was gone"
-    points = timed_values(samples_between(total_backlog(history), ended_s, times.end_s))
-    earlier = [size for at_s, size in points if at_s <= points[-1][0] - STALLED_S]
-    if not earlier or points[-1][1] < earlier[-1]:
-        return None
-    return min(points, key=lambda point: point[1])[0], "the backlog of logs had stopped draining"
-
-
-def decided_at_s(history: History, times: RunTimes) -> float | None:
-    """Return the time until which a run must last to decide this link, or None while Kafka is away or the backlog is draining.
-
-    If the run has nothing to recover from, or no probe for Kafka's return, waiting decides nothing, so this is the end of the steady phase.
-    """
-    if not _had_trigger(history, times) or (history.experiment.workload.logging and not history.targets("kafka_answer_ms")):
-        return times.steady_end_s
-    ended_at_s = trigger_ended_at_s(history, times)
-    gone = None if ended_at_s is None else _cause_gone(history, times, ended_at_s)
-    return None if gone is None else gone[0] + history.experiment.metastable_after_s
+def _is_failing_at_end(platform: Sequence[LinkResult]) -> bool:
+    return any(result.status == "fired" and result.recovered_at_s is None for result in platform)
 
 
 def _had_trigger(history: History, times: RunTimes) -> bool:
-    return times.release_s is not None or history.first_event("locust", profile="flood") is not None
+    return times.release_s is not None or has_burst(history)
 
 
-def _judge_without_trigger(effects: Sequence[LinkResult]) -> LinkResult:
-    if any(result.status == "fired" and result.recovered_at_s is None for result in effects):
-        return LINK.result("unknown", "links were out of their steady range at the end, but their cause was not injected and may still act")
-    return LINK.result("quiet", "there was no fault and no flood to recover from")
+def _trigger_end_s(history: History, times: RunTimes) -> float | None:
+    """Return when Kafka answered again and any burst was over. Without Kafka, the heal counts."""
+    if not history.experiment.workload.logging:
+        return times.from_release_s
+
+    answered_s = answered_at_s(history, times.from_release_s)
+    if answered_s is None:
+        return None
+    return max(answered_s, burst_end_s(history, times))
+
+
+def _find_cause_end(history: History, times: RunTimes, trigger_end_s: float) -> _CauseEnd | None:
+    """Return the end of the cause, or None while the backlog is still draining."""
+    drained_s: float | None = trigger_end_s
+    if history.experiment.workload.logging:
+        drained_s = drained_at_s(history, times, trigger_end_s)
+    if drained_s is not None:
+        clause = "the flood had ended" if drained_s > trigger_end_s else "the cause was gone"
+        return _CauseEnd(drained_s, clause)
+
+    # The backlog never drained. If it has stalled, the flood ended at its lowest point.
+    sizes = timed_values(samples_between(total_backlog(history), trigger_end_s, times.end_s))
+    if not sizes:
+        return None
+    last_s, last_size = sizes[-1]
+    earlier_sizes = [size for at_s, size in sizes if at_s <= last_s - STALLED_S]
+    if not earlier_sizes or last_size < earlier_sizes[-1]:
+        return None
+
+    lowest_at_s, _ = min(sizes, key=itemgetter(1))
+    return _CauseEnd(lowest_at_s, "the backlog of logs had stopped draining")
+
+
+def decided_at_s(history: History, times: RunTimes) -> float | None:
+    """Return the time until which a run must last to decide this link.
+
+    The result is None while Kafka is away or the backlog is draining.
+    """
+    # Waiting decides nothing if there is nothing to recover from, or no probe for Kafka's return.
+    lacks_probe = history.experiment.workload.logging and not history.targets("kafka_answer_ms")
+    if not _had_trigger(history, times) or lacks_probe:
+        return times.steady_end_s
+
+    trigger_end_s = _trigger_end_s(history, times)
+    if trigger_end_s is None:
+        return None
+
+    cause_end = _find_cause_end(history, times, trigger_end_s)
+    if cause_end is None:
+        return None
+    return cause_end.at_s + history.experiment.metastable_after_s
+
+
+def fired_platform_links(links: Sequence[LinkResult]) -> list[LinkResult]:
+    """Return the results of the platform links that fired."""
+    fired = [result for result in links if result.status == "fired"]
+    return [result for result in fired if result.link in LINKS_THAT_MUST_RECOVER]
 
 
 def first_failure_s(links: Sequence[LinkResult]) -> float | None:
-    """Return when the first of the `LINKS_THAT_MUST_RECOVER` fired, or None if none did."""
-    return min((link.fired_at_s for link in links if link.link in LINKS_THAT_MUST_RECOVER and link.fired_at_s is not None), default=None)
-
-
-def trigger_ended_at_s(history: History, times: RunTimes) -> float | None:
-    """Return when Kafka answered again and any synthetic burst was over, or None if it never did. Without Kafka, return the last heal."""
-    released_s = times.from_release_s
-    if not history.experiment.workload.logging:
-        return released_s
-    answered_s = answered_at_s(history, released_s)
-    return None if answered_s is None else max(answered_s, burst_end_s(history, times))
+    """Return when the first platform link fired, or None if none did."""
+    fired_at_s = [result.fired_at_s for result in links if result.link in LINKS_THAT_MUST_RECOVER]
+    return min((at_s for at_s in fired_at_s if at_s is not None), default=None)
 
 
 def had_fault(history: History) -> bool:
-    """Return whether any fault was injected. Remedies have the same kind of events, but do not count."""
+    """Return whether a fault was injected. Remedies leave the same events, but do not count."""
     return any(not fault.is_remedy for fault in history.faults)
 
 

@@ -1,14 +1,23 @@
-"""Link 4: Kubernetes evicts pods from lost nodes and starts new ones elsewhere."""
+"""Checks link 4: Kubernetes evicts the pods of lost nodes, and starts new ones elsewhere.
 
-from lab.checkers.result import Link, LinkResult, SteadyRange
+A history shows evictions in two ways: as events of single pods, and in the counter
+`evictions_total`. Either may be missing, so the link uses both. The *original* pods are those that
+existed at the first eviction. Their replacements can be evicted too, and are counted apart.
+"""
+
+from dataclasses import dataclass
+from typing import Any
+
+from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
-    peak_value,
     present_values,
     samples_after_steady,
     series_percentile,
     steady_range,
     steady_samples,
+    steady_values,
+    timed_values,
     trailing_samples,
 )
 from lab.core.formatting import pluralize
@@ -17,84 +26,128 @@ from lab.history.planned_losses import find_planned_losses
 from lab.history.pod_changes import is_eviction
 
 RECOVERED_PODS_SHARE = 0.95
-"""The link has recovered when this share of the steady pods runs, because two of 50 pods may just be restarting."""
+"""A recovery needs this share of the steady pods, because two of 50 pods may just be restarting."""
+
+
+@dataclass(frozen=True, slots=True)
+class OriginalPods:
+    """Counts the pods that existed at the first eviction, and how many of them were evicted."""
+
+    evicted: int
+    total: int
+
+    @property
+    def evicted_share(self) -> float:
+        return self.evicted / max(1, self.total)
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """The link fires at the first evicted pod, because in the lab only a lost node causes evictions."""
-    counted = history.samples("evictions_total")
-    if not present_values(samples_after_steady(counted, times)) and history.first_event("pod") is None:
+    """Fire at the first evicted pod, because in the lab only a lost node causes evictions."""
+    counter = history.samples("evictions_total")
+    steady_counts = steady_values(counter, times)
+    later_counts = samples_after_steady(counter, times)
+    if not present_values(later_counts) and history.first_event("pod") is None:
         return LINK.result("unknown", "no pod events were recorded")
-    names = eviction_times_s(history, times)
-    total = max(len(names), _count_evictions_from_metric(history, times))
-    pods = steady_pod_count(history, times)
-    evicted, existing = _count_first_evictions(history, times)
-    faults = {loss.fault.name for loss in find_planned_losses(history) if loss.fault.opened_s <= min(names.values(), default=times.end_s)}
-    by_fault = {"faults": sorted(faults)} if faults else {}  # These evictions need no link 3 before them.
-    common = {
-        "steady": SteadyRange(low=0, high=0, n=max(1, len(present_values(steady_samples(counted, times))))),
-        "peak": float(total),
-        "evidence": {"evicted": total, "pods": pods, "pods_at_first_eviction": existing, "share": evicted / max(1, existing), **by_fault},
+
+    evicted_at_s = eviction_times_s(history, times)
+    evictions = max(len(evicted_at_s), _counter_increase(history, times))
+    originals = count_original_pods(history, times)
+    evidence: dict[str, Any] = {
+        "evicted": evictions,
+        "pods": _steady_pod_count(history, times),
+        "pods_at_first_eviction": originals.total,
+        "share": originals.evicted_share,
     }
-    if not total:
-        return LINK.result("quiet", "no pod was evicted", **common)
-    before = peak_value(steady_samples(counted, times)) or 0
-    fired_at_s = min([*names.values(), *(point.at_s for point in samples_after_steady(counted, times) if (point.value or 0) > before)])
-    evicted = evicted or min(total, existing)  # Without events, only the counter knows of them.
-    reason = f"{evicted:,} of {existing:,} pods were evicted"
-    if total > evicted:
-        reason += f", and then {pluralize(total - evicted, 'replacement')}"
-    return LINK.result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=_recovered_at_s(history, times, fired_at_s), **common)
+
+    # If a fault took nodes away first, the evictions need no link 3 before them.
+    first_event_s = min(evicted_at_s.values(), default=times.end_s)
+    faults = [loss.fault for loss in find_planned_losses(history)]
+    fault_names = {fault.name for fault in faults if fault.opened_s <= first_event_s}
+    if fault_names:
+        evidence["faults"] = sorted(fault_names)
+
+    steady = SteadyRange(low=0, high=0, n=max(1, len(steady_counts)))
+    measurement = Measurement(LINK, steady, float(evictions), evidence)
+    if not evictions:
+        return measurement.quiet("no pod was evicted")
+
+    count_before = max(steady_counts, default=0)
+    counted_at_s = [at_s for at_s, count in timed_values(later_counts) if count > count_before]
+    fired_at_s = min([*evicted_at_s.values(), *counted_at_s])
+    recovered_at_s = _recovered_at_s(history, times, fired_at_s)
+    return measurement.fired(_fired_reason(evictions, originals), fired_at_s, recovered_at_s)
 
 
 def eviction_times_s(history: History, times: RunTimes) -> dict[str, float]:
-    """Return the time of eviction of each pod evicted after the steady phase."""
-    first: dict[str, float] = {}
-    for event in history.events_of("pod"):
-        if times.is_judged(event.at_s) and is_eviction(event):
-            first.setdefault(event["pod"], event.at_s)
-    return first
+    """Return the pods that were evicted after the steady phase, each with the time."""
+    evicted_at_s: dict[str, float] = {}
+    for event in times.judged_events(history, "pod"):
+        if is_eviction(event):
+            evicted_at_s.setdefault(event["pod"], event.at_s)
+    return evicted_at_s
 
 
-def evicted_pods_share(history: History, times: RunTimes) -> float:
-    """Return the share of the pods that were evicted, without the replacements of evicted pods."""
-    evicted, pods = _count_first_evictions(history, times)
-    return evicted / max(1, pods)
+def count_original_pods(history: History, times: RunTimes) -> OriginalPods:
+    """Count the original pods. After a rolling update, they are not those of the steady phase."""
+    evicted_at_s = eviction_times_s(history, times)
+    steady_count = _steady_pod_count(history, times)
+
+    first_eviction_s = min(evicted_at_s.values(), default=times.steady_end_s)
+    earlier_events = [event for event in history.events_of("pod") if event.at_s < first_eviction_s]
+    last_changes = {event["pod"]: event["change"] for event in earlier_events}
+    originals = {pod for pod, change in last_changes.items() if change != "deleted"}
+    if originals:
+        evicted = len(originals.intersection(evicted_at_s))
+        return OriginalPods(evicted, total=max(steady_count, len(originals)))
+
+    # Without earlier events, an original pod cannot be told from a replacement.
+    evictions = max(len(evicted_at_s), _counter_increase(history, times))
+    return OriginalPods(min(steady_count, evictions), total=steady_count)
 
 
-def _count_first_evictions(history: History, times: RunTimes) -> tuple[int, int]:
-    """Return how many of the pods that existed at the first eviction were evicted, and how many existed.
-
-    These need not be the pods of the steady phase, which a rolling update may have replaced.
-    """
-    names, pods = eviction_times_s(history, times), steady_pod_count(history, times)
-    first_s = min(names.values(), default=times.steady_end_s)
-    last_change = {event["pod"]: event["change"] for event in history.events_of("pod") if event.at_s < first_s}
-    if not (existing := {pod for pod, change in last_change.items() if change != "deleted"}):
-        return min(pods, max(len(names), _count_evictions_from_metric(history, times))), pods
-    return len(existing & names.keys()), max(pods, len(existing))
-
-
-def steady_pod_count(history: History, times: RunTimes) -> int:
-    """Return the number of pods in the steady phase: the median sample, or without samples the number in the experiment."""
+def _steady_pod_count(history: History, times: RunTimes) -> int:
+    """Return the median number of running pods, or without samples the experiment's number."""
     running = series_percentile(steady_samples(history.samples("pods_running"), times), 0.5)
     return int(history.experiment.workload.pods if running is None else running)
 
 
-def _count_evictions_from_metric(history: History, times: RunTimes) -> int:
-    series = history.samples("evictions_total")
-    before, later = present_values(steady_samples(series, times)), present_values(samples_after_steady(series, times))
-    return int(max(later) - max(before, default=0)) if later else 0
+def _counter_increase(history: History, times: RunTimes) -> int:
+    """Return by how much `evictions_total` rose after the steady phase."""
+    counter = history.samples("evictions_total")
+    later_counts = present_values(samples_after_steady(counter, times))
+    if not later_counts:
+        return 0
+    return int(max(later_counts) - max(steady_values(counter, times), default=0))
+
+
+def _fired_reason(evictions: int, originals: OriginalPods) -> str:
+    # Without events, only the counter knows of the evictions.
+    evicted = originals.evicted or min(evictions, originals.total)
+
+    reason = f"{evicted:,} of {originals.total:,} pods were evicted"
+    if evictions > evicted:
+        reason += f", and then {pluralize(evictions - evicted, 'replacement')}"
+    return reason
 
 
 def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> float | None:
-    """Return the time from which as many pods run as in the steady phase and none is evicted, or None if that never happens."""
+    """Return the time from which enough pods run and no more are evicted, if there is one."""
     running = history.samples("pods_running")
-    usual = steady_range(running, times)
-    if usual is None:
+    steady = steady_range(running, times)
+    if steady is None:
         return None
-    back = trailing_samples(samples_after_steady(running, times), fired_at_s, lambda pods: pods >= RECOVERED_PODS_SHARE * usual.low)
-    return max([back[0].at_s, *eviction_times_s(history, times).values()]) if back else None
+
+    needed = RECOVERED_PODS_SHARE * steady.low
+    later_running = samples_after_steady(running, times)
+    recovered = trailing_samples(later_running, fired_at_s, lambda pods: pods >= needed)
+    if not recovered:
+        return None
+    return max([recovered[0].at_s, *eviction_times_s(history, times).values()])
+
+
+def _describe_evictions(result: LinkResult, _: RunTimes) -> str:
+    """Return the reason without its clause about replacements."""
+    return result.reason.partition(", and then")[0]
 
 
 LINK = Link(
@@ -107,5 +160,5 @@ LINK = Link(
     sources=("evictions_total",),
     shown_by=("pod",),
     check=check,
-    describe=lambda result, _: result.reason.partition(", and then")[0],
+    describe=_describe_evictions,
 )

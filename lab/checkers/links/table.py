@@ -1,8 +1,16 @@
-"""Lists the links of the chain. Each link is a module in this package that defines `LINK`, and has a line in `lab.experiments.links`."""
+"""Collects the links of the cascade in one table.
+
+The list of links is in `lab.experiments.links`, because an experiment names links and may not
+import the checkers. Each entry there is a module of this package that defines `LINK`.
+"""
 
 from importlib import import_module
 
 from lab.checkers.result import Link
 from lab.experiments.links import LINK_MODULES
 
-LINKS: dict[int, Link] = {number: import_module(f"lab.checkers.links.{name}").LINK for number, name in LINK_MODULES.items()}
+LINKS: dict[int, Link] = {
+    number: import_module(f"lab.checkers.links.{module_name}").LINK
+    for number, module_name in LINK_MODULES.items()
+}
+"""All links by number, in the order of the cascade."""

@@ -1,10 +1,23 @@
-"""Checks link 7: Vault is down: no instance is active, one is sealed, or logins fail."""
+"""Checks link 7: Vault is down.
+
+One of Vault's instances is *active*, and the others stand by. Any of three conditions fires the
+link: no instance is active, an instance becomes sealed, or several logins in a row fail. In this
+module, the *silence* is the time since a health check last found an active instance.
+"""
 
 from functools import partial
 from itertools import pairwise
+from typing import Any
 
-from lab.checkers.conditions import Condition, consecutive_failures, is_unanswered, judge_conditions, passed_age_at_s
+from lab.checkers.conditions import (
+    Condition,
+    consecutive_failures,
+    is_unanswered,
+    judge_conditions,
+    passed_age_at_s,
+)
 from lab.checkers.onset import turned_bad_at_s
+from lab.checkers.periods import Period, merge_periods
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -18,142 +31,227 @@ from lab.checkers.series import (
     series_percentile,
     steady_range,
     steady_samples,
+    steady_values,
+    timed_values,
 )
 from lab.checkers.sight import UNSEEN_S_MAX
 from lab.core.formatting import NBSP
 from lab.core.reasons import ReasonCode
 from lab.experiments.vault import ACTIVE_STATUS
-from lab.history.history import History, Sample
+from lab.history.history import Event, History, Sample
 
 NO_ACTIVE_INSTANCE_S = 6
-"""The link fires after this many seconds without an active instance. That is longer than a missed sample, and shorter than a failover,
+"""This silence fires the link. It is longer than a missed sample, and shorter than a failover,
 which waits for Consul's lock delay of 15 s."""
 SEALED_S_MIN = 2
-"""An instance must be sealed for this many seconds (two samples). Only a restart or Vault itself seals it."""
+"""An instance must be sealed for two samples. Only a restart or Vault itself seals it."""
 FAILED_LOGINS_MIN = 3
-"""This many consecutive failed logins fire the link. Logins go to all instances in turn, so one bad instance is not enough."""
+"""Logins go to all instances in turn, so one bad instance cannot fail this many in a row."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire when no instance is active for `NO_ACTIVE_INSTANCE_S`, an unsealed instance becomes sealed, or several logins in a row fail."""
-    health = history.samples("vault_health_code")
-    silence = _seconds_without_active_instance(health)
-    later = samples_after_steady(silence, times)
-    usual = steady_range(silence, times)
-    led = any(point.value == ACTIVE_STATUS for point in steady_samples(health, times))
-    if usual is None or not led or not present_values(later):
-        return LINK.result("unknown", "no instance was active in the steady phase, or there are no samples after it")
-    periods = outage_periods_s(history, times)
-    outage_s = round(sum(end_s - begin_s for begin_s, end_s in periods), 1)
-    evidence = {**_collect_evidence(history, times), "outage_s": float(outage_s)}
-    if periods and periods[-1][1] >= later[-1].at_s:
-        evidence["down_at_end"] = True
-    common = {"steady": usual, "peak": peak_value(later), "evidence": evidence}
-    calm = "an instance was active the whole time, and logins worked"
-    result = judge_conditions(LINK, _failure_conditions(history, times, later), times, calm, **common)
-    if result.status == "fired" and outage_s:
-        return result.model_copy(update={"reason": f"{_describe_outage(result, times)}; {result.reason}"})
+    """Fire if no instance is active, an instance becomes sealed, or logins keep failing."""
+    health_checks = history.samples("vault_health_code")
+    silence = _seconds_without_active_instance(health_checks)
+    steady_silence = steady_range(silence, times)
+    later_silence = samples_after_steady(silence, times)
+    was_active = ACTIVE_STATUS in steady_values(health_checks, times)
+    if steady_silence is None or not was_active or not present_values(later_silence):
+        reason = "no instance was active in the steady phase, or there are no samples after it"
+        return LINK.result("unknown", reason)
+
+    evidence = _collect_evidence(history, times, last_check_s=later_silence[-1].at_s)
+    result = judge_conditions(
+        LINK,
+        _failure_conditions(history, times, later_silence),
+        times,
+        quiet_reason="an instance was active the whole time, and logins worked",
+        steady=steady_silence,
+        peak=peak_value(later_silence),
+        evidence=evidence,
+    )
+
+    if result.status == "fired" and evidence["outage_s"]:
+        reason = f"{_describe_outage(result, times)}; {result.reason}"
+        return result.model_copy(update={"reason": reason})
     return result
 
 
-def _seconds_without_active_instance(health: Series) -> list[Sample]:
-    """Return the time since an instance was active, at each check. It starts again after a gap, in which nothing is known."""
+def _seconds_without_active_instance(health_checks: Series) -> list[Sample]:
+    """Return the silence at each check. It starts anew after a gap, in which nothing is known."""
     stretches: list[list[Sample]] = []
-    for point in (point for point in health if point.reason_code != ReasonCode.PROBE_FAILED):
-        gap_s_min = NO_ACTIVE_INSTANCE_S if point.value is not None else 2 * NO_ACTIVE_INSTANCE_S  # A time-out delays its sample.
-        if not stretches or point.at_s - stretches[-1][-1].at_s >= gap_s_min:
+    for health in health_checks:
+        if health.reason_code == ReasonCode.PROBE_FAILED:
+            continue
+
+        # A time-out delays its sample, so a longer pause before it is still no gap.
+        gap_s_min = 2 * NO_ACTIVE_INSTANCE_S if health.value is None else NO_ACTIVE_INSTANCE_S
+        if not stretches or health.at_s - stretches[-1][-1].at_s >= gap_s_min:
             stretches.append([])
-        stretches[-1].append(point)
-    return [age for stretch in stretches for age in seconds_since_good_value(stretch, lambda code: code == ACTIVE_STATUS)]
+        stretches[-1].append(health)
+
+    silence = []
+    for stretch in stretches:
+        silence += seconds_since_good_value(stretch, lambda code: code == ACTIVE_STATUS)
+    return silence
 
 
 def _failure_conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
-    sealed = history.samples("vault_sealed")
-    always = {point.target for point in steady_samples(sealed, times) if point.value}
-    unsealed_before = [point for point in sealed if point.target not in always]
-    sealed_later = samples_after_steady(unsealed_before, times)
-    failed = consecutive_failures(history.samples("vault_login_ms"))
-    leader_lost = partial(_active_instance_lost_at_s, history.samples("vault_health_code"))
-    first_failure = partial(_first_failed_login_at_s, attempted_samples(history, "vault_login_ms"))
-    is_on_raft = history.experiment.vault.storage == "raft"
-    causes = () if is_on_raft else (6,)  # Vault talks to Consul's servers, and not to the agents of the pods.
+    # Vault talks to Consul's servers, and not to the pods' agents. On Raft, it needs neither.
+    causes = () if history.experiment.vault.storage == "raft" else (6,)
+
+    no_active_instance = Condition(
+        silence,
+        threshold=NO_ACTIVE_INSTANCE_S,
+        recovery_threshold=NO_ACTIVE_INSTANCE_S * 2 / 3,
+        description="no instance was active for up to {peak} s",
+        summary="no Vault instance was active for up to {peak} s",
+        began_at_s=partial(_active_instance_lost_at_s, history.samples("vault_health_code")),
+        explained_by=causes,
+    )
+    sealed_instance = Condition(
+        _later_seal_states(history, times),
+        threshold=1,
+        recovery_threshold=0,
+        sustained_s=SEALED_S_MIN,
+        description="an instance was sealed",
+        summary="a Vault instance was sealed",
+        explained_by=causes,
+    )
+    failed_logins = Condition(
+        _later_login_streaks(history, times),
+        threshold=FAILED_LOGINS_MIN,
+        recovery_threshold=0,
+        description="up to {peak} logins in a row failed",
+        summary="up to {peak} logins to Vault failed in a row",
+        began_at_s=partial(_first_failed_login_at_s, attempted_samples(history, "vault_login_ms")),
+        explained_by=causes,
+    )
+    return [no_active_instance, sealed_instance, failed_logins]
+
+
+def _later_seal_states(history: History, times: RunTimes) -> list[Sample]:
+    """Return the later samples of the instances that were unsealed in the steady phase."""
+    states = history.samples("vault_sealed")
+    sealed_before = {state.target for state in steady_samples(states, times) if state.value}
+    later_states = samples_after_steady(states, times)
+    return [state for state in later_states if state.target not in sealed_before]
+
+
+def _later_login_streaks(history: History, times: RunTimes) -> list[Sample]:
+    """Return the number of consecutive failures at each login after the steady phase."""
+    return samples_after_steady(consecutive_failures(history.samples("vault_login_ms")), times)
+
+
+def _active_instance_lost_at_s(health_checks: Series, silence: Sample) -> float:
+    """Return when the active instance first failed a check, or the silence passed its threshold."""
+    lost_at_s = passed_age_at_s(silence, NO_ACTIVE_INSTANCE_S)
+
+    active = [health for health in health_checks if health.value == ACTIVE_STATUS]
+    active_before = [health for health in active if health.at_s < silence.at_s]
+    if not active_before:
+        return lost_at_s
+
+    last_active = active_before[-1]
+    for health in health_checks:
+        has_failed = health.target == last_active.target and health.value != ACTIVE_STATUS
+        if has_failed and last_active.at_s < health.at_s <= silence.at_s:
+            lost_at_s = min(lost_at_s, _check_ended_at_s(health))
+    return lost_at_s
+
+
+def _check_ended_at_s(health: Sample) -> float:
+    if health.started_s is not None and health.ended_s is not None:
+        return health.ended_s
+    return health.at_s
+
+
+def _first_failed_login_at_s(logins: Series, streak: Sample) -> float:
+    """Return when the first of the failed logins that make up the `streak` ended."""
+    earlier = [login for login in logins if login.at_s <= streak.at_s]
+    failed = [login for login in earlier if login.value is None]
+
+    # One tick of the probe can collect more failures than the streak needs.
+    in_last_tick = sum(login.at_s == streak.at_s for login in failed)
+    streak_length = max(FAILED_LOGINS_MIN, in_last_tick)
+    return min(turned_bad_at_s(login) for login in failed[-streak_length:])
+
+
+def outage_periods_s(history: History, times: RunTimes) -> list[Period]:
+    """Return the periods in which no instance was active, or logins kept failing.
+
+    Interruptions below the link's thresholds do not count.
+    """
+    silence = _seconds_without_active_instance(history.samples("vault_health_code"))
+    periods = [
+        (at_s - silence_s, at_s)
+        for at_s, silence_s in timed_values(samples_after_steady(silence, times))
+        if silence_s >= NO_ACTIVE_INSTANCE_S
+    ]
+    periods += _failed_login_periods(history, times)
+
+    # A silence can reach back into the steady phase, which is not judged.
     return [
-        Condition(
-            silence,
-            NO_ACTIVE_INSTANCE_S,
-            NO_ACTIVE_INSTANCE_S * 2 / 3,
-            "no instance was active for up to {peak} s",
-            summary="no Vault instance was active for up to {peak} s",
-            began_at_s=leader_lost,
-            explained_by=causes,
-        ),
-        Condition(sealed_later, 1, 0, "an instance was sealed", SEALED_S_MIN, summary="a Vault instance was sealed", explained_by=causes),
-        Condition(
-            samples_after_steady(failed, times),
-            FAILED_LOGINS_MIN,
-            0,
-            "up to {peak} logins in a row failed",
-            summary="up to {peak} logins to Vault failed in a row",
-            began_at_s=first_failure,
-            explained_by=causes,
-        ),
+        (max(begin_s, times.steady_end_s), end_s)
+        for begin_s, end_s in merge_periods(periods)
+        if end_s > times.steady_end_s
     ]
 
 
-def _active_instance_lost_at_s(health: Series, silence: Sample) -> float:
-    """Return when the active instance first failed a health check, or when the silence passed its threshold if that came first."""
-    passed_s = passed_age_at_s(silence, NO_ACTIVE_INSTANCE_S)
-    last = next((point for point in reversed(health) if point.value == ACTIVE_STATUS and point.at_s < silence.at_s), None)
-    later = [point for point in health if last and point.target == last.target and last.at_s < point.at_s <= silence.at_s]
-    return min([passed_s, *(_answered_at_s(point) for point in later if point.value != ACTIVE_STATUS)])
+def _failed_login_periods(history: History, times: RunTimes) -> list[Period]:
+    """Return the time from each login of a long streak of failures until the next login."""
+    streaks = _later_login_streaks(history, times)
+    moments_s = [streak.at_s for streak in streaks] + [times.end_s]
+
+    periods = []
+    for index, streak in enumerate(streaks):
+        if (streak.value or 0) < FAILED_LOGINS_MIN:
+            continue
+
+        first = max(0, index + 1 - FAILED_LOGINS_MIN)
+        for begin_s, end_s in pairwise(moments_s[first : index + 2]):
+            if end_s - begin_s <= UNSEEN_S_MAX:  # Nothing is known about a longer gap.
+                periods.append((begin_s, end_s))
+    return periods
 
 
-def _answered_at_s(check: Sample) -> float:
-    return check.ended_s if check.started_s is not None and check.ended_s is not None else check.at_s
-
-
-def _first_failed_login_at_s(logins: Series, failures: Sample) -> float:
-    """Return when the first of the consecutive failures ended."""
-    earlier = [login for login in logins if login.at_s <= failures.at_s and login.value is None]
-    same_tick = sum(login.at_s == failures.at_s for login in earlier)
-    return min(map(turned_bad_at_s, earlier[-max(FAILED_LOGINS_MIN, same_tick) :]))
-
-
-def outage_periods_s(history: History, times: RunTimes) -> list[tuple[float, float]]:
-    """Return the periods in which no instance was active or logins kept failing. Interruptions below the link's thresholds do not count."""
-    silence = samples_after_steady(_seconds_without_active_instance(history.samples("vault_health_code")), times)
-    periods = [(point.at_s - point.value, point.at_s) for point in silence if point.value and point.value >= NO_ACTIVE_INSTANCE_S]
-    failed = samples_after_steady(consecutive_failures(history.samples("vault_login_ms")), times)
-    for index, (login, following) in enumerate(pairwise([*failed, Sample(times.end_s, 0.0)])):
-        if (login.value or 0) >= FAILED_LOGINS_MIN:
-            moments_s = [point.at_s for point in (*failed[max(0, index + 1 - FAILED_LOGINS_MIN) : index + 1], following)]
-            periods += [(from_s, to_s) for from_s, to_s in pairwise(moments_s) if to_s - from_s <= UNSEEN_S_MAX]
-    merged: list[tuple[float, float]] = []
-    for begin_s, end_s in sorted(periods):
-        if merged and begin_s <= merged[-1][1]:
-            merged[-1] = (merged[-1][0], max(end_s, merged[-1][1]))
-        elif end_s > times.steady_end_s:
-            merged.append((max(begin_s, times.steady_end_s), end_s))
-    return merged
-
-
-def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
+def _collect_evidence(history: History, times: RunTimes, last_check_s: float) -> dict[str, Any]:
+    leaders = samples_after_steady(history.samples("vault_leader"), times)
     logins = attempted_samples(history, "vault_login_ms")
-    return {
-        "led_after": sorted({point.target for point in samples_after_steady(history.samples("vault_leader"), times) if point.value == 1}),
+    later_logins = samples_after_steady(logins, times)
+    later_latencies = samples_after_steady(latencies_ms(history, "vault_login_ms"), times)
+    outages = outage_periods_s(history, times)
+
+    evidence = {
+        "led_after": sorted({leader.target for leader in leaders if leader.value == 1}),
         "login_ms_p99_steady": series_percentile(steady_samples(logins, times), 0.99),
-        "login_ms_p99_after": series_percentile(samples_after_steady(latencies_ms(history, "vault_login_ms"), times), 0.99),
-        "logins_after": len(samples_after_steady(logins, times)),
-        "logins_failed_after": sum(point.value is None for point in samples_after_steady(logins, times)),
+        "login_ms_p99_after": series_percentile(later_latencies, 0.99),
+        "logins_after": len(later_logins),
+        "logins_failed_after": sum(login.value is None for login in later_logins),
+        "outage_s": float(round(sum(end_s - begin_s for begin_s, end_s in outages), 1)),
     }
+    if outages and outages[-1][1] >= last_check_s:
+        evidence["down_at_end"] = True
+    return evidence
 
 
 def _describe_outage(result: LinkResult, _: RunTimes) -> str:
-    """Describe the failure. Vault only counts as down if a login failed."""
-    if not (outage_s := result.evidence.get("outage_s")):
+    outage_s = result.evidence.get("outage_s")
+    if not outage_s:
         return str(result.evidence.get("first_condition", result.reason))
-    length = f"{'at least ' if result.evidence.get('down_at_end') else ''}{outage_s:.0f}{NBSP}s"
-    return f"Vault {'was down' if result.evidence['logins_failed_after'] else 'had no active instance'} for {length}"
+
+    length = f"{outage_s:.0f}{NBSP}s"
+    if result.evidence.get("down_at_end"):
+        length = f"at least {length}"
+
+    # Vault only counts as down if a login failed.
+    if result.evidence["logins_failed_after"]:
+        return f"Vault was down for {length}"
+    return f"Vault had no active instance for {length}"
+
+
+def _is_failed_check(health: Event, result: LinkResult) -> bool:
+    return is_unanswered(health, result) or (health["value"] or 0) >= 500
 
 
 LINK = Link(
@@ -162,12 +260,13 @@ LINK = Link(
     short="Vault",
     measure="seconds since a Vault instance was last active",
     unit="s",
-    causes=(2, 5, 6),  # it loses its lock if Consul is slow, or marks the member with its session as failed
+    # Vault loses its lock if Consul is slow, or marks the member with Vault's session as failed.
+    causes=(2, 5, 6),
     series="vault_health_code",
     sources=("vault_health_code", "vault_login_ms"),
     shown_if={
-        "vault_health_code": lambda sample, result: is_unanswered(sample, result) or (sample["value"] or 0) >= 500,
-        "vault_sealed": lambda sample, _: sample["value"] == 1,
+        "vault_health_code": _is_failed_check,
+        "vault_sealed": lambda state, _: state["value"] == 1,
         "vault_login_ms": is_unanswered,
     },
     check=check,

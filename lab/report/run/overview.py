@@ -15,7 +15,7 @@ from lab.checkers.limits import LimitResult
 from lab.checkers.links.consul_slow import slowest_p99
 from lab.checkers.links.deploys_failed import started_deploys
 from lab.checkers.links.log_flood import total_backlog
-from lab.checkers.links.node_starved import kept_cpu_share, least_cpu_shares
+from lab.checkers.links.node_starved import kept_cpu_share
 from lab.checkers.links.nodes_not_ready import ReadyInterval, ready_intervals
 from lab.checkers.links.table import LINKS
 from lab.checkers.links.vault_down import outage_periods_s
@@ -23,6 +23,7 @@ from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, attempted_samples, by_target, peak_value, present_values, samples_after_steady
+from lab.checkers.system_cpu import least_cpu_shares
 from lab.core.formatting import NBSP, number, offset, short_node
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample

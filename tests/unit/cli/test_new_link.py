@@ -28,7 +28,7 @@ pytestmark = pytest.mark.slow
 
 def check(history: History, times: RunTimes) -> LinkResult:
     used = samples_after_steady(history.samples("disk_used_ratio"), times)
-    full = Condition(used, bound=0.95, calm=0.8, description="a disk was full")
+    full = Condition(used, threshold=0.95, recovery_threshold=0.8, description="a disk was full")
     return judge_conditions(LINK, [full], times, "every disk had space", peak=peak_value(used))
 
 

@@ -1,0 +1,123 @@
+"""Measures how much CPU a node's system services keep when its pods compete with them.
+
+The *system services* are the kubelet, the container runtime, and the node's other daemons. Their
+*share* is their CPU use divided by their use in the steady phase, so 0.25 means a quarter of what
+they need at rest. It is averaged over the node's grace period, the time after which Kubernetes
+marks a silent node as NotReady. These figures explain link 2, but never fire it.
+"""
+
+import math
+from statistics import fmean
+from typing import Any
+
+from lab.checkers.run_times import RunTimes
+from lab.checkers.running_nodes import samples_of_running_nodes
+from lab.checkers.series import (
+    by_target,
+    present_values,
+    samples_between,
+    sliding_windows,
+    steady_values,
+)
+from lab.history.history import History, Sample
+
+SERIES = "system_services_cpu_cores"
+STEP_S = 4
+"""The series of `least_cpu_shares` has one sample in this time."""
+
+
+def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
+    """Return each app node's share at its worst, such as `{"worker2": 0.25}`.
+
+    For a lost node, that is the grace period before the loss. For other nodes, it is the worst
+    window of that length between the heal and the end of the flood.
+    """
+    window_s = history.experiment.shape.node_grace_period_s
+    first_end_s = times.from_release_s + window_s
+    last_end_s = times.flood_end_s or times.end_s
+    lost_at_s = _first_losses_after_heal(history, times)
+
+    shares = {}
+    for node, samples in _samples_by_app_node(history).items():
+        if node in lost_at_s:
+            ends_s = [lost_at_s[node]]
+        else:
+            ends_s = [sample.at_s for sample in samples if first_end_s <= sample.at_s <= last_end_s]
+
+        window_means = []
+        for end_s in ends_s:
+            cores = present_values(samples_between(samples, end_s - window_s, end_s))
+            if cores:
+                window_means.append(fmean(cores))
+
+        steady_cores = steady_values(samples, times)
+        if window_means and any(steady_cores):
+            shares[node] = round(min(window_means) / fmean(steady_cores), 3)
+    return shares
+
+
+def least_cpu_shares(history: History, times: RunTimes | None) -> list[Sample]:
+    """Return the share of the worst app node over time.
+
+    Without a steady phase, the use in the whole run is the reference.
+    """
+    window_s = history.experiment.shape.node_grace_period_s
+
+    least_by_step: dict[int, float] = {}
+    for samples in _samples_by_app_node(history).values():
+        steady_cores = steady_values(samples, times) if times else present_values(samples)
+        if not any(steady_cores):
+            continue
+
+        cores_at_rest = fmean(steady_cores)
+        present = [sample for sample in samples if sample.value is not None]
+        for window in sliding_windows(present, window_s):
+            step_s = STEP_S * math.ceil(window[-1].at_s / STEP_S)
+            share = fmean(present_values(window)) / cores_at_rest
+            least_by_step[step_s] = min(least_by_step.get(step_s, math.inf), share)
+
+    return [Sample(at_s, share) for at_s, share in sorted(least_by_step.items())]
+
+
+def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:
+    """Find the node of an existing cluster that protects its system services least.
+
+    The margin is the CPU that they keep under contention, divided by their steady use.
+    """
+    budgets = cpu_budgets(history)
+    samples_by_node = by_target(history.samples(SERIES))
+
+    cores_at_rest = {}
+    for node in budgets:
+        steady_cores = steady_values(samples_by_node[node], times)
+        if any(steady_cores):
+            cores_at_rest[node] = fmean(steady_cores)
+    if not cores_at_rest:
+        return None
+
+    node = min(cores_at_rest, key=lambda node: budgets[node]["kept_cores"] / cores_at_rest[node])
+    return {
+        "node": node,
+        "kept_cores": budgets[node]["kept_cores"],
+        "at_rest_cores": round(cores_at_rest[node], 4),
+    }
+
+
+def cpu_budgets(history: History) -> dict[str, dict[str, float]]:
+    """Return the `cores` of each node of an existing cluster, and its services' `kept_cores`."""
+    settings = history.header.get("settings") or {}
+    return settings.get("cpu_left") or {}
+
+
+def _first_losses_after_heal(history: History, times: RunTimes) -> dict[str, float]:
+    lost_at_s: dict[str, float] = {}
+    for event in history.events_of("node"):
+        if event["ready"] != "True" and event.at_s >= times.from_release_s:
+            lost_at_s.setdefault(event["node"], event.at_s)
+    return lost_at_s
+
+
+def _samples_by_app_node(history: History) -> dict[str, list[Sample]]:
+    app_nodes = history.targets("sidecar_cpu_cores")  # Only app nodes run sidecars.
+    samples_by_node = by_target(samples_of_running_nodes(history, SERIES))
+    return {node: samples for node, samples in samples_by_node.items() if node in app_nodes}
