@@ -1,7 +1,10 @@
-"""Wraps Numba with types, so that mypy still checks the compiled functions.
+"""Provides the decorators that compile the gossip pool with Numba, and a cache for the result.
 
-Compiling takes longer than a run, so the machine code is cached, in a folder that only this user can enter. The folder's name contains a
-hash of all compiled source files. So a changed file is always compiled again, and checkouts with the same files share the code.
+Unlike Numba's own decorators, these keep a function's type, so that mypy still checks its calls.
+
+Compiling takes longer than a run, so the machine code is cached, in a folder that only this user
+can enter. The folder's name is a hash of all compiled source files. So a changed file is always
+compiled again, and checkouts with the same files share the code.
 """
 
 import atexit
@@ -9,6 +12,7 @@ import hashlib
 import os
 import shlex
 import shutil
+import stat
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from tempfile import TemporaryFile, mkdtemp
@@ -20,57 +24,80 @@ from numba.core.caching import UserProvidedCacheLocator
 
 from lab.core.paths import cache
 
+CACHE_HINT = "try: set CASCADE_LAB_CACHE to a folder of yours"
+TEMPORARY_CACHE_VARIABLE = "CASCADE_LAB_COMPILED"
+"""This variable tells child processes of a temporary cache, so that they need not compile again."""
+
 Function = TypeVar("Function", bound=Callable[..., Any])
+
+# Numba has no annotations for these, and mypy refuses to call untyped functions.
 _njit: Any = numba.njit
 _unliteral: Any = types.unliteral
 _numba_config: Any = numba.config
-CACHE_HINT = "try: set CASCADE_LAB_CACHE to a folder of yours"
-TEMPORARY_CACHE_VARIABLE = "CASCADE_LAB_COMPILED"
-"""This variable names the temporary folder to child processes, so that they need not compile again."""
 
 
 def compiled(function: Function) -> Function:
-    """Compile `function` to machine code when it is first needed. Only compiled code can call it.
+    """Compile a function when it is first needed. Only compiled code can call the result.
 
-    Fast-math is off, so that a seed gives the same result on every machine. Without wrappers for Python, compiling takes a fifth less time.
+    Without the wrapper through which Python would call it, compiling takes a fifth less time.
     """
-    return cast("Function", _create_numba_dispatcher(function, no_cpython_wrapper=True, no_cfunc_wrapper=True, cache=False))
+    return _create_dispatcher(function, no_cpython_wrapper=True, cache=False)
 
 
 def compiled_entry_point(function: Function) -> Function:
-    """Compile like `compiled`, but let Python call the function too, and cache the machine code for the next process."""
-    return cast("Function", _create_numba_dispatcher(function, no_cfunc_wrapper=True, cache=True))
+    """Compile a function that Python calls, and cache it with all the functions that it calls."""
+    return _create_dispatcher(function, cache=True)
 
 
-def _create_numba_dispatcher(function: Callable[..., Any], **options: bool) -> Any:
-    """Return a dispatcher that passes all integers as int64, so that each function is compiled once.
+def _create_dispatcher(function: Function, **options: bool) -> Function:
+    # Fast-math is off, so that a seed gives the same result on every machine.
+    dispatcher = _njit(function, fastmath=False, no_cfunc_wrapper=True, **options)
 
-    Otherwise Numba compiles a function again for each width of integers and each constant.
-    """
-    dispatcher = _njit(function, fastmath=False, **options)
-    template_of = dispatcher.get_call_template
-    dispatcher.get_call_template = lambda args, kws: template_of(_widen_to_int64(args), kws)
-    return dispatcher
+    # Numba would compile a function again for each width of integers and for each constant among
+    # its arguments. If all of them are passed as int64, it is compiled once.
+    get_call_template = dispatcher.get_call_template
+    dispatcher.get_call_template = lambda args, kws: get_call_template(_widen_integers(args), kws)
+    return cast("Function", dispatcher)
 
 
-def _widen_to_int64(args: Sequence[Any]) -> tuple[Any, ...]:
-    plain = (_unliteral(kind) for kind in args)
-    return tuple(types.int64 if isinstance(kind, types.Integer) else kind for kind in plain)
+def _widen_integers(argument_types: Sequence[Any]) -> tuple[Any, ...]:
+    plain_types = map(_unliteral, argument_types)
+    return tuple(types.int64 if isinstance(kind, types.Integer) else kind for kind in plain_types)
 
 
 class CacheLocator(UserProvidedCacheLocator):
-    """Locates Numba's cache without the source's path in the name of the subfolder, because the hash already identifies the source."""
+    """Keeps the checkout's path out of the cache, since the hash already identifies the source."""
 
     @classmethod
     def get_suitable_cache_subpath(cls, py_file: str) -> str:
-        """Return the name of the source's package."""
+        """Return the name of the source file's package."""
         return Path(py_file).parent.name
 
 
+def _choose_cache_folder() -> tuple[Path, str | None]:
+    """Return the cache folder and None, or else a temporary folder and why that is needed."""
+    inherited = os.environ.get(TEMPORARY_CACHE_VARIABLE)
+    if inherited and _why_folder_is_unusable(Path(inherited)) is None:
+        return Path(inherited), None
+
+    folder = _cache_folder_for_sources()
+    problem = _why_folder_is_unusable(folder)
+    if problem is None:
+        return folder, None
+
+    temporary = mkdtemp(prefix="cascade-lab-compiled-")
+    os.environ[TEMPORARY_CACHE_VARIABLE] = temporary
+    atexit.register(shutil.rmtree, temporary, ignore_errors=True)
+    return Path(temporary), problem
+
+
 def _cache_folder_for_sources() -> Path:
+    package = Path(__file__).parent
+    sources = [package / "compiled.py", package / "constants.py"]
+    sources += sorted((package / "gossip").glob("*.py"))
+
     digest = hashlib.sha256()
-    here = Path(__file__).parent
-    for source in (here / "compiled.py", here / "constants.py", *sorted((here / "gossip").glob("*.py"))):
+    for source in sources:
         digest.update(source.read_bytes())
     return cache() / "simulator" / digest.hexdigest()[:16]
 
@@ -83,26 +110,16 @@ def _why_folder_is_unusable(folder: Path) -> str | None:
         status = folder.lstat()
     except OSError as error:
         return f"{folder} cannot be written ({error.strerror}); {CACHE_HINT}"
+
+    # The files in the folder are run as machine code, so nobody else may be able to change them.
     if status.st_uid != os.getuid():
         return f"{folder} belongs to another user; {CACHE_HINT}"
-    return f"other users can enter {folder}; try: rm -r {shlex.quote(str(folder))}" if status.st_mode & 0o077 else None
-
-
-def _choose_cache_folder() -> tuple[Path, str | None]:
-    """Return the cache folder and None. If it cannot be used, return a temporary folder for this process and its children, and the
-    reason.
-    """
-    inherited = os.environ.get(TEMPORARY_CACHE_VARIABLE)
-    if inherited and not _why_folder_is_unusable(Path(inherited)):
-        return Path(inherited), None
-    if problem := _why_folder_is_unusable(_cache_folder_for_sources()):
-        os.environ[TEMPORARY_CACHE_VARIABLE] = mkdtemp(prefix="cascade-lab-compiled-")
-        atexit.register(shutil.rmtree, os.environ[TEMPORARY_CACHE_VARIABLE], ignore_errors=True)
-        return Path(os.environ[TEMPORARY_CACHE_VARIABLE]), problem
-    return _cache_folder_for_sources(), None
+    if status.st_mode & (stat.S_IRWXG | stat.S_IRWXO):
+        return f"other users can enter {folder}; try: rm -r {shlex.quote(str(folder))}"
+    return None
 
 
 CACHE_FOLDER, CACHE_PROBLEM = _choose_cache_folder()
-"""The compiled code is in this folder. The problem says why it is lost when this process ends, and is None if it is cached."""
+"""The compiled code is in this folder. If there is a problem, it is lost when the process ends."""
 _numba_config.CACHE_DIR = str(CACHE_FOLDER)
 _numba_config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"

@@ -1,6 +1,7 @@
-"""Holds the constants of memberlist and serf, each with its source. Times are integer milliseconds, the simulator's time step.
+"""Holds the constants and settings of memberlist and serf, Consul's libraries for gossip.
 
-Sources refer to memberlist 1b4c746, serf a24f620 and consul 1332f72.
+Each value has its source, or says that it is assumed. The sources are memberlist 1b4c746, serf
+a24f620 and consul 1332f72. Times are whole milliseconds, which is the gossip pool's time step.
 """
 
 from dataclasses import dataclass, field
@@ -8,56 +9,67 @@ from dataclasses import dataclass, field
 UDP_BUFFER_BYTES = 1400
 """A packet is at most this large (memberlist config.go UDPBufferSize)."""
 COMPOUND_HEADER_BYTES = 2
-"""A compound message has a header of this size (memberlist net.go compoundHeaderOverhead)."""
+"""A packet of several messages has this header (memberlist net.go compoundHeaderOverhead)."""
 COMPOUND_MESSAGE_BYTES = 2
-"""Each message of a compound takes this many extra bytes (memberlist net.go compoundOverhead)."""
+"""Each of its messages takes this many extra bytes (memberlist net.go compoundOverhead)."""
 COMPOUND_MESSAGES_MAX = 255
-"""The number of messages is sent as one byte. Source: memberlist net.go."""
-ENCRYPTION_BYTES = 29
-"""Encryption adds 1 byte of version, 12 of nonce and 16 of tag to each packet (memberlist security.go encryptOverhead)."""
+"""The number of messages is sent as one byte (memberlist net.go)."""
+ENCRYPTION_BYTES = 1 + 12 + 16
+"""Encryption adds a version, a nonce and a tag (memberlist security.go encryptOverhead)."""
+
+# The sizes of messages are derived from msgpack, for a Consul client with a name of 24 characters.
+# Each has one byte for its type, and a map of field names and values.
+ALIVE_BYTES = 217
+"""An alive message includes 123 bytes of tags."""
+ACCUSATION_BYTES = 75
+"""Suspect and dead messages have the same size."""
+PING_BYTES = 42
+ACK_BYTES = 130
+"""An ack includes 110 bytes for serf's network coordinate."""
+INDIRECT_BYTES = 72
+NACK_BYTES = 12
+
 INDIRECT_NODES_MAX = 4
-"""The arrays have room for this many relays; the largest default is 3."""
+"""The arrays have room for this many relays of a probe. The largest default is 3."""
+RELAY_DELAY_MS = 2
+"""An indirect ping and its nack take two extra hops, so that a nack that is sent after 500 ms
+misses a deadline of 1 s."""
 TIMEOUT_SCALE_MAX = 8
-"""The health score is 0 to 7. Source: memberlist config.go AwarenessMaxMultiplier."""
+"""A bad health score makes a probe up to this many times as long (memberlist config.go
+AwarenessMaxMultiplier)."""
 
-ALIVE_BYTES, ACCUSATION_BYTES, PING_BYTES, ACK_BYTES, INDIRECT_BYTES, NACK_BYTES = 217, 75, 42, 130, 72, 12
-"""These are the message sizes for a Consul client whose name has 24 characters.
-
-Derived from msgpack: one type byte, a map of field names and values. Alive: with 123 bytes of tags. Accusation: suspect and dead. Ping
-{SeqNo, Node}. Ack {SeqNo, Payload}: 110 of its bytes are serf's coordinate."""
-
-MESSAGES_PER_MS = 50
-"""An agent reads this many messages from its socket in a millisecond. There are no published figures, so 20 us each is assumed."""
-SOCKET_BUFFER_BYTES = 425_984
-"""The receive buffer is Linux' default maximum of 212,992 bytes, which the kernel doubles for its own accounting."""
+SOCKET_BUFFER_BYTES = 2 * 212_992
+"""The receive buffer is Linux's default maximum, which the kernel doubles for its accounting."""
 PACKET_OVERHEAD_BYTES = 768
-"""The kernel charges this much for a packet in addition to its payload; it is the smallest accounted size of a datagram."""
+"""The kernel charges this much besides a packet's payload: the least that a datagram counts as."""
+MESSAGES_PER_MS = 50
+"""An agent reads this many messages in a millisecond. No figure is published, so it is assumed."""
 PUSH_PULL_ENTRY_US = 20
 """One entry of a push/pull, sent or received, is assumed to take as long as a message."""
-RELAY_DELAY_MS = 2
-"""An indirect ping and its nack take two extra hops, so that a nack sent after 500 ms misses a deadline of 1 s."""
+PUSH_PULLS_MAX = 128
+"""Since Consul 1.2.3 (2018-08-08), a member serves at most this many push/pulls at a time. Older
+versions have no limit (memberlist net.go maxPushPullRequests, PR #158)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """Holds the timing of memberlist and serf, in ms unless the name says otherwise.
+    """Holds the timing of memberlist and serf.
 
-    The defaults are those of a LAN, which Consul does not change. Source: memberlist config.go:302-341 DefaultLANConfig.
+    The defaults are those for a LAN, which Consul does not change (memberlist config.go:302-341).
 
     Args:
-        probe_interval_ms: time between two probes. A higher value costs less and detects failures later.
-        probe_timeout_ms: how long to wait for a direct ack before asking relays.
+        probe_interval_ms: the time between a member's probes.
+        probe_timeout_ms: how long a probe waits for a direct ack before it asks relays.
         relays: how many members are asked for an indirect ping.
-        suspicion_mult: a higher value gives slow members more time and detects failures later.
+        suspicion_mult: a higher value gives slow members more time, and detects failures later.
         suspicion_max_mult: the longest suspicion divided by the shortest.
-        retransmit_mult: a higher value spreads messages more reliably and costs packets.
-        gossip_interval_ms: time between two gossip rounds.
-        gossip_nodes: packets per round.
-        gossip_to_dead_ms: dead members still get gossip for this time, and are remembered for at least as long.
-        push_pull_ms: time between two push/pulls in a pool of up to 32 members; it grows with larger pools.
-        tcp_timeout_ms: time-out of a push/pull.
-        nack_ms: a relay reports a missing ack after this time. Source: memberlist net.go handleIndirectPing waits ProbeTimeout.
-        reconnect_ms: how often serf may try to reconnect to a failed member. Source: serf config.go ReconnectInterval.
+        retransmit_mult: a higher value spreads messages more reliably, and costs packets.
+        gossip_interval_ms, gossip_nodes: the time between rounds of gossip, and their packets.
+        gossip_to_dead_ms: for how long a dead member still gets gossip, and is not forgotten.
+        push_pull_ms: the time between push/pulls with up to 32 members. It grows with the pool.
+        tcp_timeout_ms: the time-out of a push/pull.
+        nack_ms: when a relay reports a missing ack (memberlist net.go handleIndirectPing).
+        reconnect_ms: how often serf may try a failed member (serf config.go ReconnectInterval).
     """
 
     probe_interval_ms: int = 1000
@@ -77,13 +89,15 @@ class Timing:
 
 @dataclass(frozen=True, slots=True)
 class Lifeguard:
-    """Switches the three parts of Lifeguard (arXiv 1707.00788). With all off, memberlist behaves like SWIM.
+    """Switches the parts of Lifeguard (arXiv 1707.00788), which keep slow members from doing harm.
+
+    With all of them off, memberlist behaves like SWIM, the protocol on which it is based.
 
     Args:
-        probe: LHA-Probe: a bad health score makes the probe interval longer, and relays send nacks.
-        suspicion: LHA-Suspicion: a suspicion starts at its longest and gets shorter with each confirmation. If off, it always has the
-            shortest length.
-        buddy: a ping to a suspected member also tells it that it is suspected.
+        probe: LHA-Probe. A bad health score makes probes longer, and relays send nacks.
+        suspicion: LHA-Suspicion. A suspicion starts long, and each confirmation shortens it.
+            Without this part, it always has the shortest length.
+        buddy: the Buddy System. A ping to a suspect also tells it that it is suspected.
     """
 
     probe: bool = True
@@ -93,14 +107,10 @@ class Lifeguard:
 
 LIFEGUARD_OFF = Lifeguard(probe=False, suspicion=False, buddy=False)
 
-PUSH_PULLS_MAX = 128
-"""From Consul 1.2.3 on (2018-08-08), a member serves at most this many concurrent push/pulls; before, there was no limit (memberlist
-net.go maxPushPullRequests, PR #158)."""
-
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """Holds the rules of a pool: its timing, the active parts of Lifeguard, and the limit of concurrent push/pulls (0 for none)."""
+    """Holds all settings of a pool. If `push_pulls_max` is 0, push/pulls have no limit."""
 
     timing: Timing = field(default_factory=Timing)
     lifeguard: Lifeguard = field(default_factory=Lifeguard)

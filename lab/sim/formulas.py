@@ -1,104 +1,106 @@
-"""Provides the formulas of memberlist, serf and SWIM. The simulator uses them, and is compared with them."""
+"""Provides closed formulas about a gossip pool.
+
+The first four are memberlist's own, at commit 1b4c746, and the simulated pool runs by them. The
+others predict what a pool does, and validate.py compares the simulation with them.
+"""
 
 import math
 
 from lab.sim.constants import COMPOUND_HEADER_BYTES, COMPOUND_MESSAGE_BYTES, UDP_BUFFER_BYTES
 
+PUSH_PULL_SCALE_THRESHOLD = 32
+"""Push/pulls become rarer in a pool with more members than this."""
+
 
 def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
-    """Return the shortest time for which a member stays suspect before it is declared dead.
+    """Return the shortest time for which a member is suspected before it is declared dead.
 
-    The scale is cut to thousandths before it is multiplied, as the code does.
+    Source: memberlist util.go:70 suspicionTimeout. The comment in its config.go says log(N+1), but
+    the code has log10(N), at least 1, cut to thousandths.
 
     Args:
-        members: length of the member's list, the dead that it remembers included.
-        interval_ms: time between two probes.
-        mult: a higher value gives slow members more time and detects failures later.
-
-    Source: memberlist util.go:70 suspicionTimeout at 1b4c746. The comment in config.go says log(N+1); the code is log10(N), at least 1.
+        members: the length of the accuser's list, with the dead that it still remembers.
+        interval_ms: the time between two probes.
+        mult: `Timing.suspicion_mult`.
     """
     scale = max(1.0, math.log10(max(1.0, float(members))))
     return mult * int(scale * 1000) * interval_ms // 1000
 
 
-def retransmit_limit(members: int, mult: int) -> int:
-    """Return how often one member sends one message.
+def suspicion_duration_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int) -> int:
+    """Return a suspicion's length, which falls from `max_ms` to `min_ms` at `wanted` confirmations.
 
-    Source: memberlist util.go:78 retransmitLimit.
+    Source: memberlist suspicion.go:89 remainingSuspicionTime, and newSuspicion.
     """
+    if wanted < 1:
+        return min_ms
+    progress = math.log(confirmations + 1.0) / math.log(wanted + 1.0)
+    duration_s = max_ms / 1000 - progress * (max_ms - min_ms) / 1000
+    return max(min_ms, math.floor(1000 * duration_s))
+
+
+def retransmit_limit(members: int, mult: int) -> int:
+    """Return how often each member sends one message (memberlist util.go:78 retransmitLimit)."""
     return mult * math.ceil(math.log10(members + 1))
 
 
 def push_pull_interval_ms(members: int, interval_ms: int) -> int:
-    """Return the time between two push/pulls of one member.
-
-    Source: memberlist util.go:95 pushPullScale.
-    """
-    if members <= 32:
+    """Return the time between a member's push/pulls (memberlist util.go:95 pushPullScale)."""
+    if members <= PUSH_PULL_SCALE_THRESHOLD:
         return interval_ms
-    return (math.ceil(math.log2(members) - math.log2(32)) + 1) * interval_ms
-
-
-def suspicion_duration_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int) -> int:
-    """Return the total length of a suspicion with this number of confirmations. It is never below `min_ms`.
-
-    Source: memberlist suspicion.go:89 remainingSuspicionTime; with `wanted` 0 the timer starts at the minimum (newSuspicion).
-    """
-    if wanted < 1:
-        return min_ms
-    share = math.log(confirmations + 1.0) / math.log(wanted + 1.0)
-    raw_s = max_ms / 1000 - share * (max_ms - min_ms) / 1000
-    return max(min_ms, math.floor(1000 * raw_s))
+    doublings = math.ceil(math.log2(members) - math.log2(PUSH_PULL_SCALE_THRESHOLD))
+    return (doublings + 1) * interval_ms
 
 
 def messages_per_packet(message_bytes: int) -> int:
-    """Return how many messages of one size fit into one gossip packet.
-
-    Source: memberlist queue.go GetBroadcasts: each costs its length and an overhead of 2.
-    """
+    """Return how many messages of this size fit into a packet (memberlist queue.go)."""
     return (UDP_BUFFER_BYTES - COMPOUND_HEADER_BYTES) // (message_bytes + COMPOUND_MESSAGE_BYTES)
 
 
-def updates_per_s_max(members: int, message_bytes: int, packets_per_s: float, mult: int = 4) -> float:
-    """Return how many distinct updates per second a pool can spread in full: packets/s x messages/packet / transmissions per message.
+def updates_per_s_max(
+    members: int, message_bytes: int, packets_per_s: float, mult: int = 4
+) -> float:
+    """Return a pool's *capacity*: how many distinct updates per second it can spread in full.
 
-    Every member must send every update `retransmit_limit` times, so the result depends on the size only through the logarithm.
+    Every member must send every update `retransmit_limit` times. So the capacity depends on the
+    size of the pool only through that logarithm.
     """
     return packets_per_s * messages_per_packet(message_bytes) / retransmit_limit(members, mult)
 
 
 def rumour_coverage(transmissions: float) -> float:
-    """Return the share of a large pool that a rumour reaches when each carrier sends it `transmissions` times to random members.
+    """Return the share of a large pool that an update reaches, if each carrier sends it T times.
 
-    This is the final size of a branching process: the positive root of z = 1 - exp(-T z), or 0 for T up to 1. It takes T as given; in an
-    overloaded pool T itself depends on the coverage, see `coverage_at_load`.
+    This is the final size of a branching process: the positive root of z = 1 - exp(-T z), which is
+    found by iteration. In an overloaded pool, T itself depends on z; see `coverage_at_load`.
     """
+    if transmissions <= 1:
+        return 0.0
+
     share = 1.0
     for _ in range(10_000):
-        following = 1 - math.exp(-transmissions * share)
-        if abs(following - share) < 1e-12:
+        next_share = 1 - math.exp(-transmissions * share)
+        if abs(next_share - share) < 1e-12:
             break
-        share = following
-    return share if transmissions > 1 else 0.0
+        share = next_share
+    return share
 
 
 def coverage_at_load(messages_per_s: float, updates_per_s: float) -> float:
-    """Return the share of a large pool that an update reaches when members send all the messages they can: 1 - exp(-c / u).
+    """Return the share of a large pool that an update reaches, if members send all they can.
 
-    A member carries only what it heard, z u of u updates per second, and so sends each c / (z u) times; with that for T,
-    z = 1 - exp(-T z) is 1 - exp(-c / u). There is no load at which coverage collapses to nothing: fewer carriers have more room for each
-    rumour.
-
-    Args:
-        messages_per_s: c, messages that one member can send.
-        updates_per_s: u, distinct updates of the pool.
+    Let a member send c messages a second, in a pool with u distinct updates a second. It carries
+    only the z u updates that it has heard, so it sends each T = c / (z u) times. Then
+    z = 1 - exp(-T z) becomes 1 - exp(-c / u). The coverage never collapses to nothing, because
+    members that have heard less have more room for each update.
     """
     return 1 - math.exp(-messages_per_s / updates_per_s)
 
 
 def first_detection_periods() -> float:
-    """Return the mean number of periods until some member first probes a dead one: e / (e - 1) = 1.58, whatever the size of the pool.
+    """Return the mean number of periods until a dead member is first probed, which is 1.58.
 
-    Source: SWIM (DSN 2002) section 3; each period a given member is probed by someone with probability 1 - 1/e.
+    In each period, it is probed with the probability 1 - 1/e, whatever the size of the pool (SWIM,
+    DSN 2002, section 3).
     """
     return math.e / (math.e - 1)

@@ -1,17 +1,19 @@
-"""Simulates for `lab pool` how a gossip pool copes with the churn of a cascade, by Consul version, encryption, agents per pod or per node,
-and number of pools.
+"""Simulates for `lab sim pool` how variants of a gossip pool cope with the churn of a cascade.
 
-All arms have the same scenario. After 30 calm seconds, pods are evicted and replaced for three minutes, half of them each minute. Their
-agents die without leaving the pool, and new ones join. Some agents run on full nodes and repeatedly wait for the CPU. Some evicted ones
-keep running and gossiping, as on nodes whose kubelet is gone. Then the churn ends, and the pool is simulated for six more minutes: does it
-forget the dead?
+All variants have the same scenario. After 30 calm seconds, half of the pods are replaced in each of
+three minutes. Their agents die without leaving the pool, and new ones join. Some evicted agents
+keep running, as on nodes whose kubelet is gone. Some agents are on full nodes, and often wait for
+the CPU. The pool then gets six minutes to forget its *phantoms*: ended processes that are still
+listed as alive.
 
-With encryption, all managed agents get a key one minute after the churn, as at Target; the agents left over have none, and are ignored.
-With one agent per node, moving pods do not change the pool. It has a seventh of the members, and only the waiting for the CPU remains.
+With encryption, all managed agents get a key one minute after the churn, as at Target. The evicted
+agents that still run have none, and are ignored from then on. With one agent per node, the pool has
+a seventh of the members, and moving pods do not change it, so only the waits for the CPU remain.
 """
 
 import math
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -20,21 +22,45 @@ from lab.sim.chain.agents import SERVER_COUNT, draw_cpu_stalls
 from lab.sim.chain.parameters import Costs
 from lab.sim.constants import PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import GossipPool, PoolSize, create_pool, is_exact, thinning_factor
+from lab.sim.gossip.pool import Action, GossipPool, PoolSize, script_rows
+from lab.sim.gossip.thinned import create_pool, is_exact, thinning_factor
 
-CALM_PHASE_S, CHURN_PHASE_S, RECOVERY_PHASE_S = 30, 180, 360
-ENCRYPT_AFTER_S = 60
+CHURN_BEGIN_S = 30
+CHURN_S = 180
+CHURN_END_S = CHURN_BEGIN_S + CHURN_S
+ENCRYPT_AT_S = CHURN_END_S + 60
+END_S = CHURN_END_S + 360
+
 REPLACED_SHARE_PER_MIN = 0.5
-"""This share of the pods is replaced in each minute of the churn; in the lab's cascades all are replaced within two or three minutes."""
+"""In the lab's cascades, all pods are replaced within two or three minutes."""
 STARVED_AGENT_SHARE = 0.3
-"""This share of the agents is on full nodes. In the lab's cascades it is 1, but that leaves no healthy members to measure at."""
+"""In the lab's cascades all agents are on full nodes, but that leaves no healthy one to measure."""
 UNMANAGED_AGENT_SHARE = 0.1
-"""This share of the evicted agents is assumed to keep running; the incident's figure is not known."""
+"""This share of the evicted agents is assumed to keep running. The incident's is not known."""
 PODS_PER_NODE = 7
 PHANTOM_SHARE_MAX = 0.01
-"""The pool has forgotten its dead when fewer than this share of its running members are phantoms."""
-GOSSIP_KEY_NUMBER = 1
+"""The pool has forgotten its dead when phantoms stay below this share of the listed members."""
+GOSSIP_KEY = 1
 """This is the number of the only gossip key; 0 is plaintext."""
+
+CAVEATS = (
+    (
+        "Assumed, because they are not published: how fast Target's agents worked, how many were "
+        "starved and for how long, and the packet loss of the network."
+    ),
+    (
+        "Old and new Consul differ in two ways: the queue of an agent that cannot keep up, and a "
+        "limit on concurrent list exchanges. The model shows only the second, and only where the "
+        "newcomers of one large pool join through three servers; elsewhere both versions give the "
+        "same result."
+    ),
+    (
+        "Not modelled: serf's intents and snapshots, the load of 41,000 agents on Consul's "
+        "servers, the memory and CPU of a full broadcast queue, addresses of deleted pods that are "
+        "used again, a second cluster in the pool."
+    ),
+)
+"""These caveats are printed with every result."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,11 +68,11 @@ class PoolVariant:
     """Describes one way to run the pool.
 
     Args:
-        name: in words.
-        push_pulls_max: 0 for old versions of Consul, see constants.py.
-        encrypted: managed agents get a key after the churn.
-        per_node: one agent for a node's pods.
-        pools: number of pools that share the agents evenly; one of them is simulated.
+        name: is shown in the table.
+        push_pulls_max: 0 for old versions of Consul, which have no limit.
+        encrypted: whether the managed agents get a key after the churn.
+        per_node: whether all pods of a node share one agent.
+        pools: the number of pools that share the agents evenly. One of them is simulated.
     """
 
     name: str
@@ -55,9 +81,9 @@ class PoolVariant:
     per_node: bool = False
     pools: int = 1
 
-    def members_per_pool(self, agents: int) -> int:
-        """Return the number of members of one pool, without the servers."""
-        return max(10, math.ceil(agents / (PODS_PER_NODE if self.per_node else 1) / self.pools))
+    def agents_per_pool(self, pods: int) -> int:
+        agents = pods / PODS_PER_NODE if self.per_node else pods
+        return max(10, math.ceil(agents / self.pools))
 
 
 POOL_VARIANTS = (
@@ -71,111 +97,148 @@ POOL_VARIANTS = (
 )
 
 
-def simulate_variant(agents: int, arm: PoolVariant, seed: int, costs: Costs) -> dict[str, str]:
-    """Simulate one arm, and return its row of the table, by the heads of the columns. The same seed gives the same row.
+class _Snapshot(NamedTuple):
+    """Holds the pool's figures at the end of one second. The two counters run from the start."""
 
-    False positives are running members marked as failed; they and the packets are counted during the churn. Phantoms are ended processes
-    among the members seen as alive; they are forgotten once they stay below `PHANTOM_SHARE_MAX`. Queued is the peak of waiting broadcasts.
-    Came back: how often a member accepted an ended process as alive again.
+    phantom_share: float
+    mean_queue_length: float
+    false_positives: int
+    packets: int
+
+
+def simulate_variant(agents: int, arm: PoolVariant, seed: int, costs: Costs) -> dict[str, str]:
+    """Simulate one variant, and return its row of the table, keyed by the columns' headings.
+
+    False positives are running members that were marked as failed. They and the packets are counted
+    during the churn. "came back" is how often a member took an ended process for alive again.
     """
     rng = np.random.default_rng(seed)
-    size, actions = _build_churn_script(arm, arm.members_per_pool(agents), rng, costs)
-    end_s = CALM_PHASE_S + CHURN_PHASE_S + RECOVERY_PHASE_S
+    size, actions = _build_churn_script(arm, arm.agents_per_pool(agents), rng, costs)
     pool = create_pool(size, Rules(push_pulls_max=arm.push_pulls_max), rng, actions)
-    shares, queued, counts = [], [], []
-    for at_s in range(1, end_s + 1):
+
+    snapshots = {}
+    for at_s in range(1, END_S + 1):
         pool.run_until(at_s)
-        shares.append(_phantom_share(pool))
-        queued.append(pool.sum_counter("queued_n", pool.running_mask) / pool.sum_counter("running"))
-        if at_s in (CALM_PHASE_S, CALM_PHASE_S + CHURN_PHASE_S):
-            counts.append([pool.sum_counter("false_positives"), pool.sum_counter("packets")])
-    false_positives, packets = (after - before for before, after in zip(*counts, strict=True))
-    bad = [at_s for at_s, share in enumerate(shares, 1) if at_s > CALM_PHASE_S + CHURN_PHASE_S and share >= PHANTOM_SHARE_MAX]
-    forgot_s = max(bad) + 1 - (CALM_PHASE_S + CHURN_PHASE_S) if bad else 0
+        snapshots[at_s] = _take_snapshot(pool)
+
+    before = snapshots[CHURN_BEGIN_S]
+    after = snapshots[CHURN_END_S]
+    member_s = size.members * CHURN_S
+    false_positives_per_min = 60 * (after.false_positives - before.false_positives) / member_s
+    packets_per_s = (after.packets - before.packets) / member_s
+
+    peak_phantom_share = max(snapshot.phantom_share for snapshot in snapshots.values())
+    peak_queue_length = max(snapshot.mean_queue_length for snapshot in snapshots.values())
+    resurrections_per_member = pool.sum_counter("resurrections") / size.members
     return {
         "arm": arm.name,
         "members per pool": f"{size.members:,}",
-        "false positives per member and minute": f"{60 * false_positives / (size.members * CHURN_PHASE_S):.3g}",
-        "phantoms, peak": f"{100 * max(shares):.1f} %",
-        "phantoms, end": f"{100 * shares[-1]:.2f} %",
-        "forgotten after": "not within the run" if end_s in bad else f"{forgot_s} s",
-        "per member: packets/s": f"{packets / (size.members * CHURN_PHASE_S):.1f}",
-        "queued": f"{max(queued):.1f}",
-        "came back": f"{pool.sum_counter('resurrections') / size.members:.3g}",
+        "false positives per member and minute": f"{false_positives_per_min:.3g}",
+        "phantoms, peak": f"{100 * peak_phantom_share:.1f} %",
+        "phantoms, end": f"{100 * snapshots[END_S].phantom_share:.2f} %",
+        "forgotten after": _describe_time_to_forget(snapshots),
+        "per member: packets/s": f"{packets_per_s:.1f}",
+        "queued": f"{peak_queue_length:.1f}",
+        "came back": f"{resurrections_per_member:.3g}",
     }
 
 
-def _phantom_share(pool: GossipPool) -> float:
-    """Return the number of views of ended processes as alive, divided by all members that are listed as alive."""
-    members = pool.arrays.members
-    running, ended = np.flatnonzero(pool.running_mask), np.flatnonzero(members["ended_ms"] != state.NONE)
-    views = pool.arrays.heard[np.ix_(running, ended)] & state.STATE_BITS
-    phantoms = np.count_nonzero((views == state.ALIVE) | (views == state.SUSPECT))
-    return phantoms / max(1, int(members["alive_n"][running].sum()))
-
-
-def _build_churn_script(arm: PoolVariant, agents: int, rng: np.random.Generator, costs: Costs) -> tuple[PoolSize, NDArray[np.int64]]:
-    """Return the size of the pool, and its (S, 4) script: ms, action, member, argument."""
-    members = SERVER_COUNT + agents
-    moves = 0 if arm.per_node else round(agents * REPLACED_SHARE_PER_MIN * CHURN_PHASE_S / 60)
-    alive, moved = list(range(SERVER_COUNT, members)), list[tuple[int, int, int, int]]()
-    moments_ms = np.sort(rng.uniform(1000 * CALM_PHASE_S, 1000 * (CALM_PHASE_S + CHURN_PHASE_S), moves)).astype(int)
-    for number, at_ms in enumerate(moments_ms):
-        place = int(rng.integers(len(alive)))
-        gone, new = alive[place], members + number
-        if rng.random() >= UNMANAGED_AGENT_SHARE:
-            moved.append((int(at_ms), script.KILL, gone, 0))
-        moved.append((int(at_ms), script.START, new, number % SERVER_COUNT))
-        alive[place] = new
-    if arm.encrypted:  # Every managed agent gets a key at once, and from then on accepts only encrypted messages.
-        cure_ms = 1000 * (CALM_PHASE_S + CHURN_PHASE_S + ENCRYPT_AFTER_S)
-        for member in (*range(SERVER_COUNT), *alive):
-            moved += [(cure_ms, script.SET_KEY, member, GOSSIP_KEY_NUMBER), (cure_ms, script.ACCEPT_KEYS, member, 1 << GOSSIP_KEY_NUMBER)]
-    actions = np.concatenate([np.array(moved, np.int64).reshape(-1, 4), _cpu_stall_actions(members + moves, rng, costs)])
-    return PoolSize(members, members + moves), actions
-
-
-def _cpu_stall_actions(names: int, rng: np.random.Generator, costs: Costs) -> NDArray[np.int64]:
-    """Return the script rows that block the agents on full nodes, starting each second until the churn ends."""
-    waiting = SERVER_COUNT + np.flatnonzero(rng.random(names - SERVER_COUNT) < STARVED_AGENT_SHARE)
-    at_ms, end_ms, windows = np.full(len(waiting), 1000 * CALM_PHASE_S), 1000 * (CALM_PHASE_S + CHURN_PHASE_S), list[NDArray[np.int64]]()
-    while len(waiting):
-        windows.append(draw_cpu_stalls(waiting, at_ms, costs, rng))
-        at_ms = np.maximum(at_ms + 1000, windows[-1][:, 3])
-        waiting, at_ms = waiting[at_ms < end_ms], at_ms[at_ms < end_ms]
-    return np.concatenate(windows) if windows else np.zeros((0, 4), np.int64)
-
-
-CAVEATS = (
-    (
-        "Assumed, because they are not published: how fast Target's agents worked, how many were starved and for how long, "
-        "and the packet loss of the network."
-    ),
-    (
-        "Old and new Consul differ in two ways: the queue of an agent that cannot keep up, and a limit on concurrent list exchanges. "
-        "The model shows only the second, and only where the newcomers of one large pool join through three servers; "
-        "elsewhere both versions give the same result."
-    ),
-    (
-        "Not modelled: serf's intents and snapshots, the load of 41,000 agents on Consul's servers, "
-        "the memory and CPU of a full broadcast queue, addresses of deleted pods that are used again, a second cluster in the pool."
-    ),
-)
-"""These caveats are printed with every result."""
+def describe_scenario(agents: int) -> str:
+    """Describe what all variants have in common."""
+    return (
+        f"SIMULATED: {agents:,} agents, one run per arm; "
+        f"{REPLACED_SHARE_PER_MIN:.0%} of the pods replaced per minute for {CHURN_S} s, "
+        f"{STARVED_AGENT_SHARE:.0%} of the agents on full nodes, "
+        f"{UNMANAGED_AGENT_SHARE:.0%} of the evicted agents keep running"
+    )
 
 
 def caveats_for(agents: int) -> tuple[str, ...]:
-    """Return `CAVEATS`, with one more caveat if the largest pool was not simulated member by member."""
+    """Return `CAVEATS`, and one more if the largest pool is thinned."""
     members = SERVER_COUNT + agents
-    factor = thinning_factor(members)
-    thinned = f"In the pool of {members:,} members one in {factor} is simulated, and represents the others (docs/experiments/simulator.md)."
-    return CAVEATS if is_exact(members) else (*CAVEATS, thinned)
+    if is_exact(members):
+        return CAVEATS
 
-
-def describe_scenario(agents: int) -> str:
-    """Describe what all arms have in common."""
-    return (
-        f"SIMULATED: {agents:,} agents, one run per arm; "
-        f"{REPLACED_SHARE_PER_MIN:.0%} of the pods replaced per minute for {CHURN_PHASE_S} s, "
-        f"{STARVED_AGENT_SHARE:.0%} of the agents on full nodes, {UNMANAGED_AGENT_SHARE:.0%} of the evicted agents keep running"
+    thinning = (
+        f"In the pool of {members:,} members one in {thinning_factor(members)} is simulated, "
+        "and represents the others (docs/experiments/simulator.md)."
     )
+    return (*CAVEATS, thinning)
+
+
+def _take_snapshot(pool: GossipPool) -> _Snapshot:
+    queued = pool.sum_counter("queue_length", pool.running_mask)
+    return _Snapshot(
+        phantom_share=_phantom_share(pool),
+        mean_queue_length=queued / pool.sum_counter("running"),
+        false_positives=pool.sum_counter("false_positives"),
+        packets=pool.sum_counter("packets"),
+    )
+
+
+def _phantom_share(pool: GossipPool) -> float:
+    """Return the share of phantoms among all the names that running members list as alive."""
+    members = pool.arrays.members
+    running = np.flatnonzero(pool.running_mask)
+    ended = np.flatnonzero(members["ended_ms"] != state.NONE)
+
+    states = pool.arrays.views[np.ix_(running, ended)] & state.STATE_BITS
+    phantoms = np.count_nonzero((states == state.ALIVE) | (states == state.SUSPECT))
+    return phantoms / max(1, int(members["serf_alive"][running].sum()))
+
+
+def _describe_time_to_forget(snapshots: dict[int, _Snapshot]) -> str:
+    """Say how long after the churn the phantoms fell below `PHANTOM_SHARE_MAX` for good."""
+    if snapshots[END_S].phantom_share >= PHANTOM_SHARE_MAX:
+        return "not within the run"
+
+    for at_s in range(END_S, CHURN_END_S, -1):
+        if snapshots[at_s].phantom_share >= PHANTOM_SHARE_MAX:
+            return f"{at_s + 1 - CHURN_END_S} s"
+    return "0 s"
+
+
+def _build_churn_script(
+    variant: PoolVariant, agents: int, rng: np.random.Generator, costs: Costs
+) -> tuple[PoolSize, NDArray[np.int64]]:
+    """Return the size that the pool needs, and the script of the whole scenario."""
+    members = SERVER_COUNT + agents
+    replacements = 0 if variant.per_node else round(agents * REPLACED_SHARE_PER_MIN * CHURN_S / 60)
+    moments_ms = np.sort(rng.uniform(1000 * CHURN_BEGIN_S, 1000 * CHURN_END_S, replacements))
+
+    actions = []
+    managed_agents = list(range(SERVER_COUNT, members))
+    for number, at_ms in enumerate(moments_ms.astype(int).tolist()):
+        pod = int(rng.integers(len(managed_agents)))
+        if rng.random() >= UNMANAGED_AGENT_SHARE:
+            actions.append(Action(at_ms, script.KILL, managed_agents[pod]))
+        managed_agents[pod] = members + number
+        actions.append(Action(at_ms, script.START, managed_agents[pod], number % SERVER_COUNT))
+
+    if variant.encrypted:
+        # All get the key at once, and from then on accept only encrypted messages.
+        for member in (*range(SERVER_COUNT), *managed_agents):
+            actions.append(Action(1000 * ENCRYPT_AT_S, script.SET_KEY, member, GOSSIP_KEY))
+            actions.append(Action(1000 * ENCRYPT_AT_S, script.ACCEPT_KEYS, member, 1 << GOSSIP_KEY))
+
+    size = PoolSize(members, names=members + replacements)
+    return size, np.concatenate([script_rows(actions), *_draw_stalls(size.names, rng, costs)])
+
+
+def _draw_stalls(names: int, rng: np.random.Generator, costs: Costs) -> list[NDArray[np.int64]]:
+    """Return script rows that block the agents on full nodes again and again during the churn."""
+    is_starved = rng.random(names - SERVER_COUNT) < STARVED_AGENT_SHARE
+    agents = SERVER_COUNT + np.flatnonzero(is_starved)
+    next_stall_ms = np.full(len(agents), 1000 * CHURN_BEGIN_S)
+
+    batches = []
+    while len(agents):
+        stalls = draw_cpu_stalls(agents, next_stall_ms, costs, rng)
+        batches.append(stalls)
+
+        # An agent's next stall begins a second after the start of this one, or else at its end.
+        next_stall_ms = np.maximum(next_stall_ms + 1000, stalls[:, script.ARGUMENT])
+        is_during_churn = next_stall_ms < 1000 * CHURN_END_S
+        agents = agents[is_during_churn]
+        next_stall_ms = next_stall_ms[is_during_churn]
+    return batches

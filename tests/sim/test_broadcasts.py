@@ -36,9 +36,9 @@ class Queue:
     def packet(self, room: int = ROOM) -> list[int]:
         """Return the names in the next packet."""
         arrays = self.pool.arrays
-        arrays.packet_n[0] = 1
+        arrays.packet_rows[0] = 1
         fill(self.pool.handle, 0, 0, room)
-        return [int(subject) for subject in arrays.packets[0, 1 : arrays.packet_n[0], 1]]
+        return [int(subject) for subject in arrays.packets[0, 1 : arrays.packet_rows[0], 1]]
 
 
 def test_queue_sends_least_sent_first_then_larger_then_newer() -> None:
@@ -76,14 +76,14 @@ def test_queue_stays_sorted_under_random_operations() -> None:
             queue.add(subject, int(chance.choice([ALIVE, SUSPECT, DEAD])))
         queue.packet(int(chance.integers(100, ROOM)))
         total = 0
-        for first, last, _ in arrays.ends[0].reshape(-1, 3):
+        for first, last, _ in arrays.queue_ends[0].reshape(-1, 3):
             numbers, place, before = [], first, -1
             while place >= 0:
-                assert arrays.queued[place]["previous"] == before
-                numbers.append(arrays.queued[place]["number"])
-                place, before = arrays.queued[place]["next"], place
+                assert arrays.broadcasts[place]["previous"] == before
+                numbers.append(arrays.broadcasts[place]["number"])
+                place, before = arrays.broadcasts[place]["next"], place
             assert last == before
             assert numbers == sorted(numbers, reverse=True)
             total, longest = total + len(numbers), max(longest, len(numbers))
-        assert total == arrays.members[0]["queued_n"]
+        assert total == arrays.members[0]["queue_length"]
     assert longest > 10

@@ -12,7 +12,8 @@ from lab.core.requests import parse_requests
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.history import History
-from lab.sim.chain.nodes import AppNodes, KubeletLoop
+from lab.sim.chain.kubelet import KubeletLoop
+from lab.sim.chain.nodes import AppNodes
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import Scenario, arrivals_in_second
 from lab.sim.chain.platform import Platform, PlatformLoad
@@ -53,7 +54,7 @@ def shared(rigid: float, greedy: list[float]) -> tuple[AppNodes, np.ndarray]:
 def test_a_node_with_spare_cpu_meets_every_demand() -> None:
     node, got = shared(0.2, [0.3, 0.1])
     assert list(got) == pytest.approx([0.3, 0.1])
-    assert (node.work_share[0], node.kubelet_share[0], node.rigid_share[0], node.is_full[0]) == (1.0, 1.0, 1.0, False)
+    assert (node.runtime_share[0], node.kubelet_share[0], node.app_share[0], node.is_full[0]) == (1.0, 1.0, 1.0, False)
     assert node.load[0] == pytest.approx(0.65)
 
 
@@ -61,10 +62,10 @@ def test_a_full_node_leaves_the_system_its_share_and_splits_the_rest_evenly() ->
     costs = Costs(system_share=0.02, system_cores=0.04)
     node = one_node()
     got = node.share_cpu(np.array([0.06]), np.array([0.2]), np.zeros(3, int), np.array([1.0, 1.0, 0.1]), costs)
-    assert node.work_share[0] == pytest.approx(0.02 / 0.10)
+    assert node.runtime_share[0] == pytest.approx(0.02 / 0.10)
     assert node.kubelet_share[0] == pytest.approx(0.02 / 0.04)
     assert list(got) == pytest.approx([0.34, 0.34, 0.1])
-    assert (node.over_s[0], node.load[0]) == (1, pytest.approx(1.0))
+    assert (node.overloaded_s[0], node.load[0]) == (1, pytest.approx(1.0))
 
 
 def test_a_node_is_full_when_more_is_asked_of_it_for_some_seconds_in_a_row() -> None:
@@ -78,7 +79,7 @@ def test_a_node_is_full_when_more_is_asked_of_it_for_some_seconds_in_a_row() -> 
 def test_the_runtimes_own_work_fills_a_node_and_does_not_starve_its_kubelet() -> None:
     node = one_node()
     node.share_cpu(np.array([5.0]), np.array([0.2]), np.zeros(0, int), np.zeros(0), COSTS)
-    assert (node.over_s[0], node.load[0], node.kubelet_share[0]) == (1, pytest.approx(1.0), 1.0)
+    assert (node.overloaded_s[0], node.load[0], node.kubelet_share[0]) == (1, pytest.approx(1.0), 1.0)
 
 
 def ends(share: float, call_s: float, spread: float, timeout_s: float = 1000.0) -> int:
@@ -108,7 +109,7 @@ def starved(seconds: int, pods: int = 10) -> Platform:
     """Return a platform one of whose nodes has no working kubelet."""
     platform = Platform(pods, 5, 1.5, COSTS, np.random.default_rng(1), 0)
     for at_s in range(seconds):
-        platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 10.0
+        platform.nodes.lease.wait_s[0] = platform.nodes.status.wait_s[0] = 10.0
         platform.simulate_second(float(at_s), PlatformLoad())
     return platform
 
@@ -132,7 +133,7 @@ def test_a_longer_toleration_delays_the_first_eviction():
 
 def test_a_recovered_kubelet_stops_evicted_pods_and_reports_ready() -> None:
     platform = starved(40)
-    platform.nodes.lease.left_s[0] = platform.nodes.status.left_s[0] = 1.0
+    platform.nodes.lease.wait_s[0] = platform.nodes.status.wait_s[0] = 1.0
     for at_s in range(40, 80):
         platform.simulate_second(float(at_s), PlatformLoad())
     assert platform.nodes.ready[0]

@@ -37,7 +37,7 @@ def churn(members: int, names: int, seed: int) -> list[Action]:
 
 def views(pool: GossipPool) -> np.ndarray:
     """Return each member's view of each name."""
-    return pool.arrays.heard & STATE_BITS
+    return pool.arrays.views & STATE_BITS
 
 
 def others(pool: GossipPool, member: int) -> np.ndarray:
@@ -128,17 +128,19 @@ def test_newer_versions_refuse_push_pulls_beyond_their_limit(push_pulls_max: int
     crowd = [Action(2000, script.START, name, 0) for name in range(50, 450)]
     pool = a_pool(50, crowd, Rules(push_pulls_max=push_pulls_max), names=450)
     pool.run_until(2.1)
-    assert (pool.arrays.members["list_n"][50:] == 1).any() == late
+    assert (pool.arrays.members["list_length"][50:] == 1).any() == late
 
 
 def check_arrays(pool: GossipPool) -> None:
     arrays, states, running = pool.arrays, views(pool), pool.running_mask
-    for count, kind in (("alive_n", ALIVE), ("failed_n", DEAD)):
-        assert (arrays.members[count][running] == (arrays.pairs["serf"][running] == kind).sum(axis=1)).all()
-    assert (arrays.members["queued_n"] == (arrays.pairs["message"] > 0).sum(axis=1)).all()
-    assert ((arrays.pairs["suspicion"] > 0)[running] == (states[running] == SUSPECT)).all()
+    for count, kind in (("serf_alive", ALIVE), ("serf_failed", DEAD)):
+        assert (arrays.members[count][running] == (arrays.pairs["serf_state"][running] == kind).sum(axis=1)).all()
+    assert (arrays.members["queue_length"] == (arrays.pairs["message_ref"] > 0).sum(axis=1)).all()
+    assert ((arrays.pairs["suspicion_ref"] > 0)[running] == (states[running] == SUSPECT)).all()
     for member in np.flatnonzero(running):
-        assert sorted(arrays.order[member, : arrays.members["list_n"][member]]) == list(np.flatnonzero(states[member] != ABSENT))
+        assert sorted(arrays.member_lists[member, : arrays.members["list_length"][member]]) == list(
+            np.flatnonzero(states[member] != ABSENT)
+        )
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -154,7 +156,7 @@ def test_the_same_seed_gives_the_same_bytes_and_another_seed_does_not() -> None:
     for seed in (3, 3, 4):
         pool = a_pool(40, churn(40, 60, 1), names=60, seed=seed)
         pool.run_until(60)
-        parts = (pool.arrays.heard, pool.arrays.pairs["serf"], pool.arrays.members["packets"], pool.observer_log)
+        parts = (pool.arrays.views, pool.arrays.pairs["serf_state"], pool.arrays.members["packets"], pool.observer_log)
         runs.append(hashlib.sha256(b"".join(part.astype(np.int64).tobytes() for part in parts)).hexdigest()[:16])
     assert runs[0] == runs[1] != runs[2]
     assert runs[0] == GOLDEN

@@ -28,9 +28,9 @@ def failing(count: int) -> list[tuple[int, str]]:
 def test_the_leaders_loop_does_one_change_a_commit() -> None:
     found = servers(Costs(write_ms=100.0))
     found.simulate_second(1, failing(300), [], 0.0)
-    assert PODS - int(found.node.sum()) == 10
+    assert PODS - int(found.catalog_alive.sum()) == 10
     found.simulate_second(2, [], [], 0.0)
-    assert PODS - int(found.node.sum()) == 20
+    assert PODS - int(found.catalog_alive.sum()) == 20
 
 
 def test_a_full_pass_finds_what_was_dropped() -> None:
@@ -38,10 +38,10 @@ def test_a_full_pass_finds_what_was_dropped() -> None:
     found.simulate_second(1, failing(300), [], 0.0)
     for at_s in range(2, 60):
         found.simulate_second(at_s, [], [], 0.0)
-    assert PODS - int(found.node.sum()) == RECONCILE_QUEUE_SIZE
+    assert PODS - int(found.catalog_alive.sum()) == RECONCILE_QUEUE_SIZE
     for at_s in range(60, 64):
         found.simulate_second(at_s, [], [], 0.0)
-    assert PODS - int(found.node.sum()) == 300
+    assert PODS - int(found.catalog_alive.sum()) == 300
 
 
 def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -> None:
@@ -55,7 +55,7 @@ def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -
 
 def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends() -> None:
     found = servers()
-    found.service_s[7] = np.inf
+    found.passing_from_s[7] = np.inf
     found.simulate_second(1, [], [ClusterChange("pod", "a", "running", 7)], 0.0)
     assert not found.passing_instances(1)[7]
     assert found.passing_instances(11)[7]
@@ -69,7 +69,7 @@ def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones
     found.simulate_second(
         1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [ClusterChange("pod", "a", "running", pod) for pod in new], 0.0
     )
-    assert found.node.sum() < RECONCILE_QUEUE_SIZE
+    assert found.catalog_alive.sum() < RECONCILE_QUEUE_SIZE
     assert np.flatnonzero(~found.passing_instances(11)).tolist() == [1]
 
 
@@ -90,7 +90,7 @@ def test_a_waiting_query_is_not_woken_twice() -> None:
     found.simulate_second(1, [], [], 0.0)
     for at_s in range(2, 20):
         found.simulate_second(at_s, [(at_s, "failed")], [], 0.0)
-    assert found.watches.waiting == pytest.approx(700 - found.watches.answers_per_s)
+    assert found.queries.waiting == pytest.approx(700 - found.queries.answers_per_s)
 
 
 def test_a_pool_of_many_services_wakes_the_watchers_of_those_that_change() -> None:
@@ -155,12 +155,12 @@ def test_a_change_is_loaded_after_a_second_of_quiet_and_at_the_latest_after_thre
     of = servers()
     found = balancer(of)
     found.simulate_second(0, of)
-    of.critical[0] = True
+    of.catalog_critical[0] = True
     for at_s in (1, 2):
         found.simulate_second(at_s, of)
-    assert (found.renders, found.differs, int(found.loaded.sum())) == (2, 0, PODS - 1)
+    assert (found.renders, found.differences, int(found.backends.sum())) == (2, 0, PODS - 1)
     for at_s in (3, 4, 5, 6):  # something changes every second
-        of.critical[at_s] = True
+        of.catalog_critical[at_s] = True
         found.simulate_second(at_s, of)
     assert found.renders == 3
 
@@ -169,11 +169,11 @@ def test_without_a_leader_the_balancer_keeps_serving_a_stale_configuration() -> 
     of = servers()
     found = balancer(of)
     found.simulate_second(1, of)
-    of.critical[:500] = True
+    of.catalog_critical[:500] = True
     of.leaderless_until_s = 1000.0
     for at_s in range(2, 30):
         found.simulate_second(at_s, of)
-    assert (found.in_sync_at_s, found.renders, found.differs) == (1, 1, 500)
+    assert (found.in_sync_at_s, found.renders, found.differences) == (1, 1, 500)
     assert found.count_live_backends(np.ones(PODS, bool)) == PODS
 
 

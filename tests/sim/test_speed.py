@@ -12,7 +12,8 @@ import pytest
 
 from lab.sim.constants import Rules
 from lab.sim.gossip import script
-from lab.sim.gossip.pool import GossipPool, PoolSize, create_pool
+from lab.sim.gossip.pool import GossipPool, PoolSize
+from lab.sim.gossip.thinned import create_pool
 
 TWO_HOURS = {"steady_s": 3515, "outage_s": 40, "flood_s": 45, "recovery_s": 3600}
 """These phases add up to two hours. One phase may last at most an hour."""

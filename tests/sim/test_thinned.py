@@ -5,10 +5,11 @@ from collections.abc import Callable
 import numpy as np
 import pytest
 
-from lab.sim.chain.agents import PROCESS_GONE, PROCESS_RUNNING, StatusExtrapolator
+from lab.sim.chain.extrapolation import PROCESS_GONE, PROCESS_RUNNING, StatusExtrapolator
 from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import Action, GossipPool, PoolSize, ThinnedPool, create_pool
+from lab.sim.gossip.pool import Action, GossipPool, PoolSize
+from lab.sim.gossip.thinned import ThinnedPool, create_pool
 
 pytestmark = pytest.mark.slow
 
@@ -42,7 +43,7 @@ def told(kind: type[GossipPool], story: Story, seeds: range, scale: int = 1) -> 
         names = max(MEMBERS, 1 + max(action.member for action in actions))
         pool = kind(PoolSize(MEMBERS, names, scale=scale), Rules(), np.random.default_rng([seed, 2]), actions)
         pool.run_until(SECONDS)
-        listed = (pool.arrays.members[count][pool.running_mask].mean() * scale / MEMBERS for count in ("alive_n", "failed_n"))
+        listed = (pool.arrays.members[count][pool.running_mask].mean() * scale / MEMBERS for count in ("serf_alive", "serf_failed"))
         found.append([pool.sum_counter("packets") / MEMBERS, pool.sum_counter("updates") / MEMBERS**2, *listed])
     return dict(zip(("packets", "updates", "alive", "failed"), np.mean(found, axis=0), strict=True))
 

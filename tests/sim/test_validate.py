@@ -3,7 +3,8 @@
 import pytest
 
 from lab.sim import validate
-from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, BlockingPattern, Tally
+from lab.sim.measurements import BlockingPattern
+from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Tally
 
 pytestmark = pytest.mark.slow
 

@@ -1,223 +1,242 @@
-"""Models the pods' Consul agents, in one gossip pool with three servers. Agents on full nodes are blocked at times, and those of evicted
-pods leave or die.
+"""Connects the pods to the gossip pool, in which each pod has a Consul agent.
 
-The pool is reported as its first server sees it, like the lab's probe does on containers.
+In each second, the changes of pods become actions in the pool's script. An agent starts with its
+pod's containers, leaves the pool when the kubelet stops them, and ends with them. On a full node it
+is blocked again and again, while it waits for the CPU.
+
+The pool's first members are the three servers, and the agent of pod k is member SERVER_COUNT + k.
+The first server is the *observer*: the pool is reported as it sees it, as the lab's probe does.
 """
 
 import math
-from collections import Counter
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
+from lab.sim.chain.extrapolation import (
+    PROCESS_GONE,
+    PROCESS_LEAVING,
+    PROCESS_RUNNING,
+    StatusExtrapolator,
+)
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import ClusterChange, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING, STARTING, STOPPING
 from lab.sim.constants import Rules
-from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import MEMBER_NAMES_MAX, PoolSize, ThinnedPool, create_pool, thinning_factor
+from lab.sim.gossip import script
+from lab.sim.gossip.pool import MEMBER_NAMES_MAX, Action, PoolSize, script_rows
+from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT
+from lab.sim.gossip.thinned import ThinnedPool, create_pool, thinning_factor
 
 SERVER_COUNT = 3
-STATE_NAMES = {state.ALIVE: "alive", state.DEAD: "failed", state.LEFT: "left"}
+OBSERVER = 0
+RULES = Rules(push_pulls_max=0)
+"""The cascade runs Consul 1.2.2, which does not limit concurrent push/pulls."""
+STATUS_NAMES = {ALIVE: "alive", DEAD: "failed", LEFT: "left"}
+
 POD_REPLACEMENT_S = 22.0
 """A pod is lost and replaced in no less than this time: 12 s of grace and 10 s of toleration."""
 LOG_ENTRIES_PER_MEMBER = 200
-"""The observer's log has room for this many entries per member; a cascade needs about ten."""
+"""The observer's log has room for this many entries per member. A cascade needs about ten."""
 LOG_ENTRIES_MAX = 20_000_000
-"""The observer's log has at most this many entries, which take 0.8 GB of memory."""
+"""A log with this many entries takes 0.8 GB of memory."""
 
 
-PROCESS_GONE, PROCESS_RUNNING, PROCESS_LEAVING = range(3)
-"""An agent's process is in one of these states."""
-STATUS_CORRECTIONS = ((PROCESS_RUNNING, state.DEAD, state.ALIVE), (PROCESS_GONE, state.ALIVE, state.DEAD))
-"""These changes correct a wrong status. Each has the state of the process, and the status before and after."""
+class MemberChange(NamedTuple):
+    """Says that the observer now lists an agent as "alive", "failed" or "left".
 
-
-@dataclass(slots=True)
-class StatusExtrapolator:
-    """Derives the state of agents that a thinned pool does not simulate from the state of those that it does.
-
-    A thinned pool simulates every k-th member. When the observer marks one of them wrongly, or learns that it joined or left, the
-    same happens to k - 1 others on average. Which ones is not known, so they are drawn at random, among the agents whose process is in the
-    same state and that the observer lists in the same way. If there are too few, the rest follows later.
-
-    When the observer corrects a simulated member, others are corrected too, until the share of wrongly marked ones is no larger than among
-    the simulated. Shares are compared, not numbers, because processes may start and end in between.
-
-    Args:
-        scale: k, the number of members that each kept one represents.
-        others: (M,) members that are not kept.
-        rng: source of randomness.
-        pending: changes for which there was no suitable agent yet, by the state of the process, and the status before and after.
+    `pod` is the number of the agent's pod. The servers have the numbers -3 to -1.
     """
 
-    scale: int
-    others: NDArray[np.bool_]
-    rng: np.random.Generator
-    pending: Counter[tuple[int, int, int]] = field(default_factory=Counter)
+    at_s: float
+    pod: int
+    state: str
 
-    def record_status_change(self, process_state: int, was: int, now: int) -> None:
-        """Record that the observer changed the status of a simulated member whose process is in the state `process_state`."""
-        if was != now and (process_state, was, now) not in STATUS_CORRECTIONS:
-            self.pending[process_state, was, now] += self.scale - 1
-
-    def draw_status_changes(self, process_state: NDArray[np.int8], status: NDArray[np.int8]) -> Iterator[tuple[int, int]]:
-        """Yield members and their new status. The caller must update `status` before it takes the next one.
-
-        Args:
-            process_state: (K,) what the process of each known member does.
-            status: (K,) its status in the observer's list.
-        """
-        others = self.others[: len(status)]
-        for (doing, was, now), count in sorted(self.pending.items()):
-            drawn = self._pick_random_members(others & (status == was) & (process_state == doing), count)
-            self.pending[doing, was, now] -= len(drawn)
-            yield from ((int(member), now) for member in drawn)
-        self.pending = +self.pending
-        for doing, wrong, right in STATUS_CORRECTIONS:
-            wrongly, alike = (status == wrong) & (process_state == doing), process_state == doing
-            if not (wrongly & others).any():
-                continue
-            share = int((wrongly & ~others).sum()) / max(1, int((alike & ~others).sum()))
-            surplus = int((wrongly & others).sum()) - math.ceil(share * int((alike & others).sum()))
-            yield from ((int(member), right) for member in self._pick_random_members(wrongly & others, max(0, surplus)))
-
-    def _pick_random_members(self, among: NDArray[np.bool_], count: int) -> NDArray[np.int64]:
-        """Return `count` random members of the mask, or all if there are fewer, ordered by number."""
-        places = np.flatnonzero(among)
-        return np.sort(self.rng.choice(places, min(count, len(places)), replace=False)) if count and len(places) else places[:0]
+    @property
+    def member_name(self) -> str:
+        if self.pod < 0:
+            return f"server-{SERVER_COUNT + self.pod}"
+        return f"app-{self.pod}"
 
 
 class PodAgents:
-    """Runs the pods' agents. The agent of pod k is member SERVER_COUNT + k; agents beyond the pool's capacity are not simulated.
+    """Runs the gossip pool of the pods' agents. The arrays have an entry for each of its names.
 
     Attributes:
-        pool: exact, or an approximation with the same methods.
-        costs: how long agents on full nodes wait for the CPU.
-        rng: source of randomness.
-        status: (M,) state of each member as the observer sees it; 0 if unknown.
-        running: (M,) whether each member's process runs.
-        blocked_ms: (M,) until when each member is blocked.
-        back: (M,) whether each member came back after it was gone.
-        returned: how often members came back.
-        names_used: number of names that were ever used; the rest are unused.
-        process_state: (M,) what each process does, see PROCESS_GONE and following.
-        extrapolation: derives the state of members that the pool does not simulate; None if it simulates all.
-        not_simulated: agents for which the pool had no name left.
+        process_states: what each agent really does, such as PROCESS_RUNNING.
+        statuses: how the observer lists each agent; ABSENT if it has never heard of it.
+        blocked_until_ms: until when each agent waits for the CPU.
+        has_returned: whether the observer has taken the agent for alive again after it was gone.
+        returns: how often that has happened to any agent.
+        names_used: the agents with this or a higher number have not started yet.
+        agents_left_out: the number of agents for which the pool had no name left.
+        extrapolator: adds the agents that a thinned pool leaves out; None for an exact pool.
     """
 
-    def __init__(self, pods: int, seconds: int, costs: Costs, rng: np.random.Generator) -> None:
-        """Start the agents of `pods` pods, which know each other, with room for those that replace them within `seconds`."""
-        self.costs, self.rng, self.names_used = costs, rng, SERVER_COUNT + pods
-        names_max = thinning_factor(SERVER_COUNT + pods) * (MEMBER_NAMES_MAX - SERVER_COUNT)
-        names = SERVER_COUNT + min(pods * (1 + math.ceil(seconds / POD_REPLACEMENT_S)), names_max)
-        size = PoolSize(SERVER_COUNT + pods, names, min(LOG_ENTRIES_PER_MEMBER * names, LOG_ENTRIES_MAX))
-        self.pool = create_pool(size, Rules(push_pulls_max=0), rng, observers=[0])  # Consul 1.2.2 has no limit.
-        self.running = np.arange(names) < SERVER_COUNT + pods
-        self.status = np.where(self.running, state.ALIVE, 0).astype(np.int8)
-        self.process_state = np.where(self.running, PROCESS_RUNNING, PROCESS_GONE).astype(np.int8)
-        self.blocked_ms = np.zeros(names, np.int64)
-        self.back = np.zeros(names, bool)
-        self.returned = self.not_simulated = self._notes_read = 0
-        self.extrapolation = None
+    def __init__(self, pods: int, duration_s: int, costs: Costs, rng: np.random.Generator) -> None:
+        """Start the agents of `pods` pods, with room for their replacements within `duration_s`."""
+        self.costs = costs
+        self.rng = rng
+
+        size = _pool_size(pods, duration_s)
+        self.pool = create_pool(size, RULES, rng, observers=[OBSERVER])
+        self.names = size.names
+        self.names_used = size.members
+        self.agents_left_out = 0
+        self._log_rows_read = 0
+
+        is_running = np.arange(size.names) < size.members
+        self.process_states = np.where(is_running, PROCESS_RUNNING, PROCESS_GONE).astype(np.int8)
+        self.statuses = np.where(is_running, ALIVE, ABSENT).astype(np.int8)
+        self.blocked_until_ms = np.zeros(size.names, np.int64)
+        self.has_returned = np.zeros(size.names, bool)
+        self.returns = 0
+
+        self.extrapolator = None
         if isinstance(self.pool, ThinnedPool):
-            self.extrapolation = StatusExtrapolator(self.pool.scale, ~self.pool.is_kept(np.arange(names)), rng.spawn(1)[0])
+            is_unsimulated = ~self.pool.is_kept(np.arange(size.names))
+            self.extrapolator = StatusExtrapolator(self.pool.scale, is_unsimulated, rng.spawn(1)[0])
 
-    def simulate_second(self, at_s: int, platform: Platform, changes: Iterable[ClusterChange]) -> list[tuple[float, int, str]]:
-        """Simulate the second that starts at `at_s`, and return what the observer noted: seconds, pod, state."""
-        begin_ms = 1000 * at_s
-        lives = np.array(list(self._lifecycle_actions(begin_ms, changes)), np.int64).reshape(-1, 4)
-        self.pool.add_actions(np.concatenate([lives, self._cpu_stall_actions(begin_ms, platform)]))
+    def simulate_second(
+        self, at_s: int, platform: Platform, changes: Iterable[ClusterChange]
+    ) -> list[MemberChange]:
+        """Simulate the second that starts at `at_s`, and return what the observer saw in it."""
+        at_ms = 1000 * at_s
+        life_cycle = script_rows(self._follow_pods(at_ms, changes))
+        stalls = self._block_agents_on_full_nodes(at_ms, platform)
+        self.pool.add_actions(np.concatenate([life_cycle, stalls]))
         self.pool.run_until(at_s + 1)
-        notes = self.pool.observer_log[self._notes_read :]
-        self._notes_read += len(notes)
-        noted = [self._record_status(int(note[0]) / 1000, int(note[2]), int(note[3])) for note in notes]
-        if self.extrapolation is not None:
-            alike = self.extrapolation.draw_status_changes(self.process_state[: self.names_used], self.status[: self.names_used])
-            noted += [self._record_status(at_s + 1.0, member, now, kept=False) for member, now in alike]
-        return noted
 
-    def _record_status(self, at_s: float, member: int, now: int, *, kept: bool = True) -> tuple[float, int, str]:
-        """Record that the observer changed the state of a member. `kept` means that the pool simulates the member, which represents
-        others.
-        """
-        was = int(self.status[member])
-        if now == state.ALIVE and was in (state.DEAD, state.LEFT):
-            self.back[member] = True
-            self.returned += 1
-        if kept and self.extrapolation is not None and member >= SERVER_COUNT:
-            self.extrapolation.record_status_change(int(self.process_state[member]), was, now)
-        self.status[member] = now
-        return (at_s, member - SERVER_COUNT, STATE_NAMES[now])
+        member_changes = self._read_observer_log()
+        if self.extrapolator is not None:
+            process_states = self.process_states[: self.names_used]
+            statuses = self.statuses[: self.names_used]
+            for member, status in self.extrapolator.draw_status_changes(process_states, statuses):
+                member_changes.append(self._set_status(at_s + 1.0, member, status))
+        return member_changes
 
-    def observer_samples(self, joins: int) -> dict[tuple[str, str], float]:
-        """Return the samples of what the observer lists now, by series and target."""
-        status, running, back = (array[: self.names_used] for array in (self.status, self.running, self.back))
-        alive, failed = status == state.ALIVE, status == state.DEAD
+    def packets_by_pod_row(self, platform: Platform) -> NDArray[np.float64]:
+        """Return the (P,) packets that each pod's agent sent and received in the last second."""
+        members = SERVER_COUNT + platform.pods.number
+        sent = self.pool.packets_sent_by(np.minimum(members, self.names - 1))
+        # An agent receives as many packets as it sends, and one that is left out has none.
+        return np.where(members < self.names, 2.0 * sent, 0.0)
+
+    def pool_samples(self, joins: int) -> dict[str, int]:
+        """Return the value of each series about the pool, as the observer lists it now."""
+        statuses = self.statuses[: self.names_used]
+        is_alive = statuses == ALIVE
+        is_failed = statuses == DEAD
+        is_running = self.process_states[: self.names_used] != PROCESS_GONE
+        has_returned = self.has_returned[: self.names_used]
         return {
-            ("members_alive", "pool"): int(alive.sum()),
-            ("members_failed", "pool"): int(failed.sum()),
-            ("members_left", "pool"): int((status == state.LEFT).sum()),
-            ("joins_per_s", "pool"): joins,
-            ("gossip_false_positives", "pool"): int((failed & running).sum()),
-            ("gossip_missing", "pool"): int((running & ~alive).sum()),
-            ("members_returned", "pool"): self.returned,
-            ("gossip_phantoms", "pool"): int((back & alive & ~running).sum()),
-            ("memberlist_health_score", "server"): float(self.pool.arrays.members["score"][0]),
+            "members_alive": int(is_alive.sum()),
+            "members_failed": int(is_failed.sum()),
+            "members_left": int((statuses == LEFT).sum()),
+            "joins_per_s": joins,
+            "gossip_false_positives": int((is_failed & is_running).sum()),
+            "gossip_missing": int((is_running & ~is_alive).sum()),
+            "members_returned": self.returns,
+            "gossip_phantoms": int((has_returned & is_alive & ~is_running).sum()),
         }
 
+    def observer_health_score(self) -> int:
+        return int(self.pool.arrays.members["health_score"][OBSERVER])
+
     def caveats(self) -> Iterator[str]:
-        """Yield what the pool leaves out, for the fidelity statement."""
-        if self.extrapolation is not None:
+        """Yield a sentence for each thing that the pool has left out in this run."""
+        if self.extrapolator is not None:
             yield (
-                f"Gossip is approximated: one member in {self.extrapolation.scale} is simulated, and represents the others"
-                " (for the error see docs/experiments/simulator.md). Which of them are marked wrongly is random."
+                f"Gossip is approximated: one member in {self.extrapolator.scale} is simulated, "
+                "and represents the others (for the error see docs/experiments/simulator.md). "
+                "Which of them are marked wrongly is random."
             )
-        if self.not_simulated:
-            yield f"The simulated pool was full: {self.not_simulated:,} agents of replaced pods are missing in it."
+        if self.agents_left_out:
+            yield (
+                "The simulated pool was full: "
+                f"{self.agents_left_out:,} agents of replaced pods are missing in it."
+            )
 
-    def messages_per_s(self, platform: Platform) -> NDArray[np.float64]:
-        """Return the (P,) gossip packets that each pod's agent sent and received in the last second, by row. It receives as many as it
-        sends.
-        """
-        members, names = SERVER_COUNT + platform.pods.number, len(self.running)
-        return np.where(members < names, 2.0 * self.pool.packets_sent_by(np.minimum(members, names - 1)), 0.0)
-
-    def _lifecycle_actions(self, begin_ms: int, changes: Iterable[ClusterChange]) -> Iterable[tuple[int, int, int, int]]:
-        """Yield the script rows for the pods' changes. An agent starts with its pod's containers, leaves when the kubelet stops them,
-        and ends with them.
-        """
+    def _follow_pods(self, at_ms: int, changes: Iterable[ClusterChange]) -> list[Action]:
+        """Start and end the agents of the pods that have changed. Return the pool's actions."""
+        actions = []
         for change in changes:
-            if change.pod is None or change.what not in ("started", "stopping", "deleted"):
+            if change.pod is None:
                 continue
             member = SERVER_COUNT + change.pod
-            if member >= len(self.running):
-                self.not_simulated += change.what == "started"
-            elif change.what == "started":
-                self.running[member], self.process_state[member] = True, PROCESS_RUNNING
-                self.names_used = max(self.names_used, member + 1)
-                yield begin_ms, script.START, member, change.pod % SERVER_COUNT
-            elif self.running[member]:
-                self.running[member] = change.what == "stopping"
-                self.process_state[member] = PROCESS_LEAVING if self.running[member] else PROCESS_GONE
-                yield begin_ms, script.LEAVE if change.what == "stopping" else script.KILL, member, 0
+            if member >= self.names:
+                if change.new_state == "started":
+                    self.agents_left_out += 1
+                continue
 
-    def _cpu_stall_actions(self, begin_ms: int, platform: Platform) -> NDArray[np.int64]:
-        """Return (S, 4) script rows that block the agents on full nodes. Each waits for the CPU, log-normal around `turn_ms`, then runs
-        for the rest of the second.
-        """
-        rows = platform.pods.rows_in_state(STARTING, RUNNING, EVICTED, STOPPING)
-        members = SERVER_COUNT + platform.pods.number[rows][platform.nodes.is_full[platform.pods.node[rows]]]
-        members = members[members < len(self.running)]
-        members = members[self.blocked_ms[members] <= begin_ms]
-        actions = draw_cpu_stalls(members, np.full(len(members), begin_ms), self.costs, self.rng)
-        self.blocked_ms[members] = actions[:, 3]
+            if change.new_state == "started":
+                self.process_states[member] = PROCESS_RUNNING
+                self.names_used = max(self.names_used, member + 1)
+                server = change.pod % SERVER_COUNT
+                actions.append(Action(at_ms, script.START, member, server))
+            elif change.new_state == "stopping" and self.process_states[member] != PROCESS_GONE:
+                self.process_states[member] = PROCESS_LEAVING
+                actions.append(Action(at_ms, script.LEAVE, member))
+            elif change.new_state == "deleted" and self.process_states[member] != PROCESS_GONE:
+                self.process_states[member] = PROCESS_GONE
+                actions.append(Action(at_ms, script.KILL, member))
         return actions
 
+    def _block_agents_on_full_nodes(self, at_ms: int, platform: Platform) -> NDArray[np.int64]:
+        """Return the actions that let each agent on a full node wait for the CPU.
 
-def draw_cpu_stalls(members: NDArray[np.int64], at_ms: NDArray[np.int64], costs: Costs, rng: np.random.Generator) -> NDArray[np.int64]:
-    """Return (S, 4) script rows that block each member from its `at_ms` on, for a log-normal time around `turn_ms`."""
-    waits_ms = np.ceil(costs.turn_ms * rng.lognormal(0, costs.turn_spread, len(members))).astype(np.int64)
-    return np.stack([at_ms, np.full(len(members), script.BLOCK), members, at_ms + waits_ms], axis=1)
+        After its wait, an agent runs for the rest of that second.
+        """
+        pods = platform.pods
+        rows = pods.rows_in_state(STARTING, RUNNING, EVICTED, STOPPING)
+        is_on_full_node = platform.nodes.is_full[pods.node[rows]]
+
+        members = SERVER_COUNT + pods.number[rows][is_on_full_node]
+        members = members[members < self.names]
+        members = members[self.blocked_until_ms[members] <= at_ms]
+
+        actions = draw_cpu_stalls(members, np.full(len(members), at_ms), self.costs, self.rng)
+        self.blocked_until_ms[members] = actions[:, script.ARGUMENT]
+        return actions
+
+    def _read_observer_log(self) -> list[MemberChange]:
+        """Apply and return the changes that the observer has logged since the last call."""
+        new_rows = self.pool.observer_log[self._log_rows_read :]
+        self._log_rows_read += len(new_rows)
+
+        member_changes = []
+        for at_ms, _, member, status in new_rows.tolist():
+            # An agent represents others, but a server stands only for itself.
+            if self.extrapolator is not None and member >= SERVER_COUNT:
+                process_state = int(self.process_states[member])
+                old_status = int(self.statuses[member])
+                self.extrapolator.record_status_change(process_state, old_status, status)
+            member_changes.append(self._set_status(at_ms / 1000, member, status))
+        return member_changes
+
+    def _set_status(self, at_s: float, member: int, status: int) -> MemberChange:
+        if status == ALIVE and int(self.statuses[member]) in (DEAD, LEFT):
+            self.has_returned[member] = True
+            self.returns += 1
+        self.statuses[member] = status
+        return MemberChange(at_s, member - SERVER_COUNT, STATUS_NAMES[status])
+
+
+def draw_cpu_stalls(
+    members: NDArray[np.int64], at_ms: NDArray[np.int64], costs: Costs, rng: np.random.Generator
+) -> NDArray[np.int64]:
+    """Return script rows that block each member from its `at_ms` on, for a log-normal time."""
+    waits_ms = costs.turn_ms * rng.lognormal(0, costs.turn_spread, len(members))
+    until_ms = at_ms + np.ceil(waits_ms).astype(np.int64)
+    return np.stack([at_ms, np.full(len(members), script.BLOCK), members, until_ms], axis=1)
+
+
+def _pool_size(pods: int, duration_s: int) -> PoolSize:
+    """Return a size with a name for every pod that the run can create, as far as memory allows."""
+    members = SERVER_COUNT + pods
+    generations = 1 + math.ceil(duration_s / POD_REPLACEMENT_S)
+    agents_max = thinning_factor(members) * (MEMBER_NAMES_MAX - SERVER_COUNT)
+    names = SERVER_COUNT + min(pods * generations, agents_max)
+    return PoolSize(members, names, min(LOG_ENTRIES_PER_MEMBER * names, LOG_ENTRIES_MAX))

@@ -1,10 +1,11 @@
-"""Models the load balancer. Its configuration is generated from Consul's catalog, and its backends are the pods whose checks pass there.
+"""Models the load balancer, whose backends are the pods that pass their checks in Consul.
 
-A change of the catalog wakes consul-template. It waits until nothing has changed for 1 s, but no longer than 3 s, and then loads the
-current catalog. While Consul has no leader, or answers too late, nothing is loaded, and the old configuration stays in use. Its age is the
-time since the loaded backends last matched the catalog.
+A change of the catalog wakes consul-template. It waits until nothing has changed for 1 s, but no
+longer than 3 s, and then renders the balancer's configuration from the current catalog. While
+Consul has no leader or answers too late, the old configuration stays in use.
 
-Sources: manifests/core/balancer-config.yaml (wait 1 s to 3 s), consul-template config (block_query_wait 60 s, retries without jitter).
+Sources: manifests/core/balancer-config.yaml (the wait); consul-template's configuration
+(block_query_wait of 60 s, retries without jitter).
 """
 
 from dataclasses import dataclass
@@ -14,51 +15,75 @@ from numpy.typing import NDArray
 
 from lab.sim.chain.consul import ConsulServers
 
-TEMPLATE_WAIT_S_MIN, TEMPLATE_WAIT_S_MAX = 1, 3
+TEMPLATE_WAIT_S_MIN = 1
+TEMPLATE_WAIT_S_MAX = 3
 QUERY_TIMEOUT_MS = 5_000.0
 """A query of the template has the same time-out as the lab's probe of the catalog."""
 
 
 @dataclass(slots=True)
 class BalancerModel:
-    """Holds the state of the balancer and its template.
+    """Holds the state of the balancer and of its template.
 
     Args:
-        loaded: (K,) whether each known pod is a backend.
+        backends: (K,) whether each pod is in the loaded configuration.
         in_sync_at_s: when the backends last matched the catalog.
-        reached_s: when the template last got an answer from Consul.
-        renders: number of configurations generated so far.
-        differs: number of backends that only the balancer or only the catalog has.
+        answered_at_s: when the template last got an answer from Consul.
+        renders: the number of configurations so far.
+        differences: the number of backends that only the balancer or only the catalog has.
     """
 
-    loaded: NDArray[np.bool_]
+    backends: NDArray[np.bool_]
     in_sync_at_s: float = 0.0
-    reached_s: float = 0.0
+    answered_at_s: float = 0.0
     renders: int = 1
-    differs: int = 0
-    _seen: NDArray[np.bool_] | None = None
-    _first_s: float | None = None
-    _last_s: float = 0.0
+    differences: int = 0
+    _last_answer: NDArray[np.bool_] | None = None
+    _waiting_since_s: float | None = None
+    _last_change_s: float = 0.0
 
     def simulate_second(self, at_s: int, servers: ConsulServers) -> None:
-        """Simulate one second of the template."""
+        """Let the template query Consul, and render a new configuration if its wait is over."""
         passing = servers.passing_instances(at_s)
-        self.loaded = np.pad(self.loaded, (0, len(passing) - len(self.loaded)))  # New pods are no backends yet.
-        self._seen = None if self._seen is None else np.pad(self._seen, (0, len(passing) - len(self._seen)))
-        if (read_ms := servers.read_ms(at_s)) is None or read_ms > QUERY_TIMEOUT_MS:
-            self.differs = int((passing ^ self.loaded).sum())
-            return
-        self.reached_s = at_s
-        if self._seen is None or not np.array_equal(passing, self._seen):
-            self._first_s = at_s if self._first_s is None and self._seen is not None else self._first_s
-            self._last_s, self._seen = at_s, passing
-        if self._first_s is not None and (at_s - self._last_s >= TEMPLATE_WAIT_S_MIN or at_s - self._first_s >= TEMPLATE_WAIT_S_MAX):
-            self.loaded, self._first_s = passing.copy(), None
-            self.renders += 1
-        self.differs = int((passing ^ self.loaded).sum())
-        if self.differs == 0:
+        self.backends = _pad_for_new_pods(self.backends, len(passing))
+
+        read_ms = servers.read_ms(at_s)
+        is_answered = read_ms is not None and read_ms <= QUERY_TIMEOUT_MS
+        if is_answered:
+            self._receive_answer(at_s, passing)
+            if self._is_wait_over(at_s):
+                self.backends = passing.copy()
+                self.renders += 1
+                self._waiting_since_s = None
+
+        self.differences = int((passing != self.backends).sum())
+        if is_answered and self.differences == 0:
             self.in_sync_at_s = at_s
 
-    def count_live_backends(self, answering: NDArray[np.bool_]) -> int:
-        """Return the number of backends whose pod answers."""
-        return int((self.loaded & answering).sum())
+    def count_live_backends(self, is_answering: NDArray[np.bool_]) -> int:
+        """Return the number of backends among the (K,) pods that answer requests."""
+        return int((self.backends & is_answering).sum())
+
+    def _receive_answer(self, at_s: int, passing: NDArray[np.bool_]) -> None:
+        """Start or prolong the template's wait, if the answer differs from the last one."""
+        last_answer = self._last_answer
+        self._last_answer = passing
+        self.answered_at_s = at_s
+        if last_answer is None:
+            return
+
+        if not np.array_equal(passing, _pad_for_new_pods(last_answer, len(passing))):
+            self._last_change_s = at_s
+            if self._waiting_since_s is None:
+                self._waiting_since_s = at_s
+
+    def _is_wait_over(self, at_s: int) -> bool:
+        if self._waiting_since_s is None:
+            return False
+        is_quiet = at_s - self._last_change_s >= TEMPLATE_WAIT_S_MIN
+        return is_quiet or at_s - self._waiting_since_s >= TEMPLATE_WAIT_S_MAX
+
+
+def _pad_for_new_pods(mask: NDArray[np.bool_], pods: int) -> NDArray[np.bool_]:
+    """Return the mask with False for each pod that was created after it."""
+    return np.pad(mask, (0, pods - len(mask)))

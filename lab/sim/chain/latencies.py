@@ -1,7 +1,8 @@
-"""Models the latencies of reads through agents, of users' requests and of calls to the runtime.
+"""Models the latencies on app nodes: of users' requests, reads through agents, and the runtime.
 
-All are log-normal, with one median and spread on a node at rest, and others on a full node. The distribution is assumed, not derived,
-because a process on a throttled node waits many times, and none of these waits is known.
+Each latency is log-normal, with one median and spread on a node at rest, and others on a full node.
+That distribution is assumed, not derived: a process on a throttled node waits many times, and none
+of these waits is known.
 """
 
 from dataclasses import dataclass, field
@@ -9,66 +10,89 @@ from dataclasses import dataclass, field
 import numpy as np
 
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.platform import Platform, PodRows
-from lab.sim.chain.pods import RUNNING
+from lab.sim.chain.platform import Platform
+from lab.sim.chain.pods import RUNNING, PodRows
 
+REQUESTS_CSV_HEADER = "at_s,profile,name,latency_ms,status,error"
 REQUESTS_WRITTEN_MAX = 60
-"""At most this many users' requests are recorded per second: all at the lab's size, and a sample in larger runs."""
+"""At most this many requests of a kind are recorded per second. That is all of them at the lab's
+size, and a sample in larger runs."""
 REQUEST_TIMEOUT_MS = 10_000.0
 """Reads and users' requests time out after this long (lab/probes/table.py, loadtests/shared.py)."""
 
 
 @dataclass(slots=True)
 class Latencies:
-    """Draws random latencies.
-
-    Args:
-        costs: medians and spreads.
-        rng: source of randomness.
-        requests: lines of the file of users' requests.
-    """
+    """Draws latencies, and collects the lines of the file of users' requests in `request_lines`."""
 
     costs: Costs
     rng: np.random.Generator
-    requests: list[str] = field(default_factory=list)
+    request_lines: list[str] = field(default_factory=list)
 
     def agent_read_ms(self, platform: Platform) -> float | None:
-        """Return the latency of a read through the agent of a random running pod, or None if no pod runs."""
-        return self._draw_for_random_pod_ms("read", platform.pods.rows_in_state(RUNNING), platform)
+        """Draw the latency of a read through a random pod's agent. Return None if no pod runs."""
+        rows = platform.pods.rows_in_state(RUNNING)
+        if not len(rows):
+            return None
+        if platform.nodes.is_full[self._node_of_random_pod(platform, rows)]:
+            return self._draw_ms(self.costs.starved_read_ms, self.costs.starved_read_spread)
+        return self._draw_ms(self.costs.read_ms, self.costs.read_spread)
 
     def page_ms(self, platform: Platform) -> float | None:
-        """Return the latency of a page from a random serving pod, or None if no pod serves."""
-        return self._draw_for_random_pod_ms("page", platform.page_pod_rows(), platform)
+        """Draw the latency of a page from a random pod. Return None if no pod serves pages."""
+        rows = platform.page_pod_rows()
+        if not len(rows):
+            return None
+        if platform.nodes.is_full[self._node_of_random_pod(platform, rows)]:
+            return self._draw_ms(self.costs.starved_page_ms, self.costs.starved_page_spread)
+        return self._draw_ms(self.costs.page_ms, self.costs.page_spread)
 
     def cri_ms(self, platform: Platform, node: int) -> float:
-        """Return the latency of a call to a node's runtime."""
-        return self._draw_latency_ms("cri", platform, node)
+        """Draw the latency of a call to a node's runtime."""
+        if platform.nodes.is_full[node]:
+            return self._draw_ms(self.costs.starved_cri_ms, self.costs.starved_cri_spread)
+        return self._draw_ms(self.costs.cri_ms, self.costs.cri_spread)
 
-    def send_requests(self, at_s: int, platform: Platform, profile: str, counts: dict[str, int], *, has_route: bool) -> None:
-        """Simulate the users' requests of one second, each to a random serving pod. They fail if no pod serves.
+    def record_requests(
+        self, at_s: int, platform: Platform, profile: str, name: str, count: int, *, has_route: bool
+    ) -> None:
+        """Add lines for the requests of one kind in this second, each sent to a random pod.
 
-        Without `has_route`, the balancer has no backend that answers, so it rejects the page requests.
+        Args:
+            at_s: when the second starts.
+            platform: has the pods.
+            profile: the load profile, "steady" or "flood".
+            name: "page" for a user's request, or "log" for one of the synthetic log burst.
+            count: the number of requests.
+            has_route: is False if the balancer rejects them, because no backend answers.
         """
-        costs = self.costs
-        for name, count in counts.items():
-            rows = platform.page_pod_rows() if name == "page" else platform.serving_pod_rows()
-            written = min(count, REQUESTS_WRITTEN_MAX)
-            moments_s = at_s + np.arange(written) / max(count, 1)
-            if not len(rows):
-                self.requests += [f"{moment_s:.3f},{profile},{name},,0,connection refused" for moment_s in moments_s]
-                continue
-            full = platform.nodes.is_full[platform.pods.node[rows[self.rng.integers(0, len(rows), written)]]]
-            medians_ms = np.where(full, costs.starved_page_ms, costs.page_ms)
-            spreads = np.where(full, costs.starved_page_spread, costs.page_spread)
-            for moment_s, took_ms in zip(moments_s, medians_ms * self.rng.lognormal(0, spreads), strict=True):
-                end = "200," if took_ms <= REQUEST_TIMEOUT_MS else "0,timed out"
-                end = "503,no backend" if name == "page" and not has_route else end
-                self.requests.append(f"{moment_s:.3f},{profile},{name},{min(took_ms, REQUEST_TIMEOUT_MS):.2f},{end}")
+        recorded = min(count, REQUESTS_WRITTEN_MAX)
+        moments_s = at_s + np.arange(recorded) / max(count, 1)
+        line_starts = [f"{moment_s:.3f},{profile},{name}" for moment_s in moments_s]
 
-    def _draw_for_random_pod_ms(self, what: str, rows: PodRows, platform: Platform) -> float | None:
-        return self._draw_latency_ms(what, platform, platform.pods.node[rows[int(self.rng.integers(len(rows)))]]) if len(rows) else None
+        rows = platform.page_pod_rows() if name == "page" else platform.serving_pod_rows()
+        if not len(rows):
+            self.request_lines += [f"{start},,0,connection refused" for start in line_starts]
+            return
 
-    def _draw_latency_ms(self, what: str, platform: Platform, node: int) -> float:
-        """Draw a latency. `what` is the prefix of a median and its spread in `Costs`."""
-        name = f"starved_{what}" if platform.nodes.is_full[node] else what
-        return float(getattr(self.costs, f"{name}_ms") * self.rng.lognormal(0, getattr(self.costs, f"{name}_spread")))
+        receivers = rows[self.rng.integers(0, len(rows), recorded)]
+        is_full = platform.nodes.is_full[platform.pods.node[receivers]]
+        medians_ms = np.where(is_full, self.costs.starved_page_ms, self.costs.page_ms)
+        spreads = np.where(is_full, self.costs.starved_page_spread, self.costs.page_spread)
+        latencies_ms = medians_ms * self.rng.lognormal(0, spreads)
+
+        for start, took_ms in zip(line_starts, latencies_ms, strict=True):
+            if not has_route:
+                outcome = "503,no backend"
+            elif took_ms > REQUEST_TIMEOUT_MS:
+                outcome = "0,timed out"
+            else:
+                outcome = "200,"
+            self.request_lines.append(f"{start},{min(took_ms, REQUEST_TIMEOUT_MS):.2f},{outcome}")
+
+    def _node_of_random_pod(self, platform: Platform, rows: PodRows) -> int:
+        row = rows[int(self.rng.integers(len(rows)))]
+        return int(platform.pods.node[row])
+
+    def _draw_ms(self, median_ms: float, spread: float) -> float:
+        return float(median_ms * self.rng.lognormal(0, spread))

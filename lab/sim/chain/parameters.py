@@ -1,4 +1,8 @@
-"""Holds the parameters of the chain's models. Timers are the lab's settings; costs have defaults here and are fitted in lab/sim/fit."""
+"""Holds the parameters of the chain's models.
+
+`Timers` are settings of the lab's cluster. `Costs` say how much CPU or time things take, and are
+fitted to runs on containers (lab/sim/fit). Both are written into each simulated history.
+"""
 
 import math
 from dataclasses import dataclass
@@ -6,33 +10,40 @@ from dataclasses import dataclass
 from lab.core.nodes import CAP_PERIOD_S
 from lab.experiments.experiment import Shape
 
-WAKEUP_CPU_SHARE, WAKEUP_CPU_SHARE_PINNED = 0.065, 0.032
-"""This is the share of a full node's cap that kubelet and runtime get beyond their weights, because the scheduler favours processes that
-wake up. Measured in floods with a cap period of 0.1 s. Pinned, it was 0.015 with 0.5 s and 0.008 with 1 s: about the inverse square
-root."""
+WAKEUP_CPU_SHARE = 0.065
+"""Kubelet and runtime get this share of a full node's cap beyond their weights, because the
+scheduler favours processes that wake up. It was measured in floods with a cap period of 0.1 s."""
+WAKEUP_CPU_SHARE_PINNED = 0.032
+"""This is the share on a pinned node. It was 0.015 with a period of 0.5 s and 0.008 with 1 s, so it
+falls with about the square root of the period."""
+SYSTEM_WEIGHT = 2
+"""Kubelet and runtime each have a CPU weight of 1."""
 
 
 def system_share_factor(shape: Shape) -> float:
-    """Return what kubelet and runtime get of a full node of this shape, as a multiple of `Costs.system_share`. Each of the two weighs 1."""
-    extra = (WAKEUP_CPU_SHARE_PINNED if shape.pinned else WAKEUP_CPU_SHARE) * math.sqrt(CAP_PERIOD_S / shape.cap_period_s)
-    return (2 / shape.pods_weight + extra) / (2 / Shape().pods_weight + WAKEUP_CPU_SHARE)
+    """Return what kubelet and runtime get of a full node, as a multiple of `Costs.system_share`."""
+    wakeup_share = WAKEUP_CPU_SHARE_PINNED if shape.pinned else WAKEUP_CPU_SHARE
+    wakeup_share *= math.sqrt(CAP_PERIOD_S / shape.cap_period_s)
+
+    share = SYSTEM_WEIGHT / shape.pods_weight + wakeup_share
+    default_share = SYSTEM_WEIGHT / Shape().pods_weight + WAKEUP_CPU_SHARE
+    return share / default_share
 
 
 @dataclass(frozen=True, slots=True)
 class Timers:
-    """Holds the timers in seconds, as kind-config.yaml and manifests/workload/app.yaml set them.
+    """Holds Kubernetes' timers, as kind-config.yaml and manifests/workload/app.yaml set them.
 
     Args:
         lease_renew_s: a quarter of nodeLeaseDurationSeconds, which is 8.
-        lease_timeout_s: time-out of a renewal; the kubelet uses nodeStatusUpdateFrequency for it.
+        lease_timeout_s: the time-out of a renewal, which is nodeStatusUpdateFrequency.
         status_s: nodeStatusUpdateFrequency.
-        status_timeout_s: time-out of all calls for a status. It is taken from runtimeRequestTimeout, which limits the calls to the runtime
-            anyway.
+        status_timeout_s: the time-out of all calls for one status. It is runtimeRequestTimeout,
+            which limits the calls to the runtime anyway.
         monitor_s: node-monitor-period.
-        grace_s: node-monitor-grace-period, which is `shape.node_grace_period_s`; a node silent for longer is NotReady.
-        toleration_s: tolerationSeconds of the pods, which is `kubernetes.toleration_s`; then they are evicted.
-        cri_every_s: interval of the lab's probe of the runtime.
-        cri_timeout_ms: its time-out.
+        grace_s: `shape.node_grace_period_s`. A node that is silent for longer becomes NotReady.
+        toleration_s: `kubernetes.toleration_s`. After it, a NotReady node's pods are evicted.
+        cri_every_s, cri_timeout_ms: the interval and time-out of the lab's probe of the runtime.
     """
 
     lease_renew_s: float = 2.0
@@ -48,49 +59,51 @@ class Timers:
 
 @dataclass(frozen=True, slots=True)
 class Costs:
-    """Holds work in core seconds, shares, and latencies in milliseconds.
+    """Holds how much CPU and time things take.
 
-    The values are chosen to fit runs with 35 pods roughly. A calibration (calibration.json, `lab calibrate --sim`) replaces most of them
-    and adds intervals. Values that cannot be seen in runs stay as chosen.
+    Work is in core seconds. A latency is log-normal, with a median in ms and a *spread*, which is
+    the standard deviation of its logarithm. The prefix `starved_` means "on a full node".
+
+    The defaults roughly fit runs with 35 pods. A calibration (calibration.json, or that of
+    `lab calibrate --sim`) replaces all that runs can show.
 
     Args:
-        system_cores: runtime and kubelet of a node at rest.
-        pod_cores: a pod at rest, without the log lines it writes and ships.
-        starved_pod_cores: the same on a full node, where work is interrupted often, and calls time out and are repeated.
-        line_written_s: the app writes one log line. It is too little to measure.
-        line_shipped_s: the sidecar ships it.
-        logger_cores: most CPU that a sidecar can use to ship: its limit, or without one its only thread.
-        message_s: an agent sends or receives one gossip packet. 35 agents do not show it; lab/sim/constants.py also assumes 20 us.
-        create_s: the runtime's work to create a pod's containers. It works on all pods of a node at the same time.
+        system_cores: the CPU of a node's runtime and kubelet at rest.
+        pod_cores: the CPU of a pod at rest, without the log lines that it writes and ships.
+        starved_pod_cores: is higher, because work is often interrupted and calls are repeated.
+        line_written_s: the app's work to write a log line, which is too little to measure.
+        line_shipped_s: the logger's work to ship it.
+        logger_cores: the most that a logger can use: its limit, or else its only thread.
+        message_s: an agent's work for one gossip packet. 35 agents do not show it, so it is
+            assumed, as in lab/sim/constants.py.
+        create_s: the runtime's work to create a pod's containers.
         stop_s: its work until the containers of a deleted pod get their stop signal.
         remove_s: its work from then until the containers are gone.
-        start_s: a pod's own work until it runs.
-        start_cores: most CPU that a pod can use for that.
-        calibration_excess: a node's CPU use while its cap is measured, divided by its use at rest. It is higher because agents and loggers
-            have just started.
-        system_share: share of a full node's cap that kubelet and runtime get, with the default shape; see `system_share_factor`.
-        lease_call_s: median duration of a lease renewal if the kubelet gets half of the CPU it needs.
-        status_call_s: the same for the node's status, which takes several calls, some of them to the runtime.
-        call_spread: log-normal spread of both.
-        throttle_power: throttled share of scheduler periods = load ** throttle_power.
-        read_ms, read_spread: median and log-normal spread of a read through an agent on a node that is not full.
-        starved_read_ms, starved_read_spread: the same on a full node.
-        page_ms, page_spread: a user's request on a node that is not full.
-        starved_page_ms, starved_page_spread: the same on a full node.
-        cri_ms, cri_spread: a call to the runtime at rest.
-        starved_cri_ms, starved_cri_spread: the same on a full node.
-        turn_ms, turn_spread: how long an agent on a full node waits for the CPU. The values give as many false positives as in real runs.
-        write_ms, write_spread: a write to Consul's leader at rest. The leader's loop needs one for each change.
-        server_read_ms, server_read_spread: a consistent read at the servers.
-        raft_writes_per_s: most writes that raft commits per second. It is assumed to be a quarter of the 3,780/s that HashiCorp measured on
-            three servers of 8 cores (consul bench/results-0.7.1.md), as the lab's servers share 0.4 core; the figure of Target's servers is
-            not known.
-        core_cores: CPU use of the core node at rest: Kafka, Consul's servers, Vault, balancer. Source: runs of 35 pods on containers.
-        watch_answer_s: the core node's work to answer one blocking query. Source: two runs of 25 pods, in which the first answers to 200
-            and to 400 queries took 3 to 4 ms of its CPU each.
-        login_ms: Vault's own work in a login. It is an estimate for a fast hash and a token.
-        line_bytes: one log line. Source: images/workload/app.py LINE_BYTES.
-        lines_per_request: Source: images/workload/app.py LINES_PER_REQUEST.
+        start_s, start_cores: a pod's own work until it runs, and the most CPU it can use for that.
+        calibration_excess: a node's CPU use while its cap is measured, divided by its use at rest.
+            It is above 1 because agents and loggers have just started.
+        system_share: the share of a full node's cap that kubelet and runtime get with the default
+            shape; see `system_share_factor`.
+        lease_call_s: the median time of a renewal, if the kubelet gets half the CPU that it needs.
+        status_call_s: the same for the node's status, which also takes calls to the runtime.
+        call_spread: the spread of both.
+        throttle_power: the throttled share of scheduler periods is load ** throttle_power.
+        read_ms, read_spread: a read through a pod's agent.
+        page_ms, page_spread: a user's request.
+        cri_ms, cri_spread: a call to the runtime.
+        turn_ms, turn_spread: how long an agent on a full node waits for the CPU. The values give
+            as many false positives as real runs have.
+        write_ms, write_spread: a write to Consul's leader at rest.
+        server_read_ms, server_read_spread: a consistent read at Consul's servers.
+        raft_writes_per_s: the most that raft commits. Target's figure is not known. This is a
+            quarter of the 3,780 that HashiCorp measured on three servers of 8 cores (consul
+            bench/results-0.7.1.md), since the lab's servers share 0.4 core.
+        core_cores: the CPU of the core node at rest (Kafka, Consul's servers, Vault and the
+            balancer), from runs with 35 pods.
+        watch_answer_s: the core node's work to answer one blocking query. In two runs with 25
+            pods, the first answers to 200 and to 400 queries took 3 to 4 ms each.
+        login_ms: Vault's own part of a login, estimated for a fast hash and a token.
+        line_bytes, lines_per_request: as in images/workload/app.py.
     """
 
     system_cores: float = 0.02

@@ -1,4 +1,10 @@
-"""Computes the timeline, the traffic and the faults of a simulated run from the experiment, before it starts."""
+"""Turns an experiment into the plan of a simulated run: its timeline, traffic and faults.
+
+The plan is made before the run and never changes. In each second, the simulation asks it what the
+outside world does, for example whether the broker answers. Times are seconds since the run began.
+"""
+
+from typing import NamedTuple
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
@@ -15,109 +21,173 @@ APP_NODE_COUNT = 5
 STEADY_START_S = 1
 """The history opens a second before the steady phase."""
 LINES_PER_BURST_REQUEST = 200
-"""One request of the synthetic log burst makes the app write this many lines (loadtests/shared.py)."""
+"""One request of the synthetic log burst writes this many lines (loadtests/shared.py)."""
+
+
+class Phase(NamedTuple):
+    """Says when one of the run's phases begins and ends."""
+
+    name: str
+    begin_s: int
+    end_s: int
+
+
+class PlannedFault(NamedTuple):
+    """Says when a fault is injected and healed, counted from the start of the run."""
+
+    fault: Fault
+    inject_s: float
+    heal_s: float
 
 
 class Scenario:
-    """Holds the timeline of the run in full seconds, and its size.
+    """Holds the timeline and the size of a simulated run.
+
+    If the experiment sets `agents`, that is the number of pods. Nodes and traffic then grow in
+    proportion, so that each node has the same load as in the lab.
 
     Attributes:
-        steady, outage, flood, recovery, end: when each phase starts, and when the run ends.
-        pods: pods at the start, each with one agent.
-        nodes: app nodes, each with as many pods as in the experiment.
-        requests_per_s: users' pages, over all pods.
-        burst_requests_per_s: requests of the flood, over all pods, each for `LINES_PER_BURST_REQUEST` lines.
-        times: number of pods divided by the number in the experiment.
-        time_lapse: the writing of the backlog, in seconds after the steady phase.
-        faults: each with the seconds at which it is injected and healed.
+        steady, outage, flood, recovery: the whole second at which each phase begins.
+        end: the second at which the run ends.
+        pods: the number of pods at the start, each with one agent.
+        scale: `pods` divided by the experiment's `workload.pods`.
+        nodes: the number of app nodes.
+        requests_per_s: users' requests for pages, over all pods.
+        burst_requests_per_s: the requests of the synthetic log burst, over all pods.
+        time_lapse: when the backlog of a longer outage is written, counted from `outage`.
+
+    Raises:
+        Refused: the simulator has no model of a fault.
     """
 
     def __init__(self, experiment: Experiment) -> None:
-        """Plan the run in whole seconds. With `agents`, nodes and traffic grow with the pods, so each node has the same load as in the lab.
-
-        Raises:
-            Refused: the simulator has no model of a fault.
-        """
         for fault in experiment.faults:
-            if reason := _why_unsupported(fault):
-                raise Refused(f"simulate the fault {fault.fault}", reason, "run it on containers: lab run EXPERIMENT")
+            _refuse_unless_modelled(fault)
+
         self.steady = STEADY_START_S
         self.outage = self.steady + round(experiment.steady_s)
         self.flood = self.outage + round(experiment.outage_s)
         self.recovery = self.flood + round(experiment.flood_s)
         self.end = self.recovery + round(experiment.recovery_s)
+
         workload = experiment.workload
         self.pods = experiment.agents or workload.pods
-        self.times = self.pods / workload.pods
-        self.nodes = max(1, round(APP_NODE_COUNT * self.times))
-        self.requests_per_s = self.times * workload.requests_per_s
-        self.burst_requests_per_s = self.times * workload.flood_lines_per_s / LINES_PER_BURST_REQUEST
-        self.time_lapse = experiment.time_lapse
-        self.faults = [(fault, self.outage + fault.inject_at_s, self.outage + fault.heal_at_s) for fault in experiment.faults]
+        self.scale = self.pods / workload.pods
+        self.nodes = max(1, round(APP_NODE_COUNT * self.scale))
+        self.requests_per_s = self.scale * workload.requests_per_s
+        burst_lines_per_s = self.scale * workload.flood_lines_per_s
+        self.burst_requests_per_s = burst_lines_per_s / LINES_PER_BURST_REQUEST
 
-    def phases(self) -> list[tuple[str, int, int]]:
-        """Return the name, start and end of each phase that has a length."""
-        bounds = [("steady", self.steady, self.outage), ("outage", self.outage, self.flood)]
-        bounds += [("flood", self.flood, self.recovery), ("recovery", self.recovery, self.end)]
-        return [bound for bound in bounds if bound[2] > bound[1] or bound[0] == "recovery"]
+        self.time_lapse = experiment.time_lapse
+        self.faults = [
+            PlannedFault(fault, self.outage + fault.inject_at_s, self.outage + fault.heal_at_s)
+            for fault in experiment.faults
+        ]
+
+    def phases(self) -> list[Phase]:
+        """Return the run's phases. An empty one is left out, unless it is the recovery."""
+        before_recovery = [
+            Phase("steady", self.steady, self.outage),
+            Phase("outage", self.outage, self.flood),
+            Phase("flood", self.flood, self.recovery),
+        ]
+        phases = [phase for phase in before_recovery if phase.end_s > phase.begin_s]
+        return [*phases, Phase("recovery", self.recovery, self.end)]
 
     def is_flooding(self, at_s: int) -> bool:
         """Return whether the synthetic log burst is on in the second that starts at `at_s`."""
         return self.burst_requests_per_s > 0 and self.flood <= at_s < self.recovery
 
-    def backlog_lines(self, at_s: int) -> float:
-        """Return the extra lines of the time-lapse that all pods write in the second that starts at `at_s`."""
-        if (lapse := self.time_lapse) is None:
+    def page_requests(self, at_s: int) -> int:
+        """Return how many pages users request in this second. They start with the steady phase."""
+        if at_s < self.steady:
+            return 0
+        return arrivals_in_second(self.requests_per_s, at_s)
+
+    def burst_requests(self, at_s: int) -> int:
+        """Return how many requests the synthetic log burst makes in this second."""
+        if not self.is_flooding(at_s):
+            return 0
+        return arrivals_in_second(self.burst_requests_per_s, at_s)
+
+    def time_lapse_lines(self, at_s: int) -> float:
+        """Return the extra lines that all pods write for the time-lapse in this second."""
+        lapse = self.time_lapse
+        if lapse is None:
             return 0.0
-        writing_s = min(at_s + 1 - self.outage, lapse.rest_at_s) - max(at_s - self.outage, lapse.begin_s)
-        return max(0.0, writing_s) * self.times * lapse.extra_lines / (lapse.rest_at_s - lapse.begin_s)
+
+        # The lines are written at an even rate, and the writing may cover only part of the second.
+        since_s = at_s - self.outage
+        writing_s = max(0.0, min(since_s + 1, lapse.rest_at_s) - max(since_s, lapse.begin_s))
+        return writing_s * self.scale * lapse.extra_lines / (lapse.rest_at_s - lapse.begin_s)
 
     def is_broker_up(self, at_s: float) -> bool:
         """Return whether the broker answers."""
-        return not any(_stops_broker(fault, at_s - begin_s) for fault, begin_s in self._active_faults(at_s))
+        for fault, inject_s, _ in self._active_faults(at_s):
+            if isinstance(fault, PauseBroker | PartitionBroker):
+                return False
+            if isinstance(fault, FlapBroker):
+                in_cycle_s = (at_s - inject_s) % (fault.away_s + fault.back_s)
+                if in_cycle_s < fault.away_s:
+                    return False
+        return True
 
     def stress_workers_by_node(self, at_s: float) -> list[int]:
-        """Return the (N,) number of busy processes on each node, or an empty list if no fault adds any."""
-        stresses = [fault for fault, _ in self._active_faults(at_s) if isinstance(fault, StressNode)]
-        return [sum(fault.workers for fault in stresses if node < fault.nodes) for node in range(self.nodes)] if stresses else []
+        """Return the number of busy processes on each node, or [] if no fault adds any."""
+        stresses = self._active_stresses(at_s)
+        if not stresses:
+            return []
+
+        workers = [0] * self.nodes
+        for stress in stresses:
+            for node in range(min(stress.nodes, self.nodes)):
+                workers[node] += stress.workers
+        return workers
 
     def frozen_kubelets(self, at_s: float) -> int:
         """Return the number of nodes, counted from the first, whose kubelet is frozen."""
-        return max(
-            (fault.nodes for fault, _ in self._active_faults(at_s) if isinstance(fault, StressNode) and fault.freeze_kubelet), default=0
-        )
+        counts = [stress.nodes for stress in self._active_stresses(at_s) if stress.freeze_kubelet]
+        return max(counts, default=0)
 
     def pods_wanted(self, at_s: float) -> int:
-        """Return the number of replicas that the Deployment asks for. Churn starts with the lower number."""
-        for fault, begin_s in self._active_faults(at_s):
-            if isinstance(fault, ChurnPods) and (at_s - begin_s) // fault.half_period_s % 2 == 0:
-                return round(self.pods * fault.pods_low / fault.pods_high)
+        """Return the Deployment's number of replicas. Churn begins with its lower number."""
+        for fault, inject_s, _ in self._active_faults(at_s):
+            if isinstance(fault, ChurnPods):
+                half_periods = (at_s - inject_s) // fault.half_period_s
+                if half_periods % 2 == 0:
+                    return round(self.pods * fault.pods_low / fault.pods_high)
         return self.pods
 
     def rolling_update(self, at_s: float) -> RollingUpdate | None:
         """Return the rolling update that is active at that time, if any."""
-        return next((fault for fault, _ in self._active_faults(at_s) if isinstance(fault, RollingUpdate)), None)
+        for fault, _, _ in self._active_faults(at_s):
+            if isinstance(fault, RollingUpdate):
+                return fault
+        return None
 
-    def _active_faults(self, at_s: float) -> list[tuple[Fault, float]]:
-        """Return the faults that act at that time, each with the second of its injection."""
-        return [(fault, begin_s) for fault, begin_s, end_s in self.faults if begin_s <= at_s < end_s]
+    def _active_faults(self, at_s: float) -> list[PlannedFault]:
+        return [planned for planned in self.faults if planned.inject_s <= at_s < planned.heal_s]
+
+    def _active_stresses(self, at_s: float) -> list[StressNode]:
+        return [fault for fault, _, _ in self._active_faults(at_s) if isinstance(fault, StressNode)]
 
 
 def arrivals_in_second(rate_per_s: float, at_s: int) -> int:
-    """Return the number of arrivals in the second that starts at `at_s`, for a steady stream of `rate_per_s`."""
+    """Return how many of an evenly paced stream arrive in one second: 2, 3, 2, 3 ... at 2.5/s."""
     return int((at_s + 1) * rate_per_s) - int(at_s * rate_per_s)
 
 
-def _why_unsupported(fault: Fault) -> str | None:
-    """Return why the fault cannot be simulated, or None if it can."""
+def _refuse_unless_modelled(fault: Fault) -> None:
     if isinstance(fault, PauseBroker | FlapBroker | ChurnPods | RollingUpdate | StressNode):
-        return None
+        return
+
+    cause = "the simulator has no model of it"
     if isinstance(fault, PartitionBroker):
-        return None if fault.loss_ratio == 1 else "the simulator can drop all packets to the broker (loss_ratio 1), but not a share of them"
-    return "the simulator has no model of it"
-
-
-def _stops_broker(fault: Fault, since_s: float) -> bool:
-    if isinstance(fault, FlapBroker):
-        return since_s % (fault.away_s + fault.back_s) < fault.away_s
-    return isinstance(fault, PauseBroker | PartitionBroker)
+        if fault.loss_ratio == 1:
+            return
+        cause = (
+            "the simulator can drop all packets to the broker (loss_ratio 1), "
+            "but not a share of them"
+        )
+    advice = "run it on containers: lab run EXPERIMENT"
+    raise Refused(f"simulate the fault {fault.fault}", cause, advice)

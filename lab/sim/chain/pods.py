@@ -1,65 +1,89 @@
-"""Holds all workload pods as arrays, with their states and the log lines that they have not shipped yet."""
+"""Holds the workload's pods as rows of arrays. platform.py moves them through these states:
+
+* PENDING: the pod waits for a node.
+* CREATING: the runtime creates its containers.
+* STARTING: the containers run, but the pod is not ready yet.
+* RUNNING: the pod is ready.
+* EVICTED: the pod is deleted in the API, but its kubelet does not know that yet.
+* STOPPING: the kubelet knows, and the runtime is about to signal the containers.
+* REMOVING: the containers have stopped, and the runtime removes them.
+* FREE_ROW: the pod is gone, and a new one can take its row.
+"""
 
 import numpy as np
 from numpy.typing import NDArray
 
 FREE_ROW, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(8)
-"""A pod has one of these states. FREE_ROW: the row has no pod. CREATING: the kubelet creates its containers. STARTING: they run but are not
-ready. EVICTED: deleted in the API while its containers still run. STOPPING: the kubelet knows that, and stops them. REMOVING: they have
-stopped and are being removed."""
 NO_NODE = -1
 GROWTH_ROWS_MIN = 64
 """The arrays grow by at least this many rows when all are used."""
 
+PodRows = NDArray[np.int64]
+
 
 class Pods:
-    """Holds (P,) arrays with one row per pod. The rows of deleted pods are reused.
+    """Holds (P,) arrays with one row per pod.
 
     Attributes:
-        number: consecutive and never reused; the pod's agent has the same one.
-        state: see above. Change it only with `set_state`, because `rows_in_state` caches its results.
-        node: index of its node, or NO_NODE.
-        to_do_s: core seconds that the system still needs to create its containers, or to remove them.
-        to_start_s: core seconds that the pod itself needs until it is ready.
-        backlog: log lines that are written but not shipped.
-        made: number of pods created so far.
+        number: counts the pods in the order of their creation. Unlike a row, it is never reused.
+        state: may only be changed through `set_state`, because `rows_in_state` has a cache.
+        node: the index of the pod's node, or NO_NODE.
+        runtime_work_s: the core seconds that the runtime still needs for the pod's current step.
+        start_work_s: the core seconds that the pod itself still needs until it is ready.
+        backlog: the log lines that are written but not shipped.
     """
 
     def __init__(self) -> None:
-        self.number, self.state, self.node = (np.zeros(0, np.int64) for _ in range(3))
-        self.to_do_s, self.to_start_s, self.backlog = (np.zeros(0) for _ in range(3))
-        self.made = 0
-        self._rows_of: dict[tuple[int, ...], NDArray[np.int64]] = {}
+        self.number = np.zeros(0, np.int64)
+        self.state = np.zeros(0, np.int64)
+        self.node = np.zeros(0, np.int64)
+        self.runtime_work_s = np.zeros(0)
+        self.start_work_s = np.zeros(0)
+        self.backlog = np.zeros(0)
+        self._next_number = 0
+        self._rows_by_states: dict[tuple[int, ...], PodRows] = {}
 
-    def set_state(self, rows: NDArray[np.int64] | int, state: int) -> None:
-        """Change the state of pods."""
-        self.state[rows] = state
-        self._rows_of.clear()
-
-    def add_pending(self, count: int) -> NDArray[np.int64]:
+    def add_pending(self, count: int) -> PodRows:
         """Add `count` pending pods, and return their rows in the order of their numbers."""
-        free = np.flatnonzero(self.state == FREE_ROW)
-        if len(free) < count:
-            more = max(GROWTH_ROWS_MIN, count - len(free), len(self.state) // 2)
-            for name in ("number", "state", "node", "to_do_s", "to_start_s", "backlog"):
-                setattr(self, name, np.pad(getattr(self, name), (0, more)))
-            free = np.flatnonzero(self.state == FREE_ROW)
-        rows = free[:count]
-        self.number[rows] = np.arange(self.made, self.made + count)
-        self.made += count
+        free_rows = np.flatnonzero(self.state == FREE_ROW)
+        if len(free_rows) < count:
+            self._grow(max(GROWTH_ROWS_MIN, count - len(free_rows), len(self.state) // 2))
+            free_rows = np.flatnonzero(self.state == FREE_ROW)
+        rows = free_rows[:count]
+
+        self.number[rows] = np.arange(self._next_number, self._next_number + count)
+        self._next_number += count
         self.set_state(rows, PENDING)
         self.node[rows] = NO_NODE
-        self.to_do_s[rows] = self.to_start_s[rows] = self.backlog[rows] = 0.0
+        self.runtime_work_s[rows] = 0.0
+        self.start_work_s[rows] = 0.0
+        self.backlog[rows] = 0.0
         return rows
 
-    def rows_in_state(self, *states: int) -> NDArray[np.int64]:
-        """Return the rows of pods in one of the states, ordered by number. Do not modify the result."""
-        if states not in self._rows_of:
-            rows = np.flatnonzero(np.logical_or.reduce([self.state == state for state in states]))
+    def set_state(self, rows: PodRows | int, state: int) -> None:
+        self.state[rows] = state
+        self._rows_by_states.clear()
+
+    def rows_in_state(self, *states: int) -> PodRows:
+        """Return the rows of the pods in any of these states, oldest pod first.
+
+        The result is the same array until a state changes, so do not modify it.
+        """
+        if states not in self._rows_by_states:
+            is_in_state = np.logical_or.reduce([self.state == state for state in states])
+            rows = np.flatnonzero(is_in_state)
+
             numbers = self.number[rows]
-            self._rows_of[states] = rows if (numbers[1:] > numbers[:-1]).all() else rows[np.argsort(numbers, kind="stable")]
-        return self._rows_of[states]
+            is_sorted = (numbers[1:] > numbers[:-1]).all()
+            if not is_sorted:
+                rows = rows[np.argsort(numbers, kind="stable")]
+            self._rows_by_states[states] = rows
+        return self._rows_by_states[states]
 
     def count_in_state(self, *states: int) -> int:
-        """Return the number of pods in one of the states."""
         return len(self.rows_in_state(*states))
+
+    def _grow(self, rows: int) -> None:
+        """Append free rows to all arrays."""
+        for name in ("number", "state", "node", "runtime_work_s", "start_work_s", "backlog"):
+            setattr(self, name, np.pad(getattr(self, name), (0, rows)))

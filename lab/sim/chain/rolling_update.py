@@ -1,33 +1,47 @@
-"""Models the fault rolling-update: add a pod, wait until all pods run, end an old one, and pause (lab/faults/rolling_update.py)."""
+"""Models the fault rolling-update, which replaces the pods one at a time.
+
+As on containers (lab/faults/rolling_update.py), each step adds a pod, waits until all pods run,
+ends an old one, and pauses. It replaces a single pod however many there are.
+"""
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 
-from lab.sim.chain.platform import Platform
-from lab.sim.chain.pods import CREATING, PENDING, RUNNING, STARTING
+from lab.sim.chain.pods import CREATING, PENDING, RUNNING, STARTING, Pods
+
+
+class Scaling(NamedTuple):
+    """Says how many replicas the Deployment wants, and the row of a pod that it ends, if any."""
+
+    pods_wanted: int
+    pod_to_end: int | None = None
 
 
 @dataclass(slots=True)
 class RollingUpdater:
-    """Replaces one pod at a time, whatever the number of pods.
+    """Decides in each second of a rolling update what the Deployment does.
 
     Args:
-        pods: the Deployment's replicas before the update.
+        replicas: the Deployment's replicas before the update.
         resumes_at_s: when the pause after the last step ends.
     """
 
-    pods: int
+    replicas: int
     resumes_at_s: float = 0.0
 
-    def next_scaling(self, at_s: int, platform: Platform, pause_s: float) -> tuple[int, int | None]:
-        """Return the replicas for this second, and the row of the pod that is to end in it, if any."""
+    def next_scaling(self, at_s: int, pods: Pods, pause_s: float) -> Scaling:
         if at_s < self.resumes_at_s:
-            return self.pods, None
-        running = platform.pods.rows_in_state(RUNNING)
-        if len(running) <= self.pods or platform.pods.count_in_state(PENDING, CREATING, STARTING):
-            return self.pods + 1, None
+            return Scaling(self.replicas)
+
+        running = pods.rows_in_state(RUNNING)
+        if len(running) <= self.replicas or pods.count_in_state(PENDING, CREATING, STARTING):
+            return Scaling(self.replicas + 1)
+
+        # The extra pod runs, so the oldest pod of the fullest nodes can go.
+        nodes = pods.node[running]
+        pods_per_node = np.bincount(nodes)
+        on_fullest_nodes = running[pods_per_node[nodes] == pods_per_node.max()]
         self.resumes_at_s = at_s + pause_s
-        nodes = platform.pods.node[running]
-        counts = np.bincount(nodes)
-        return self.pods, int(running[counts[nodes] == counts.max()][0])  # This is the oldest pod of the fullest nodes.
+        return Scaling(self.replicas, pod_to_end=int(on_fullest_nodes[0]))

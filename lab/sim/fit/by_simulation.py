@@ -1,118 +1,188 @@
-"""Fits the costs that have no equation. It simulates the experiment of the runs with different values, until the results match.
+"""Fits the costs that have no equation, by simulating the runs' experiment until the results match.
 
-Five measures over all runs are compared, each of which depends mostly on one parameter: the share of their time that replacements waited to
-run (create_s), that evicted pods took until their agent left (stop_s) and until they were gone (remove_s), the seconds for which a lost
-node was NotReady (status_call_s), and members noted as failed per thousand member-seconds (turn_ms).
+Real and simulated runs are compared by five measures. Each depends mostly on one cost:
+
+* `create_s`: the share of the time since the evictions in which the replacements were pending.
+* `stop_s`: the share of it that passed until the evicted pods' agents left.
+* `remove_s`: the share of it in which the evicted pods were terminating.
+* `status_call_s`: the seconds for which a lost node was NotReady.
+* `turn_ms`: the members that were marked as failed, per thousand member-seconds.
+
+A least-squares solver works on the logarithms of costs and measures. Each cost's default counts as
+one more observation, which is uncertain by a factor of ten. So a cost that the runs do not show
+stays near its default.
 """
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from lab.experiments.experiment import Experiment
-from lab.history.history import History
+from lab.history.history import Event, History
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
-from lab.sim.fit.equations import Estimate
-from lab.sim.fit.observed import Floats
+from lab.sim.fit.equations import Z_95, Estimate
 from lab.sim.fit.store import Calibration
+from lab.sim.fit.windows import Floats
 
 FITTED_COSTS = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
 LOGARITHM_OFFSET = 0.01
-"""This is added to each measure before its logarithm is taken, so that values below a hundredth count as zero."""
-DERIVATIVE_STEP = 0.35
-"""The derivative uses this step in the logarithms, which is larger than the random difference between two simulations."""
-SOLVER_STEPS_MAX = 6
-"""The solver takes at most this many steps, because each costs six times `seeds` simulations."""
+"""This is added to a measure before its logarithm is taken, so that smaller values count as 0."""
 RUN_TO_RUN_SCATTER = 0.5
 """A measure has this relative scatter between two runs of one experiment on containers."""
+DEFAULT_SCATTER = math.log(10)
+"""The logarithm of a default is this uncertain."""
+DERIVATIVE_STEP = 0.35
+"""This step in the logarithms changes more than chance does between two simulations."""
+SOLVER_STEPS_MAX = 6
+"""Each step of the solver costs six simulations per seed."""
 
 
-def sum_run_measures(history: History) -> Floats:
-    """Return (8,) sums over a real or a simulated run after its steady phase, from which `log_measures` calculates the five measures.
+class RunSums(NamedTuple):
+    """Holds the sums from which the measures are computed. Those of several runs can be added.
 
-    The sums are the pod-seconds that pods were pending, from each eviction until gossip noted that the pod's agent left, that pods were
-    terminating, and from each eviction to the end; node-seconds of NotReady, and how often a node was lost; members noted as failed, and
-    member-seconds of the pool.
+    Args:
+        pending_s, terminating_s: the pod-seconds in these two states.
+        until_left_s: the pod-seconds from each eviction until the pod's agent left the pool.
+        since_eviction_s: the pod-seconds from each eviction to the end of the run.
+        not_ready_s, node_losses: the node-seconds of NotReady, and how often a node was lost.
+        failures, member_s: how often a member was marked as failed, and the member-seconds.
     """
-    steady, recovery = history.phase_span_s("steady"), history.phase_span_s("recovery")
-    begin_s, end_s = steady[1] if steady else 0.0, recovery[1] if recovery else history.end_s
-    evicted = {
-        event["pod"]: event.at_s for event in history.events_of("pod") if event["change"] == "evicting" and begin_s <= event.at_s <= end_s
-    }
-    noted = [event for event in history.events_of("member_change") if begin_s <= event.at_s <= end_s]
-    left = {event["member"]: event.at_s for event in noted if event["state"] == "left"}
-    return np.array(
-        [
-            _integrate_series(history, "pods_pending", begin_s, end_s),
-            sum(max(0.0, left.get(pod, end_s) - at_s) for pod, at_s in evicted.items()),
-            _integrate_series(history, "pods_terminating", begin_s, end_s),
-            sum(end_s - at_s for at_s in evicted.values()),
-            _integrate_series(history, "nodes_not_ready", begin_s, end_s),
-            sum(event["ready"] != "True" and begin_s <= event.at_s <= end_s for event in history.events_of("node")),
-            sum(event["state"] == "failed" for event in noted),
-            _integrate_series(history, "members_alive", begin_s, end_s),
-        ],
-        float,
-    )
 
+    pending_s: float
+    until_left_s: float
+    terminating_s: float
+    since_eviction_s: float
+    not_ready_s: float
+    node_losses: float
+    failures: float
+    member_s: float
 
-def log_measures(sums: Floats) -> Floats:
-    """Return the (5,) logarithms of the measures, in the order of `FITTED_COSTS`."""
-    waited_s, staying_s, ending_s, since_s, lost_s, losses, failed, member_s = sums
-    shares = np.array([waited_s, staying_s, ending_s]) / max(since_s, 1e-9)
-    return np.log(np.array([*shares, lost_s / max(losses, 1.0), 1000 * failed / max(member_s, 1e-9)]) + LOGARITHM_OFFSET)
+    def log_measures(self) -> Floats:
+        """Return the logarithms of the five measures, in the order of `FITTED_COSTS`."""
+        since_eviction_s = max(self.since_eviction_s, 1e-9)
+        measures = [
+            self.pending_s / since_eviction_s,
+            self.until_left_s / since_eviction_s,
+            self.terminating_s / since_eviction_s,
+            self.not_ready_s / max(self.node_losses, 1.0),
+            1000 * self.failures / max(self.member_s, 1e-9),
+        ]
+        return np.log(np.array(measures) + LOGARITHM_OFFSET)
 
 
 def fit_dynamics(
-    real: Sequence[History], experiment: Experiment, known: Mapping[str, Estimate], seeds: Sequence[int], say: Callable[[str], None]
+    real: Sequence[History],
+    experiment: Experiment,
+    known: Mapping[str, Estimate],
+    seeds: Sequence[int],
+    say: Callable[[str], None],
 ) -> dict[str, Estimate]:
-    """Fit those of the five parameters that are not known yet. If no run has an eviction, there is nothing to fit.
+    """Fit those of the `FITTED_COSTS` that are not known yet. Runs without evictions show none.
 
     Args:
-        real: the real runs.
+        real: the runs on containers.
         experiment: the experiment of these runs.
-        known: the parameters that are already fitted.
-        seeds: seeds to simulate at each step.
-        say: receives the progress.
+        known: the costs that are already fitted.
+        seeds: the seeds to simulate with each set of values.
+        say: gets a line of progress for each set of values.
     """
-    from scipy.optimize import least_squares  # noqa: PLC0415  # Only a fit needs SciPy, which is optional.
+    from scipy.optimize import least_squares  # noqa: PLC0415  # SciPy is optional.
 
-    total = np.sum([sum_run_measures(history) for history in real], axis=0)
-    if total[3] <= 0:
+    real_sums = _sum_over_runs(real)
+    if real_sums.since_eviction_s <= 0:
         return {}
-    recovery_s = [span[1] - span[0] if (span := history.phase_span_s("recovery")) else 0.0 for history in real]
-    experiment = experiment.model_copy(update={"recovery_s": float(np.mean(recovery_s))})  # The runs may have stopped early.
-    costs, names = Calibration(known, [], {}).costs(), [name for name in FITTED_COSTS if name not in known]
-    start = np.log([getattr(costs, name) for name in names])
 
-    def residuals(values: Floats) -> Floats:
-        named: dict[str, Any] = dict(zip(names, map(float, np.exp(values)), strict=True))
-        say(f"{len(seeds)} seeds with {', '.join(f'{name} {value:.3g}' for name, value in named.items())}")
-        sums = np.sum([sum_run_measures(simulate_history(experiment, replace(costs, **named), seed)) for seed in seeds], axis=0)
-        return np.concatenate(
-            [(log_measures(sums) - log_measures(total)) * math.sqrt(len(real)) / RUN_TO_RUN_SCATTER, (values - start) / math.log(10)]
-        )
+    # The real runs may have stopped early, so the simulated ones get the same time to recover.
+    recovery_s = float(np.mean([_recovery_s(history) for history in real]))
+    experiment = experiment.model_copy(update={"recovery_s": recovery_s})
 
-    solved = least_squares(residuals, start, diff_step=DERIVATIVE_STEP / np.maximum(np.abs(start), 1e-3), max_nfev=SOLVER_STEPS_MAX)
-    errors = np.sqrt(np.diag(np.linalg.inv(solved.jac.T @ solved.jac)))
+    costs = Calibration(known, runs=[], made_with={}).costs()
+    names = [name for name in FITTED_COSTS if name not in known]
+    default_logs = np.log([getattr(costs, name) for name in names])
+
+    def residuals(logs: Floats) -> Floats:
+        trial: dict[str, Any] = dict(zip(names, np.exp(logs).tolist(), strict=True))
+        described = ", ".join(f"{name} {value:.3g}" for name, value in trial.items())
+        say(f"{len(seeds)} seeds with {described}")
+
+        simulated = (_simulate_history(experiment, replace(costs, **trial), seed) for seed in seeds)
+        mismatch = _sum_over_runs(simulated).log_measures() - real_sums.log_measures()
+        from_runs = mismatch * math.sqrt(len(real)) / RUN_TO_RUN_SCATTER
+        from_defaults = (logs - default_logs) / DEFAULT_SCATTER
+        return np.concatenate([from_runs, from_defaults])
+
+    # SciPy takes the step of the derivative as a share of each value.
+    steps = DERIVATIVE_STEP / np.maximum(np.abs(default_logs), 1e-3)
+    solution = least_squares(residuals, default_logs, diff_step=steps, max_nfev=SOLVER_STEPS_MAX)
+    covariance = np.linalg.inv(solution.jac.T @ solution.jac)
+    values = np.exp(solution.x).tolist()
+    log_errors = np.sqrt(np.diag(covariance)).tolist()
+
     estimates = {}
-    for name, value, error in zip(names, np.exp(solved.x), errors, strict=True):
-        factor = math.exp(1.96 * float(error))
-        estimates[name] = Estimate(float(value), float(value) / factor, float(value) * factor, bool(error < math.log(10) / 2), len(real))
+    for name, value, log_error in zip(names, values, log_errors, strict=True):
+        factor = math.exp(Z_95 * log_error)
+        # The runs count as evidence if they have at least halved the default's uncertainty.
+        is_seen = log_error < DEFAULT_SCATTER / 2
+        estimates[name] = Estimate(value, value / factor, value * factor, is_seen, len(real))
     return estimates
 
 
-def simulate_history(experiment: Experiment, costs: Costs, seed: int) -> History:
-    """Return the history of one simulated run."""
-    return History(simulate(experiment.model_copy(update={"seed": seed}), costs).events)
+def sum_run_measures(history: History) -> RunSums:
+    """Return the sums of a real or simulated run, from the end of its steady phase on."""
+    steady = history.phase_span_s("steady")
+    recovery = history.phase_span_s("recovery")
+    begin_s = steady[1] if steady else 0.0
+    end_s = recovery[1] if recovery else history.end_s
+
+    def events_in_span(kind: str) -> list[Event]:
+        return [event for event in history.events_of(kind) if begin_s <= event.at_s <= end_s]
+
+    evictions = [event for event in events_in_span("pod") if event["change"] == "evicting"]
+    evicted_s = {event["pod"]: event.at_s for event in evictions}
+    member_changes = events_in_span("member_change")
+    left_s = {event["member"]: event.at_s for event in member_changes if event["state"] == "left"}
+    until_left_s = [max(0.0, left_s.get(pod, end_s) - at_s) for pod, at_s in evicted_s.items()]
+
+    return RunSums(
+        pending_s=_integrate(history, "pods_pending", begin_s, end_s),
+        until_left_s=sum(until_left_s),
+        terminating_s=_integrate(history, "pods_terminating", begin_s, end_s),
+        since_eviction_s=sum(end_s - at_s for at_s in evicted_s.values()),
+        not_ready_s=_integrate(history, "nodes_not_ready", begin_s, end_s),
+        node_losses=sum(event["ready"] != "True" for event in events_in_span("node")),
+        failures=sum(event["state"] == "failed" for event in member_changes),
+        member_s=_integrate(history, "members_alive", begin_s, end_s),
+    )
 
 
-def _integrate_series(history: History, series: str, begin_s: float, end_s: float) -> float:
-    """Return the series' integral over time. Each sample lasts until the next one; a missing one counts as zero."""
+def _sum_over_runs(histories: Iterable[History]) -> RunSums:
+    sums_by_run = np.array([sum_run_measures(history) for history in histories], float)
+    return RunSums(*sums_by_run.sum(axis=0))
+
+
+def _recovery_s(history: History) -> float:
+    span = history.phase_span_s("recovery")
+    if span is None:
+        return 0.0
+    begin_s, end_s = span
+    return end_s - begin_s
+
+
+def _simulate_history(experiment: Experiment, costs: Costs, seed: int) -> History:
+    seeded = experiment.model_copy(update={"seed": seed})
+    return History(simulate(seeded, costs).events)
+
+
+def _integrate(history: History, series: str, begin_s: float, end_s: float) -> float:
+    """Return a series' integral. A sample lasts until the next, and a missing value counts as 0."""
     samples = [sample for sample in history.samples(series) if begin_s <= sample.at_s <= end_s]
-    ends = [sample.at_s for sample in samples[1:]] + [end_s]
-    return sum((until_s - sample.at_s) * sample.value for sample, until_s in zip(samples, ends, strict=True) if sample.value is not None)
+    ends_s = [sample.at_s for sample in samples[1:]] + [end_s]
+    return sum(
+        (until_s - sample.at_s) * sample.value
+        for sample, until_s in zip(samples, ends_s, strict=True)
+        if sample.value is not None
+    )

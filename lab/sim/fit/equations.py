@@ -1,14 +1,20 @@
-"""Fits the costs that follow from equations. Each window, renewal or answer of a run gives one value, and the median counts."""
+"""Fits the costs that follow directly from the observations of runs.
+
+For most costs, an equation of the model is solved once for each window, pod or answer. The estimate
+is the median of these values over all runs. Only the kubelet's share of the CPU needs a solver,
+since it shows in nothing but the distribution of the times between lease renewals.
+"""
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from statistics import NormalDist
 
 import numpy as np
 
 from lab.sim.chain.parameters import Costs, Timers, system_share_factor
-from lab.sim.fit.observed import POD_STEPS, SHIPPING_MIN_PER_S, Floats, RunObservations
+from lab.sim.fit.observed import POD_STEPS, SHIPPING_MIN_PER_S, RunObservations
+from lab.sim.fit.windows import Floats, Mask
 
 DEFAULT_COSTS = Costs()
 OBSERVATIONS_MIN = 20
@@ -16,20 +22,26 @@ OBSERVATIONS_MIN = 20
 REPLACEMENTS_MIN = 3
 """A rolling update replaces few pods, but their times hardly differ."""
 CALL_SPREAD_MAX = 2.5
-"""The fit stays below this spread. If most calls time out, the renewals cannot tell a larger spread from a larger median."""
+"""If most calls time out, the renewals cannot tell a larger spread from a larger median."""
 RENEWAL_QUANTILES = (0.1, 0.25, 0.5, 0.75, 0.9, 0.95)
-"""The fit uses these quantiles of the time between renewals. They cover the middle and the tail; a run has too few renewals for higher
-ones."""
+"""These quantiles cover the middle and the tail. A run has too few renewals for higher ones."""
+
+Z_95 = 1.96
+"""A 95 % interval reaches this many standard errors to each side."""
+MEDIAN_ERROR_FACTOR = 1.25
+"""In a normal distribution, a median has this times the standard error of a mean."""
+MEDIAN_DEVIATION_PER_SIGMA = 0.6745
+"""Half the values of a normal distribution are within this many standard deviations."""
 
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """Holds a fitted parameter.
+    """Holds one fitted cost.
 
     Args:
         value, low, high: the value and its 95 % interval.
-        seen: the observations determine it; if false, its chosen value does.
-        n: number of observations.
+        seen: whether the runs determine the value. If not, it is mostly the default.
+        n: the number of observations.
     """
 
     value: float
@@ -40,121 +52,183 @@ class Estimate:
 
 
 def fit_costs(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
-    """Fit all costs that have an equation. This needs SciPy. Costs that the runs do not show are left out, and stay as chosen."""
-    estimates: dict[str, Estimate] = {}
-    _add_median_estimate(estimates, "line_shipped_s", [_line_costs_s(run) for run in runs])
-    _add_median_estimate(estimates, "pod_cores", [_pod_cores(run, run.calm, DEFAULT_COSTS.system_cores) for run in runs])
-    _add_median_estimate(estimates, "throttle_power", [_throttle_exponents(run) for run in runs])
+    """Return an estimate for each cost that these runs show. This needs SciPy."""
+    estimates = _fit_median("line_shipped_s", [_line_costs_s(run) for run in runs])
+    calm_cores = [_pod_cores(run, run.is_calm, DEFAULT_COSTS.system_cores) for run in runs]
+    estimates |= _fit_median("pod_cores", calm_cores)
+    estimates |= _fit_median("throttle_power", [_throttle_powers(run) for run in runs])
     estimates |= _fit_lease_renewals(runs)
-    system_share = estimates["system_share"].value if "system_share" in estimates else DEFAULT_COSTS.system_share
-    starved_cores = [_pod_cores(run, run.full, system_share * _weighted_cap_cores(run)) for run in runs]
-    _add_median_estimate(estimates, "starved_pod_cores", starved_cores)
-    full_cores = estimates["starved_pod_cores"].value if "starved_pod_cores" in estimates else DEFAULT_COSTS.starved_pod_cores
-    for name in POD_STEPS:
-        _add_median_estimate(estimates, name, [_runtime_work_s(run, name, full_cores) for run in runs], REPLACEMENTS_MIN)
-    for what, full in runs[0].latencies:
-        logs = [np.log(run.latencies[what, full]) for run in runs]
-        name = f"starved_{what}" if full else what
-        _add_median_estimate(estimates, f"{name}_ms", [np.exp(part) for part in logs])
-        _add_median_estimate(estimates, f"{name}_spread", [np.abs(part - np.median(part)) / 0.6745 for part in logs if len(part)])
-    ratios = [ratio for run in runs if math.isfinite(ratio := _calibration_excess(run, estimates))]
-    if ratios:
-        excess, half = float(np.mean(ratios)), float(np.ptp(ratios)) if len(ratios) > 1 else 0.1
-        estimates["calibration_excess"] = Estimate(excess, excess - half, excess + half, True, len(ratios))
+
+    # The system's share of a full node gives the CPU of its pods, and that gives what is left for
+    # the runtime's work.
+    share = _fitted_or_default(estimates, "system_share")
+    starved_cores = [_pod_cores(run, run.is_full, share * _weighted_cap_cores(run)) for run in runs]
+    estimates |= _fit_median("starved_pod_cores", starved_cores)
+
+    starved_pod_cores = _fitted_or_default(estimates, "starved_pod_cores")
+    for cost in POD_STEPS:
+        work_s = [_runtime_work_s(run, cost, starved_pod_cores) for run in runs]
+        estimates |= _fit_median(cost, work_s, REPLACEMENTS_MIN)
+
+    for latency in runs[0].latencies_ms:
+        estimates |= _fit_latency(latency, runs)
+    estimates |= _fit_calibration_excess(runs, _fitted_or_default(estimates, "pod_cores"))
     return estimates
 
 
-def _add_median_estimate(estimates: dict[str, Estimate], name: str, values: Sequence[Floats], count_min: int = OBSERVATIONS_MIN) -> None:
-    """Add the median of all runs' values as an estimate. Its interval comes from the scatter between runs, or within the only run."""
-    runs = [finite for of_run in values if len(finite := of_run[np.isfinite(of_run)])]
-    together = np.concatenate([np.zeros(0), *runs])
-    if len(together) < count_min:
-        return
-    middles = np.array([np.median(run) for run in runs]) if len(runs) > 1 else together
-    value, error = float(np.median(together)), float(middles.std(ddof=1)) / math.sqrt(len(middles))
-    estimates[name] = Estimate(value, value - 1.96 * error, value + 1.96 * error, True, len(together))
+def _fitted_or_default(estimates: Mapping[str, Estimate], cost: str) -> float:
+    if cost in estimates:
+        return estimates[cost].value
+    return float(getattr(DEFAULT_COSTS, cost))
 
 
-def _weighted_cap_cores(run: RunObservations) -> float:
-    """Return the cores of which kubelet and runtime get `system_share`."""
-    return run.cap_cores * system_share_factor(run.shape)
+def _fit_median(
+    cost: str, values_by_run: Sequence[Floats], count_min: int = OBSERVATIONS_MIN
+) -> dict[str, Estimate]:
+    """Return the median of all values as the cost's estimate, or nothing if there are too few."""
+    finite_by_run = [values[np.isfinite(values)] for values in values_by_run]
+    finite_by_run = [values for values in finite_by_run if len(values)]
+    all_values = np.concatenate([np.zeros(0), *finite_by_run])
+    if len(all_values) < count_min:
+        return {}
+
+    # The interval comes from the scatter between the runs, or else from that within the only one.
+    scattered = all_values
+    if len(finite_by_run) > 1:
+        scattered = np.array([np.median(values) for values in finite_by_run])
+    standard_error = float(scattered.std(ddof=1)) / math.sqrt(len(scattered))
+
+    median = float(np.median(all_values))
+    margin = Z_95 * standard_error
+    return {cost: Estimate(median, median - margin, median + margin, seen=True, n=len(all_values))}
 
 
 def _line_costs_s(run: RunObservations) -> Floats:
-    """Solve for line_shipped_s: CPU of all loggers = lines shipped a second x line_shipped_s."""
-    shipping = run.shipped_per_s >= SHIPPING_MIN_PER_S
-    return np.asarray(run.logger_cores[shipping].sum(axis=1) / run.shipped_per_s[shipping])
+    """Solve in each window: CPU of all loggers = lines shipped per second x `line_shipped_s`."""
+    is_shipping = run.shipped_per_s >= SHIPPING_MIN_PER_S
+    return np.asarray(run.logger_cores[is_shipping].sum(axis=1) / run.shipped_per_s[is_shipping])
 
 
-def _pod_cores(run: RunObservations, where: np.ndarray, system_cores: float) -> Floats:
-    """Solve for the CPU of a pod: CPU of a node without its loggers = CPU of the system + pods x CPU of a pod."""
-    with_pods = np.asarray(where & (run.pods > 0))
-    return np.asarray((run.cores - run.logger_cores - system_cores)[with_pods] / run.pods[with_pods])
+def _pod_cores(run: RunObservations, is_wanted: Mask, system_cores: float) -> Floats:
+    """Solve in the wanted windows: CPU of a node = loggers + system + pods x CPU of a pod."""
+    is_usable = is_wanted & (run.pods > 0)
+    all_pods_cores = run.cores - run.logger_cores - system_cores
+    return np.asarray(all_pods_cores[is_usable] / run.pods[is_usable])
 
 
-def _runtime_work_s(run: RunObservations, name: str, pod_cores: float) -> Floats:
-    """Solve for a step of a single pod: work = duration x the CPU that the system, the pods and the loggers leave of a full node."""
-    if not run.calm.any():
+def _throttle_powers(run: RunObservations) -> Floats:
+    """Solve in each window: throttled ratio = load ** `throttle_power`."""
+    load = run.cores / run.cap_cores
+    ratio = run.throttled_ratio
+    # Near these bounds a logarithm tends to 0 or to infinity, and the quotient says little.
+    is_usable = (ratio > 0.05) & (ratio < 0.95) & (load < 0.99)
+    return np.asarray(np.log(ratio[is_usable]) / np.log(load[is_usable]))
+
+
+def _runtime_work_s(run: RunObservations, cost: str, pod_cores: float) -> Floats:
+    """Solve for each pod's step: work = duration x the CPU that the rest of a full node leaves."""
+    if not run.is_calm.any():
         return np.zeros(0)
-    used_cores = DEFAULT_COSTS.system_cores + float(np.nanmedian((run.pods * pod_cores + run.logger_cores)[run.calm]))
-    work_s = run.pod_steps_s[name] * (run.cap_cores - used_cores)
+
+    container_cores = (run.pods * pod_cores + run.logger_cores)[run.is_calm]
+    used_cores = DEFAULT_COSTS.system_cores + float(np.nanmedian(container_cores))
+    work_s = run.pod_steps_s[cost] * (run.cap_cores - used_cores)
     return np.asarray(work_s[work_s > 0])
 
 
-def _throttle_exponents(run: RunObservations) -> Floats:
-    """Solve for throttle_power: throttled share of periods = load ** throttle_power."""
-    load, ratio = run.load.reshape(-1, 2).T
-    between = (ratio > 0.05) & (ratio < 0.95) & (load < 0.99)
-    return np.asarray(np.log(ratio[between]) / np.log(load[between]))
+def _fit_latency(latency: str, runs: Sequence[RunObservations]) -> dict[str, Estimate]:
+    """Fit the median and the spread of a log-normal latency, such as "starved_read"."""
+    logs_by_run = [np.log(run.latencies_ms[latency]) for run in runs]
+    median = _fit_median(f"{latency}_ms", [np.exp(logs) for logs in logs_by_run])
+
+    deviations = [np.abs(logs - np.median(logs)) for logs in logs_by_run if len(logs)]
+    spreads = [deviation / MEDIAN_DEVIATION_PER_SIGMA for deviation in deviations]
+    return median | _fit_median(f"{latency}_spread", spreads)
 
 
-def _calibration_excess(run: RunObservations, estimates: dict[str, Estimate]) -> float:
-    """Return the CPU use during calibration, divided by the simulator's use at rest."""
-    pod_cores = estimates["pod_cores"].value if "pod_cores" in estimates else DEFAULT_COSTS.pod_cores
-    rest = DEFAULT_COSTS.system_cores + run.pods[run.calm] * pod_cores + run.logger_cores[run.calm]
-    return run.calibrated_cores / float(rest.mean()) if len(rest) else math.nan
+def _fit_calibration_excess(
+    runs: Sequence[RunObservations], pod_cores: float
+) -> dict[str, Estimate]:
+    """Fit the ratio of a node's CPU use during its calibration to the model's use at rest."""
+    ratios = []
+    for run in runs:
+        if run.is_calm.any():
+            at_rest_cores = DEFAULT_COSTS.system_cores + run.pods * pod_cores + run.logger_cores
+            ratios.append(run.calibrated_cores / float(at_rest_cores[run.is_calm].mean()))
+
+    ratios = [ratio for ratio in ratios if math.isfinite(ratio)]
+    if not ratios:
+        return {}
+
+    mean = float(np.mean(ratios))
+    margin = float(np.ptp(ratios)) if len(ratios) > 1 else 0.1
+    estimate = Estimate(mean, mean - margin, mean + margin, seen=True, n=len(ratios))
+    return {"calibration_excess": estimate}
 
 
 def _fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
-    """Fit `system_share` and `call_spread`, from the time between lease renewals of nodes whose containers use up the CPU, as in
-    lab/sim/chain/nodes.py.
+    """Fit `system_share` and `call_spread` to the times between the renewals of starved kubelets.
 
-    That time is lease_renew_s plus the calls until one is in time. Each takes lease_call_s x (1 / s - 1) x L, with s = system_share x cap /
-    system_cores and a log-normal L. `lease_call_s` stays as chosen, because only its product with (1 / s - 1) can be observed.
+    In the model (lab/sim/chain/kubelet.py), that time is the loop's period plus log-normal calls,
+    until one is in time. The solver finds the calls' median and spread at which the quantiles
+    match those observed. That median is `lease_call_s` x (1 / s - 1), where s is the share of its
+    need that the kubelet gets. Only the product shows, so `lease_call_s` keeps its default.
     """
-    from scipy.optimize import least_squares  # noqa: PLC0415  # Only a fit needs SciPy, which is optional.
+    from scipy.optimize import least_squares  # noqa: PLC0415  # SciPy is optional.
 
-    seen_s = np.concatenate([run.renewals_s for run in runs])
-    if len(seen_s) < OBSERVATIONS_MIN:
+    gaps_s = np.concatenate([run.renewal_gaps_s for run in runs])
+    if len(gaps_s) < OBSERVATIONS_MIN:
         return {}
-    timers = Timers()
-    logs: Floats = np.log(np.quantile(seen_s, RENEWAL_QUANTILES))
 
-    def residuals(law: Floats) -> Floats:
-        median_s, spread = np.exp(law)
-        return np.asarray(np.log(timers.lease_renew_s + call_time_quantiles(median_s, spread, timers.lease_timeout_s)) - logs)
+    timers = Timers()
+    observed_logs: Floats = np.log(np.quantile(gaps_s, RENEWAL_QUANTILES))
+
+    def residuals(logs: Floats) -> Floats:
+        median_s, spread = np.exp(logs)
+        calls_s = call_time_quantiles(median_s, spread, timers.lease_timeout_s)
+        return np.asarray(np.log(timers.lease_renew_s + calls_s) - observed_logs)
 
     start = np.log([DEFAULT_COSTS.lease_call_s, DEFAULT_COSTS.call_spread])
-    solved = least_squares(residuals, start, bounds=(-np.inf, [np.inf, math.log(CALL_SPREAD_MAX)]))
-    median_s, spread = map(float, np.exp(solved.x))
+    upper_bounds = [np.inf, math.log(CALL_SPREAD_MAX)]
+    solution = least_squares(residuals, start, bounds=(-np.inf, upper_bounds))
+    median_s, spread = map(float, np.exp(solution.x))
+
+    # The kubelet's share is s = `system_share` x cap / `system_cores`.
     cap_cores = float(np.mean([_weighted_cap_cores(run) for run in runs]))
     share = DEFAULT_COSTS.system_cores / cap_cores / (1 + median_s / DEFAULT_COSTS.lease_call_s)
-    factor = math.exp(1.96 * 1.25 * float(np.std(np.log(seen_s))) / math.sqrt(len(seen_s)))
+
+    count = len(gaps_s)
+    scatter = float(np.std(np.log(gaps_s)))
+    factor = math.exp(Z_95 * MEDIAN_ERROR_FACTOR * scatter / math.sqrt(count))
     return {
-        "system_share": Estimate(share, share / factor, share * factor, True, len(seen_s)),
-        "call_spread": Estimate(spread, spread / factor, spread * factor, True, len(seen_s)),
+        "system_share": Estimate(share, share / factor, share * factor, seen=True, n=count),
+        "call_spread": Estimate(spread, spread / factor, spread * factor, seen=True, n=count),
     }
 
 
-def call_time_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
-    """Return the `RENEWAL_QUANTILES` of the total time T of a log-normal call that is repeated whenever it takes longer than `timeout_s`.
+def _weighted_cap_cores(run: RunObservations) -> float:
+    """Return the cores of which kubelet and runtime get `system_share`, given the run's shape."""
+    return run.cap_cores * system_share_factor(run.shape)
 
-    If q is the share of calls that do, P(T > n timeout_s + r) = q ** n x P(call > r) for r below the time-out.
+
+def call_time_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
+    """Return the `RENEWAL_QUANTILES` of the time T until a log-normal call is in time.
+
+    A call that reaches `timeout_s` is repeated. If that happens with the probability q, then
+    P(T > n x timeout_s + r) = q ** n x P(call > r), for any r below the time-out.
     """
-    again = min(1 - 1e-12, max(1e-12, 1 - NormalDist().cdf(math.log(timeout_s / median_s) / spread)))
+    normal = NormalDist()
+    timeout_probability = _clamp(1 - normal.cdf(math.log(timeout_s / median_s) / spread))
+
     times_s = []
     for quantile in RENEWAL_QUANTILES:
-        times = math.floor(math.log(1 - quantile) / math.log(again))
-        below = min(1 - 1e-12, max(1e-12, 1 - (1 - quantile) / again**times))
-        times_s.append(times * timeout_s + median_s * math.exp(spread * NormalDist().inv_cdf(below)))
+        timeouts = math.floor(math.log(1 - quantile) / math.log(timeout_probability))
+        last_call_quantile = _clamp(1 - (1 - quantile) / timeout_probability**timeouts)
+        last_call_s = median_s * math.exp(spread * normal.inv_cdf(last_call_quantile))
+        times_s.append(timeouts * timeout_s + last_call_s)
     return np.array(times_s)
+
+
+def _clamp(probability: float) -> float:
+    """Keep a probability away from 0 and 1, where the formulas above have no value."""
+    return min(1 - 1e-12, max(1e-12, probability))

@@ -1,155 +1,237 @@
-"""Implements the broadcast queue of a member. It has one message per name, and sends those with the fewest transmissions first, then larger
-ones, then newer ones.
+"""Implements the broadcast queue, which holds the news that a member still has to pass on.
 
-Source: memberlist queue.go at 1b4c746. Before 2019-01-03 (PR #167) ties between equal transmission counts had no stated order; the same is
-used.
+A queue has at most one message per subject. Messages that were sent least often go first, then
+long ones before short ones, then newer ones. An alive message is *long*, and all others are
+*short*. A message is deleted when it has been sent as often as the size of the pool requires.
+
+To find the next message without a search, the queue consists of doubly linked lists: one of long
+and one of short messages for each number of transmissions, each with the newest message first. Two
+bit masks in the member's record say which lists are not empty.
+
+Source: memberlist queue.go at 1b4c746. Before PR #167 (2019-01-03), messages that were sent equally
+often had no stated order. The model uses the same order for those versions.
 """
 
 from lab.sim.compiled import compiled
-from lab.sim.constants import ACCUSATION_BYTES, ALIVE_BYTES, COMPOUND_MESSAGE_BYTES, COMPOUND_MESSAGES_MAX
+from lab.sim.constants import (
+    ACCUSATION_BYTES,
+    ALIVE_BYTES,
+    COMPOUND_MESSAGE_BYTES,
+    COMPOUND_MESSAGES_MAX,
+)
+from lab.sim.gossip import packet
 from lab.sim.gossip.rng import random_fraction
-from lab.sim.gossip.state import ALIVE, NONE, QUEUE_BLOCK_SIZE, TRANSMISSIONS, PoolArrays
+from lab.sim.gossip.state import ALIVE, NONE, TRANSMISSIONS, PoolArrays
+
+TRANSMISSIONS_MAX = 32
+"""A message is sent 4 x ceil(log10(n + 1)) times, so this is enough for 10^8 members."""
+LONG, SHORT = range(2)
+FIRST, LAST, LAST_INSERTED = range(3)
+QUEUE_ENDS_SHAPE = (TRANSMISSIONS_MAX + 1, 2, 3)
+"""`queue_ends[member, 2, LONG, FIRST]` is the newest alive message that the member sent twice."""
+
+BLOCK_SIZE = 16
+"""A member takes entries of the shared array in blocks of this size (512 bytes), and reuses free
+ones first. In a calm pool it has about this many queued, so they stay in the processor's cache."""
 
 
 @compiled
-def _remove_from_queue(pool: PoolArrays, member: int, place: int) -> None:
-    """Take the message at `place` out of its list."""
-    message, owner = pool.queued[place], pool.members[member]
-    long = message.kind == ALIVE
-    ends = pool.ends[member, message.level, 0 if long else 1]
+def enqueue(
+    pool: PoolArrays, member: int, subject: int, kind: int, incarnation: int, accuser: int
+) -> None:
+    """Add a message to the member's queue, in place of an older one about the same subject."""
+    pair = pool.pairs[member, subject]
+    if pair.message_ref:
+        index = pair.message_ref - 1
+        _unlink(pool, member, index)
+    else:
+        index = _allocate_entry(pool, member)
+        pair.message_ref = index + 1
+
+    process = pool.members[member]
+    process.last_message_number += 1
+
+    message = pool.broadcasts[index]
+    message.number = process.last_message_number
+    message.subject = subject
+    message.kind = kind
+    message.incarnation = incarnation
+    message.accuser = accuser
+    _link(pool, member, index, 0)
+
+
+@compiled
+def fill_packet(pool: PoolArrays, member: int, slot: int, room_bytes: int) -> int:
+    """Append queued messages to the packet in `slot`, and return how many bytes they take.
+
+    In a thinned pool, the real queue would also hold k - 1 times as many messages about names that
+    are not simulated, and some of them would go first. Their bytes count too. For the j-th of n
+    queued messages, which was sent t of at most m times, they are (k - 1) x min(j, n t / m): as
+    many as its position suggests, but few if the message is new.
+    """
+    process = pool.members[member]
+    queued = process.queue_length
+    transmissions = pool.by_pool_size[process.list_length, TRANSMISSIONS]
+    unsimulated_per_name = pool.settings[0].scale - 1
+    jitter = random_fraction(pool) if unsimulated_per_name > 0 and queued > 0 else 0.0
+
+    first_row = pool.packet_rows[slot]
+    taken = 0
+    times_sent = 0
+    used_bytes = 0
+    unsimulated_bytes = 0.0
+    while taken < queued and first_row + taken < COMPOUND_MESSAGES_MAX:
+        free_bytes = room_bytes - used_bytes - int(unsimulated_bytes) - COMPOUND_MESSAGE_BYTES
+        index = _next_fitting_message(pool, member, times_sent, free_bytes)
+        if index == NONE:
+            break
+
+        message = pool.broadcasts[index]
+        times_sent = message.times_sent
+        content_bytes = ALIVE_BYTES if message.kind == ALIVE else ACCUSATION_BYTES
+        size_bytes = content_bytes + COMPOUND_MESSAGE_BYTES
+
+        position = min(taken + jitter, queued * (times_sent + jitter) / transmissions)
+        unsimulated_bytes = max(unsimulated_bytes, size_bytes * unsimulated_per_name * position)
+        if used_bytes + unsimulated_bytes + size_bytes > room_bytes:
+            break
+
+        # The message stays out of the queue until the packet is full, so it is not taken twice.
+        _copy_into_packet(pool, index, slot, first_row + taken)
+        _unlink(pool, member, index)
+        taken += 1
+        used_bytes += size_bytes
+
+    pool.packet_rows[slot] = first_row + taken
+    _requeue_sent_messages(pool, member, slot, first_row)
+    return int(min(room_bytes, used_bytes + unsimulated_bytes))
+
+
+@compiled
+def _next_fitting_message(
+    pool: PoolArrays, member: int, times_sent_min: int, free_bytes: int
+) -> int:
+    """Return the index of the first message in the queue's order that fits, or NONE."""
+    if free_bytes < ACCUSATION_BYTES:
+        return NONE
+
+    process = pool.members[member]
+    times_sent = times_sent_min
+    while (process.long_lists | process.short_lists) >> times_sent:
+        bit = 1 << times_sent
+        if process.long_lists & bit and free_bytes >= ALIVE_BYTES:
+            return int(pool.queue_ends[member, times_sent, LONG, FIRST])
+        if process.short_lists & bit:
+            return int(pool.queue_ends[member, times_sent, SHORT, FIRST])
+        times_sent += 1
+    return NONE
+
+
+@compiled
+def _copy_into_packet(pool: PoolArrays, index: int, slot: int, row: int) -> None:
+    message = pool.broadcasts[index]
+    columns = pool.packets[slot, row]
+    columns[packet.KIND] = message.kind
+    columns[packet.SUBJECT] = message.subject
+    columns[packet.INCARNATION] = message.incarnation
+    columns[packet.ACCUSER] = message.accuser
+    columns[packet.TIMES_SENT] = message.times_sent
+    columns[packet.BROADCAST_INDEX] = index
+
+
+@compiled
+def _requeue_sent_messages(pool: PoolArrays, member: int, slot: int, first_row: int) -> None:
+    """Put the packet's messages back into the queue, or delete those that were sent enough."""
+    process = pool.members[member]
+    transmissions = pool.by_pool_size[process.list_length, TRANSMISSIONS]
+
+    for row in range(first_row, pool.packet_rows[slot]):
+        index = pool.packets[slot, row, packet.BROADCAST_INDEX]
+        times_sent = pool.packets[slot, row, packet.TIMES_SENT] + 1
+        if times_sent < transmissions:
+            _link(pool, member, index, times_sent)
+        else:
+            subject = pool.packets[slot, row, packet.SUBJECT]
+            pool.pairs[member, subject].message_ref = 0
+            pool.broadcasts[index].next = process.free_message_ref
+            process.free_message_ref = index + 1
+
+
+@compiled
+def _allocate_entry(pool: PoolArrays, member: int) -> int:
+    """Return the index of a free entry. In a free entry, `next` is the ref of the next free one."""
+    process = pool.members[member]
+    if not process.free_message_ref:
+        first = pool.usage[0].broadcasts
+        pool.usage[0].broadcasts += BLOCK_SIZE
+        for index in range(first + BLOCK_SIZE - 1, first - 1, -1):
+            pool.broadcasts[index].next = process.free_message_ref
+            process.free_message_ref = index + 1
+
+    index = process.free_message_ref - 1
+    process.free_message_ref = pool.broadcasts[index].next
+    return int(index)
+
+
+@compiled
+def _link(pool: PoolArrays, member: int, index: int, times_sent: int) -> None:
+    """Insert a message into the list of those that were sent `times_sent` times."""
+    process = pool.members[member]
+    message = pool.broadcasts[index]
+    is_long = message.kind == ALIVE
+    ends = pool.queue_ends[member, times_sent, LONG if is_long else SHORT]
+
+    # The messages of one packet end up side by side, so the search starts at the last insertion.
+    newer = ends[LAST_INSERTED]
+    while newer != NONE and pool.broadcasts[newer].number < message.number:
+        newer = pool.broadcasts[newer].previous
+    older = ends[FIRST] if newer == NONE else pool.broadcasts[newer].next
+    while older != NONE and pool.broadcasts[older].number > message.number:
+        newer = older
+        older = pool.broadcasts[older].next
+
+    ends[LAST_INSERTED] = index
+    message.times_sent = times_sent
+    message.previous = newer
+    message.next = older
+    if newer == NONE:
+        ends[FIRST] = index
+    else:
+        pool.broadcasts[newer].next = index
+    if older == NONE:
+        ends[LAST] = index
+    else:
+        pool.broadcasts[older].previous = index
+
+    if is_long:
+        process.long_lists |= 1 << times_sent
+    else:
+        process.short_lists |= 1 << times_sent
+    process.queue_length += 1
+
+
+@compiled
+def _unlink(pool: PoolArrays, member: int, index: int) -> None:
+    """Take a message out of its list. Its entry stays allocated."""
+    process = pool.members[member]
+    message = pool.broadcasts[index]
+    is_long = message.kind == ALIVE
+    ends = pool.queue_ends[member, message.times_sent, LONG if is_long else SHORT]
+
     if message.previous == NONE:
-        ends[0] = message.next
-        if message.next == NONE and long:
-            owner.long_levels ^= 1 << message.level
-        elif message.next == NONE:
-            owner.short_levels ^= 1 << message.level
+        ends[FIRST] = message.next
     else:
-        pool.queued[message.previous].next = message.next
+        pool.broadcasts[message.previous].next = message.next
     if message.next == NONE:
-        ends[1] = message.previous
+        ends[LAST] = message.previous
     else:
-        pool.queued[message.next].previous = message.previous
-    if ends[2] == place:
-        ends[2] = message.previous if message.next == NONE else message.next
-    owner.queued_n -= 1
+        pool.broadcasts[message.next].previous = message.previous
+    if ends[LAST_INSERTED] == index:
+        ends[LAST_INSERTED] = message.previous if message.next == NONE else message.next
 
-
-@compiled
-def _insert_into_queue(pool: PoolArrays, member: int, place: int, level: int) -> None:
-    """Put the message at `place` into the list of those sent `level` times, newest first.
-
-    Messages of one packet are inserted next to each other, so the search starts at the last insertion.
-    """
-    message, owner = pool.queued[place], pool.members[member]
-    long = message.kind == ALIVE
-    ends = pool.ends[member, level, 0 if long else 1]
-    before = ends[2]
-    while before != NONE and pool.queued[before].number < message.number:
-        before = pool.queued[before].previous
-    after = ends[0] if before == NONE else pool.queued[before].next
-    while after != NONE and pool.queued[after].number > message.number:
-        before, after = after, pool.queued[after].next
-    ends[2] = place
-    message.level, message.previous, message.next = level, before, after
-    if before == NONE:
-        ends[0] = place
-    else:
-        pool.queued[before].next = place
-    if after == NONE:
-        ends[1] = place
-    else:
-        pool.queued[after].previous = place
-    if long:
-        owner.long_levels |= 1 << level
-    else:
-        owner.short_levels |= 1 << level
-    owner.queued_n += 1
-
-
-@compiled
-def enqueue(pool: PoolArrays, member: int, subject: int, kind: int, inc: int, accuser: int) -> None:
-    """Broadcast a message; an older one about the same name is dropped."""
-    place, owner = pool.pairs[member, subject].message - 1, pool.members[member]
-    if place == NONE:
-        place = _allocate_queue_entry(pool, member)
-        pool.pairs[member, subject].message = place + 1
-    else:
-        _remove_from_queue(pool, member, place)
-    owner.queued_id += 1
-    message = pool.queued[place]
-    message.number, message.subject, message.kind = owner.queued_id, subject, kind
-    message.inc, message.accuser = inc, accuser
-    _insert_into_queue(pool, member, place, 0)
-
-
-@compiled
-def _allocate_queue_entry(pool: PoolArrays, member: int) -> int:
-    """Return a free place of this member, allocating a new block if it has none."""
-    owner = pool.members[member]
-    if owner.free_place == 0:
-        first = pool.clock[0].places_made
-        pool.clock[0].places_made = first + QUEUE_BLOCK_SIZE
-        for place in range(first, first + QUEUE_BLOCK_SIZE):
-            pool.queued[place].next = place + 2 if place + 1 < first + QUEUE_BLOCK_SIZE else 0
-        owner.free_place = first + 1
-    place = owner.free_place - 1
-    owner.free_place = pool.queued[place].next
-    return int(place)
-
-
-@compiled
-def fill_packet(pool: PoolArrays, member: int, slot: int, room: int) -> int:
-    """Append queued messages to the packet in `slot`, whose `room` bytes are free, and return the bytes that are taken.
-
-    In a thinned pool (see `ThinnedPool`) k - 1 times as many messages about names that are not kept are in the complete queue, and some of
-    them go first. For the j-th message of n that are queued here, sent l times of at most m, these are (k - 1) min(j, n l / m): as many as
-    its place in this queue tells, but few if it is new.
-    """
-    owner, others = pool.members[member], pool.setting[0].scale - 1
-    queued, limit = owner.queued_n, pool.tables[owner.list_n, TRANSMISSIONS]
-    first = at = pool.packet_n[slot]
-    used, level, before = 0, 0, 0.0
-    between = random_fraction(pool) if others > 0 and queued > 0 else 0.0
-    while at - first < queued and at < COMPOUND_MESSAGES_MAX:
-        free = room - used - int(before) - COMPOUND_MESSAGE_BYTES
-        if free < ACCUSATION_BYTES:
-            break
-        long, short = owner.long_levels >> level, owner.short_levels >> level
-        if long | short == 0:
-            break
-        while (long | short) & 1 == 0:
-            long, short, level = long >> 1, short >> 1, level + 1
-        if long & 1 and free >= ALIVE_BYTES:
-            place, size = pool.ends[member, level, 0, 0], ALIVE_BYTES + COMPOUND_MESSAGE_BYTES
-        elif short & 1:
-            place, size = pool.ends[member, level, 1, 0], ACCUSATION_BYTES + COMPOUND_MESSAGE_BYTES
+    if ends[FIRST] == NONE:
+        if is_long:
+            process.long_lists &= ~(1 << message.times_sent)
         else:
-            level += 1
-            continue
-        before = max(before, size * others * min(at - first + between, queued * (level + between) / limit))
-        if used + before + size > room:
-            break
-        message, line = pool.queued[place], pool.packets[slot, at]
-        line[0], line[1], line[2], line[3] = message.kind, message.subject, message.inc, message.accuser
-        line[4], line[5] = message.level, place
-        _remove_from_queue(pool, member, place)
-        at += 1
-        used += size
-    pool.packet_n[slot] = at
-    _requeue_sent_messages(pool, member, slot, first)
-    return int(min(room, used + before))
-
-
-@compiled
-def _requeue_sent_messages(pool: PoolArrays, member: int, slot: int, first: int) -> None:
-    """Move each message of the packet to the next list, and delete it at the limit."""
-    owner = pool.members[member]
-    limit = pool.tables[owner.list_n, TRANSMISSIONS]
-    for at in range(first, pool.packet_n[slot]):
-        subject, level, place = pool.packets[slot, at, 1], pool.packets[slot, at, 4] + 1, pool.packets[slot, at, 5]
-        if level < limit:
-            _insert_into_queue(pool, member, place, level)
-        else:
-            pool.pairs[member, subject].message = 0
-            pool.queued[place].next = owner.free_place
-            owner.free_place = place + 1
+            process.short_lists &= ~(1 << message.times_sent)
+    process.queue_length -= 1

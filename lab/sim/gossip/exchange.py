@@ -1,109 +1,146 @@
-"""Implements push/pull, in which two members exchange their complete lists over TCP. It is also used to join, and to reconnect to failed
-members.
+"""Implements the push/pull, in which two members exchange their complete lists over TCP.
 
-Source: memberlist state.go pushPull, pushPullNode, mergeState; net.go handleConn; serf serf.go:1615 handleReconnect.
+Each side then handles every entry of the other's list like a message, which repairs what gossip has
+missed. A member makes a push/pull on three occasions: to join the pool, at regular intervals with a
+random member that seems alive, and to reconnect to a member that has failed.
+
+Source: memberlist state.go pushPull, pushPullNode and mergeState; net.go handleConn; serf
+serf.go:1615 handleReconnect.
 """
 
 from lab.sim.compiled import compiled
 from lab.sim.constants import PUSH_PULL_ENTRY_US
+from lab.sim.gossip.network import keys_match
 from lab.sim.gossip.rng import random_below, random_fraction
-from lab.sim.gossip.rules import merge_remote_state
+from lab.sim.gossip.rules import merge_remote_view
 from lab.sim.gossip.state import ALIVE, DEAD, NONE, PUSH_PULL_MS, PoolArrays
-from lab.sim.gossip.views import keys_match, state_of
+from lab.sim.gossip.views import DRAWS_PER_NAME, random_listed_name, state_of
 from lab.sim.gossip.wheel import PUSH_PULL_TIMER, RECONNECT_TIMER, member_timer, set_timer
 
-
-@compiled
-def handle_push_pull_timer(pool: PoolArrays, member: int) -> None:
-    """Handle the push/pull timer: choose a partner, or continue with one that was blocked."""
-    process = pool.members[member]
-    if process.blocked:
-        process.exchange_waits = 1
-        return
-    partner = process.partner if process.partner != NONE else _choose_partner(pool, member)
-    if partner != NONE and _postpone_if_blocked(pool, member, partner):
-        return
-    process.partner = NONE
-    if partner != NONE:
-        _exchange_member_lists(pool, member, partner, 1)
-    set_timer(pool, member_timer(pool, PUSH_PULL_TIMER, member), pool.clock[0].now + pool.tables[process.list_n, PUSH_PULL_MS])
-
-
-@compiled
-def _choose_partner(pool: PoolArrays, member: int) -> int:
-    """Return a random member that seems alive."""
-    length = pool.members[member].list_n
-    for _ in range(3 * length):
-        other = pool.order[member, random_below(pool, length)]
-        if other != member and state_of(pool, member, other) == ALIVE:
-            return int(other)
-    return NONE
-
-
-@compiled
-def _postpone_if_blocked(pool: PoolArrays, member: int, partner: int) -> bool:
-    """Postpone the exchange if the partner is blocked and wakes within the TCP timeout. Return whether it was postponed."""
-    process, other = pool.members[member], pool.members[partner]
-    wait_ms = other.block_end_ms + 1 - pool.clock[0].now
-    if not other.running or not other.blocked or process.partner != NONE or wait_ms > pool.setting[0].tcp_timeout_ms:
-        return False
-    process.partner = partner
-    set_timer(pool, member_timer(pool, PUSH_PULL_TIMER, member), pool.clock[0].now + wait_ms)
-    return True
-
-
-@compiled
-def _exchange_member_lists(pool: PoolArrays, member: int, partner: int, scale: int) -> None:
-    """Let two members exchange and merge their lists. The partner serves `scale` members like this one, one after the other.
-
-    Newer versions limit how many may wait for that.
-    """
-    process, other, setting, now = pool.members[member], pool.members[partner], pool.setting[0], pool.clock[0].now
-    if not other.running or other.blocked or not keys_match(pool, member, partner):
-        return
-    cost_ms = max(1, setting.scale * (process.list_n + other.list_n) * PUSH_PULL_ENTRY_US // 1000)
-    waiting_ms = max(0, other.served_until_ms - now)
-    if setting.push_pulls_max > 0 and waiting_ms // cost_ms >= setting.push_pulls_max:
-        return
-    other.served_until_ms = now + waiting_ms + scale * cost_ms
-    process.exchanges += 1
-    mine, theirs = pool.order[member, : process.list_n].copy(), pool.order[partner, : other.list_n].copy()
-    sent, received = pool.heard[member][mine], pool.heard[partner][theirs]
-    for place in range(len(mine)):
-        merge_remote_state(pool, partner, mine[place], sent[place])
-    for place in range(len(theirs)):
-        merge_remote_state(pool, member, theirs[place], received[place])
+FAILED_MEMBER_DRAWS_MAX = 64
+"""The search for a failed member draws this many names before it goes through all of them."""
 
 
 @compiled
 def join_pool(pool: PoolArrays, member: int) -> None:
-    """Let a new member exchange lists with its seed member (`home`). If that fails, it tries again at its next reconnect interval."""
+    """Let a new member exchange lists with the member that it joins through.
+
+    If that fails, the member tries again whenever its reconnect timer fires.
+    """
     process = pool.members[member]
-    if process.home != NONE and not process.blocked:
-        _exchange_member_lists(pool, member, process.home, pool.setting[0].scale)
+    if process.joins_through != NONE and not process.blocked:
+        # In a thinned pool, all the newcomers that this one represents join at the same time.
+        _exchange_lists(pool, member, process.joins_through, pool.settings[0].scale)
+
+
+@compiled
+def handle_push_pull_timer(pool: PoolArrays, member: int) -> None:
+    """Make the member's regular push/pull, and schedule the next one."""
+    process = pool.members[member]
+    if process.blocked:
+        process.push_pull_kept = True
+        return
+
+    timer = member_timer(pool, PUSH_PULL_TIMER, member)
+    partner = process.awaited_partner
+    process.awaited_partner = NONE
+    if partner == NONE:
+        partner = _choose_partner(pool, member)
+        # The member waits once for a blocked partner, and then tries whatever its state is.
+        if partner != NONE and _wakes_before_timeout(pool, partner):
+            process.awaited_partner = partner
+            set_timer(pool, timer, pool.members[partner].blocked_until_ms + 1)
+            return
+
+    if partner != NONE:
+        _exchange_lists(pool, member, partner, 1)
+    interval_ms = pool.by_pool_size[process.list_length, PUSH_PULL_MS]
+    set_timer(pool, timer, pool.clock[0].now_ms + interval_ms)
 
 
 @compiled
 def handle_reconnect_timer(pool: PoolArrays, member: int) -> None:
-    """Run serf's reconnect loop, which may try a failed member every 30 s. The more members have failed, the more likely it does."""
+    """Run serf's reconnect loop once, which may try a push/pull with one failed member."""
     process = pool.members[member]
-    if process.list_n == 1:
+    knows_only_itself = process.list_length == 1
+    if knows_only_itself:
         join_pool(pool, member)
-    set_timer(pool, member_timer(pool, RECONNECT_TIMER, member), pool.clock[0].now + pool.setting[0].reconnect_ms)
-    if process.failed_n > 0 and not process.blocked and random_fraction(pool) * process.alive_n <= process.failed_n:
-        _exchange_member_lists(pool, member, _random_failed_member(pool, member), 1)
+
+    timer = member_timer(pool, RECONNECT_TIMER, member)
+    set_timer(pool, timer, pool.clock[0].now_ms + pool.settings[0].reconnect_ms)
+    if process.serf_failed == 0 or process.blocked:
+        return
+
+    # The probability of an attempt is the number of failed members divided by that of alive ones.
+    if random_fraction(pool) * process.serf_alive <= process.serf_failed:
+        _exchange_lists(pool, member, _random_failed_member(pool, member), 1)
+
+
+@compiled
+def _choose_partner(pool: PoolArrays, member: int) -> int:
+    """Return another member that seems alive, chosen at random, or NONE."""
+    for _ in range(DRAWS_PER_NAME * pool.members[member].list_length):
+        candidate = random_listed_name(pool, member)
+        if candidate != member and state_of(pool, member, candidate) == ALIVE:
+            return candidate
+    return NONE
+
+
+@compiled
+def _wakes_before_timeout(pool: PoolArrays, partner: int) -> bool:
+    """Return whether the partner is blocked now, but can answer within the time-out of TCP."""
+    process = pool.members[partner]
+    wait_ms = process.blocked_until_ms + 1 - pool.clock[0].now_ms
+    return bool(process.running and process.blocked and wait_ms <= pool.settings[0].tcp_timeout_ms)
+
+
+@compiled
+def _exchange_lists(pool: PoolArrays, member: int, partner: int, clients: int) -> None:
+    """Let two members merge each other's lists, unless the partner is unreachable or too busy.
+
+    The exchange takes effect at once. But the partner stays busy for as long as it would need to
+    serve `clients` members like this one, one after the other.
+    """
+    client = pool.members[member]
+    server = pool.members[partner]
+    if not server.running or server.blocked or not keys_match(pool, member, partner):
+        return
+
+    settings = pool.settings[0]
+    now_ms = pool.clock[0].now_ms
+    entries = settings.scale * (client.list_length + server.list_length)
+    duration_ms = max(1, entries * PUSH_PULL_ENTRY_US // 1000)
+    wait_ms = max(0, server.serving_until_ms - now_ms)
+    if settings.push_pulls_max > 0 and wait_ms // duration_ms >= settings.push_pulls_max:
+        return
+    server.serving_until_ms = now_ms + wait_ms + clients * duration_ms
+    client.exchanges += 1
+
+    # Merging changes the lists, so both are copied first.
+    pushed_names = pool.member_lists[member, : client.list_length].copy()
+    pulled_names = pool.member_lists[partner, : server.list_length].copy()
+    pushed_views = pool.views[member][pushed_names]
+    pulled_views = pool.views[partner][pulled_names]
+
+    for position in range(len(pushed_names)):
+        merge_remote_view(pool, partner, pushed_names[position], pushed_views[position])
+    for position in range(len(pulled_names)):
+        merge_remote_view(pool, member, pulled_names[position], pulled_views[position])
 
 
 @compiled
 def _random_failed_member(pool: PoolArrays, member: int) -> int:
-    """Return a random member that serf lists as failed, by drawing names until one is found."""
-    total = len(pool.members)
-    for _ in range(64):
-        subject = random_below(pool, total)
-        if pool.pairs[member, subject].serf == DEAD:
+    """Return a random name that the member's serf lists as failed. There must be at least one."""
+    for _ in range(FAILED_MEMBER_DRAWS_MAX):
+        subject = random_below(pool, len(pool.members))
+        if pool.pairs[member, subject].serf_state == DEAD:
             return subject
-    chosen, subject = random_below(pool, pool.members[member].failed_n), 0
-    while chosen > 0 or pool.pairs[member, subject].serf != DEAD:
-        chosen -= int(pool.pairs[member, subject].serf == DEAD)
+
+    # Few names have failed, so draw a rank among them, and walk to the name with that rank.
+    rank = random_below(pool, pool.members[member].serf_failed)
+    subject = -1
+    for _ in range(rank + 1):
         subject += 1
+        while pool.pairs[member, subject].serf_state != DEAD:
+            subject += 1
     return subject

@@ -1,37 +1,50 @@
-"""Runs the pool. In each millisecond it applies the script, fires timers and tickers, and reads the sockets."""
+"""Advances a gossip pool in steps of one millisecond.
+
+Each step applies the script's actions, fires the timers and then the tickers, and lets members read
+the packets that wait in their sockets. A *timer* fires once, at the time for which it was set
+(wheel.py). A *ticker* drives a member's probe or gossip loop. It fires once in each interval, at a
+random phase that the member keeps for the whole run.
+"""
 
 from lab.sim.compiled import compiled, compiled_entry_point
 from lab.sim.constants import MESSAGES_PER_MS
-from lab.sim.gossip import probe, script, wheel
-from lab.sim.gossip.exchange import handle_push_pull_timer, handle_reconnect_timer
+from lab.sim.gossip import exchange, packet, probe, rounds, script, wheel
+from lab.sim.gossip.network import SOCKET_ROWS_MAX
 from lab.sim.gossip.rules import expire_suspicion, handle_message
-from lab.sim.gossip.state import NONE, PING, PoolArrays
+from lab.sim.gossip.state import NONE, PoolArrays
 
 
 @compiled_entry_point
 def run_event_loop(pool: PoolArrays, end_ms: int) -> None:
-    """Simulate from the pool's current time to `end_ms`."""
+    """Simulate the pool from its current time up to `end_ms`."""
     clock = pool.clock[0]
-    while clock.now < end_ms:
-        clock.timers_open = 1
+    while clock.now_ms < end_ms:
+        clock.is_firing_timers = True
         script.apply_due_actions(pool)
         _fire_timers(pool)
-        clock.timers_open = 0
+        clock.is_firing_timers = False
+
         _fire_tickers(pool)
-        _read_all_sockets(pool)
-        clock.now += 1
+        _read_pending_sockets(pool)
+        clock.now_ms += 1
 
 
 @compiled
 def _fire_timers(pool: PoolArrays) -> None:
-    total = len(pool.members)
-    timer = wheel.pop_due_timer(pool)
-    while timer != NONE:
-        if timer >= wheel.TIMERS_PER_MEMBER * total:
-            expire_suspicion(pool, timer - wheel.TIMERS_PER_MEMBER * total)
-        elif pool.members[timer % total].running:
-            _fire_member_timer(pool, timer // total, timer % total)
-        timer = wheel.pop_due_timer(pool)
+    """Fire the timers that are due, also those that are set for this millisecond meanwhile."""
+    names = len(pool.members)
+    first_suspicion_timer = wheel.suspicion_timer(pool, 0)
+
+    number = wheel.pop_due_timer(pool)
+    while number != NONE:
+        if number >= first_suspicion_timer:
+            expire_suspicion(pool, number - first_suspicion_timer)
+        else:
+            kind = number // names
+            member = number % names
+            if pool.members[member].running:
+                _fire_member_timer(pool, kind, member)
+        number = wheel.pop_due_timer(pool)
 
 
 @compiled
@@ -39,66 +52,84 @@ def _fire_member_timer(pool: PoolArrays, kind: int, member: int) -> None:
     if kind == wheel.PROBE_TIMER:
         probe.handle_probe_timer(pool, member)
     elif kind == wheel.PUSH_PULL_TIMER:
-        handle_push_pull_timer(pool, member)
+        exchange.handle_push_pull_timer(pool, member)
     elif kind == wheel.RECONNECT_TIMER:
-        handle_reconnect_timer(pool, member)
+        exchange.handle_reconnect_timer(pool, member)
     elif kind == wheel.UNBLOCK_TIMER:
         script.unblock_member(pool, member)
     else:
-        probe.send_nack(pool, member, kind - wheel.RELAY_TIMERS)
+        probe.handle_nack_timer(pool, member, kind - wheel.FIRST_NACK_TIMER)
 
 
 @compiled
 def _fire_tickers(pool: PoolArrays) -> None:
-    """Fire the tickers of the probe loops, then those of the gossip loops."""
-    clock, setting = pool.clock[0], pool.setting[0]
-    phase = clock.now % setting.probe_interval_ms
-    for place in range(pool.probe_starts[phase], pool.probe_starts[phase + 1]):
-        member = pool.by_probe_ms[place]
+    """Fire the probe tickers whose phase has come, and then the gossip tickers."""
+    now_ms = pool.clock[0].now_ms
+    settings = pool.settings[0]
+
+    phase_ms = now_ms % settings.probe_interval_ms
+    for position in range(pool.probe_starts[phase_ms], pool.probe_starts[phase_ms + 1]):
+        member = pool.probe_order[position]
         if pool.members[member].running and not pool.members[member].leaving:
             probe.handle_probe_tick(pool, member)
-    phase = clock.now % setting.gossip_interval_ms
-    for place in range(pool.gossip_starts[phase], pool.gossip_starts[phase + 1]):
-        member = pool.by_gossip_ms[place]
-        if pool.members[member].running and pool.members[member].queued_n > 0:
-            script.handle_gossip_tick(pool, member)
+
+    phase_ms = now_ms % settings.gossip_interval_ms
+    for position in range(pool.gossip_starts[phase_ms], pool.gossip_starts[phase_ms + 1]):
+        member = pool.gossip_order[position]
+        if pool.members[member].running and pool.members[member].queue_length > 0:
+            rounds.handle_gossip_tick(pool, member)
 
 
 @compiled
-def _read_all_sockets(pool: PoolArrays) -> None:
-    """Do one millisecond of work for each member that has something in its socket and is not blocked."""
-    kept, waiting = 0, pool.clock[0].busy_n
-    for place in range(waiting):
-        member = pool.busy[place]
+def _read_pending_sockets(pool: PoolArrays) -> None:
+    """Let each member with a pending socket read for one millisecond, unless it is blocked."""
+    usage = pool.usage[0]
+    pending_at_start = usage.pending_sockets
+
+    kept = 0
+    for position in range(pending_at_start):
+        member = pool.pending_sockets[position]
         process = pool.members[member]
         if process.running and not process.blocked:
             _read_socket(pool, member)
-        process.busy = int(process.running and process.inbox_n > 0)
-        if process.busy:
-            pool.busy[kept] = member
+
+        if process.running and process.socket_rows > 0:
+            pool.pending_sockets[kept] = member
             kept += 1
-    for place in range(waiting, pool.clock[0].busy_n):
-        pool.busy[kept] = pool.busy[place]
+        else:
+            process.is_socket_pending = False
+
+    # The readers' answers may have made more sockets pending. Those are read in the next step.
+    for position in range(pending_at_start, usage.pending_sockets):
+        pool.pending_sockets[kept] = pool.pending_sockets[position]
         kept += 1
-    pool.clock[0].busy_n = kept
+    usage.pending_sockets = kept
 
 
 @compiled
 def _read_socket(pool: PoolArrays, member: int) -> None:
-    """Read as many packets from a member's socket as it can handle in one millisecond."""
-    process, ring, taken = pool.members[member], pool.inbox.shape[1], 0
-    while taken < MESSAGES_PER_MS and process.inbox_n > 0:
-        line = pool.inbox[member, process.inbox_at]
-        process.inbox_at = (process.inbox_at + 1) % ring
-        process.inbox_n -= 1
-        process.inbox_bytes -= line[5]
-        process.waiting = int(process.inbox_n > 0)
-        if line[0] < PING:
-            taken += pool.setting[0].scale
-            handle_message(pool, member, line[0], line[1], line[2], line[3])
+    """Let the member handle as many rows of its socket as it can in one millisecond."""
+    process = pool.members[member]
+    messages_read = 0
+    while messages_read < MESSAGES_PER_MS and process.socket_rows > 0:
+        row = pool.sockets[member, process.socket_start]
+        process.socket_start = (process.socket_start + 1) % SOCKET_ROWS_MAX
+        process.socket_rows -= 1
+        process.socket_bytes -= row[packet.CHARGED_BYTES]
+        process.has_unread = process.socket_rows > 0
+
+        kind = row[packet.KIND]
+        is_gossip = kind < packet.PING
+        if is_gossip:
+            # In a thinned pool, the member would also read about the names that are left out.
+            messages_read += pool.settings[0].scale
+            incarnation = row[packet.INCARNATION]
+            accuser = row[packet.ACCUSER]
+            handle_message(pool, member, kind, row[packet.SUBJECT], incarnation, accuser)
         else:
-            taken += 1
-            for column in range(5):
-                pool.packets[0, 0, column] = line[column]
-            pool.packet_n[0] = 1
-            probe.handle_probe_message(pool, 0, member)
+            # The head becomes a packet of its own. Its gossip follows in the socket's next rows.
+            messages_read += 1
+            for column in range(packet.CHARGED_BYTES):
+                pool.packets[0, packet.HEAD, column] = row[column]
+            pool.packet_rows[0] = 1
+            probe.handle_probe_packet(pool, 0, member)

@@ -1,248 +1,235 @@
-"""Implements the probe loop of a member, which pings one target per interval, asks relays after the timeout, and decides at the deadline.
+"""Implements a member's probe loop, which detects failures.
 
-A blocked loop stops before sending, but its timers keep running. When it wakes up, its deadline has passed, and it accuses the target.
-Source: memberlist state.go:232-521 probe, probeNode; net.go handleIndirectPing.
+In each interval, the *prober* pings the next *target* of its shuffled list. If no ack comes within
+the time-out, it asks a few *relays* to ping the target, and also tries TCP. A relay passes the ack
+on, or else sends a *nack*, which shows that the prober itself can still be reached. If nothing has
+come from the target by the deadline, the prober suspects it.
+
+A blocked loop stops before it sends, but its timers keep running. When it wakes up, its deadline
+may have passed, and it then accuses a healthy target.
+
+Source: memberlist state.go:232-521 probe and probeNode; net.go handleIndirectPing.
 """
 
+from lab.sim import constants
 from lab.sim.compiled import compiled
-from lab.sim.constants import ACCUSATION_BYTES, ACK_BYTES, INDIRECT_BYTES, NACK_BYTES, PING_BYTES, RELAY_DELAY_MS
-from lab.sim.gossip.network import handle_gossip, open_packet, send_with_gossip, transmit_packet
-from lab.sim.gossip.rng import random_below
+from lab.sim.gossip import packet, views
+from lab.sim.gossip.network import handle_gossip, keys_match, send_packet, send_with_gossip
+from lab.sim.gossip.packet import ACK, HEAD, INDIRECT_PING, NACK, PING, open_packet
 from lab.sim.gossip.rules import change_health_score, handle_message
-from lab.sim.gossip.state import ACK, ALIVE, DEAD, INCARNATION_SHIFT, INDIRECT, NACK, NONE, PING, STATE_BITS, SUSPECT, PoolArrays
-from lab.sim.gossip.views import keys_match, reset_probe_list, state_of
-from lab.sim.gossip.wheel import PROBE_TIMER, RELAY_TIMERS, cancel_timer, member_timer, set_timer
+from lab.sim.gossip.state import ALIVE, NONE, SUSPECT, PoolArrays
+from lab.sim.gossip.wheel import (
+    FIRST_NACK_TIMER,
+    PROBE_TIMER,
+    cancel_timer,
+    member_timer,
+    set_timer,
+)
 
-IDLE, PING_BLOCKED, PING_SENT, RELAYS_BLOCKED, RELAYS_ASKED = range(5)
-"""These are the phases of a probe. In PING_BLOCKED and RELAYS_BLOCKED, the loop is blocked before it can send."""
+IDLE, PING_DUE, PING_SENT, RELAYS_DUE, RELAYS_ASKED = range(5)
+"""A probe goes through these phases in order. Only a blocked prober stays in one that is DUE."""
 
 
 @compiled
 def handle_probe_tick(pool: PoolArrays, member: int) -> None:
-    """Handle a tick of a member's probe loop. While the loop is busy, one tick is kept and further ones are dropped."""
+    """Start a probe. While the last one is running, one tick is kept and further ones are lost."""
     if pool.members[member].phase == IDLE:
         _start_probe(pool, member)
     else:
-        pool.members[member].tick_waits = 1
+        pool.members[member].probe_tick_kept = True
+
+
+@compiled
+def handle_probe_timer(pool: PoolArrays, member: int) -> None:
+    """Take the next step after a kept tick, after the ping's time-out, or at the deadline."""
+    prober = pool.members[member]
+    if prober.phase == IDLE and prober.probe_tick_kept:
+        prober.probe_tick_kept = False
+        _start_probe(pool, member)
+    elif prober.phase == PING_SENT:
+        prober.phase = RELAYS_DUE
+        if not prober.blocked:
+            _ask_relays(pool, member)
+    elif prober.phase == RELAYS_ASKED:
+        _decide_at_deadline(pool, member)
+
+
+@compiled
+def handle_probe_packet(pool: PoolArrays, slot: int, member: int) -> None:
+    """Let the member handle a ping, an ack, a nack or a request for an indirect ping."""
+    kind = pool.packets[slot, HEAD, packet.KIND]
+    if kind == PING:
+        _handle_ping(pool, slot, member)
+    elif kind == ACK:
+        _handle_ack(pool, slot, member)
+    elif kind == NACK:
+        _count_nack(pool, member, pool.packets[slot, HEAD, packet.SERIAL])
+    elif kind == INDIRECT_PING:
+        _relay_ping(pool, slot, member)
+
+
+@compiled
+def resume_blocked_probe(pool: PoolArrays, member: int) -> None:
+    """Send what the member's probe was about to send while the member was blocked."""
+    phase = pool.members[member].phase
+    if phase == PING_DUE:
+        _send_ping(pool, member)
+    elif phase == RELAYS_DUE:
+        _ask_relays(pool, member)
+
+
+# The prober's steps
 
 
 @compiled
 def _start_probe(pool: PoolArrays, member: int) -> None:
-    """Choose the next member of the shuffled list and ping it."""
-    target, prober = _next_target(pool, member), pool.members[member]
+    target = _next_target(pool, member)
     if target == NONE:
         return
-    heard = pool.heard[member, target]
-    prober.target, prober.target_inc, prober.target_state = target, heard >> INCARNATION_SHIFT, heard & STATE_BITS
+
+    prober = pool.members[member]
+    prober.target = target
+    prober.target_incarnation = views.incarnation_of(pool, member, target)
+    prober.target_state = views.state_of(pool, member, target)
     prober.serial += 1
-    prober.deadline_ms = pool.clock[0].now + pool.setting[0].probe_interval_ms * (prober.score + 1)
-    prober.expected = prober.nacks = 0
-    prober.phase = PING_BLOCKED
+    prober.nacks_expected = 0
+    prober.nacks = 0
+
+    # A prober with a bad health score may be slow itself, so it gives the target more time.
+    duration_ms = pool.settings[0].probe_interval_ms * (prober.health_score + 1)
+    prober.deadline_ms = pool.clock[0].now_ms + duration_ms
+
+    prober.phase = PING_DUE
     if not prober.blocked:
         _send_ping(pool, member)
 
 
 @compiled
 def _next_target(pool: PoolArrays, member: int) -> int:
-    """Return the next target, round robin over the shuffled list. Dead members and the prober itself are skipped without using the tick."""
-    prober, checked = pool.members[member], 0
-    while checked < prober.list_n:
-        checked += 1
-        if prober.probe_at >= prober.list_n:
-            _finish_list_pass(pool, member)
+    """Return the next name of the member's list that is neither dead nor its own, or NONE."""
+    prober = pool.members[member]
+    steps = 0
+    while steps < prober.list_length:
+        steps += 1
+        if prober.list_position >= prober.list_length:
+            _finish_lap(pool, member)
             continue
-        subject = pool.order[member, prober.probe_at]
-        prober.probe_at += 1
-        if subject != member and state_of(pool, member, subject) < DEAD:
+
+        subject = pool.member_lists[member, prober.list_position]
+        prober.list_position += 1
+        if subject != member and views.state_of(pool, member, subject) in (ALIVE, SUSPECT):
             return int(subject)
     return NONE
 
 
 @compiled
-def _finish_list_pass(pool: PoolArrays, member: int) -> None:
-    """Finish a pass over the member list. If each name represents k members, k passes count as one."""
+def _finish_lap(pool: PoolArrays, member: int) -> None:
+    """Go back to the start of the member's list, and reset the list after a complete lap."""
     prober = pool.members[member]
-    prober.probe_at = 0
-    prober.laps = (prober.laps + 1) % pool.setting[0].scale
+    prober.list_position = 0
+
+    # If each name represents k members, a lap over the complete list takes k laps over this one.
+    prober.laps = (prober.laps + 1) % pool.settings[0].scale
     if prober.laps == 0:
-        reset_probe_list(pool, member)
+        views.reset_member_list(pool, member)
 
 
 @compiled
 def _send_ping(pool: PoolArrays, member: int) -> None:
-    """Send the ping; to a suspect the Buddy system adds the accusation instead of other gossip."""
-    prober, setting = pool.members[member], pool.setting[0]
-    target = prober.target
+    """Ping the target directly, and start the time-out unless the ack comes at once."""
+    prober = pool.members[member]
+    settings = pool.settings[0]
     prober.pings += 1
     prober.phase = PING_SENT
+
     open_packet(pool, 0, PING, member, member, NONE, prober.serial)
-    if setting.buddy and prober.target_state == SUSPECT:
-        accusation = pool.packets[0, 1]
-        accusation[0], accusation[1], accusation[2], accusation[3] = SUSPECT, target, prober.target_inc, member
-        pool.packet_n[0] = 2
-        arrived = transmit_packet(pool, 0, target, PING_BYTES + ACCUSATION_BYTES)
+    if settings.buddy and prober.target_state == SUSPECT:
+        # Lifeguard's Buddy System tells a suspect of the accusation, in place of other gossip.
+        accusation = pool.packets[0, HEAD + 1]
+        accusation[packet.KIND] = SUSPECT
+        accusation[packet.SUBJECT] = prober.target
+        accusation[packet.INCARNATION] = prober.target_incarnation
+        accusation[packet.ACCUSER] = member
+        pool.packet_rows[0] += 1
+        payload_bytes = constants.PING_BYTES + constants.ACCUSATION_BYTES
+        is_read = send_packet(pool, 0, prober.target, payload_bytes)
     else:
-        arrived = send_with_gossip(pool, 0, target, PING_BYTES)
-    if arrived:
-        _handle_ping(pool, 0, target)
-    if prober.phase == PING_SENT and pool.clock[0].now >= prober.deadline_ms:
-        _ask_relays(pool, member)
-    elif prober.phase == PING_SENT:
-        set_timer(pool, member_timer(pool, PROBE_TIMER, member), min(pool.clock[0].now + setting.probe_timeout_ms, prober.deadline_ms))
+        is_read = send_with_gossip(pool, 0, prober.target, constants.PING_BYTES)
+    if is_read:
+        _handle_ping(pool, 0, prober.target)
 
-
-@compiled
-def handle_probe_message(pool: PoolArrays, slot: int, member: int) -> None:
-    """Handle the ping, ack or nack at the start of a packet."""
-    kind = pool.packets[slot, 0, 0]
-    if kind == PING:
-        _handle_ping(pool, slot, member)
-    elif kind == ACK:
-        _handle_ack(pool, slot, member)
-    elif kind == NACK:
-        _count_nack(pool, member, pool.packets[slot, 0, 4])
-    elif kind == INDIRECT:
-        _relay_ping(pool, slot, member)
-
-
-@compiled
-def _handle_ping(pool: PoolArrays, slot: int, member: int) -> None:
-    """Answer a ping with an ack, and then read the gossip that came with it."""
-    sender, origin, relay, serial = pool.packets[slot, 0, 1], pool.packets[slot, 0, 2], pool.packets[slot, 0, 3], pool.packets[slot, 0, 4]
-    other = 1 - slot
-    open_packet(pool, other, ACK, member, origin, relay, serial)
-    arrived = send_with_gossip(pool, other, sender, ACK_BYTES)
-    handle_gossip(pool, slot, member)
-    if arrived:
-        _handle_ack(pool, other, sender)
-
-
-@compiled
-def _handle_ack(pool: PoolArrays, slot: int, member: int) -> None:
-    """Handle an ack at the prober, or at a relay, which passes it on."""
-    origin, relay, serial = pool.packets[slot, 0, 2], pool.packets[slot, 0, 3], pool.packets[slot, 0, 4]
-    handle_gossip(pool, slot, member)
-    if relay == NONE:
-        _accept_ack(pool, member, serial)
+    if prober.phase != PING_SENT:  # The ack has already ended the probe.
         return
-    job = pool.relays[origin, relay]
-    if job.relay != member or job.serial != serial or job.done:
-        return
-    job.done = 1
-    cancel_timer(pool, member_timer(pool, RELAY_TIMERS + relay, origin))
-    open_packet(pool, slot, ACK, member, origin, NONE, serial)
-    if send_with_gossip(pool, slot, origin, ACK_BYTES):
-        handle_gossip(pool, slot, origin)
-        _accept_ack(pool, origin, serial)
-
-
-@compiled
-def _accept_ack(pool: PoolArrays, member: int, serial: int) -> None:
-    """End a probe that was answered in time."""
-    prober = pool.members[member]
-    if prober.serial == serial and prober.phase >= PING_SENT and pool.clock[0].now <= prober.deadline_ms:
-        change_health_score(pool, member, -1)
-        _finish_probe(pool, member)
-
-
-@compiled
-def _finish_probe(pool: PoolArrays, member: int) -> None:
-    """Go back to waiting for ticks. A tick that came meanwhile counts now."""
-    pool.members[member].phase = IDLE
-    timer = member_timer(pool, PROBE_TIMER, member)
-    cancel_timer(pool, timer)
-    if pool.members[member].tick_waits:
-        set_timer(pool, timer, pool.clock[0].now)
-
-
-@compiled
-def handle_probe_timer(pool: PoolArrays, member: int) -> None:
-    """Handle the probe loop's timer, which stands for a kept tick, the ping's timeout, or the deadline."""
-    prober = pool.members[member]
-    if prober.phase == IDLE and prober.tick_waits:
-        prober.tick_waits = 0
-        _start_probe(pool, member)
-    elif prober.phase == PING_SENT:
-        prober.phase = RELAYS_BLOCKED
-        if not prober.blocked:
-            _ask_relays(pool, member)
-    elif prober.phase == RELAYS_ASKED:
-        _handle_probe_deadline(pool, member)
-
-
-@compiled
-def resume_blocked_probe(pool: PoolArrays, member: int) -> None:
-    """Send what a member was about to send when it was blocked."""
-    phase = pool.members[member].phase
-    if phase == PING_BLOCKED:
-        _send_ping(pool, member)
-    elif phase == RELAYS_BLOCKED:
+    now_ms = pool.clock[0].now_ms
+    if now_ms >= prober.deadline_ms:
         _ask_relays(pool, member)
+    else:
+        due_ms = min(now_ms + settings.probe_timeout_ms, prober.deadline_ms)
+        set_timer(pool, member_timer(pool, PROBE_TIMER, member), due_ms)
 
 
 @compiled
 def _ask_relays(pool: PoolArrays, member: int) -> None:
-    """Send indirect pings through random members that seem alive, and a direct ping over TCP."""
-    prober, setting, count = pool.members[member], pool.setting[0], 0
+    """Ask for indirect pings. Whether the ping over TCP succeeds is worked out at the deadline."""
+    prober = pool.members[member]
     prober.phase = RELAYS_ASKED
-    prober.indirect_ms = pool.clock[0].now
-    for _ in range(3 * prober.list_n):
-        if count >= setting.relays:
-            break
-        relay = pool.order[member, random_below(pool, prober.list_n)]
-        if relay in (member, prober.target) or state_of(pool, member, relay) != ALIVE or _is_relay_asked(pool, member, relay, count):
-            continue
-        job = pool.relays[member, count]
-        job.relay, job.serial, job.done = relay, prober.serial, 0
-        count += 1
-    prober.expected = count if setting.probe_lha else 0
-    for number in range(count):
-        open_packet(pool, 0, INDIRECT, member, number, prober.target, prober.serial)
-        relay = pool.relays[member, number].relay
-        if send_with_gossip(pool, 0, relay, INDIRECT_BYTES):
+    prober.relays_asked_ms = pool.clock[0].now_ms
+
+    relay_count = _choose_relays(pool, member)
+    prober.nacks_expected = relay_count if pool.settings[0].lha_probe else 0
+    for number in range(relay_count):
+        relay = pool.relay_requests[member, number].relay
+        open_packet(pool, 0, INDIRECT_PING, member, prober.target, number, prober.serial)
+        if send_with_gossip(pool, 0, relay, constants.INDIRECT_BYTES):
             _relay_ping(pool, 0, relay)
-    if prober.phase == RELAYS_ASKED and pool.clock[0].now >= prober.deadline_ms:
-        _handle_probe_deadline(pool, member)
-    elif prober.phase == RELAYS_ASKED:
+
+    if prober.phase != RELAYS_ASKED:  # An ack through a relay has already ended the probe.
+        return
+    if pool.clock[0].now_ms >= prober.deadline_ms:
+        _decide_at_deadline(pool, member)
+    else:
         set_timer(pool, member_timer(pool, PROBE_TIMER, member), prober.deadline_ms)
 
 
 @compiled
-def _is_relay_asked(pool: PoolArrays, member: int, relay: int, count: int) -> bool:
-    is_asked = False
-    for number in range(count):
-        is_asked = is_asked or pool.relays[member, number].relay == relay
-    return is_asked
+def _choose_relays(pool: PoolArrays, member: int) -> int:
+    """Fill the member's `relay_requests` with random members that seem alive. Return how many."""
+    prober = pool.members[member]
+    chosen = 0
+    for _ in range(views.DRAWS_PER_NAME * prober.list_length):
+        if chosen >= pool.settings[0].relays:
+            break
+
+        relay = views.random_listed_name(pool, member)
+        if relay in (member, prober.target) or views.state_of(pool, member, relay) != ALIVE:
+            continue
+        if _is_chosen_relay(pool, member, relay, chosen):
+            continue
+
+        request = pool.relay_requests[member, chosen]
+        request.relay = relay
+        request.serial = prober.serial
+        request.is_answered = False
+        chosen += 1
+    return chosen
 
 
 @compiled
-def _relay_ping(pool: PoolArrays, slot: int, member: int) -> None:
-    """Ping the target on behalf of another member, and report back if it does not answer."""
-    asker, number, target, serial = pool.packets[slot, 0, 1], pool.packets[slot, 0, 2], pool.packets[slot, 0, 3], pool.packets[slot, 0, 4]
-    setting, job, other = pool.setting[0], pool.relays[asker, number], 1 - slot
-    open_packet(pool, other, PING, member, asker, number, serial)
-    arrived = send_with_gossip(pool, other, target, PING_BYTES)
-    handle_gossip(pool, slot, member)
-    if setting.probe_lha and job.serial == serial and job.relay == member:
-        set_timer(pool, member_timer(pool, RELAY_TIMERS + number, asker), pool.clock[0].now + setting.nack_ms + RELAY_DELAY_MS)
-    if arrived:
-        _handle_ping(pool, other, target)
+def _is_chosen_relay(pool: PoolArrays, member: int, relay: int, chosen: int) -> bool:
+    is_chosen = False
+    for number in range(chosen):  # Numba cannot compile `any` with a generator.
+        is_chosen |= pool.relay_requests[member, number].relay == relay
+    return is_chosen
 
 
 @compiled
-def send_nack(pool: PoolArrays, asker: int, number: int) -> None:
-    """Tell the prober that the target did not answer the relay in time, so that it knows that at least the relay works."""
-    job = pool.relays[asker, number]
-    relay = pool.members[job.relay]
-    if not relay.running or job.done:
-        return
-    if relay.blocked:
-        set_timer(pool, member_timer(pool, RELAY_TIMERS + number, asker), relay.block_end_ms + 1)
-        return
-    open_packet(pool, 0, NACK, job.relay, asker, NONE, job.serial)
-    if send_with_gossip(pool, 0, asker, NACK_BYTES):
-        handle_gossip(pool, 0, asker)
-        _count_nack(pool, asker, job.serial)
+def _accept_ack(pool: PoolArrays, member: int, serial: int) -> None:
+    """End the member's probe, if the ack belongs to it and has come in time."""
+    prober = pool.members[member]
+    is_awaited = prober.serial == serial and prober.phase >= PING_SENT
+    if is_awaited and pool.clock[0].now_ms <= prober.deadline_ms:
+        change_health_score(pool, member, -1)
+        _finish_probe(pool, member)
 
 
 @compiled
@@ -253,21 +240,126 @@ def _count_nack(pool: PoolArrays, member: int, serial: int) -> None:
 
 
 @compiled
-def _handle_probe_deadline(pool: PoolArrays, member: int) -> None:
-    """Suspect the target after the deadline has passed without an ack, unless it is reachable over TCP."""
+def _decide_at_deadline(pool: PoolArrays, member: int) -> None:
+    """End a probe that got no ack, and suspect the target unless it answered over TCP."""
     prober = pool.members[member]
-    if _reachable_by_tcp(pool, member):
+    if _has_answered_over_tcp(pool, member):
         change_health_score(pool, member, -1)
     else:
-        change_health_score(pool, member, prober.expected - prober.nacks if prober.expected > 0 else 1)
-        handle_message(pool, member, SUSPECT, prober.target, prober.target_inc, member)
+        # Each missing nack points to the prober itself. Without nacks, every failed probe does.
+        penalty = prober.nacks_expected - prober.nacks if prober.nacks_expected > 0 else 1
+        change_health_score(pool, member, penalty)
+        handle_message(pool, member, SUSPECT, prober.target, prober.target_incarnation, member)
     _finish_probe(pool, member)
 
 
 @compiled
-def _reachable_by_tcp(pool: PoolArrays, member: int) -> bool:
-    """Return whether the target worked at some time between the fallback ping and the deadline."""
-    prober, target = pool.members[member], pool.members[pool.members[member].target]
-    if not target.running or not keys_match(pool, member, prober.target) or prober.blocked or prober.indirect_ms >= prober.deadline_ms:
+def _has_answered_over_tcp(pool: PoolArrays, member: int) -> bool:
+    """Return whether the target worked at some time between the ping over TCP and the deadline."""
+    prober = pool.members[member]
+    if prober.blocked or prober.relays_asked_ms >= prober.deadline_ms:
         return False
-    return not target.blocked or target.woke_ms >= prober.indirect_ms
+
+    target = pool.members[prober.target]
+    if not target.running or not keys_match(pool, member, prober.target):
+        return False
+    return not target.blocked or target.woke_ms >= prober.relays_asked_ms
+
+
+@compiled
+def _finish_probe(pool: PoolArrays, member: int) -> None:
+    """Let the loop wait for its next tick, or go on at once if it has kept one."""
+    prober = pool.members[member]
+    prober.phase = IDLE
+
+    timer = member_timer(pool, PROBE_TIMER, member)
+    if prober.probe_tick_kept:
+        set_timer(pool, timer, pool.clock[0].now_ms)
+    else:
+        cancel_timer(pool, timer)
+
+
+# The steps of the target and of the relays
+
+
+@compiled
+def _handle_ping(pool: PoolArrays, slot: int, member: int) -> None:
+    """Answer a ping with an ack, and then read the gossip that came with the ping."""
+    sender = pool.packets[slot, HEAD, packet.SENDER]
+    prober = pool.packets[slot, HEAD, packet.PROBER]
+    relay_number = pool.packets[slot, HEAD, packet.RELAY_NUMBER]
+    serial = pool.packets[slot, HEAD, packet.SERIAL]
+
+    ack_slot = 1 - slot
+    open_packet(pool, ack_slot, ACK, member, prober, relay_number, serial)
+    is_read = send_with_gossip(pool, ack_slot, sender, constants.ACK_BYTES)
+    handle_gossip(pool, slot, member)
+    if is_read:
+        _handle_ack(pool, ack_slot, sender)
+
+
+@compiled
+def _handle_ack(pool: PoolArrays, slot: int, member: int) -> None:
+    """Handle an ack at the prober, or at a relay, which passes it on to the prober."""
+    prober = pool.packets[slot, HEAD, packet.PROBER]
+    relay_number = pool.packets[slot, HEAD, packet.RELAY_NUMBER]
+    serial = pool.packets[slot, HEAD, packet.SERIAL]
+
+    handle_gossip(pool, slot, member)
+    if relay_number == NONE:
+        _accept_ack(pool, member, serial)
+        return
+
+    # The ack may have waited in a socket, and a later probe may have replaced the request.
+    request = pool.relay_requests[prober, relay_number]
+    if request.relay != member or request.serial != serial or request.is_answered:
+        return
+    request.is_answered = True
+    cancel_timer(pool, member_timer(pool, FIRST_NACK_TIMER + relay_number, prober))
+
+    open_packet(pool, slot, ACK, member, prober, NONE, serial)
+    if send_with_gossip(pool, slot, prober, constants.ACK_BYTES):
+        handle_gossip(pool, slot, prober)
+        _accept_ack(pool, prober, serial)
+
+
+@compiled
+def _relay_ping(pool: PoolArrays, slot: int, member: int) -> None:
+    """Ping the target on behalf of the prober, and plan a nack in case no ack comes."""
+    prober = pool.packets[slot, HEAD, packet.SENDER]
+    target = pool.packets[slot, HEAD, packet.TARGET]
+    relay_number = pool.packets[slot, HEAD, packet.RELAY_NUMBER]
+    serial = pool.packets[slot, HEAD, packet.SERIAL]
+
+    ping_slot = 1 - slot
+    open_packet(pool, ping_slot, PING, member, prober, relay_number, serial)
+    is_read = send_with_gossip(pool, ping_slot, target, constants.PING_BYTES)
+    handle_gossip(pool, slot, member)
+
+    settings = pool.settings[0]
+    request = pool.relay_requests[prober, relay_number]
+    if settings.lha_probe and request.serial == serial and request.relay == member:
+        due_ms = pool.clock[0].now_ms + settings.nack_ms + constants.RELAY_DELAY_MS
+        set_timer(pool, member_timer(pool, FIRST_NACK_TIMER + relay_number, prober), due_ms)
+
+    if is_read:
+        _handle_ping(pool, ping_slot, target)
+
+
+@compiled
+def handle_nack_timer(pool: PoolArrays, prober: int, relay_number: int) -> None:
+    """Let a relay tell the prober that the target has not answered in time."""
+    request = pool.relay_requests[prober, relay_number]
+    relay = pool.members[request.relay]
+    if not relay.running or request.is_answered:
+        return
+
+    if relay.blocked:
+        timer = member_timer(pool, FIRST_NACK_TIMER + relay_number, prober)
+        set_timer(pool, timer, relay.blocked_until_ms + 1)
+        return
+
+    open_packet(pool, 0, NACK, request.relay, prober, NONE, request.serial)
+    if send_with_gossip(pool, 0, prober, constants.NACK_BYTES):
+        handle_gossip(pool, 0, prober)
+        _count_nack(pool, prober, request.serial)

@@ -1,166 +1,155 @@
-"""Applies scripted actions to members at given times, and lets members start, wake up and gossip."""
+"""Applies the *script*, which is everything that the outside world does to a pool's members.
+
+The script is an array with one action per row, sorted by time. For example, the row
+(5000, BLOCK, 3, 8000) takes the CPU from member 3 between second 5 and second 8. The actions are:
+
+* START starts the process. The argument is the member that it joins through, or NONE.
+* KILL ends the process without a word to the others.
+* LEAVE lets the member announce that it leaves. It goes on running until it is killed.
+* BLOCK blocks the member. The argument is when that ends, in ms.
+* SET_KEY gives the member the gossip key in the argument; 0 is plaintext.
+* ACCEPT_KEYS sets the keys that the member accepts. The argument has one bit for each.
+* ANNOUNCE lets the member announce itself again, as after a change of its tags.
+"""
 
 from lab.sim.compiled import compiled, compiled_entry_point
-from lab.sim.gossip import probe
 from lab.sim.gossip.broadcasts import enqueue
 from lab.sim.gossip.exchange import handle_push_pull_timer, join_pool
-from lab.sim.gossip.network import handle_gossip, mark_socket_pending, open_packet, send_with_gossip
+from lab.sim.gossip.network import mark_socket_pending
+from lab.sim.gossip.probe import resume_blocked_probe
 from lab.sim.gossip.rng import random_below
+from lab.sim.gossip.rounds import resume_blocked_gossip
 from lab.sim.gossip.rules import announce_alive
 from lab.sim.gossip.state import ALIVE, DEAD, LEFT, NONE, PUSH_PULL_MS, PoolArrays
-from lab.sim.gossip.views import add_to_probe_list, is_gossip_target, reset_probe_list, set_view
-from lab.sim.gossip.wheel import PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, member_timer, set_timer
+from lab.sim.gossip.views import add_to_member_list, reset_member_list, set_view
+from lab.sim.gossip.wheel import (
+    PUSH_PULL_TIMER,
+    RECONNECT_TIMER,
+    UNBLOCK_TIMER,
+    member_timer,
+    set_timer,
+)
 
 START, KILL, LEAVE, BLOCK, SET_KEY, ACCEPT_KEYS, ANNOUNCE = range(7)
-"""These are the actions, some with an argument. START: the member to join through, or NONE. BLOCK: when it ends, in ms. SET_KEY: the
-gossip key, 0 for plaintext. ACCEPT_KEYS: one bit for each accepted key. These two may come before START. ANNOUNCE makes a member announce
-itself again, as after a change of its tags."""
+AT_MS, ACTION, MEMBER, ARGUMENT = range(4)
+"""A row of the script has these columns."""
+FIRST_INCARNATION = 1
+
+
+@compiled_entry_point
+def start_steady_pool(pool: PoolArrays, count: int) -> None:
+    """Start the first `count` members as if they had been running for a long time.
+
+    They know each other, have nothing to broadcast, and are at random points of their loops.
+    """
+    scale = pool.settings[0].scale
+    for member in range(count):
+        process = pool.members[member]
+        process.running = True
+        process.incarnation = FIRST_INCARNATION
+        process.serf_alive = count
+        process.list_length = count
+
+        for subject in range(count):
+            set_view(pool, member, subject, ALIVE, FIRST_INCARNATION)
+            pool.pairs[member, subject].serf_state = ALIVE
+            pool.member_lists[member, subject] = subject
+        reset_member_list(pool, member)
+
+        process.list_position = random_below(pool, count)
+        if scale > 1:
+            process.laps = random_below(pool, scale)
+        _start_timers(pool, member, random_below(pool, pool.by_pool_size[count, PUSH_PULL_MS]))
 
 
 @compiled
 def apply_due_actions(pool: PoolArrays) -> None:
-    """Apply the scripted actions that are due in this millisecond."""
-    clock = pool.clock[0]
-    while clock.script_at < len(pool.script) and pool.script[clock.script_at, 0] <= clock.now:
-        line = pool.script[clock.script_at]
-        clock.script_at += 1
-        action, member, argument = line[1], line[2], line[3]
-        if action == START:
-            _start_member(pool, member, argument)
-        elif action == SET_KEY:
-            pool.members[member].key = argument
-        elif action == ACCEPT_KEYS:
-            pool.members[member].accepts = argument
-        elif pool.members[member].running:
-            _apply_to_running_member(pool, action, member, argument)
+    """Apply the actions of the script whose time has come."""
+    usage = pool.usage[0]
+    now_ms = pool.clock[0].now_ms
+    while usage.script < len(pool.script) and pool.script[usage.script, AT_MS] <= now_ms:
+        row = pool.script[usage.script]
+        usage.script += 1
+
+        # A member can get its keys before it starts. All later actions need a running process.
+        process = pool.members[row[MEMBER]]
+        if row[ACTION] == START:
+            _start_member(pool, row[MEMBER], row[ARGUMENT])
+        elif row[ACTION] == SET_KEY:
+            process.key = row[ARGUMENT]
+        elif row[ACTION] == ACCEPT_KEYS:
+            process.accepted_keys = row[ARGUMENT]
+        elif process.running:
+            _apply_to_running_member(pool, row[ACTION], row[MEMBER], row[ARGUMENT])
+
+
+@compiled
+def unblock_member(pool: PoolArrays, member: int) -> None:
+    """End a BLOCK. The member's loops continue first, and only then does it read its socket."""
+    process = pool.members[member]
+    process.blocked = False
+    process.woke_ms = pool.clock[0].now_ms
+
+    resume_blocked_probe(pool, member)
+    resume_blocked_gossip(pool, member)
+    if process.push_pull_kept:
+        process.push_pull_kept = False
+        handle_push_pull_timer(pool, member)
+
+    if process.socket_rows > 0:
+        mark_socket_pending(pool, member)
 
 
 @compiled
 def _apply_to_running_member(pool: PoolArrays, action: int, member: int, argument: int) -> None:
     process = pool.members[member]
     if action == KILL:
-        process.running = process.blocked = process.waiting = process.inbox_n = 0
-        process.ended_ms = pool.clock[0].now
+        process.running = False
+        process.blocked = False
+        process.has_unread = False
+        process.socket_rows = 0
+        process.ended_ms = pool.clock[0].now_ms
     elif action == LEAVE and not process.leaving:
-        process.leaving = 1
-        enqueue(pool, member, member, LEFT, process.inc, member)
-        set_view(pool, member, member, DEAD, process.inc)
+        process.leaving = True
+        enqueue(pool, member, member, LEFT, process.incarnation, member)
+        set_view(pool, member, member, DEAD, process.incarnation)
     elif action == BLOCK:
-        process.blocked = 1
-        process.block_end_ms = max(process.block_end_ms, argument)
-        set_timer(pool, member_timer(pool, UNBLOCK_TIMER, member), process.block_end_ms)
+        process.blocked = True
+        process.blocked_until_ms = max(process.blocked_until_ms, argument)
+        set_timer(pool, member_timer(pool, UNBLOCK_TIMER, member), process.blocked_until_ms)
     elif action == ANNOUNCE:
-        announce_alive(pool, member, process.inc + 1)
+        announce_alive(pool, member, process.incarnation + 1)
 
 
 @compiled
-def _start_member(pool: PoolArrays, member: int, home: int) -> None:
-    """Start a process: it announces itself and joins."""
+def _start_member(pool: PoolArrays, member: int, joins_through: int) -> None:
+    """Start a process that knows only itself, and let it join. A name can start only once."""
     process = pool.members[member]
     if process.running or process.ended_ms != NONE:
         return
-    process.running = process.inc = process.alive_n = 1
-    process.home = home
-    add_to_probe_list(pool, member, member)
-    set_view(pool, member, member, ALIVE, 1)
-    pool.pairs[member, member].serf = ALIVE
-    enqueue(pool, member, member, ALIVE, 1, member)
-    _start_member_timers(pool, member, random_below(pool, pool.tables[1, PUSH_PULL_MS]) + pool.tables[1, PUSH_PULL_MS])
+
+    process.running = True
+    process.incarnation = FIRST_INCARNATION
+    process.joins_through = joins_through
+
+    add_to_member_list(pool, member, member)
+    set_view(pool, member, member, ALIVE, FIRST_INCARNATION)
+    pool.pairs[member, member].serf_state = ALIVE
+    process.serf_alive = 1
+    enqueue(pool, member, member, ALIVE, FIRST_INCARNATION, member)
+
+    # The first push/pull follows a random delay and one whole interval (memberlist state.go
+    # pushPullTrigger).
+    interval_ms = pool.by_pool_size[1, PUSH_PULL_MS]
+    _start_timers(pool, member, random_below(pool, interval_ms) + interval_ms)
     join_pool(pool, member)
 
 
 @compiled
-def _start_member_timers(pool: PoolArrays, member: int, first_ms: int) -> None:
-    """Schedule the first push/pull after `first_ms`, and serf's reconnect at a random time. Source: memberlist state.go pushPullTrigger."""
-    set_timer(pool, member_timer(pool, PUSH_PULL_TIMER, member), pool.clock[0].now + first_ms)
-    set_timer(pool, member_timer(pool, RECONNECT_TIMER, member), pool.clock[0].now + 1 + random_below(pool, pool.setting[0].reconnect_ms))
+def _start_timers(pool: PoolArrays, member: int, push_pull_after_ms: int) -> None:
+    """Schedule the member's first push/pull, and its first reconnect at a random time."""
+    now_ms = pool.clock[0].now_ms
+    set_timer(pool, member_timer(pool, PUSH_PULL_TIMER, member), now_ms + push_pull_after_ms)
 
-
-@compiled_entry_point
-def start_steady_pool(pool: PoolArrays, count: int) -> None:
-    """Start the first `count` members in a steady pool: they know each other, have no messages queued, and are at random points of their
-    probe laps.
-    """
-    for member in range(count):
-        process = pool.members[member]
-        process.running = process.inc = 1
-        process.alive_n = process.list_n = count
-        for subject in range(count):
-            set_view(pool, member, subject, ALIVE, 1)
-            pool.pairs[member, subject].serf = ALIVE
-            pool.order[member, subject] = subject
-        reset_probe_list(pool, member)
-        process.probe_at = random_below(pool, count)
-        if pool.setting[0].scale > 1:
-            process.laps = random_below(pool, pool.setting[0].scale)
-        _start_member_timers(pool, member, random_below(pool, pool.tables[count, PUSH_PULL_MS]))
-
-
-@compiled
-def unblock_member(pool: PoolArrays, member: int) -> None:
-    """Unblock a member: its loops continue, and then it reads its socket."""
-    process = pool.members[member]
-    process.blocked = 0
-    process.woke_ms = pool.clock[0].now
-    probe.resume_blocked_probe(pool, member)
-    rounds, process.gossip_waits = process.gossip_waits, 0
-    for _ in range(rounds):
-        _send_gossip_round(pool, member)
-    if process.exchange_waits:
-        process.exchange_waits = 0
-        handle_push_pull_timer(pool, member)
-    if process.inbox_n > 0:
-        mark_socket_pending(pool, member)
-
-
-@compiled
-def handle_gossip_tick(pool: PoolArrays, member: int) -> None:
-    """Handle a tick of a member's gossip loop. A blocked loop has stopped before its first packet, and keeps one more tick."""
-    if pool.members[member].blocked:
-        pool.members[member].gossip_waits = min(2, pool.members[member].gossip_waits + 1)
-    else:
-        _send_gossip_round(pool, member)
-
-
-@compiled
-def _send_gossip_round(pool: PoolArrays, member: int) -> None:
-    """Send a packet of broadcasts to each of a few random members that are alive, suspect, or dead for a short time.
-
-    Source: memberlist state.go:590 gossip.
-    """
-    for number in range(_choose_gossip_targets(pool, member)):
-        if pool.members[member].queued_n == 0:
-            return
-        target = pool.chosen[number]
-        open_packet(pool, 0, NONE, member, NONE, NONE, NONE)
-        if send_with_gossip(pool, 0, target, 0):
-            handle_gossip(pool, 0, target)
-
-
-@compiled
-def _choose_gossip_targets(pool: PoolArrays, member: int) -> int:
-    """Choose different targets for a round, put them into `chosen`, and return their number.
-
-    The first draws are made together, so that their reads overlap in the processor. Unsuitable ones are drawn again.
-    Source: memberlist util.go kRandomNodes: at most 3 n draws.
-    """
-    length, wanted, tries, count = pool.members[member].list_n, pool.setting[0].gossip_nodes, 0, 0
-    while count < wanted and tries < 3 * length:
-        drawn = count
-        for place in range(count, wanted):
-            pool.chosen[place] = pool.order[member, random_below(pool, length)]
-        tries += wanted - count
-        for place in range(drawn, wanted):
-            target = pool.chosen[place]
-            if is_gossip_target(pool, member, target) and not _is_target_chosen(pool, target, count):
-                pool.chosen[count] = target
-                count += 1
-    return count
-
-
-@compiled
-def _is_target_chosen(pool: PoolArrays, target: int, count: int) -> bool:
-    is_chosen = False
-    for place in range(count):
-        is_chosen = is_chosen or pool.chosen[place] == target
-    return is_chosen
+    reconnect_after_ms = 1 + random_below(pool, pool.settings[0].reconnect_ms)
+    set_timer(pool, member_timer(pool, RECONNECT_TIMER, member), now_ms + reconnect_after_ms)

@@ -1,7 +1,8 @@
-"""Defines the arrays of a pool and their layout.
+"""Defines the arrays that hold the whole state of a gossip pool.
 
-`M` is the number of names: every process that ever starts gets its own. Arrays of M x M are narrow, to save memory; untouched parts take
-none.
+Numba compiles code on arrays, so records refer to each other by index. Arrays with an entry for
+each pair of names have narrow types, and take memory only where they were written to. They start
+as zeros, so a *ref*, such as `message_ref`, is an index plus one, and 0 means that there is none.
 """
 
 from typing import Any, NamedTuple
@@ -11,126 +12,190 @@ from numpy.typing import NDArray
 
 from lab.sim.constants import Timing
 
-ABSENT, ALIVE, SUSPECT, DEAD, LEFT = range(5)
-"""These are the states of a view, and the kinds of messages about it. ABSENT means never known, or forgotten."""
-STATE_BITS, CONFIRMED_BIT, INCARNATION_SHIFT = 7, 8, 4
-"""A view is one number: the state in the low bits, one bit if a suspicion needs no more confirmations, then the incarnation."""
-PING, ACK, NACK, INDIRECT = 5, 6, 7, 8
-"""These kinds of messages can be the head of a packet."""
-
 NONE = -1
-TRANSMIT_COUNTS_MAX = 33
-"""A broadcast queue has this many transmission counts. Their limit is 4 x ceil(log10(n + 1)), so 32 is enough for 10^8 members."""
-TIMER_WHEEL_MS = 1 << 19
-"""The timer wheel covers 524 s. With 41,000 members, a push/pull is due every 360 s, and the longest suspicion lasts 111 s."""
-PACKET_ROWS_MAX = 260
-"""A packet under construction has a line for its head and for up to 255 messages."""
-QUEUE_BLOCK_SIZE = 16
-"""Members take places in `queued` in blocks of this size (512 bytes), and reuse free ones first. A member of a calm pool has about this
-many messages queued, so they stay in the processor's cache."""
+"""This value stands for a missing member, index or time."""
+
+ABSENT, ALIVE, SUSPECT, DEAD, LEFT = range(5)
+"""The states of a view are also the kinds of gossip. ABSENT means never known, or forgotten."""
+
+STATE_BITS = 0b0111
+CONFIRMED_BIT = 0b1000
+INCARNATION_SHIFT = 4
+"""A view is one number, so that sixteen fit into a cache line. It has the state in its low bits,
+then a bit that is set if a suspicion needs no more confirmations, and then the incarnation."""
+
+TRANSMISSIONS, PUSH_PULL_MS, SUSPICION_MS = range(3)
+"""The columns of `by_pool_size` say how often a message is sent, and how far push/pulls are apart.
+Column SUSPICION_MS + c has the length of a suspicion with c confirmations."""
 
 
-def _record_dtype(kind: Any, names: str) -> np.dtype[np.void]:
-    return np.dtype([(name, kind) for name in names.split()], align=True)
+def _record_dtype(field_type: type[np.integer[Any]], *fields: str) -> np.dtype[np.void]:
+    return np.dtype([(field, field_type) for field in fields], align=True)
 
-
-PAIR_DTYPE = _record_dtype(np.int32, "changed_ms message suspicion serf")
-"""A pair holds what one member knows of another in addition to the view: when the state changed, 1 + the place of the queued message
-about it, 1 + the place of the running suspicion against it (0 if there is none), and the state that serf lists."""
-QUEUED_MESSAGE_DTYPE = _record_dtype(np.int32, "number inc next previous subject accuser kind level")
-"""A queued message has its number in the order of queuing, its content, how often it was sent (`level`), and its neighbours in the list."""
-TIMER_DTYPE = _record_dtype(np.int32, "due_ms next previous")
-RELAY_DTYPE = _record_dtype(np.int64, "relay serial done")
-OWNER_COLUMN, SUBJECT_COLUMN, LIST_LENGTH, CONFIRMATIONS, ACCUSERS = range(5)
-"""These are the columns of a running suspicion: who suspects whom, the list's length at the start, confirmations, accusers. In a free
-place, OWNER_COLUMN is the next free one."""
 
 MEMBER_DTYPE = _record_dtype(
     np.int64,
-    """
-    running blocked waiting accepts key list_n queued_n inbox_n
-    long_levels short_levels queued_id free_place inbox_at inbox_bytes busy
-    packets bytes pings exchanges updates false_positives resurrections
-    inc score home leaving anomalous observer alive_n failed_n laps
-    block_end_ms woke_ms served_until_ms ended_ms first_suspected_ms first_failed_ms
-    phase probe_at target target_inc target_state serial deadline_ms indirect_ms expected nacks
-    tick_waits gossip_waits exchange_waits partner
-    """,
+    # The arrival of a packet needs only these fields, which take 64 bytes together.
+    "running",
+    "blocked",
+    "has_unread",  # Packets wait in the socket, so a new one must queue behind them.
+    "accepted_keys",  # Bit k is set if the member accepts gossip key k.
+    "key",  # The member sends with this gossip key; 0 is plaintext.
+    "list_length",
+    "queue_length",
+    "socket_rows",
+    # See broadcasts.py.
+    "long_lists",  # Bit k is set if the queue has a long message that was sent k times.
+    "short_lists",
+    "last_message_number",
+    "free_message_ref",
+    # See network.py.
+    "socket_start",
+    "socket_bytes",
+    "is_socket_pending",
+    # These counters are the results of a simulation.
+    "packets",  # The member sent this many packets and bytes.
+    "bytes",
+    "pings",
+    "exchanges",  # It began this many push/pulls.
+    "updates",  # It heard this many new incarnations.
+    "false_positives",  # It marked a healthy running member as failed this often.
+    "resurrections",  # It took an ended process for alive again this often.
+    # These fields describe the member's part in the pool.
+    "incarnation",
+    "health_score",  # 0 is healthy. A higher score makes the member's probes longer.
+    "joins_through",
+    "leaving",
+    "anomalous",  # An experiment disturbs the member, so its failure is no false positive.
+    "observer",  # The member writes each change that serf sees into the pool's log.
+    "serf_alive",  # Serf lists this many members as alive, and as failed.
+    "serf_failed",
+    "laps",  # The member probed its whole list this often since the last shuffle.
+    "blocked_until_ms",
+    "woke_ms",
+    "serving_until_ms",  # The push/pulls of other members keep it busy until then.
+    "ended_ms",
+    "first_suspected_ms",  # After its end, another member first suspected it then.
+    "first_failed_ms",
+    # See probe.py.
+    "phase",
+    "list_position",
+    "target",
+    "target_incarnation",
+    "target_state",
+    "serial",  # Each probe has a new number, by which late answers are recognized.
+    "deadline_ms",
+    "relays_asked_ms",
+    "nacks_expected",
+    "nacks",
+    # A loop that is busy or blocked does this work later.
+    "probe_tick_kept",
+    "gossip_ticks_kept",
+    "push_pull_kept",
+    "awaited_partner",
 )
-"""A member holds a process with its loops and queues. A packet's arrival needs only the first line, 64 bytes.
+"""A member's record describes one process, with its loops and queues."""
 
-`waiting`: its socket has messages. `key`: its gossip key, 0 for plaintext. `accepts`: bit k is set if it accepts key k. `long_levels`,
-`short_levels`: bit k is set if its queue has alive, or shorter, messages sent k times. `free_place`: 1 + one of its free places in
-`queued`. `home`: the member that it joins through. `laps`: over the list since it was last reset. `alive_n`, `failed_n`: members as serf
-lists them. `phase` and what follows: see probe.py.
+PAIR_DTYPE = _record_dtype(np.int32, "changed_ms", "message_ref", "suspicion_ref", "serf_state")
+"""A pair holds what a member knows of a subject besides the view: when the state changed, the
+queued message about the subject, the running suspicion against it, and the state in serf's list."""
 
-Counted: `packets` and `bytes` sent, `pings`, `exchanges` begun, `updates` (new incarnations heard), `false_positives` (healthy running
-members that it marked as failed), `resurrections` (ended processes that it took for alive again)."""
+BROADCAST_DTYPE = _record_dtype(
+    np.int32,
+    "number",  # A newer message of the same member has a higher number.
+    "incarnation",
+    "next",
+    "previous",
+    "subject",
+    "accuser",
+    "kind",
+    "times_sent",
+)
+"""A broadcast is a message in a member's queue, linked to its neighbours in one of the lists."""
 
-CLOCK_DTYPE = _record_dtype(np.int64, "now timers_open busy_n script_at log_n places_made suspicions_made suspicions_free")
-"""`timers_open`: this millisecond's timers have not all fired yet. `..._made`: places of a shared array that were ever used. `..._free`:
-1 + the place to reuse next."""
+TIMER_DTYPE = _record_dtype(np.int32, "due_ms", "next", "previous")
+"""A timer is linked to the others that are due in the same millisecond."""
 
-SETTING_DTYPE = _record_dtype(np.int64, " ".join([*Timing.__dataclass_fields__, "probe_lha", "buddy", "wanted", "push_pulls_max", "scale"]))
-"""The setting holds the rules of constants.py as numbers. `wanted` confirmations make a suspicion shortest; `ThinnedPool` explains
-`scale`."""
-TRANSMISSIONS, PUSH_PULL_MS, SUSPICION_MS = range(3)
-"""The columns of `tables` are how often a message is sent, the push/pull period, and from SUSPICION_MS on the length of a suspicion with
-0, 1 ... confirmations."""
+RELAY_DTYPE = _record_dtype(np.int64, "relay", "serial", "is_answered")
+"""A request for an indirect ping names the relay, and the probe that the request belongs to."""
+
+CLOCK_DTYPE = _record_dtype(np.int64, "now_ms", "is_firing_timers")
+"""The clock has the simulated time, and says whether a new timer can still fire at that time."""
+
+USAGE_DTYPE = _record_dtype(
+    np.int64, "pending_sockets", "script", "log", "broadcasts", "suspicions", "free_suspicion_ref"
+)
+"""The usage says how many rows of each shared array were used, and which suspicion to reuse."""
+
+SETTINGS_DTYPE = _record_dtype(
+    np.int64,
+    *Timing.__dataclass_fields__,
+    "lha_probe",
+    "buddy",
+    "confirmations_wanted",  # This many confirmations give a suspicion its shortest length.
+    "push_pulls_max",
+    "scale",  # Each name of a thinned pool represents this many.
+)
+"""The settings are the `Rules` of constants.py as numbers."""
 
 
 class PoolArrays(NamedTuple):
-    """Holds all of a pool's state.
+    """Holds all of a pool's state. M is the number of names.
+
+    Compiled code can only change what is in an array, so single values are arrays of length 1.
 
     Args:
-        heard: (M, M) int32, each member's view of each name: incarnation, CONFIRMED_BIT, state.
-        pairs: (M, M) PAIR_DTYPE.
-        order: (M, M) int32, the member list in probing order; the first `list_n` count.
-        queued: (Q,) QUEUED_MESSAGE_DTYPE, the messages of all queues.
-        suspicions: (S, ACCUSERS + A) int32, the running suspicions of all members.
+        views: (M, M), by member and subject.
+        pairs: (M, M) PAIR_DTYPE, by member and subject.
+        member_lists: (M, M), the names that each member knows, in the order of its probes. Only
+            the first `list_length` of a row count.
+        broadcasts: BROADCAST_DTYPE, the queued messages of all members.
+        suspicions: the running suspicions of all members, one per row (suspicions.py).
         members: (M,) MEMBER_DTYPE.
-        ends: (M, TRANSMIT_COUNTS_MAX, 2, 3) int32, the first, the last and the last inserted message of each list of the broadcast queue.
-            There is a list for each number of transmissions, and one each for alive and for shorter messages.
-        timers: (T,) TIMER_DTYPE, see wheel.py.
-        slots: (TIMER_WHEEL_MS,) int32, first timer of each ms.
-        relays: (M, INDIRECT_NODES_MAX) RELAY_DTYPE, of the member's current probe.
-        inbox: (M, I, 6) int32, ring buffer of what waits in the socket: kind, four arguments, bytes to release.
-        packets: (2, PACKET_ROWS_MAX, 6) int64, packets under construction; line 0 is the head: kind, sender, origin, relay, serial.
-        packet_n: (2,) int64, their lines, the head included.
-        chosen: (gossip_nodes,) int64, targets of a round of gossip.
-        tables: (M + 1, 3 + A) int64 by list length, see TRANSMISSIONS and following.
-        by_gossip_ms, by_probe_ms: (M,) int64, members ordered by the phase of their tickers.
-        gossip_starts, probe_starts: (interval + 1,) int64, where each phase begins.
-        busy: (M,) int64, members with something in their socket.
-        script: (S, 4) int64, what is done to members, ordered by time: ms, action, member, argument.
-        log: (L, 4) int64, the observers' notes: ms, observer, subject, event.
+        queue_ends: where the lists of each member's broadcast queue begin and end (broadcasts.py).
+        timers: TIMER_DTYPE, by the number of the timer (wheel.py).
+        wheel: the first timer of each millisecond.
+        relay_requests: (M, INDIRECT_NODES_MAX) RELAY_DTYPE, those of each member's current probe.
+        sockets: for each member, a ring buffer with the rows of its unread packets (packet.py).
+        packets: the rows of the two packets that can be under way at a time.
+        packet_rows: (2,), the number of rows of these packets.
+        gossip_targets: the members that get a packet in the current round of gossip.
+        by_pool_size: (M + 1, columns), what depends on the length of a member's list.
+        gossip_order, probe_order: (M,), the members, sorted by the phase of that ticker.
+        gossip_starts, probe_starts: for each millisecond of the ticker's interval, where the
+            members with that phase begin in the order.
+        pending_sockets: (M,), the members whose socket must be read.
+        script: rows of (ms, action, member, argument), sorted by time (script.py).
+        log: rows of (ms, observer, subject, new state), sorted by time.
         clock: (1,) CLOCK_DTYPE.
-        chance: (1,) uint64, state of the random numbers.
-        setting: (1,) SETTING_DTYPE.
+        usage: (1,) USAGE_DTYPE.
+        rng_state: (1,), the state of the random number generator (rng.py).
+        settings: (1,) SETTINGS_DTYPE.
     """
 
-    heard: NDArray[np.int32]
+    views: NDArray[np.int32]
     pairs: NDArray[Any]
-    order: NDArray[np.int32]
-    queued: NDArray[Any]
+    member_lists: NDArray[np.int32]
+    broadcasts: NDArray[Any]
     suspicions: NDArray[np.int32]
     members: NDArray[Any]
-    ends: NDArray[np.int32]
+    queue_ends: NDArray[np.int32]
     timers: NDArray[Any]
-    slots: NDArray[np.int32]
-    relays: NDArray[Any]
-    inbox: NDArray[np.int32]
+    wheel: NDArray[np.int32]
+    relay_requests: NDArray[Any]
+    sockets: NDArray[np.int32]
     packets: NDArray[np.int64]
-    packet_n: NDArray[np.int64]
-    chosen: NDArray[np.int64]
-    tables: NDArray[np.int64]
-    by_gossip_ms: NDArray[np.int64]
-    by_probe_ms: NDArray[np.int64]
+    packet_rows: NDArray[np.int64]
+    gossip_targets: NDArray[np.int64]
+    by_pool_size: NDArray[np.int64]
+    gossip_order: NDArray[np.int64]
+    probe_order: NDArray[np.int64]
     gossip_starts: NDArray[np.int64]
     probe_starts: NDArray[np.int64]
-    busy: NDArray[np.int64]
+    pending_sockets: NDArray[np.int64]
     script: NDArray[np.int64]
     log: NDArray[np.int64]
     clock: NDArray[Any]
-    chance: NDArray[np.uint64]
-    setting: NDArray[Any]
+    usage: NDArray[Any]
+    rng_state: NDArray[np.uint64]
+    settings: NDArray[Any]

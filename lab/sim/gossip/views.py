@@ -1,110 +1,159 @@
-"""Maintains what one member knows of another: its view, the member list, and what serf lists."""
+"""Maintains what one member knows of the others.
+
+As in Consul, there are two layers. Memberlist has a view of each name, and the member list from
+which it takes the targets of probes and gossip. It forgets a dead member after a while. Serf, on
+top of it, hears only that a member is alive, has failed or has left. A simulation's results are
+counted at serf.
+"""
 
 from lab.sim.compiled import compiled
 from lab.sim.gossip.rng import random_below
-from lab.sim.gossip.state import ABSENT, ALIVE, CONFIRMED_BIT, DEAD, INCARNATION_SHIFT, NONE, STATE_BITS, SUSPECT, PoolArrays
+from lab.sim.gossip.state import (
+    ABSENT,
+    ALIVE,
+    CONFIRMED_BIT,
+    DEAD,
+    INCARNATION_SHIFT,
+    NONE,
+    STATE_BITS,
+    SUSPECT,
+    PoolArrays,
+)
+
+DRAWS_PER_NAME = 3
+"""A search for random members that suit a purpose gives up after this many draws per name in the
+list (memberlist util.go kRandomNodes)."""
 
 
 @compiled
 def state_of(pool: PoolArrays, member: int, subject: int) -> int:
-    """Return the state of the view: ABSENT, ALIVE, SUSPECT or DEAD."""
-    return int(pool.heard[member, subject]) & STATE_BITS
+    """Return the state in the member's view of the subject: ABSENT, ALIVE, SUSPECT or DEAD."""
+    return int(pool.views[member, subject]) & STATE_BITS
 
 
 @compiled
-def changes_view(heard: int, kind: int, inc: int) -> bool:
-    """Return whether this message changes what the receiver believes about a member (`heard`), or confirms a suspicion.
+def incarnation_of(pool: PoolArrays, member: int, subject: int) -> int:
+    """Return the incarnation in the member's view of the subject."""
+    return int(pool.views[member, subject]) >> INCARNATION_SHIFT
+
+
+@compiled
+def set_view(pool: PoolArrays, member: int, subject: int, state: int, incarnation: int) -> None:
+    """Replace the member's view of the subject, and record the time if the state changes."""
+    if state_of(pool, member, subject) != state:
+        pool.pairs[member, subject].changed_ms = pool.clock[0].now_ms
+    pool.views[member, subject] = (incarnation << INCARNATION_SHIFT) | state
+
+
+@compiled
+def is_news(view: int, kind: int, incarnation: int) -> bool:
+    """Return whether a message changes the receiver's view, or may confirm its suspicion.
 
     Most messages do neither, because each update reaches each member a dozen times.
     """
-    state, heard_inc = heard & STATE_BITS, heard >> INCARNATION_SHIFT
+    known_state = view & STATE_BITS
+    known_incarnation = view >> INCARNATION_SHIFT
+
     if kind == ALIVE:
-        return state == ABSENT or inc > heard_inc
-    if inc < heard_inc:
+        return known_state == ABSENT or incarnation > known_incarnation
+    if incarnation < known_incarnation:
         return False
-    if kind == SUSPECT:
-        return state == ALIVE or (state == SUSPECT and heard & CONFIRMED_BIT == 0)
-    return state in (ALIVE, SUSPECT)
+    if kind == SUSPECT and known_state == SUSPECT:
+        return not view & CONFIRMED_BIT
+    return known_state in (ALIVE, SUSPECT)
 
 
 @compiled
-def is_gossip_target(pool: PoolArrays, member: int, target: int) -> bool:
-    """Return whether the member gossips to the target, which must be alive, suspect, or only recently dead."""
-    if target == member:
-        return False
-    state = state_of(pool, member, target)
-    if state in (ALIVE, SUSPECT):
-        return True
-    lately_ms = pool.clock[0].now - pool.pairs[member, target].changed_ms
-    return bool(state == DEAD and lately_ms <= pool.setting[0].gossip_to_dead_ms)
+def random_listed_name(pool: PoolArrays, member: int) -> int:
+    """Return a random name of the member's list, which may be dead or the member itself."""
+    position = random_below(pool, pool.members[member].list_length)
+    return int(pool.member_lists[member, position])
 
 
 @compiled
-def keys_match(pool: PoolArrays, member: int, other: int) -> bool:
-    """Return whether each of the two members accepts the other's gossip key."""
-    mine, theirs = pool.members[member], pool.members[other]
-    return bool((theirs.accepts >> mine.key) & 1 and (mine.accepts >> theirs.key) & 1)
-
-
-@compiled
-def set_view(pool: PoolArrays, member: int, subject: int, state: int, inc: int) -> None:
-    """Change what one member knows about the state of another."""
-    if state_of(pool, member, subject) != state:
-        pool.pairs[member, subject].changed_ms = pool.clock[0].now
-    pool.heard[member, subject] = inc << INCARNATION_SHIFT | state
-
-
-@compiled
-def add_to_probe_list(pool: PoolArrays, member: int, subject: int) -> None:
-    """Insert a name at a random position of a member's probe list, so that a new member is probed soon on average.
+def add_to_member_list(pool: PoolArrays, member: int, subject: int) -> None:
+    """Insert a name at a random position, so that a new member is probed soon on average.
 
     Source: memberlist state.go aliveNode, util.go randomOffset.
     """
-    owner = pool.members[member]
-    last = owner.list_n
-    place = random_below(pool, max(1, last))
-    pool.order[member, last] = pool.order[member, place]
-    pool.order[member, place] = subject
-    owner.list_n = last + 1
+    length = pool.members[member].list_length
+    position = random_below(pool, max(1, length))
+
+    pool.member_lists[member, length] = pool.member_lists[member, position]
+    pool.member_lists[member, position] = subject
+    pool.members[member].list_length = length + 1
 
 
 @compiled
-def reset_probe_list(pool: PoolArrays, member: int) -> None:
-    """Remove long-dead members from a member's probe list after each pass, and shuffle the rest.
+def reset_member_list(pool: PoolArrays, member: int) -> None:
+    """Let the member forget the names that have long been dead, and shuffle the others.
 
     Source: memberlist state.go:565 resetNodes, util.go moveDeadNodes and shuffleNodes.
     """
-    owner, kept = pool.members[member], 0
-    for place in range(owner.list_n):
-        subject = pool.order[member, place]
-        dead_ms = pool.clock[0].now - pool.pairs[member, subject].changed_ms
-        if state_of(pool, member, subject) >= DEAD and dead_ms > pool.setting[0].gossip_to_dead_ms:
-            pool.heard[member, subject] = ABSENT
+    process = pool.members[member]
+    names = pool.member_lists[member]
+
+    kept = 0
+    for position in range(process.list_length):
+        subject = names[position]
+        unchanged_ms = pool.clock[0].now_ms - pool.pairs[member, subject].changed_ms
+        is_dead = state_of(pool, member, subject) == DEAD
+        if is_dead and unchanged_ms > pool.settings[0].gossip_to_dead_ms:
+            pool.views[member, subject] = ABSENT
         else:
-            pool.order[member, kept] = subject
+            names[kept] = subject
             kept += 1
-    owner.list_n = kept
-    for place in range(kept - 1, 0, -1):
-        other = random_below(pool, place + 1)
-        pool.order[member, place], pool.order[member, other] = pool.order[member, other], pool.order[member, place]
+    process.list_length = kept
+
+    # This is the Fisher-Yates shuffle.
+    for position in range(kept - 1, 0, -1):
+        drawn = random_below(pool, position + 1)
+        names[position], names[drawn] = names[drawn], names[position]
 
 
 @compiled
-def notify_serf(pool: PoolArrays, member: int, subject: int, event: int) -> None:
-    """Tell serf that a member is alive (again), has failed (DEAD), or has left."""
-    pair, owner, about = pool.pairs[member, subject], pool.members[member], pool.members[subject]
-    if event == ALIVE and pair.serf == ALIVE:
+def notify_serf(pool: PoolArrays, member: int, subject: int, state: int) -> None:
+    """Tell the member's serf that the subject is ALIVE, has failed (DEAD) or has LEFT."""
+    pair = pool.pairs[member, subject]
+    if state == ALIVE and pair.serf_state == ALIVE:
         return
-    owner.alive_n += int(event == ALIVE) - int(pair.serf == ALIVE)
-    owner.failed_n += int(event == DEAD) - int(pair.serf == DEAD)
-    pair.serf = event
-    if event == ALIVE and about.ended_ms != NONE:
-        owner.resurrections += 1
-    elif event == DEAD and about.ended_ms != NONE and about.first_failed_ms == NONE:
-        about.first_failed_ms = pool.clock[0].now
-    elif event == DEAD and about.running and not about.anomalous:
-        owner.false_positives += 1
-    if owner.observer and pool.clock[0].log_n < len(pool.log):
-        line = pool.log[pool.clock[0].log_n]
-        line[0], line[1], line[2], line[3] = pool.clock[0].now, member, subject, event
-        pool.clock[0].log_n += 1
+
+    process = pool.members[member]
+    if pair.serf_state == ALIVE:
+        process.serf_alive -= 1
+    elif pair.serf_state == DEAD:
+        process.serf_failed -= 1
+
+    pair.serf_state = state
+    if state == ALIVE:
+        process.serf_alive += 1
+    elif state == DEAD:
+        process.serf_failed += 1
+
+    _compare_with_truth(pool, member, subject, state)
+    if process.observer:
+        _append_to_log(pool, member, subject, state)
+
+
+@compiled
+def _compare_with_truth(pool: PoolArrays, member: int, subject: int, state: int) -> None:
+    """Count the member's mistake if the new state is wrong, or record when an end was detected."""
+    subject_process = pool.members[subject]
+    has_ended = subject_process.ended_ms != NONE
+
+    if state == ALIVE and has_ended:
+        pool.members[member].resurrections += 1
+    elif state == DEAD and has_ended and subject_process.first_failed_ms == NONE:
+        subject_process.first_failed_ms = pool.clock[0].now_ms
+    elif state == DEAD and subject_process.running and not subject_process.anomalous:
+        pool.members[member].false_positives += 1
+
+
+@compiled
+def _append_to_log(pool: PoolArrays, observer: int, subject: int, state: int) -> None:
+    """Add a row to the observers' log, unless the log is full."""
+    usage = pool.usage[0]
+    if usage.log < len(pool.log):
+        for column, value in enumerate((pool.clock[0].now_ms, observer, subject, state)):
+            pool.log[usage.log, column] = value
+        usage.log += 1

@@ -1,65 +1,82 @@
-"""Implements a timer wheel with one slot per millisecond. A timer is in at most one slot, so setting, moving and cancelling take constant
-time.
+"""Keeps the timers of all members in a timer wheel.
 
-Timers of one millisecond fire last set first; the order is part of the run and the same each time.
+The wheel is a ring with one slot per millisecond, and each slot begins a doubly linked list of the
+timers that are due then. So it takes constant time to set, move or cancel a timer. Within a slot,
+the timer that was set last fires first. That order affects the run, and is the same each time.
+
+Each timer has a fixed number. The members' own timers come first, then one for each suspicion.
 """
 
 from lab.sim.compiled import compiled
 from lab.sim.constants import INDIRECT_NODES_MAX
-from lab.sim.gossip.state import NONE, TIMER_WHEEL_MS, PoolArrays
+from lab.sim.gossip.state import NONE, PoolArrays
 
-PROBE_TIMER, PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, RELAY_TIMERS = range(5)
-"""A member has timers for its probe step, push/pull, reconnect, the end of a blocked window, and its relays' nacks. Those of suspicions
-come after them."""
-TIMERS_PER_MEMBER = RELAY_TIMERS + INDIRECT_NODES_MAX
+WHEEL_MS = 1 << 19
+"""The wheel covers 524 s. With 41,000 members, a push/pull is due every 360 s, and the longest
+suspicion lasts 111 s."""
+_SLOT_MASK = WHEEL_MS - 1
+_NOT_SET = 0
+"""A timer that is not in the wheel has this due time."""
+
+PROBE_TIMER, PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, FIRST_NACK_TIMER = range(5)
+"""A member has one timer of each kind. The nack of its relay r has FIRST_NACK_TIMER + r."""
+TIMERS_PER_MEMBER = FIRST_NACK_TIMER + INDIRECT_NODES_MAX
 
 
 @compiled
 def member_timer(pool: PoolArrays, kind: int, member: int) -> int:
-    """Return the number of a member's own timer; relay q has kind RELAY_TIMERS + q."""
+    """Return the number of the member's timer of this kind."""
     return kind * len(pool.members) + member
 
 
 @compiled
-def suspicion_timer(pool: PoolArrays, place: int) -> int:
-    """Return the number of the timer of the suspicion at `place`."""
-    return TIMERS_PER_MEMBER * len(pool.members) + place
+def suspicion_timer(pool: PoolArrays, index: int) -> int:
+    """Return the number of the timer that ends the suspicion with this index."""
+    return TIMERS_PER_MEMBER * len(pool.members) + index
 
 
 @compiled
-def cancel_timer(pool: PoolArrays, timer: int) -> None:
-    """Cancel the timer if it is set."""
-    entry = pool.timers[timer]
-    if entry.due_ms == 0:
-        return
-    if entry.previous == NONE:
-        pool.slots[entry.due_ms & (TIMER_WHEEL_MS - 1)] = entry.next
-    else:
-        pool.timers[entry.previous].next = entry.next
-    if entry.next != NONE:
-        pool.timers[entry.next].previous = entry.previous
-    entry.due_ms = 0
+def set_timer(pool: PoolArrays, number: int, due_ms: int) -> None:
+    """Set a timer, or move it if it is already set.
 
-
-@compiled
-def set_timer(pool: PoolArrays, timer: int, due_ms: int) -> None:
-    """Fire `timer` at `due_ms`: as soon as possible if that is in the past, and after TIMER_WHEEL_MS at the latest. A timer that is already
-    set is moved.
+    A time in the past means as soon as possible. A time beyond the wheel means the wheel's end.
     """
-    cancel_timer(pool, timer)
-    clock, entry = pool.clock[0], pool.timers[timer]
-    entry.due_ms = max(1, min(max(due_ms, clock.now + 1 - clock.timers_open), clock.now + TIMER_WHEEL_MS - 1))
-    slot = entry.due_ms & (TIMER_WHEEL_MS - 1)
-    entry.previous, entry.next = NONE, pool.slots[slot]
-    if entry.next != NONE:
-        pool.timers[entry.next].previous = timer
-    pool.slots[slot] = timer
+    cancel_timer(pool, number)
+
+    clock = pool.clock[0]
+    earliest_ms = clock.now_ms if clock.is_firing_timers else clock.now_ms + 1
+    latest_ms = clock.now_ms + WHEEL_MS - 1
+    timer = pool.timers[number]
+    timer.due_ms = min(max(due_ms, earliest_ms, _NOT_SET + 1), latest_ms)
+
+    slot = timer.due_ms & _SLOT_MASK
+    timer.previous = NONE
+    timer.next = pool.wheel[slot]
+    if timer.next != NONE:
+        pool.timers[timer.next].previous = number
+    pool.wheel[slot] = number
+
+
+@compiled
+def cancel_timer(pool: PoolArrays, number: int) -> None:
+    """Take a timer out of the wheel, if it is set."""
+    timer = pool.timers[number]
+    if timer.due_ms == _NOT_SET:
+        return
+
+    if timer.previous == NONE:
+        pool.wheel[timer.due_ms & _SLOT_MASK] = timer.next
+    else:
+        pool.timers[timer.previous].next = timer.next
+    if timer.next != NONE:
+        pool.timers[timer.next].previous = timer.previous
+    timer.due_ms = _NOT_SET
 
 
 @compiled
 def pop_due_timer(pool: PoolArrays) -> int:
-    """Remove and return a timer that is due now, or NONE if there is none."""
-    timer = pool.slots[pool.clock[0].now & (TIMER_WHEEL_MS - 1)]
-    if timer != NONE:
-        cancel_timer(pool, timer)
-    return int(timer)
+    """Take a timer that is due now out of the wheel. Return its number, or NONE."""
+    number = pool.wheel[pool.clock[0].now_ms & _SLOT_MASK]
+    if number != NONE:
+        cancel_timer(pool, number)
+    return int(number)

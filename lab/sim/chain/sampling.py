@@ -1,0 +1,192 @@
+"""Takes the samples of a simulated run, with the same series as the lab's probes on containers.
+
+Most samples only read the state of a model. But a latency is drawn from the run's one random
+generator, and a deploy also changes Consul. So the order of the samples is part of the model:
+changing it gives a seed another history.
+"""
+
+from dataclasses import dataclass
+
+import numpy as np
+
+from lab.sim.chain.agents import PodAgents
+from lab.sim.chain.deploys import DEPLOY_INTERVAL_S
+from lab.sim.chain.latencies import REQUEST_TIMEOUT_MS, Latencies
+from lab.sim.chain.platform import Platform
+from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
+from lab.sim.chain.record import EventCollector
+from lab.sim.chain.services import LOGIN_EVERY_S, Services
+from lab.sim.chain.vault import ACTIVE_CODE, INSTANCE_NAMES, SEALED_CODE
+
+SAMPLED_NODES_MAX = 12
+"""This many nodes are sampled: all at the lab's size, while thousands would bloat the history."""
+SAMPLED_NODES_MAX_THINNED = 5
+"""With a thinned pool there are fewer, because their series are two thirds of a long history."""
+SLOW_PROBES_EVERY_S = 2
+"""The nodes' CPU, Vault's health and the balancer's configuration are sampled this often."""
+BROKER_LATENCY_MS = 2.4
+BROKER_LATENCY_SPREAD = 0.6
+"""A request for the broker's metadata had this median and log-normal spread in a baseline run on
+containers. No link depends on it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Sampler:
+    """Reads the models of one run, and adds the samples to its events."""
+
+    events: EventCollector
+    platform: Platform
+    agents: PodAgents
+    services: Services
+    latencies: Latencies
+    rng: np.random.Generator
+
+    def take_samples(self, at_s: int, joins: int, *, is_broker_up: bool) -> None:
+        """Take the samples that are due at `at_s`. `joins` agents joined in the second before."""
+        self._sample_broker(at_s, is_up=is_broker_up)
+        self._sample_cluster(at_s)
+        self._sample_gossip(at_s, joins)
+        self._sample_nodes(at_s)
+        for earlier_s in (0.5, 0.0):  # Reads are sampled twice a second.
+            self._sample_agent_read(at_s - earlier_s)
+
+        self._sample_consul(at_s)
+        live_backends = self.services.count_live_backends(self.platform)
+        if at_s % SLOW_PROBES_EVERY_S == 0:
+            self._sample_vault_health(at_s)
+            self._sample_balancer_config(at_s, live_backends)
+        if at_s % LOGIN_EVERY_S == 0:
+            self._sample_login(at_s)
+        self._sample_balancer_answer(at_s, live_backends)
+        if at_s % DEPLOY_INTERVAL_S == 0:
+            self._sample_deploy(at_s)
+
+    def _sample_broker(self, at_s: int, *, is_up: bool) -> None:
+        answer_ms = BROKER_LATENCY_MS * float(self.rng.lognormal(0, BROKER_LATENCY_SPREAD))
+        samples = (
+            ("kafka_answer_ms", "broker", answer_ms),
+            ("kafka_end_offset", "logs", self.platform.lines.delivered),
+            ("shipped_lines_per_s", "logs", self.platform.lines.shipped_last_second),
+        )
+        for series, target, value in samples:
+            if is_up:
+                self.events.add_sample(at_s, series, target, value)
+            else:
+                self.events.add_sample(at_s, series, target, None, "timed out after 2 s")
+
+    def _sample_cluster(self, at_s: int) -> None:
+        platform = self.platform
+        pods = platform.pods
+        backlog_bytes_max = float(pods.backlog.max(initial=0.0)) * platform.costs.line_bytes
+
+        add = self.events.add_sample
+        add(at_s, "nodes_not_ready", "cluster", int((~platform.nodes.ready).sum()))
+        add(at_s, "pods_running", "lab", pods.count_in_state(RUNNING))
+        add(at_s, "pods_pending", "lab", pods.count_in_state(PENDING, CREATING, STARTING))
+        add(at_s, "pods_terminating", "lab", pods.count_in_state(EVICTED, STOPPING, REMOVING))
+        add(at_s, "evictions_total", "lab", platform.evictions)
+        add(at_s, "log_backlog_bytes_max", "pod-max", backlog_bytes_max)
+
+    def _sample_gossip(self, at_s: int, joins: int) -> None:
+        for series, value in self.agents.pool_samples(joins).items():
+            self.events.add_sample(at_s, series, "pool", value)
+        health_score = self.agents.observer_health_score()
+        self.events.add_sample(at_s, "memberlist_health_score", "server", health_score)
+
+    def _sample_nodes(self, at_s: int) -> None:
+        is_thinned = self.agents.extrapolator is not None
+        sampled_max = SAMPLED_NODES_MAX_THINNED if is_thinned else SAMPLED_NODES_MAX
+        line_bytes = self.platform.costs.line_bytes
+
+        backlog_lines = self.platform.backlog_lines()
+        for node, lines in enumerate(backlog_lines[:sampled_max]):
+            self._sample_node(at_s, node, float(lines) * line_bytes)
+
+        # Link 1 compares the backlog of all nodes with what all of them ship.
+        if len(backlog_lines) > sampled_max:
+            other_bytes = float(backlog_lines[sampled_max:].sum()) * line_bytes
+            self.events.add_sample(at_s, "log_backlog_bytes", "other-nodes", other_bytes)
+
+    def _sample_node(self, at_s: int, node: int, backlog_bytes: float) -> None:
+        platform = self.platform
+        nodes = platform.nodes
+        name = nodes.names[node]
+
+        add = self.events.add_sample
+        add(at_s, "lease_gap_s", name, at_s - nodes.renewed_at_s[node])
+        add(at_s, "log_backlog_bytes", name, backlog_bytes)
+        add(at_s, "sidecar_cpu_cores", name, platform.logger_cores[node])
+        if at_s % SLOW_PROBES_EVERY_S == 0:
+            add(at_s, "node_throttled_ratio", name, nodes.throttled_ratios(platform.costs)[node])
+            add(at_s, "node_cpu_cores", name, nodes.load[node] * nodes.cap_cores)
+        if at_s % platform.timers.cri_every_s == 0:
+            cri_ms = self.latencies.cri_ms(platform, node)
+            add(at_s, "cri_latency_ms", name, _if_in_time(cri_ms, platform.timers.cri_timeout_ms))
+
+    def _sample_agent_read(self, at_s: float) -> None:
+        agent_ms = self.latencies.agent_read_ms(self.platform)
+        if agent_ms is None:
+            self.events.add_sample(at_s, "agent_read_ms", "agents", None, "connection refused")
+            return
+
+        read_ms = agent_ms + self.services.servers.extra_latency_ms()
+        self.events.add_sample(at_s, "agent_read_ms", "agents", _if_in_time(read_ms))
+
+    def _sample_consul(self, at_s: int) -> None:
+        servers = self.services.servers
+        add = self.events.add_sample
+        add(at_s, "consul_read_ms", "servers", _if_in_time(servers.read_ms(at_s)))
+        add(at_s, "consul_write_ms", "servers", _if_in_time(servers.write_ms(at_s)))
+        if at_s % SLOW_PROBES_EVERY_S == 0:
+            add(at_s, "leader_changes", "servers", servers.leader_changes)
+
+    def _sample_vault_health(self, at_s: int) -> None:
+        codes = self.services.vault.health_codes(at_s, self.services.servers)
+        for instance, code in zip(INSTANCE_NAMES, codes, strict=True):
+            values = {
+                "vault_health_code": code,
+                "vault_sealed": code == SEALED_CODE,
+                "vault_leader": code == ACTIVE_CODE,
+            }
+            for series, value in values.items():
+                if code is None:
+                    self.events.add_sample(at_s, series, instance, None, "timed out after 5 s")
+                else:
+                    self.events.add_sample(at_s, series, instance, value)
+
+    def _sample_login(self, at_s: int) -> None:
+        """Log in at Vault's instances in turn."""
+        instance = INSTANCE_NAMES[at_s // LOGIN_EVERY_S % len(INSTANCE_NAMES)]
+        login_ms = self.services.vault.login_ms(at_s, self.services.servers)
+        self.events.add_sample(at_s, "vault_login_ms", instance, login_ms)
+
+    def _sample_balancer_config(self, at_s: int, live_backends: int) -> None:
+        balancer = self.services.balancer
+        # The balancer's times are starts of seconds, and the last one simulated is `at_s` - 1.
+        age_s = max(0.0, at_s - 1 - balancer.in_sync_at_s)
+
+        add = self.events.add_sample
+        add(at_s, "lb_config_age_s", "balancer", age_s)
+        add(at_s, "lb_config_differs", "balancer", balancer.differences)
+        add(at_s, "lb_backends_live", "balancer", live_backends)
+        add(at_s, "lb_rerenders", "balancer", balancer.renders)
+
+    def _sample_balancer_answer(self, at_s: int, live_backends: int) -> None:
+        page_ms = self.latencies.page_ms(self.platform) if live_backends else None
+        self.events.add_sample(at_s, "lb_answer_ms", "balancer", _if_in_time(page_ms))
+
+    def _sample_deploy(self, at_s: int) -> None:
+        services = self.services
+        deploys = services.deploys
+        result = deploys.simulate_deploy(at_s, services.vault, services.servers, services.balancer)
+
+        self.events.add_sample(at_s, "deploy_ms", "canary", result.took_ms, result.reason)
+        for step, failures in deploys.failed.items():
+            self.events.add_sample(at_s, "deploys_failed", step, failures)
+
+
+def _if_in_time(took_ms: float | None, timeout_ms: float = REQUEST_TIMEOUT_MS) -> float | None:
+    """Return the latency, or None if the probe would have got no answer before its time-out."""
+    if took_ms is None or took_ms > timeout_ms:
+        return None
+    return took_ms

@@ -1,0 +1,95 @@
+"""Implements a member's gossip loop, which spreads the news in its broadcast queue.
+
+Five times a second, a member with queued messages sends a *round* of gossip: one packet to each of
+a few random members. Members that died a short time ago are among them, so that one that was
+wrongly declared dead can refute that.
+
+Source: memberlist state.go:590 gossip, util.go kRandomNodes.
+"""
+
+from lab.sim.compiled import compiled
+from lab.sim.gossip.network import handle_gossip, send_with_gossip
+from lab.sim.gossip.packet import open_packet
+from lab.sim.gossip.state import ALIVE, DEAD, NONE, SUSPECT, PoolArrays
+from lab.sim.gossip.views import DRAWS_PER_NAME, random_listed_name, state_of
+
+TICKS_KEPT_MAX = 2
+"""A blocked loop stops before the first packet of one round, and its ticker keeps one more tick."""
+
+
+@compiled
+def handle_gossip_tick(pool: PoolArrays, member: int) -> None:
+    """Send a round of gossip, or keep the tick for later if the member is blocked."""
+    process = pool.members[member]
+    if process.blocked:
+        process.gossip_ticks_kept = min(TICKS_KEPT_MAX, process.gossip_ticks_kept + 1)
+    else:
+        _send_round(pool, member)
+
+
+@compiled
+def resume_blocked_gossip(pool: PoolArrays, member: int) -> None:
+    """Send the rounds whose ticks the member kept while it was blocked."""
+    process = pool.members[member]
+    while process.gossip_ticks_kept:
+        process.gossip_ticks_kept -= 1
+        _send_round(pool, member)
+
+
+@compiled
+def _send_round(pool: PoolArrays, member: int) -> None:
+    target_count = _choose_targets(pool, member)
+    for number in range(target_count):
+        if pool.members[member].queue_length == 0:
+            return
+
+        target = pool.gossip_targets[number]
+        open_packet(pool, 0, NONE, member, NONE, NONE, NONE)
+        if send_with_gossip(pool, 0, target, 0):
+            handle_gossip(pool, 0, target)
+
+
+@compiled
+def _choose_targets(pool: PoolArrays, member: int) -> int:
+    """Put distinct random targets at the start of `gossip_targets`, and return their number."""
+    wanted = pool.settings[0].gossip_nodes
+    draws_left = DRAWS_PER_NAME * pool.members[member].list_length
+
+    chosen = 0
+    while chosen < wanted and draws_left > 0:
+        # All missing targets are drawn before any is checked, so that the reads from memory
+        # overlap in the processor.
+        first_missing = chosen
+        for number in range(first_missing, wanted):
+            pool.gossip_targets[number] = random_listed_name(pool, member)
+        draws_left -= wanted - first_missing
+
+        for number in range(first_missing, wanted):
+            target = pool.gossip_targets[number]
+            if _may_get_gossip(pool, member, target) and not _is_chosen(pool, target, chosen):
+                pool.gossip_targets[chosen] = target
+                chosen += 1
+    return chosen
+
+
+@compiled
+def _may_get_gossip(pool: PoolArrays, member: int, target: int) -> bool:
+    """Return whether the target is another member that seems alive, suspect or recently dead."""
+    if target == member:
+        return False
+
+    state = state_of(pool, member, target)
+    if state in (ALIVE, SUSPECT):
+        return True
+
+    dead_ms = pool.clock[0].now_ms - pool.pairs[member, target].changed_ms
+    return bool(state == DEAD and dead_ms <= pool.settings[0].gossip_to_dead_ms)
+
+
+@compiled
+def _is_chosen(pool: PoolArrays, target: int, chosen: int) -> bool:
+    """Return whether the target is among the first `chosen` targets of this round."""
+    is_chosen = False
+    for number in range(chosen):  # Numba cannot compile `any` with a generator.
+        is_chosen |= pool.gossip_targets[number] == target
+    return is_chosen
