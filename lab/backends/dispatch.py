@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
 
 PODS_MAX = 110
-"""One node must hold all pods when the others are lost, and this is the kubelet's `maxPods`."""
+"""One node must hold all pods when the others are lost, and this is the kubelet's maxPods."""
 
 
 def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.

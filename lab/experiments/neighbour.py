@@ -69,7 +69,7 @@ def is_neighbour(member: str) -> bool:
 
 
 def series_prefix(number: int) -> str:
-    """Return the prefix of a neighbour's series and events: `neighbour_`, then `neighbour2_`."""
+    """Return the prefix of a neighbour's series and events: "neighbour_", then "neighbour2_"."""
     if number > 1:
         return f"{NAME_PREFIX}{number}_"
     return f"{NAME_PREFIX}_"

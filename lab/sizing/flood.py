@@ -2,7 +2,7 @@
 
 The *flood* begins when Kafka returns, and lasts until the sidecars have shipped their backlog. They
 ship with the CPU that the caps leave them, at the cost of a line that the calibration has measured.
-Each `values_for_...` function returns two corrections, for example
+Each function whose name begins with "values_for" returns two corrections, for example
 `{"workload.backlog_s": 900, "outage_s": 60}`.
 """
 
