@@ -1,4 +1,9 @@
-"""Defines `lab act`, which takes an operator's action in a run that is held."""
+"""Defines `lab act`, with which a user plays the operator during an incident.
+
+A *held* run (`lab run --hold`) keeps its incident going until the user ends it. An *action* is
+something that an operator can do meanwhile, such as adding CPU or shedding load. This command runs
+in a second terminal, and sends each action to the run through `lab.runner.control`.
+"""
 
 import html
 from typing import Annotated
@@ -7,7 +12,7 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.checkers.incident_clock import IncidentClock
-from lab.cli.help import ABORT_EXIT_CODES, register_command
+from lab.cli.help import ABORT_EXIT_CODES, flag, register_command, repeatable
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
@@ -17,9 +22,36 @@ from lab.faults.table import OPERATOR_ACTIONS
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import terminal
 from lab.report.run.response import buttons_context
-from lab.runner.control import CONTROL_FOLDER_NAME, PAGE_ADDRESS_FILE, Command, find_held_run, send_command
+from lab.runner.control import (
+    CONTROL_FOLDER_NAME,
+    PAGE_ADDRESS_FILE,
+    Command,
+    find_held_run,
+    send_command,
+)
 
 END = "end"
+"""This word takes the place of an action, and ends the run."""
+
+NAME_COLUMNS = 16
+TITLE_COLUMNS = 30
+
+ActionArgument = Annotated[
+    str | None,
+    typer.Argument(
+        metavar="ACTION",
+        help=f"{', '.join(OPERATOR_ACTIONS)}, or {END} to end the run; "
+        "without it, list the actions and their states",
+        autocompletion=lambda: [*OPERATOR_ACTIONS, END],
+    ),
+]
+SettingOption = Annotated[
+    list[str] | None, repeatable("--set", "FIELD=VALUE", "a setting of the action")
+]
+ReleaseOption = Annotated[bool, flag("--release", "undo the action; shed load returns in steps")]
+OpenUnlockedOption = Annotated[
+    bool, flag("--open", "open the live page with its buttons unlocked, and print its address")
+]
 
 
 @register_command(
@@ -33,71 +65,92 @@ END = "end"
     see=("lab run", "lab sweep", "lab experiments fields"),
 )
 def act(
-    name: Annotated[
-        str | None,
-        typer.Argument(
-            metavar="ACTION",
-            help=f"{', '.join(OPERATOR_ACTIONS)}, or {END} to end the run; without it, list the actions and their states",
-            autocompletion=lambda: [*OPERATOR_ACTIONS, END],
-        ),
-    ] = None,
-    changes: Annotated[
-        list[str] | None, typer.Option("--set", metavar="FIELD=VALUE", help="a setting of the action; can be repeated")
-    ] = None,
-    release: Annotated[bool, typer.Option("--release", help="undo the action; shed load returns in steps")] = False,
-    open_page: Annotated[bool, typer.Option("--open", help="open the live page with its buttons unlocked, and print its address")] = False,
+    name: ActionArgument = None,
+    changes: SettingOption = None,
+    release: ReleaseOption = False,
+    open_page: OpenUnlockedOption = False,
 ) -> None:
     """Take an operator's action in a run that is held.
 
-    Start the run in another terminal, with `lab run rehearsal --hold`. An action stays in place until you release it or the run ends.
-    The report has a runbook that repeats what you did. Only the user who started the run can act.
+    Start the run in another terminal, with `lab run rehearsal --hold`. An action stays in place
+    until you release it or the run ends. The report has a runbook that repeats what you did. Only
+    the user who started the run can act.
     """
     command = _parse_command(name, changes or [], release=release)
     if open_page:
         _open_unlocked_page()
+
     if command:
-        terminal().text(send_command(command, paths.STATE, SystemClock()))
+        reply = send_command(command, paths.STATE, SystemClock())
+        terminal().text(reply)
     elif not open_page:
         _list_actions()
 
 
 def _parse_command(name: str | None, changes: list[str], *, release: bool) -> Command | None:
-    if name in (None, END):
+    """Return what to send to the run, or None if the user has named nothing."""
+    if name is None or name == END:
         if changes or release:
-            raise Refused("act in the run", "--set and --release need the name of an action", "lab act shed-queries --release")
-        return Command("end") if name else None
-    if malformed := [change for change in changes if "=" not in change]:
-        raise Refused(f"use --set {malformed[0]}", "it is not FIELD=VALUE", "write it as --set for_s=60")
-    if release and changes:
+            cause = "--set and --release need the name of an action"
+            raise Refused("act in the run", cause, "lab act shed-queries --release")
+        return Command("end") if name == END else None
+
+    settings = _parse_settings(changes)
+    if release and settings:
         raise Refused(f"release {name}", "--set only works when an action starts", "remove --set")
-    settings = {field.strip(): value for field, _, value in (change.partition("=") for change in changes)}
-    action = parse_manual_action(str(name), settings)
+
+    action = parse_manual_action(name, settings)
     return Command("release" if release else "start", action.action, settings)
 
 
+def _parse_settings(changes: list[str]) -> dict[str, str]:
+    """Turn `["factor=3"]` into `{"factor": "3"}`."""
+    settings = {}
+    for change in changes:
+        field, equals, value = change.partition("=")
+        if not equals:
+            advice = "write it as --set for_s=60"
+            raise Refused(f"use --set {change}", "it is not FIELD=VALUE", advice)
+        settings[field.strip()] = value
+    return settings
+
+
 def _list_actions() -> None:
+    """Print each action with its state in the held run, or without such a run what it does."""
     console = terminal()
     try:
         history = History.read(find_held_run(paths.STATE) / HISTORY_FILE)
         buttons = buttons_context(history, IncidentClock.from_history(history).zero_s)
     except Refused as error:
-        console.text(*(f"{name:<16}{unwrap(kind.__doc__)}" for name, kind in OPERATOR_ACTIONS.items()), hang=16)
+        for name, action in OPERATOR_ACTIONS.items():
+            console.text(f"{name:<{NAME_COLUMNS}}{unwrap(action.__doc__)}", hang=NAME_COLUMNS)
         console.text(f"You cannot act now, because {error.cause}. Try: {error.next_step}")
         return
-    for row in buttons["rows"] if buttons else ():
-        console.text(f"{row['action']:<16}{row['title']:<30}{row['state']}", hang=46)
-    if buttons and buttons["is_recovered"]:
+
+    if not buttons:
+        return
+    for row in buttons["rows"]:
+        line = f"{row['action']:<{NAME_COLUMNS}}{row['title']:<{TITLE_COLUMNS}}{row['state']}"
+        console.text(line, hang=NAME_COLUMNS + TITLE_COLUMNS)
+    if buttons["is_recovered"]:
         console.text("The platform has recovered. To end the run: lab act end")
 
 
 def _open_unlocked_page() -> None:
-    """Open the page through a private file that redirects to it, because other users can read the browser's command line."""
-    find_held_run(paths.STATE)
-    folder = paths.STATE / CONTROL_FOLDER_NAME
+    """Open the live page at the secret address that unlocks its buttons."""
+    find_held_run(paths.STATE)  # This raises if no run is held.
+    control_folder = paths.STATE / CONTROL_FOLDER_NAME
+
+    # Other users can read the browser's command line, so it gets a private file that redirects.
+    redirect_file = control_folder / "open.html"
     try:
-        address = (folder / PAGE_ADDRESS_FILE).read_text(encoding="utf-8")
-        write_atomically(folder / "open.html", f'<meta http-equiv="refresh" content="0; url={html.escape(address)}">', mode=0o600)
+        address = (control_folder / PAGE_ADDRESS_FILE).read_text(encoding="utf-8")
+        redirect = f'<meta http-equiv="refresh" content="0; url={html.escape(address)}">'
+        write_atomically(redirect_file, redirect, mode=0o600)
     except OSError as error:
-        raise Refused("open the live page", "the run has none yet", "try again in a moment, or act with: lab act ACTION") from error
-    typer.echo(f"If no browser opens, use this address, and do not share it: {address}")  # The console would also write it to the log.
-    typer.launch((folder / "open.html").as_uri())
+        advice = "try again in a moment, or act with: lab act ACTION"
+        raise Refused("open the live page", "the run has none yet", advice) from error
+
+    # The lab's console would also write the address to the log.
+    typer.echo(f"If no browser opens, use this address, and do not share it: {address}")
+    typer.launch(redirect_file.as_uri())

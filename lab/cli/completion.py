@@ -1,4 +1,8 @@
-"""Completes experiments, fields of `--set` and runs in the shell. It only reads files, and never fails."""
+"""Completes experiments, fixes, the fields of `--set` and the folders of runs in the shell.
+
+Typer calls a `complete_*` function with the `incomplete` word when the user presses Tab. These
+functions only read files, and never fail.
+"""
 
 from pathlib import Path
 
@@ -12,14 +16,16 @@ from lab.experiments.fixes import FIXES
 from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.history.history import HISTORY_FILE
 
-Completion = tuple[str, str]
-"""A completion consists of its text and its description."""
 DEFAULT_RUNS_FOLDER = Path("runs")
+
+Completion = tuple[str, str]
+"""Typer takes a completion as a pair: the text to insert, and its description."""
 
 
 def complete_experiment(incomplete: str) -> list[Completion]:
-    """Complete the name of a built-in experiment. The shell completes paths."""
-    return [(name, load_experiment(name).title) for name in EXPERIMENTS if name.startswith(incomplete)]
+    """Complete the name of a built-in experiment. The shell itself completes paths."""
+    names = [name for name in EXPERIMENTS if name.startswith(incomplete)]
+    return [(name, load_experiment(name).title) for name in names]
 
 
 def complete_fix(incomplete: str) -> list[Completion]:
@@ -27,30 +33,39 @@ def complete_fix(incomplete: str) -> list[Completion]:
     return [(name, fix.description) for name, fix in FIXES.items() if name.startswith(incomplete)]
 
 
-def complete_setting(context: typer.Context, incomplete: str) -> list[Completion]:
-    """Complete `FIELD=VALUE` with the experiment's current value. After the `=`, offer the allowed values if there are few.
-
-    Bash splits words at `=`, so there only fields are completed.
-    """
-    experiment = _try_load_experiment(context.params.get("experiment") or context.params.get("base") or "cascade")
-    name, equals, prefix = incomplete.partition("=")
-    matching = [
-        field for field in all_fields([spec.fault for spec in experiment.faults] if experiment else ()) if field.path.startswith(name)
-    ]
-    if equals:
-        return [(f"{name}={value}", "") for field in matching if field.path == name for value in field.choices if value.startswith(prefix)]
-    return [
-        (f"{field.path}={_current_value(experiment, field)}", f"{field.description or field.path} ({field.allowed})") for field in matching
-    ]
-
-
 def complete_run_folder(incomplete: str) -> list[Completion]:
     """Complete the folder of a run, with the latest run first."""
-    folders = reversed(list(subfolders_with_file(HISTORY_FILE, DEFAULT_RUNS_FOLDER)))
-    return [(str(folder), "") for folder in folders if str(folder).startswith(incomplete)]
+    folders = [str(folder) for folder in subfolders_with_file(HISTORY_FILE, DEFAULT_RUNS_FOLDER)]
+    return [(folder, "") for folder in reversed(folders) if folder.startswith(incomplete)]
 
 
-def _try_load_experiment(name: str) -> Experiment | None:
+def complete_setting(context: typer.Context, incomplete: str) -> list[Completion]:
+    """Complete the `FIELD=VALUE` of `--set`.
+
+    Before the `=`, offer each matching field with its current value. After the `=`, offer the
+    allowed values if there are few. Bash splits words at `=`, so there only fields are completed.
+    """
+    experiment = _experiment_on_command_line(context)
+    faults = [spec.fault for spec in experiment.faults] if experiment else []
+    fields = all_fields(faults)
+
+    typed_field, equals, typed_value = incomplete.partition("=")
+    completions = []
+    for field in fields:
+        if equals and field.path == typed_field:
+            values = [value for value in field.choices if value.startswith(typed_value)]
+            completions += [(f"{field.path}={value}", "") for value in values]
+        elif not equals and field.path.startswith(typed_field):
+            setting = f"{field.path}={_current_value(experiment, field)}"
+            description = field.description or field.path
+            completions.append((setting, f"{description} ({field.allowed})"))
+    return completions
+
+
+def _experiment_on_command_line(context: typer.Context) -> Experiment | None:
+    """Return the experiment that the user has typed so far, or None if it cannot be loaded."""
+    # `base` is the parameter behind the option --from of `lab experiments new`.
+    name = context.params.get("experiment") or context.params.get("base") or "cascade"
     try:
         return load_experiment(name)
     except LabError:
@@ -59,11 +74,17 @@ def _try_load_experiment(name: str) -> Experiment | None:
 
 def _current_value(experiment: Experiment | None, field: FieldDoc) -> str:
     """Return the field's value in the experiment, or else its default, if that is a single word."""
-    node: object = experiment
+    value: object = experiment
     for key in field.path.split("."):
-        node = node[int(key)] if isinstance(node, list) and key.isdecimal() else getattr(node, key, None)
-    if isinstance(node, bool):
-        return str(node).lower()
-    if isinstance(node, int | float):
-        return f"{node:g}"
-    return node if isinstance(node, str) and " " not in node else field.default if " " not in field.default else ""
+        if isinstance(value, list) and key.isdecimal():
+            value = value[int(key)]
+        else:
+            value = getattr(value, key, None)
+
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, int | float):
+        return f"{value:g}"
+    if isinstance(value, str) and " " not in value:
+        return value
+    return field.default if " " not in field.default else ""

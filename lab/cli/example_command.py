@@ -1,17 +1,18 @@
-"""Defines `lab example`, which unpacks a recorded cascade, shipper test or shipper fix."""
+"""Defines `lab example`, which shows a real result without containers.
+
+The package contains three recordings: a cascade, a shipper test and a shipper fix. The command
+copies one of them into `runs/` and writes its report, so that all other commands can read it.
+"""
 
 from pathlib import Path
 from shlex import quote
 from typing import Annotated
 
-import typer
-
 from lab.adapters.clock import SystemClock
 from lab.backends.judging import judge_and_report, print_summary
-from lab.cli.help import register_command
-from lab.cli.output import path_option
-from lab.cli.reading_commands import serve
-from lab.cli.run_commands import OpenBrowserOption
+from lab.cli.help import flag, register_command
+from lab.cli.output import OpenBrowserOption, open_in_browser, path_option
+from lab.cli.serve_command import serve
 from lab.core import screen
 from lab.core.errors import Refused
 from lab.live.console import LabConsole, terminal
@@ -20,11 +21,30 @@ from lab.shippers.proof.stored import JudgedFix
 from lab.shippers.scorecard.stored import judge_folder
 
 RECORDED_RUN_FOLDER = Path(__file__).parents[1] / "example"
-"""This folder has the output of `make cascade`, without the services' logs and the files that are made from the history."""
+"""The output of `make cascade`, without the services' logs and the files made from the history."""
+
 RECORDED_SHIPPER_TEST_FOLDER = Path(__file__).parents[1] / "example-shippers"
-"""This folder has the history of a shipper test, whose command is in docs/shippers/results.md."""
+"""The history of a shipper test, whose command is in docs/shippers/results.md."""
+
 RECORDED_FIX_FOLDER = Path(__file__).parents[1] / "example-fix"
-"""This folder has the result of `lab shipper fix` without its reports, and the file that the patch changes."""
+"""The result of `lab shipper fix` without its reports, and the file that the patch changes."""
+
+OutOption = Annotated[
+    Path | None,
+    path_option(
+        "folder of the run; default: runs/example, runs/example-shippers or runs/example-fix"
+    ),
+]
+ShippersOption = Annotated[
+    bool,
+    flag(
+        "--shippers",
+        "copy a test of the official charts of Fluent Bit and the Collector, not the cascade",
+    ),
+]
+FixOption = Annotated[
+    bool, flag("--fix", "copy a proven patch of a config of the Collector, not the cascade")
+]
 
 
 @register_command(
@@ -36,47 +56,66 @@ RECORDED_FIX_FOLDER = Path(__file__).parents[1] / "example-fix"
     verbose=True,
 )
 def example(
-    out: Annotated[Path | None, path_option("folder of the run; default: runs/example, runs/example-shippers or runs/example-fix")] = None,
+    out: OutOption = None,
     open_page: OpenBrowserOption = False,
     *,
-    shippers: Annotated[
-        bool, typer.Option("--shippers", help="copy a test of the official charts of Fluent Bit and the Collector, not the cascade")
-    ] = False,
-    fix: Annotated[bool, typer.Option("--fix", help="copy a proven patch of a config of the Collector, not the cascade")] = False,
+    shippers: ShippersOption = False,
+    fix: FixOption = False,
 ) -> None:
     """Copy a recorded cascade, shipper test or fix into runs/.
 
-    Writes its report too. Needs no containers and no network.
-    `--open` replays the run in the browser until Ctrl-C, or opens a fix's report.
+    Writes its report too. Needs no containers and no network. `--open` replays the run in the
+    browser until Ctrl-C, or opens a fix's report.
     """
     if shippers and fix:
-        raise Refused("copy the example", "--shippers and --fix are two examples", "lab example --fix")
-    recorded = RECORDED_FIX_FOLDER if fix else RECORDED_SHIPPER_TEST_FOLDER if shippers else RECORDED_RUN_FOLDER
-    out = out or Path("runs", recorded.name)
-    choose_folder("example", out, out.parent, SystemClock())
-    make_folder(out)
-    for file in filter(Path.is_file, recorded.rglob("*")):
-        (copy := out / file.relative_to(recorded)).parent.mkdir(parents=True, exist_ok=True)
-        copy.write_bytes(file.read_bytes())
+        cause = "--shippers and --fix are two examples"
+        raise Refused("copy the example", cause, "lab example --fix")
+
     console = terminal()
     if fix:
-        _show_fix(out, console, open_page=open_page)
+        folder = _copy_recording(RECORDED_FIX_FOLDER, out)
+        _show_fix(folder, console, open_page=open_page)
         return
+
     if shippers:
-        judge_folder(out).finish(console)
-        step = ("lab shipper test fluent-bit --quick", "run such a test on containers")
+        folder = _copy_recording(RECORDED_SHIPPER_TEST_FOLDER, out)
+        judge_folder(folder).finish(console)
+        next_step = ("lab shipper test fluent-bit --quick", "run such a test on containers")
     else:
-        print_summary(judge_and_report(out), console)
-        step = (f"lab watch {quote(str(out))} --speed 5", "replay it in the terminal")
-    replay = (f"lab serve --replay {quote(str(out))} --open", "replay it in the browser")
-    console.line(*screen.next_steps(replay, step, columns=console.columns)[1:])
+        folder = _copy_recording(RECORDED_RUN_FOLDER, out)
+        print_summary(judge_and_report(folder), console)
+        next_step = (f"lab watch {quote(str(folder))} --speed 5", "replay it in the terminal")
+
+    # The summary ends with a list of next steps. These two continue it, so they need no heading.
+    replay_step = (f"lab serve --replay {quote(str(folder))} --open", "replay it in the browser")
+    _heading, *step_lines = screen.next_steps(replay_step, next_step, columns=console.columns)
+    console.line(*step_lines)
+
     if open_page:
-        serve(replay=out, port=0, open_page=True)
+        serve(replay=folder, port=0, open_page=True)
+
+
+def _copy_recording(recording: Path, out: Path | None) -> Path:
+    """Copy a recording to `out`, or by default into `runs/`, and return the new folder."""
+    folder = out or Path("runs", recording.name)
+    choose_folder("example", folder, folder.parent, SystemClock())  # This refuses a used folder.
+    make_folder(folder)
+
+    for file in recording.rglob("*"):
+        if file.is_file():
+            copy = folder / file.relative_to(recording)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.write_bytes(file.read_bytes())
+    return folder
 
 
 def _show_fix(folder: Path, console: LabConsole, *, open_page: bool) -> None:
-    for test in filter(Path.is_dir, folder.glob("test-*")):
-        judge_folder(test).write_files()
-    (judged := JudgedFix.read(folder)).finish(console)
+    """Write the reports of a fix and of the shipper tests that prove it, and print its result."""
+    for test_folder in folder.glob("test-*"):
+        if test_folder.is_dir():
+            judge_folder(test_folder).write_files()
+
+    judged_fix = JudgedFix.read(folder)
+    judged_fix.finish(console)
     if open_page:
-        typer.launch(judged.report.absolute().as_uri())
+        open_in_browser(judged_fix.report)

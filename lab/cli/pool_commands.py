@@ -1,7 +1,13 @@
-"""Runs the simulated gossip pool alone: `lab sim pool` shows it in a cascade, and `lab sim validate` compares it with published results."""
+"""Defines the two commands that simulate Consul's gossip pool without the rest of the platform.
+
+The *pool* is the set of Consul agents that gossip about which members are alive. `lab sim pool`
+shows how a large pool behaves in a cascade. `lab sim validate` compares the model with published
+results, such as those of the SWIM and Lifeguard papers. `sim_commands.py` registers both.
+"""
 
 from functools import partial
 from itertools import product
+from operator import itemgetter
 from pathlib import Path
 from shlex import quote
 from typing import Annotated
@@ -10,6 +16,7 @@ import typer
 
 from lab.backends.parallel import run_on_all_cores
 from lab.backends.simulator import ensure_compiled
+from lab.cli.help import flag
 from lab.cli.output import path_option, write_output
 from lab.core import paths, screen
 from lab.core.errors import Refused
@@ -22,83 +29,120 @@ from lab.sim import validate as validation
 from lab.sim.fit.store import current_calibration
 from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Comparison, Tally
 
+# These time limits are several times the duration on two cores.
 POOL_TIMEOUT_S = 1800.0
-"""`lab sim pool` may take this long, which is several times its duration on two cores."""
-FEWER_AGENTS_HINT = "fewer agents: lab sim pool --agents 1000"
-POOL_COLUMNS_SHOWN = ("arm", "members per pool", "false positives per member and minute", "phantoms, peak", "forgotten after")
-"""`--verbose` and the page have all columns."""
+VALIDATION_STEP_TIMEOUT_S = 900.0
+LIFEGUARD_GRID_TIMEOUT_S = 3600.0
 
 AGENTS_MAX = 41_000
 """The pool in the incident had this many agents."""
-QUICK_VALIDATION_SEEDS = 3
+
+POOL_COLUMNS_SHOWN = (
+    "arm",
+    "members per pool",
+    "false positives per member and minute",
+    "phantoms, peak",
+    "forgotten after",
+)
+"""The terminal shows these columns. `--verbose` and the page have all columns."""
+
+# Ten seeds give narrow intervals in a minute, and three are enough for a quick check.
 DEFAULT_VALIDATION_SEEDS = 10
-"""Ten seeds give narrow intervals in a minute, and three are enough for a quick check."""
+QUICK_VALIDATION_SEEDS = 3
+
 GRID_CELLS_PER_JOB = 24
 """A job has this many grid cells, which gives enough jobs to show progress and use all cores."""
-VALIDATION_STEP_TIMEOUT_S, LIFEGUARD_GRID_TIMEOUT_S = 900.0, 3600.0
-"""These time limits are several times the duration on two cores."""
+
+AgentsOption = Annotated[
+    int, typer.Option(min=20, max=AGENTS_MAX, help="number of agents, one per pod")
+]
+QuickOption = Annotated[
+    bool,
+    flag(
+        "--quick", "use three seeds, and skip the rows of the Lifeguard paper, which take minutes"
+    ),
+]
+LifeguardSeedsOption = Annotated[
+    int,
+    typer.Option(min=2, max=20, help="seeds for the Lifeguard rows; more give narrower intervals"),
+]
+ValidationPageOption = Annotated[
+    Path | None, path_option("also write the table as an HTML page with plots")
+]
 
 
 def pool(
-    agents: Annotated[int, typer.Option(min=20, max=AGENTS_MAX, help="number of agents, one per pod")] = 1000,
+    agents: AgentsOption = 1000,
     seed: Annotated[int, typer.Option(min=0, help="random seed")] = 1,
     out: Annotated[Path | None, path_option("also write the table as an HTML page")] = None,
 ) -> None:
     """Simulate a gossip pool during a cascade.
 
-    Compares old and new Consul, with and without encryption, one agent per pod or per node, one pool or ten.
+    Compares old and new Consul, with and without encryption, one agent per pod or per node, one
+    pool or ten.
     """
     console = terminal()
-    costs = current_calibration(paths.cache())[0].costs()
-    ensure_compiled(console)
-    jobs = {arm.name: partial(study.simulate_variant, agents, arm, seed, costs) for arm in study.POOL_VARIANTS}
-    findings = list(
-        run_on_all_cores(
-            jobs, console, f"Simulating {len(jobs)} pools of up to {agents:,} agents", POOL_TIMEOUT_S, FEWER_AGENTS_HINT
-        ).values()
-    )
-    opening, limits = study.describe_scenario(agents), study.caveats_for(agents)
-    heads, rows = list(findings[0]), [list(finding.values()) for finding in findings]
+    results = _simulate_pools(agents, seed, console)
+    headings = list(results[0])
+    rows = [list(result.values()) for result in results]
+    opening = study.describe_scenario(agents)
+    caveats = study.caveats_for(agents)
+
     console.text(opening, hang=0)
     if console.verbose:
-        console.line(*map(" | ".join, [heads, *rows]))
+        console.line(*(" | ".join(row) for row in [headings, *rows]))
     else:
-        shown = [POOL_COLUMNS_SHOWN, *([finding[head] for head in POOL_COLUMNS_SHOWN] for finding in findings)]
-        console.line("", *screen.table(shown, "  ", console.columns), "")
-    console.text(*limits)
+        main_cells = itemgetter(*POOL_COLUMNS_SHOWN)
+        main_rows = [POOL_COLUMNS_SHOWN, *map(main_cells, results)]
+        console.line("", *screen.table(main_rows, "  ", console.columns), "")
+    console.text(*caveats)
+
     if out is not None:
-        write_output(
-            out, render_template("pool.html.j2", None, agents=f"{agents:,}", opening=opening, heads=heads, rows=rows, limits=limits)
-        )
+        content = {"opening": opening, "heads": headings, "rows": rows, "limits": caveats}
+        write_output(out, render_template("pool.html.j2", None, agents=f"{agents:,}", **content))
         console.line(f"page: {out}")
     console.next_steps(("lab sim validate --quick", "compare the model with published results"))
 
 
+def _simulate_pools(agents: int, seed: int, console: LabConsole) -> list[dict[str, str]]:
+    """Simulate each variant of the pool, and return its table row as cells by their heading."""
+    calibration, _ = current_calibration(paths.cache())
+    costs = calibration.costs()
+    ensure_compiled(console)
+
+    jobs = {
+        variant.name: partial(study.simulate_variant, agents, variant, seed, costs)
+        for variant in study.POOL_VARIANTS
+    }
+    title = f"Simulating {len(jobs)} pools of up to {agents:,} agents"
+    advice = "fewer agents: lab sim pool --agents 1000"
+    return list(run_on_all_cores(jobs, console, title, POOL_TIMEOUT_S, advice).values())
+
+
 def validate(
     context: typer.Context,
-    quick: Annotated[
-        bool, typer.Option("--quick", help="use three seeds, and skip the rows of the Lifeguard paper, which take minutes")
-    ] = False,
-    seeds: Annotated[int, typer.Option(min=2, max=20, help="seeds for the Lifeguard rows; more give narrower intervals")] = 2,
-    out: Annotated[Path | None, path_option("also write the table as an HTML page with plots")] = None,
+    quick: QuickOption = False,
+    seeds: LifeguardSeedsOption = 2,
+    out: ValidationPageOption = None,
 ) -> None:
     """Compare the simulated gossip pool with published results.
 
-    Sources: SWIM, Lifeguard, memberlist's timers, the capacity law. The tolerances were fixed before the first run.
+    Sources: SWIM, Lifeguard, memberlist's timers, the capacity law. The tolerances were fixed
+    before the first run.
     """
+    # A user who types `lab validate FILE` means the command that checks experiment files.
     if context.args:
         files = " ".join(map(quote, context.args))
-        raise Refused(f"validate {files}", "this command checks the simulator, and takes no file", f"lab experiments validate {files}")
+        cause = "this command checks the simulator, and takes no file"
+        raise Refused(f"validate {files}", cause, f"lab experiments validate {files}")
+
     console = terminal()
     ensure_compiled(console)
-    rows: list[Comparison] = []
-    for title, part in validation.QUICK_COMPARISONS.items():
-        with console.step(title, VALIDATION_STEP_TIMEOUT_S) as step:
-            for row in part(range(QUICK_VALIDATION_SEEDS if quick else DEFAULT_VALIDATION_SEEDS)):
-                rows.append(row)
-                step.set_detail(row.target)
+    quick_seeds = QUICK_VALIDATION_SEEDS if quick else DEFAULT_VALIDATION_SEEDS
+    rows = _run_quick_comparisons(quick_seeds, console)
     if not quick:
-        rows += validation.lifeguard_rows(_simulate_lifeguard_grid(console, seeds))
+        rows += validation.lifeguard_rows(_simulate_lifeguard_grid(seeds, console))
+
     _print_validation(rows, console)
     if quick:
         console.line("skipped: the rows of the Lifeguard paper")
@@ -106,28 +150,65 @@ def validate(
         write_output(out, render_page(rows))
         console.line(f"page: {out}")
     console.next_steps(("lab run cascade --world sim", "simulate the cascade"))
+
     if validation.unexplained_failures(rows):
         raise typer.Exit(1)
 
 
+def _run_quick_comparisons(seeds: int, console: LabConsole) -> list[Comparison]:
+    rows = []
+    for title, compare in validation.QUICK_COMPARISONS.items():
+        with console.step(title, VALIDATION_STEP_TIMEOUT_S) as step:
+            for row in compare(range(seeds)):
+                rows.append(row)
+                step.set_detail(row.target)
+    return rows
+
+
+def _simulate_lifeguard_grid(seeds: int, console: LabConsole) -> dict[str, list[Tally]]:
+    """Repeat Lifeguard's interval experiment, and return each variant's tally for each seed."""
+    cells = range(len(ANOMALY_GRID))
+    chunks = [cells[start : start + GRID_CELLS_PER_JOB] for start in cells[::GRID_CELLS_PER_JOB]]
+    jobs = {
+        (variant, seed, chunk): partial(validation.simulate_anomalies, variant, seed, chunk)
+        for variant, seed, chunk in product(LIFEGUARD_VARIANTS, range(seeds), chunks)
+    }
+
+    repeats = len(LIFEGUARD_VARIANTS) * seeds
+    title = f"Lifeguard's interval experiment: {len(cells)} anomalies, {repeats} times"
+    advice = "lab sim validate --quick"
+    tally_by_job = run_on_all_cores(jobs, console, title, LIFEGUARD_GRID_TIMEOUT_S, advice)
+
+    tallies: dict[str, list[Tally]] = {variant: [] for variant in LIFEGUARD_VARIANTS}
+    for variant, seed in product(LIFEGUARD_VARIANTS, range(seeds)):
+        whole_grid = sum((tally_by_job[variant, seed, chunk] for chunk in chunks), Tally())
+        tallies[variant].append(whole_grid)
+    return tallies
+
+
 def _print_validation(rows: list[Comparison], console: LabConsole) -> None:
     failed = [row for row in rows if not row.passes]
-    console.line(f"SIMULATED, compared with published results: {len(rows) - len(failed)} of {pluralize(len(rows), 'row')} pass.")
-    notes = [f"{row.target}: {validation.KNOWN_DEVIATIONS.get(row.target, 'NOT EXPLAINED')}" for row in failed]
+    score = f"{len(rows) - len(failed)} of {pluralize(len(rows), 'row')}"
+    console.line(f"SIMULATED, compared with published results: {score} pass.")
+
+    notes = []
+    for row in failed:
+        explanation = validation.KNOWN_DEVIATIONS.get(row.target, "NOT EXPLAINED")
+        notes.append(f"{row.target}: {explanation}")
     if console.verbose:
         console.line(validation.render_table(rows), *notes)
         return
-    cells = (validation.format_cells(row) for row in sorted(rows, key=lambda row: row.passes))
-    table = screen.table([("target", "published", "simulated", "verdict"), *((*row[:3], row[-1]) for row in cells)], "  ", console.columns)
-    explained = screen.first_lines(screen.wrap("\n".join(notes), 2, console.columns), screen.LINES // 3) if notes else []
-    console.line("", *screen.first_lines(table, screen.LINES - len(explained) - 7), "", *explained)
 
+    # The table is cut to one screen, so the failed rows come first.
+    short_rows = [("target", "published", "simulated", "verdict")]
+    for row in sorted(rows, key=lambda row: row.passes):
+        target, published, simulated, *_, verdict = validation.format_cells(row)
+        short_rows.append((target, published, simulated, verdict))
+    table = screen.table(short_rows, "  ", console.columns)
 
-def _simulate_lifeguard_grid(console: LabConsole, seeds: int) -> dict[str, list[Tally]]:
-    """Run the interval experiment on all cores."""
-    size = len(ANOMALY_GRID)
-    parts = [range(begin, min(begin + GRID_CELLS_PER_JOB, size)) for begin in range(0, size, GRID_CELLS_PER_JOB)]
-    jobs = {job: partial(validation.simulate_anomalies, *job) for job in product(LIFEGUARD_VARIANTS, range(seeds), parts)}
-    title = f"Lifeguard's interval experiment: {size} anomalies, {len(jobs) // len(parts)} times"
-    tallies = run_on_all_cores(jobs, console, title, LIFEGUARD_GRID_TIMEOUT_S, "lab sim validate --quick")
-    return {name: [sum((tallies[name, seed, part] for part in parts), Tally()) for seed in range(seeds)] for name in LIFEGUARD_VARIANTS}
+    note_lines = []
+    if notes:
+        wrapped = screen.wrap("\n".join(notes), hang=2, columns=console.columns)
+        note_lines = screen.first_lines(wrapped, screen.LINES // 3)
+    room_for_table = screen.LINES - len(note_lines) - 7
+    console.line("", *screen.first_lines(table, room_for_table), "", *note_lines)

@@ -1,37 +1,56 @@
-"""Groups the simulator's own commands as `lab sim`. Each also keeps its older name at the top."""
+"""Groups the simulator's own commands as `lab sim`.
+
+Other modules define the three commands. This module registers each of them twice: as a subcommand,
+and under its older name at the top level, such as `lab pool` for `lab sim pool`.
+"""
 
 import typer
 
-from lab.cli.calibrate_commands import compare_worlds
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.pool_commands import pool, validate
-
-VALIDATION_EXIT_CODES = "0 every row passes or has a known deviation, 1 another row fails, 2 usage"
+from lab.cli.sim_compare_command import compare_worlds
 
 sim_app = typer.Typer(
     no_args_is_help=True,
-    help="Check the simulator, or simulate a large gossip pool.\n\nTo simulate an experiment, use lab run EXPERIMENT --world sim.",
-    epilog=help_epilog("lab sim pool --agents 200", "lab sim validate --quick", exits="", see=("lab run", "lab calibrate")),
+    help="Check the simulator, or simulate a large gossip pool.\n\n"
+    "To simulate an experiment, use lab run EXPERIMENT --world sim.",
+    epilog=help_epilog(
+        "lab sim pool --agents 200",
+        "lab sim validate --quick",
+        exits="",
+        see=("lab run", "lab calibrate"),
+    ),
 )
 LOADED_COMMANDS.add_typer(sim_app, name="sim")
 
-for group, compare in ((sim_app, "compare"), (LOADED_COMMANDS, "compare-worlds")):
+
+def _register_commands(group: typer.Typer, compare_name: str) -> None:
     register_command(
-        "lab sim pool --agents 200", "lab sim pool --agents 1000 --out pool.html", see=("lab sim validate",), group=group, verbose=True
+        "lab sim pool --agents 200",
+        "lab sim pool --agents 1000 --out pool.html",
+        see=("lab sim validate",),
+        group=group,
+        verbose=True,
     )(pool)
+
     register_command(
         "lab sim compare runs/20260101T120000Z-cascade --out worlds.html",
         see=("lab calibrate", "lab sim validate", "lab run"),
-        name=compare,
+        name=compare_name,
         group=group,
         verbose=True,
     )(compare_worlds)
+
     register_command(
         "lab sim validate --quick",
         "lab sim validate --out validation.html",
-        exits=VALIDATION_EXIT_CODES,
+        exits="0 every row passes or has a known deviation, 1 another row fails, 2 usage",
         see=("lab sim compare", "lab sim pool"),
         group=group,
         verbose=True,
         extra_arguments=True,
     )(validate)
+
+
+_register_commands(sim_app, compare_name="compare")
+_register_commands(LOADED_COMMANDS, compare_name="compare-worlds")

@@ -1,4 +1,9 @@
-"""Implements `lab sweep`, which compares every combination of arms and values over several runs."""
+"""Defines `lab sweep`, which compares variants of an experiment over several runs.
+
+An *arm* is a named set of changes (`--arm`, `--fix`). A *variant* combines one arm with one value
+of each varied field (`--vary`), and a *round* runs every variant once. This file turns the options
+into a `Study`, and `lab.studies.sweep` runs it.
+"""
 
 import shlex
 from pathlib import Path
@@ -10,63 +15,93 @@ from lab.backends.dispatch import refuse_unsupported
 from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.backends.judging import UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import CONTEXT_OPTION_GROUP, OptionalRemoteTarget, with_context_options
-from lab.cli.experiment_commands import ExperimentArgument, SetOption, print_notices
-from lab.cli.help import register_command
-from lab.cli.output import path_option
-from lab.cli.run_commands import ArmOption, FixArmOption, WorldOption
+from lab.cli.help import SWEEP_EXIT_CODES, flag, register_command, repeatable
+from lab.cli.options import (
+    ArmOption,
+    ExperimentArgument,
+    FixArmOption,
+    SetOption,
+    StudyDryRunOption,
+    WorldOption,
+)
+from lab.cli.output import path_option, print_notices
 from lab.core.errors import Refused
 from lab.core.formatting import pluralize
-from lab.experiments.load import parse_location, read_source
+from lab.experiments.load import read_source
 from lab.experiments.runbook_files import runbook_names
 from lab.live.console import LabConsole, terminal
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
 from lab.studies.study import Study
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, parse_variants
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, location_of, parse_variants
 
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
 
 DEFAULT_SEED = 20190115
-StopEarlyOption = Annotated[
-    bool,
-    typer.Option(
-        "--stop-early",
-        help="stop before --repeat once one variant wins, or all differ from the first in how often they hold; "
-        "to end each run early, as lab run --stop-early does, use --set stop_early=true",
+
+OutOption = Annotated[
+    Path,
+    path_option(
+        "folder of the sweep; the same command with the same folder continues an interrupted sweep"
     ),
+]
+VaryOption = Annotated[
+    list[str] | None, repeatable("--vary", "FIELD=VALUE,VALUE", "a field and its values")
 ]
 RunbooksOption = Annotated[
     list[str] | None,
-    typer.Option(
+    repeatable(
         "--runbook",
-        metavar="NAME",
-        help="a variant with this runbook or action, or a stored run; compared with doing nothing by the time until the platform recovers, "
-        "in recovery.html; can be repeated",
-        autocompletion=runbook_names,
+        "NAME",
+        "a variant with this runbook or action, or a stored run; compared with doing nothing "
+        "by the time until the platform recovers, in recovery.html",
+        runbook_names,
+    ),
+]
+RepeatOption = Annotated[
+    int,
+    typer.Option(
+        min=1, max=1000, help="runs of each combination; use at least five for a reliable result"
+    ),
+]
+StopEarlyOption = Annotated[
+    bool,
+    flag(
+        "--stop-early",
+        "stop before --repeat once one variant wins, or all differ from the first in how "
+        "often they hold; to end each run early, as lab run --stop-early does, "
+        "use --set stop_early=true",
     ),
 ]
 SeedOption = Annotated[
     int,
-    typer.Option(min=0, help="kind: random seed for the order of the runs; sim: seed of the first round, increased by one in each round"),
+    typer.Option(
+        min=0,
+        help="kind: random seed for the order of the runs; "
+        "sim: seed of the first round, increased by one in each round",
+    ),
 ]
 SchedulerOption = Annotated[
     str | None,
     typer.Option(
         metavar="ADDRESS",
-        help="sim: address of your Dask scheduler, such as tcp://10.0.0.5:8786, to use instead of this machine's cores",
+        help="sim: address of your Dask scheduler, such as tcp://10.0.0.5:8786, "
+        "to use instead of this machine's cores",
     ),
 ]
 
 
 @register_command(
     "lab sweep cascade --fix sidecar-limit --fix rsyslog --repeat 10 --stop-early --out fixes",
-    "lab sweep gossip-poison --vary consul.version=1.2.2,1.2.3 --vary consul.encryption=off,on --out versions",
-    "lab sweep gossip-cure --arm 'nothing: remedies=[]' --arm 'no key: remedies.0.key=unchanged' --arm 'new key' --out cure",
+    "lab sweep gossip-poison --vary consul.version=1.2.2,1.2.3 --vary consul.encryption=off,on "
+    "--out versions",
+    "lab sweep gossip-cure --arm 'nothing: remedies=[]' --arm 'no key: remedies.0.key=unchanged' "
+    "--arm 'new key' --out cure",
     "lab sweep rehearsal --runbook add-app-cpu --runbook ./mine.yaml --repeat 3 --out ways-out",
     "lab sweep cascade --world sim --vary workload.pods=30,50 --repeat 100 --out seeds",
     "lab sweep cascade --vary outage_s=60,300 --context staging --out outages",
-    exits="0 all runs are finished, 2 usage or refused, 3 some verdicts stay unknown, 4 some runs failed or interrupted, 5 not healed",
+    exits=SWEEP_EXIT_CODES,
     see=("lab run", "lab experiments fields", "lab diff"),
     verbose=True,
     option_groups={
@@ -76,90 +111,145 @@ SchedulerOption = Annotated[
     },
 )
 @with_context_options
-def sweep(  # noqa: PLR0913  # Typer reads one option from each parameter
+def sweep(  # noqa: PLR0913  # Typer needs one parameter per option.
     experiment: ExperimentArgument,
-    out: Annotated[Path, path_option("folder of the sweep; the same command with the same folder continues an interrupted sweep")],
-    varied: Annotated[
-        list[str] | None, typer.Option("--vary", metavar="FIELD=VALUE,VALUE", help="a field and its values; can be repeated")
-    ] = None,
+    out: OutOption,
+    varied: VaryOption = None,
     *,
     arms: ArmOption = None,
     fixes: FixArmOption = None,
     runbooks: RunbooksOption = None,
     changes: SetOption = None,
     world: WorldOption = "kind",
-    repeat: Annotated[int, typer.Option(min=1, max=1000, help="runs of each combination; use at least five for a reliable result")] = 5,
+    repeat: RepeatOption = 5,
     stop_early: StopEarlyOption = False,
     seed: SeedOption = DEFAULT_SEED,
     scheduler: SchedulerOption = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="check the arguments and print the plan; changes nothing")] = False,
+    dry_run: StudyDryRunOption = False,
     target: OptionalRemoteTarget,
 ) -> None:
     """Run an experiment with several settings and compare them.
 
-    Writes sweep.html, table.md, runs.csv and junit.xml, which show every attempt, and names a winner only if the runs support it. On
-    containers the runs follow each other in alternating order, with equal caps or an equal multiple in each round. A run whose verdict is
-    unknown, or whose nodes could not be sized, does not count and is repeated. A failed run is reported; run the command again to retry.
-    Ctrl-C heals all faults, then stops. `--world sim` uses all cores, or a Dask cluster.
+    Writes sweep.html, table.md, runs.csv and junit.xml, which show every attempt, and names a
+    winner only if the runs support it. On containers the runs follow each other in alternating
+    order, with equal caps or an equal multiple in each round. A run whose verdict is unknown, or
+    whose nodes could not be sized, does not count and is repeated. A failed run is reported; run
+    the command again to retry. Ctrl-C heals all faults, then stops. `--world sim` uses all cores,
+    or a Dask cluster.
     """
     if runbooks:
-        if varied or arms or fixes or stop_early or scheduler or target or world == "sim" or seed != DEFAULT_SEED:
-            raise Refused("compare runbooks", "--runbook only works with --set, --repeat, --out and --dry-run", "remove the other options")
-        from lab.cli.runbook_commands import compare_runbooks  # noqa: PLC0415  # Other sweeps start faster without it.
+        has_other_variants = varied or arms or fixes
+        runs_elsewhere = scheduler or target or world == "sim"
+        if has_other_variants or runs_elsewhere or stop_early or seed != DEFAULT_SEED:
+            cause = "--runbook only works with --set, --repeat, --out and --dry-run"
+            raise Refused("compare runbooks", cause, "remove the other options")
 
-        compare_runbooks(runbooks, out, experiment=experiment, changes=changes, repeat=repeat, dry_run=dry_run)
+        # Other sweeps start faster without this import.
+        from lab.cli.runbook_commands import compare_runbooks  # noqa: PLC0415
+
+        compare_runbooks(
+            runbooks, out, experiment=experiment, changes=changes, repeat=repeat, dry_run=dry_run
+        )
         return
+
     source = read_source(experiment)
-    all_arms = arms_with_fixes(source, changes or (), arms or (), fixes or ())
-    plan = StudyPlan(experiment, tuple(changes or ()), tuple(varied or ()), seed, target.context.server if target else world, all_arms)
+    settings = tuple(changes or ())
+    plan = StudyPlan(
+        experiment,
+        changes=settings,
+        varied=tuple(varied or ()),
+        seed=seed,
+        world=target.context.server if target else world,
+        arms=arms_with_fixes(source, settings, arms or (), fixes or ()),
+    )
     variants = parse_variants(plan.varied, plan.arms)
-    common = changes_for_existing_cluster(source, plan.changes) if target else plan.changes
-    loader = ExperimentLoader(source, common).continuing(plan, variants, out)
-    study = Study("sweep", out, plan, {variant: loader.load(variant.settings) for variant in variants})
+
+    common_changes = changes_for_existing_cluster(source, settings) if target else settings
+    loader = ExperimentLoader(source, common_changes).continuing(plan, variants, out)
+    experiments = {variant: loader.load(variant.settings) for variant in variants}
+    study = Study("sweep", out, plan, experiments)
     _refuse_unsupported_sweep(study, world, scheduler, existing_cluster=target is not None)
-    print_notices(*study.experiments.values())
+    print_notices(*experiments.values())
+
     console = terminal()
     runner = container_runner(study, loader, console, target)
     study.check_folder(console, dry_run=dry_run)
     if dry_run:
-        console.text(f"This would run {pluralize(repeat, 'round')} of {pluralize(len(variants), 'variant')} in {out}.")
-        if runner:
-            runner.print_plan(list(study.experiments.values()), repeat)
-        return
+        _print_plan(study, runner, repeat, console)
+    else:
+        _run_sweep(study, runner, repeat, console, scheduler, stop_early=stop_early)
+
+
+def container_runner(
+    study: Study, loader: ExperimentLoader, console: LabConsole, target: OptionalRemoteTarget
+) -> "ContainerRunner | None":
+    """Return the runner for a study on containers, or None for a simulated study."""
+    if study.plan.is_simulated:
+        return None
+
+    # A simulated study must work without the clients for containers.
+    from lab.studies.containers import ContainerRunner  # noqa: PLC0415
+
+    return ContainerRunner(study, loader, console, target)
+
+
+def _refuse_unsupported_sweep(
+    study: Study, world: str, scheduler: str | None, *, existing_cluster: bool
+) -> None:
+    if world == "kind" and scheduler is not None:
+        cause = "--scheduler only works with --world sim"
+        advice = "add --world sim, or remove --scheduler"
+        raise Refused(f"run on containers at {scheduler}", cause, advice)
+
+    if world == "sim" and _sets_seed(study):
+        tried = "set the seed of simulated runs with --set or --vary"
+        advice = f"lab sweep {shlex.quote(study.plan.experiment)} --world sim --seed 1"
+        raise Refused(tried, "each round has its own", advice)
+
+    for experiment in study.experiments.values():
+        refuse_unsupported(experiment, world, existing_cluster=existing_cluster)
+
+
+def _sets_seed(study: Study) -> bool:
+    settings = list(study.plan.changes)
+    for variant in study.experiments:
+        settings += variant.settings
+    return ("seed",) in {location_of(setting) for setting in settings}
+
+
+def _print_plan(
+    study: Study, runner: "ContainerRunner | None", rounds: int, console: LabConsole
+) -> None:
+    variants = pluralize(len(study.experiments), "variant")
+    console.text(f"This would run {pluralize(rounds, 'round')} of {variants} in {study.folder}.")
+    if runner:
+        runner.print_plan(list(study.experiments.values()), rounds)
+
+
+def _run_sweep(
+    study: Study,
+    runner: "ContainerRunner | None",
+    rounds: int,
+    console: LabConsole,
+    scheduler: str | None,
+    *,
+    stop_early: bool,
+) -> None:
+    """Execute the missing runs, and exit with an error code if some of them stay unknown."""
     # These imports are local, because each world needs packages that the other must not depend on.
     if runner:
         from lab.studies.sweep import on_containers  # noqa: PLC0415
 
         with runner:
-            unknown = on_containers.run_sweep(study, runner, repeat, console, stop_early=stop_early)
+            unknown = on_containers.run_sweep(study, runner, rounds, console, stop_early=stop_early)
     else:
         from lab.studies.sweep import in_simulator  # noqa: PLC0415
 
-        unknown = in_simulator.run_sweep(study, repeat, console, scheduler, stop_early=stop_early)
+        unknown = in_simulator.run_sweep(study, rounds, console, scheduler, stop_early=stop_early)
+
     if unknown:
         console.text(
             f"In {pluralize(unknown, 'run')}, the verdict or a limit is still unknown after "
             f"{RUN_ATTEMPTS_MAX} attempts. Unknown results are not counted."
         )
         raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
-
-
-def _refuse_unsupported_sweep(study: Study, world: str, scheduler: str | None, *, existing_cluster: bool) -> None:
-    if world == "kind" and scheduler is not None:
-        instead = "add --world sim, or remove --scheduler"
-        raise Refused(f"run on containers at {scheduler}", "--scheduler only works with --world sim", instead)
-    settings = (setting for variant in study.experiments for setting in (*study.plan.changes, *variant.settings))
-    if world == "sim" and ("seed",) in {parse_location(setting.partition("=")[0]) for setting in settings}:
-        instead = f"lab sweep {shlex.quote(study.plan.experiment)} --world sim --seed 1"
-        raise Refused("set the seed of simulated runs with --set or --vary", "each round has its own", instead)
-    for experiment in study.experiments.values():
-        refuse_unsupported(experiment, world, existing_cluster=existing_cluster)
-
-
-def container_runner(study: Study, loader: ExperimentLoader, console: LabConsole, target: OptionalRemoteTarget) -> "ContainerRunner | None":
-    """Return the runner for a study on containers, or None for a simulated study."""
-    if study.plan.world == "sim":
-        return None
-    from lab.studies.containers import ContainerRunner  # noqa: PLC0415  # a simulated study needs no clients for containers
-
-    return ContainerRunner(study, loader, console, target)

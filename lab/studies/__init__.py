@@ -1,1 +1,6 @@
-"""Runs an experiment once, with a fix and its control, or many times to compare variants or to find a threshold."""
+"""Decides which runs of an experiment to make, and leaves each run to `lab.backends`.
+
+`single_run.py` makes one run, or a run with a fix and one without it. A *study* makes many runs in
+one folder: a sweep compares variants (`sweep/`, `runbooks.py`), and an edge search finds the value
+of a field at which harm begins (`edge/`).
+"""

@@ -1,4 +1,9 @@
-"""Keeps every attempt of a run on containers. The latest attempt has the run's folder, and earlier ones get a numbered prefix."""
+"""Keeps every attempt of a run on containers, so that a study's tables can show all of them.
+
+A study repeats a run that failed or whose verdict is unknown. The latest attempt has the run's
+folder, such as `01-rsyslog`. Earlier ones are renamed: `unknown-1-01-rsyslog` if the attempt was
+completed, and `broken-2-01-rsyslog` if it was not.
+"""
 
 import re
 from pathlib import Path
@@ -10,52 +15,70 @@ from lab.history.sizing import read_sizing
 from lab.report.sweep.attempts import Attempt, RunSizing
 from lab.studies.study import completed_verdict, stored_verdict
 
-EARLIER_ATTEMPT = re.compile(r"(?:unknown|broken)-(\d+)-(.+)")
+EARLIER_ATTEMPT = re.compile(r"(?:unknown|broken)-(?P<number>\d+)-(?P<run>.+)")
 
 
 def rename_earlier_attempt(folder: Path) -> None:
     """Free a run's folder for its next attempt."""
-    if folder.exists():
-        prefix = "unknown" if completed_verdict(folder) else "broken"
-        number = max(_earlier_attempts(folder).values(), default=0) + 1
-        folder.rename(folder.with_name(f"{prefix}-{number}-{folder.name}"))
+    if not folder.exists():
+        return
+
+    prefix = "unknown" if completed_verdict(folder) else "broken"
+    number = max(_number_by_earlier_attempt(folder).values(), default=0) + 1
+    folder.rename(folder.with_name(f"{prefix}-{number}-{folder.name}"))
 
 
 def run_name(attempt_folder: Path) -> str:
-    """Return the name of the run that an attempt belongs to."""
+    """Return the name of the run that an attempt belongs to, such as `01-rsyslog`."""
     match = EARLIER_ATTEMPT.fullmatch(attempt_folder.name)
-    return match[2] if match else attempt_folder.name
+    return match["run"] if match else attempt_folder.name
 
 
 def attempt_folders(folder: Path) -> list[Path]:
     """Return the folders of all attempts of the run in `folder`, oldest first."""
-    earlier = _earlier_attempts(folder)
-    latest = [folder] if folder.is_dir() else []
-    return [*sorted(earlier, key=earlier.__getitem__), *latest]
+    numbers = _number_by_earlier_attempt(folder)
+    folders = sorted(numbers, key=lambda attempt: numbers[attempt])
+    if folder.is_dir():
+        folders.append(folder)
+    return folders
+
+
+def report_href(folder_name: str) -> str:
+    """Return the URL of an attempt's report, relative to the study's folder."""
+    return f"{quote(folder_name)}/report.html"
 
 
 def read_attempts(folder: Path, name: str, round_number: int) -> list[Attempt]:
     """Return all attempts of the run in `folder`, oldest first. `name` labels the run."""
     attempts = []
-    for number, place in enumerate(attempt_folders(folder), 1):
-        verdict = stored_verdict(place)
-        href = f"{quote(place.name)}/report.html" if verdict else None
+    for number, attempt_folder in enumerate(attempt_folders(folder), start=1):
         label = name if number == 1 else f"{name}, attempt {number}"
-        attempts.append(Attempt(label, verdict, href, _read_conditions(place, verdict), round_number))
+        verdict = stored_verdict(attempt_folder)
+        href = report_href(attempt_folder.name) if verdict else None
+        sizing = _read_run_sizing(attempt_folder, verdict)
+        attempts.append(Attempt(label, verdict, href, sizing, round_number))
     return attempts
 
 
-def _earlier_attempts(folder: Path) -> dict[Path, int]:
-    """Return the number of each renamed attempt."""
-    matches = {place: EARLIER_ATTEMPT.fullmatch(place.name) for place in sorted(folder.parent.glob("*-*-*"))}
-    return {place: int(match[1]) for place, match in matches.items() if match and match[2] == folder.name}
+def _number_by_earlier_attempt(folder: Path) -> dict[Path, int]:
+    numbers = {}
+    for sibling in sorted(folder.parent.glob("*-*-*")):
+        match = EARLIER_ATTEMPT.fullmatch(sibling.name)
+        if match and match["run"] == folder.name:
+            numbers[sibling] = int(match["number"])
+    return numbers
 
 
-def _read_conditions(folder: Path, verdict: Verdict | None) -> RunSizing:
+def _read_run_sizing(folder: Path, verdict: Verdict | None) -> RunSizing:
+    """Return an attempt's CPU caps, its backlog, and when its timeline began."""
     try:
         record, steady_end_s = read_sizing(folder / HISTORY_FILE)
-    except (OSError, EOFError, ValueError):  # An aborted attempt may have no history, or only a part of a line.
-        return {}
-    stored = record.to_settings()
-    backlog = {"backlog_s": verdict.backlog.asked_s} if verdict and verdict.backlog else {}
-    return {**stored.get("sizing", stored.get("caps", {})), **backlog, "steady_end_s": steady_end_s}
+    except (OSError, EOFError, ValueError):
+        return {}  # An aborted attempt may have no history, or only a part of a line.
+
+    settings = record.to_settings()
+    sizing = dict(settings.get("sizing", settings.get("caps", {})))
+    if verdict and verdict.backlog:
+        sizing["backlog_s"] = verdict.backlog.asked_s
+    sizing["steady_end_s"] = steady_end_s
+    return sizing

@@ -1,9 +1,14 @@
-"""Executes the runs of a study on kind or on an existing cluster, with the same files and images for all of them."""
+"""Executes the runs of a study on kind or on an existing cluster.
+
+The sweep or the edge search decides which run comes next. `ContainerRunner` makes sure that all
+runs get the same files and images, and that a run can keep the CPU caps of an earlier one (see
+`shared_caps.py`).
+"""
 
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from lab.backends.dispatch import run_command
 from lab.backends.existing import remote
@@ -15,7 +20,6 @@ from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.kind import engine
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import parse_location
 from lab.history.sizing import SizingRecord
 from lab.images import containers
 from lab.images.table import IMAGES, image_of_part
@@ -28,36 +32,43 @@ from lab.studies.attempts import read_attempts, rename_earlier_attempt
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.inputs import deployment_digests
 from lab.studies.shared_caps import record_to_follow
-from lab.studies.study import Study, completed_verdict
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant
+from lab.studies.study import Study, completed_verdict, has_conclusive_run
+from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, field_of, location_of
 
 SIZING_FOLDER = "sizing"
+"""This subfolder of a study has the run that only sizes the nodes, if one was needed."""
 
 
 class ContainerRunner:
-    """Executes a study's runs one after another. Nothing is built or installed until `prepare` is called.
+    """Executes a study's runs one after another.
 
-    Args:
-        study: the study that the runs belong to.
-        loader: loads its experiment with further settings.
-        console: shows the progress.
-        target: an existing cluster, or None for kind.
+    Nothing is built or installed until `prepare` is called. Use the runner in a `with` block, whose
+    end undoes what `prepare` has installed on `target`, an existing cluster. Without a `target`,
+    the runs use kind.
 
     Raises:
         Refused: the study varies the nodes of an existing cluster.
     """
 
-    def __init__(self, study: Study, loader: ExperimentLoader, console: LabConsole, target: remote.RemoteTarget | None) -> None:
-        self._study, self._loader, self._console, self._target = study, loader, console, target
-        self._cleanup = ExitStack()
-        self._experiments: Sequence[Experiment] = ()
-        self._cluster: ExistingCluster | None = None
-        settings = [*study.plan.varied, *(setting for variant in study.experiments for setting in variant.settings)]
-        for field in (setting.partition("=")[0] for setting in settings):
-            if target and parse_location(field)[0] == "shape":
-                raise Refused(f"vary {field} on an existing cluster", "the lab does not change its nodes", "remove --context")
+    def __init__(
+        self,
+        study: Study,
+        loader: ExperimentLoader,
+        console: LabConsole,
+        target: remote.RemoteTarget | None,
+    ) -> None:
+        if target:
+            _refuse_varied_nodes(study)
 
-    def __enter__(self) -> "ContainerRunner":
+        self._study = study
+        self._loader = loader
+        self._console = console
+        self._target = target
+        self._cleanup = ExitStack()
+        self._is_prepared = False
+        self._existing_cluster: ExistingCluster | None = None
+
+    def __enter__(self) -> Self:
         self._verify_inputs()
         return self
 
@@ -65,90 +76,147 @@ class ContainerRunner:
         self._cleanup.__exit__(*exception)
 
     def print_plan(self, experiments: Sequence[Experiment], runs_max: int) -> None:
-        """Print the checks and the plan of an existing cluster, or the steps of the first experiment on kind."""
+        """Print the plan for an existing cluster, or the steps of the first experiment on kind."""
         if self._target:
             remote.print_plan(self._target, experiments, self._console, runs_max)
         else:
             dry_run.print_plan(experiments[0], self._console)
 
     def prepare(self, experiments: Sequence[Experiment], runs_max: int) -> None:
-        """Start the engine and build the images, or install the lab on the existing cluster, for up to `runs_max` runs of each experiment.
+        """Get ready for up to `runs_max` runs of each experiment. Later calls do nothing.
 
-        This happens once.
+        On kind, this starts the engine and builds the images. An existing cluster gets the lab.
         """
-        if self._experiments:
+        if self._is_prepared:
             return
+
         if self._target:
-            self._cluster = self._cleanup.enter_context(remote.deployed(self._target, experiments, self._console, runs_max))
+            installation = remote.deployed(self._target, experiments, self._console, runs_max)
+            self._existing_cluster = self._cleanup.enter_context(installation)
         else:
             local_lab.ensure_can_build(self._console)
             prepare.prebuild_images(self._console, experiments)
-        self._experiments = experiments
+        self._is_prepared = True
 
-    def run(self, planned: PlannedRun, experiment: Experiment, caps_of: Iterable[Path] | None, *, keep_caps: bool = True) -> Verdict:
-        """Execute one run and return its verdict. Each attempt is printed as it ends, and earlier ones are renamed.
+    def run(
+        self,
+        planned: PlannedRun,
+        experiment: Experiment,
+        caps_of: Iterable[Path] | None,
+        *,
+        keep_caps: bool = True,
+    ) -> Verdict:
+        """Execute one run and return its verdict. Each attempt is printed as it ends.
 
         Args:
             planned: names the run and its folder.
-            experiment: the experiment of this run.
-            caps_of: None if the run sizes its own nodes. Otherwise it keeps the caps of the first conclusive run in these folders, or
-                else those of a steady phase of the first variant.
-            keep_caps: if False, the run takes only the multiple and the length of the flood from that run.
+            experiment: what to run.
+            caps_of: None if the run sizes its own nodes. Otherwise the run follows the first
+                conclusive run in these folders, or else a steady phase of the first variant.
+            keep_caps: if False, the run takes only the multiple and the length of the flood from
+                the run that it follows, and not the caps themselves.
 
         Raises:
             LabError: an input has changed, or the run was refused, aborted or not healed.
         """
-        kept = None
+        sizing = None
         if caps_of is not None and not self._target:
-            kept = record_to_follow(filter(has_conclusive_run, caps_of), experiment, keep_caps=keep_caps)
-            kept = kept or record_to_follow([self._sizing_run()], experiment, keep_caps=keep_caps)
-        return self._execute(experiment, planned, self._study.folder / planned.folder, kept)
+            conclusive_runs = filter(has_conclusive_run, caps_of)
+            sizing = record_to_follow(conclusive_runs, experiment, keep_caps=keep_caps)
+            if sizing is None:
+                sizing_run = self._ensure_sizing_run()
+                sizing = record_to_follow([sizing_run], experiment, keep_caps=keep_caps)
 
-    def _sizing_run(self) -> Path:
-        """Return the folder of a run that has only the steady phase of the first variant. It is made once."""
+        return self._execute(experiment, planned, self._study.folder / planned.folder, sizing)
+
+    def _ensure_sizing_run(self) -> Path:
+        """Return the folder of a run that has only the steady phase of the first variant."""
         folder = self._study.folder / SIZING_FOLDER
-        settings = (*next(iter(self._study.experiments)).settings, *STEADY_PHASE_ONLY, "stop_early=false", "recovery_s_min=null")
-        if not (completed_verdict(folder) and self._study.has_runs()):  # A study without runs may have been changed.
-            self._console.text("The nodes are first sized for the unchanged load, in a run without faults.")
-            self._execute(self._loader.load(settings), PlannedRun(0, Variant((), changes=settings)), folder, None)
+        # A study without runs may have been changed since its nodes were sized.
+        if completed_verdict(folder) and self._study.has_runs():
+            return folder
+
+        self._console.text(
+            "The nodes are first sized for the unchanged load, in a run without faults."
+        )
+        steady_only = (*STEADY_PHASE_ONLY, "stop_early=false", "recovery_s_min=null")
+        settings = (*self._study.first_variant.settings, *steady_only)
+        planned = PlannedRun(0, Variant((), changes=settings))
+        self._execute(self._loader.load(settings), planned, folder, sizing=None)
         return folder
 
-    def _execute(self, experiment: Experiment, planned: PlannedRun, folder: Path, kept: SizingRecord | None) -> Verdict:
-        """Execute a run, and repeat it up to `RUN_ATTEMPTS_MAX` times while its nodes cannot be sized."""
-        command = run_command(self._study.plan.experiment, [*self._study.plan.changes, *planned.variant.settings])
+    def _execute(
+        self, experiment: Experiment, planned: PlannedRun, folder: Path, sizing: SizingRecord | None
+    ) -> Verdict:
+        """Execute a run, with up to `RUN_ATTEMPTS_MAX` attempts while its nodes cannot be sized."""
+        plan = self._study.plan
+        command = run_command(plan.experiment, [*plan.changes, *planned.variant.settings])
+
         for attempt in range(1, RUN_ATTEMPTS_MAX + 1):
             self._verify_inputs()  # Each run reads the components and the images again.
             rename_earlier_attempt(folder)
             try:
-                if self._cluster:
-                    existing_runner.run(self._cluster, experiment, folder, f"{command} {self._cluster.context.options}", self._console)
-                else:
-                    arms = list(self._study.experiments.values())
-                    kind_runner.run(experiment, folder, command, self._console, first=kept, arms=arms)
+                self._run_on_backend(experiment, folder, command, sizing)
                 break
             except SizingMissed as error:
                 if attempt == RUN_ATTEMPTS_MAX:
                     raise
-                self._console.text(f"This run is repeated, because its nodes could not be sized: {error.cause}")
+                self._console.text(
+                    f"This run is repeated, because its nodes could not be sized: {error.cause}"
+                )
             finally:
                 if folder.is_dir() and folder.name != SIZING_FOLDER:
-                    self._console.text(read_attempts(folder, planned.title, planned.round)[-1].terminal_line())
-        if (verdict := completed_verdict(folder)) is None:
-            raise Aborted(f"finish the {self._study.kind}", f"{folder} has no complete verdict", "run the same command again to retry")
+                    latest = read_attempts(folder, planned.title, planned.round)[-1]
+                    self._console.text(latest.terminal_line())
+
+        verdict = completed_verdict(folder)
+        if verdict is None:
+            cause = f"{folder} has no complete verdict"
+            advice = "run the same command again to retry"
+            raise Aborted(f"finish the {self._study.kind}", cause, advice)
         return verdict
 
+    def _run_on_backend(
+        self, experiment: Experiment, folder: Path, command: str, sizing: SizingRecord | None
+    ) -> None:
+        if cluster := self._existing_cluster:
+            command += f" {cluster.context.options}"
+            existing_runner.run(cluster, experiment, folder, command, self._console)
+        else:
+            arms = list(self._study.experiments.values())
+            kind_runner.run(experiment, folder, command, self._console, first=sizing, arms=arms)
+
     def _verify_inputs(self) -> None:
-        tags = {image.tag for image in IMAGES if image.on != "build"} | ({image_of_part("locust").tag} if self._target else set())
-        if components.can_render():  # a new machine gets kubectl and its images together
-            tags.update(*(prepare.images_to_load(Overlay.from_experiment(experiment)) for experiment in self._study.experiments.values()))
-        local = containers.image_ids() if engine.find_running_engine() else {}
-        pushed = self._cluster.installation.digests if self._cluster else {}
-        sources = {"the image": local, "the pushed image": pushed}
-        images = {f"{kind} {tag}": ids[tag] for kind, ids in sources.items() for tag in sorted(tags) if tag in ids}
-        self._study.verify_and_record_inputs(images | deployment_digests(self._study.experiments.values(), self._console))
+        """Refuse to continue if an image or a file has changed since the study began."""
+        images = self._image_digests()
+        deployments = deployment_digests(self._study.experiments.values(), self._console)
+        self._study.verify_and_record_inputs(images | deployments)
+
+    def _image_digests(self) -> dict[str, str]:
+        """Return the ID of each image that the runs use, as far as it exists yet."""
+        tags = {image.tag for image in IMAGES if image.on != "build"}
+        if self._target:
+            tags.add(image_of_part("locust").tag)
+        # Rendering needs kubectl, and a new machine gets kubectl together with its images.
+        if components.can_render():
+            for experiment in self._study.experiments.values():
+                tags.update(prepare.images_to_load(Overlay.from_experiment(experiment)))
+
+        local_ids = containers.image_ids() if engine.find_running_engine() else {}
+        pushed_ids = self._existing_cluster.installation.digests if self._existing_cluster else {}
+
+        digests: dict[str, str] = {}
+        for label, ids in (("the image", local_ids), ("the pushed image", pushed_ids)):
+            digests |= {f"{label} {tag}": ids[tag] for tag in sorted(tags) if tag in ids}
+        return digests
 
 
-def has_conclusive_run(folder: Path) -> bool:
-    """Return whether the folder has a completed run whose verdict is not unknown."""
-    verdict = completed_verdict(folder)
-    return verdict is not None and verdict.verdict != "unknown"
+def _refuse_varied_nodes(study: Study) -> None:
+    settings = list(study.plan.varied)
+    for variant in study.experiments:
+        settings += variant.settings
+
+    for setting in settings:
+        if location_of(setting)[0] == "shape":
+            tried = f"vary {field_of(setting)} on an existing cluster"
+            raise Refused(tried, "the lab does not change its nodes", "remove --context")

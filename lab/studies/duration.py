@@ -1,4 +1,10 @@
-"""Estimates how long runs on containers take, so that a long command can say so first."""
+"""Estimates how long runs on containers take, so that a long command can say so first.
+
+The estimate is a fixed time for the setup, plus the experiment's own phases, minus what stopping
+early usually saves. The *flood* is the time in which the shippers send their backlog of logs.
+
+A simulated run must work without the clients for containers, so those imports are local.
+"""
 
 from collections.abc import Iterable, Sequence
 
@@ -7,21 +13,34 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.time_lapse import FLOOD_S
 from lab.runner.timeline import timeline_end_s
 
-SETUP_S, SIZING_S, FIX_SETUP_S = 90.0, 50.0, 60.0
-"""On 2 cores, a run takes about this long for its cluster and its report, for its caps, and for a quota or components."""
+SETUP_S = 90.0
+"""On 2 cores, a run takes about this long for its cluster and its report."""
+
+SIZING_S = 50.0
+"""Finding the nodes' CPU caps adds about this much."""
+
+FIX_SETUP_S = 60.0
+"""A quota in Kafka adds about this much, and so do kustomize components."""
+
 EARLY_RECOVERY_S = 120.0
 """With `stop_early`, `cascade` ends about this far into its recovery phase."""
 
 
 def estimate_run_s(experiment: Experiment) -> float:
     """Return the usual duration of one run, without the time to get images."""
-    setup_s = SETUP_S + SIZING_S * experiment.shape.capped + FIX_SETUP_S * (experiment.kafka.quota + bool(experiment.components))
+    setup_s = SETUP_S
+    if experiment.shape.capped:
+        setup_s += SIZING_S
+    if experiment.kafka.quota:
+        setup_s += FIX_SETUP_S
+    if experiment.components:
+        setup_s += FIX_SETUP_S
+
     return setup_s + experiment.steady_s + timeline_end_s(experiment) - _skipped_s(experiment)
 
 
 def estimate_images_min(experiments: Sequence[Experiment]) -> int:
     """Return the minutes in which the lab's own cluster gets the images that these runs lack."""
-    # These imports are local, because a simulated run needs no clients for containers.
     from lab.backends.kind import prepare  # noqa: PLC0415
     from lab.images.duration import estimate_missing_images_s  # noqa: PLC0415
 
@@ -32,7 +51,7 @@ def estimate_images_min(experiments: Sequence[Experiment]) -> int:
 
 
 def describe_minutes(experiments: Iterable[Experiment], *, on_kind: bool = True) -> str:
-    """Return the time for one run of each experiment, as `about 13 minutes`.
+    """Return the time for one run of each experiment, such as `about 13 minutes`.
 
     Runs that can end at any moment get `up to`, and so do runs `on_kind` that lack images.
     """
@@ -72,7 +91,6 @@ def _skipped_s(experiment: Experiment) -> float:
 
 def _estimate_flood_s(experiment: Experiment) -> float:
     """Return how long the shippers need for the backlog."""
-    # These imports are local, because a simulated run needs no clients for containers.
     from lab.sizing.calibration import load_last_calibration  # noqa: PLC0415
     from lab.sizing.corrections import BACKLOG, may_correct, reference  # noqa: PLC0415
     from lab.sizing.fit import values_for_line_cost  # noqa: PLC0415

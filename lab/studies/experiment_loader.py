@@ -1,10 +1,16 @@
-"""Loads the experiments of a study. A study of a built-in experiment keeps the version that it began with, which its folder stores."""
+"""Loads the experiment of each run of a study.
+
+A study can be continued after an update of the lab, which may have changed a built-in experiment.
+The study then keeps the version that it began with, which its folder stores. A user's own file is
+never replaced in this way, so that `Study` notices an edit and refuses to continue.
+"""
 
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Self
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
@@ -12,7 +18,10 @@ from lab.experiments.load import ALIASES, ExperimentSource, is_builtin, load_exp
 from lab.experiments.traits import iter_settings
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.studies.study import PLAN_FILE, has_finished_run
-from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant
+from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, field_of
+
+Settings = tuple[str, ...]
+"""The `FIELD=VALUE` settings of a variant."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,48 +31,74 @@ class ExperimentLoader:
     Args:
         source: the experiment as it is written today.
         changes: `FIELD=VALUE` settings for all runs.
-        stored: the experiment of each variant by its settings, if the study began with another version of a built-in experiment.
+        stored: the experiment of each variant, if the study began with another version.
     """
 
     source: ExperimentSource
     changes: Sequence[str] = ()
-    stored: Mapping[tuple[str, ...], ExperimentSource] = field(default_factory=dict)
+    stored: Mapping[Settings, ExperimentSource] = field(default_factory=dict)
 
-    def continuing(self, plan: StudyPlan, variants: Sequence[Variant], folder: Path) -> "ExperimentLoader":
-        """Return the loader with which this plan continues the study in `folder`. A user's own file is never replaced, so that `Study`
-        notices an edit.
-        """
+    def continuing(self, plan: StudyPlan, variants: Sequence[Variant], folder: Path) -> Self:
+        """Return the loader with which `plan` continues the study in `folder`, if there is one."""
         try:
-            texts = _stored_texts(plan, variants, folder) if is_builtin(plan.experiment) and has_finished_run(folder) else {}
-        except (OSError, ValueError, TypeError, LookupError, AttributeError):  # `Study` reports the damage, or the other arguments.
-            return self
-        stored = {settings: ExperimentSource(self.source.name, text) for settings, text in texts.items()}
-        with suppress(Refused):  # Settings that fitted the stored version may not fit today's.
-            if all(load_experiment(source).model_dump() == self.load(settings).model_dump() for settings, source in stored.items()):
+            if not (is_builtin(plan.experiment) and has_finished_run(folder)):
                 return self
-        return replace(self, stored=stored)
+            texts = _read_stored_experiments(plan, variants, folder)
+        except (OSError, ValueError, TypeError, LookupError, AttributeError):
+            return self  # `Study` reports the damage, or that the folder has other variants.
+
+        name = self.source.name
+        stored = {settings: ExperimentSource(name, text) for settings, text in texts.items()}
+        return self if self._equals_today(stored) else replace(self, stored=stored)
 
     def load(self, settings: Sequence[str]) -> Experiment:
         """Return the experiment with these settings, which begin with those of a variant.
 
         Raises:
-            Refused: it is not a valid experiment.
+            Refused: the result is not a valid experiment.
         """
-        applied = max((known for known in self.stored if tuple(settings[: len(known)]) == known), key=len, default=None)
-        if applied is None:
+        prefixes = [prefix for prefix in self.stored if tuple(settings[: len(prefix)]) == prefix]
+        if not prefixes:
             return load_experiment(self.source, [*self.changes, *settings])
+
+        # A stored experiment already contains the changes and the settings of its variant.
+        applied = max(prefixes, key=len)
         experiment = load_experiment(self.stored[applied], settings[len(applied) :])
-        fields = tuple(f"{setting.partition('=')[0].strip()}." for setting in (*self.changes, *settings))
-        return experiment.with_user_set(setting.path for setting in iter_settings(experiment) if f"{setting.path}.".startswith(fields))
+        return _mark_as_set_by_user(experiment, [*self.changes, *settings])
+
+    def _equals_today(self, stored: Mapping[Settings, ExperimentSource]) -> bool:
+        with suppress(Refused):  # Settings that fitted the stored version may not fit today's.
+            return all(
+                load_experiment(source).model_dump() == self.load(settings).model_dump()
+                for settings, source in stored.items()
+            )
+        return False
 
 
-def _stored_texts(plan: StudyPlan, variants: Sequence[Variant], folder: Path) -> dict[tuple[str, ...], str]:
-    """Return the stored experiment of each variant by its settings, or nothing if the folder has another experiment or other changes."""
+def _mark_as_set_by_user(experiment: Experiment, settings: Sequence[str]) -> Experiment:
+    """Record that the user has set these fields and all below them, which no stored file tells."""
+    prefixes = tuple(f"{field_of(setting).strip()}." for setting in settings)
+    paths = [setting.path for setting in iter_settings(experiment)]
+    return experiment.with_user_set(path for path in paths if f"{path}.".startswith(prefixes))
+
+
+def _read_stored_experiments(
+    plan: StudyPlan, variants: Sequence[Variant], folder: Path
+) -> dict[Settings, str]:
+    """Return each variant's stored experiment as text, or nothing if the study is another one."""
     stored = json.loads((folder / PLAN_FILE).read_text(encoding="utf-8"))
     names = {ALIASES.get(name, name) for name in (stored["experiment"], plan.experiment)}
     if len(names) > 1 or tuple(stored["changes"]) != plan.changes:
         return {}
-    if "experiments" in stored:
-        return {variant.settings: json.dumps(stored["experiments"][variant.title], indent=1, ensure_ascii=False) for variant in variants}
-    files = {variant.settings: folder / PlannedRun(1, variant).folder / EXPERIMENT_FILE for variant in variants}  # This is format 1.
-    return {settings: file.read_text(encoding="utf-8") for settings, file in files.items() if file.is_file()}
+
+    texts = {}
+    for variant in variants:
+        if "experiments" in stored:
+            experiment = stored["experiments"][variant.title]
+            texts[variant.settings] = json.dumps(experiment, indent=1, ensure_ascii=False)
+        else:
+            # In format 1 of the plan, only the folders of the runs have the experiment.
+            file = folder / PlannedRun(1, variant).folder / EXPERIMENT_FILE
+            if file.is_file():
+                texts[variant.settings] = file.read_text(encoding="utf-8")
+    return texts

@@ -1,4 +1,8 @@
-"""Tests fixes against a run of the same experiment without them, which shows the collapse and gives the nodes their size."""
+"""Tests fixes against a run of the same experiment without them.
+
+A *fix* should prevent the collapse, and the *unfixed* run is its control. The control shows that
+the collapse happens on this machine, and decides the size of the nodes. A recent run can be reused.
+"""
 
 import json
 import math
@@ -8,9 +12,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
+from typing import Self
 
 from lab.adapters.clock import SystemClock
-from lab.backends import dispatch, judging
+from lab.backends import dispatch
+from lab.backends.judging import JudgedRun
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
 from lab.core.formatting import join_with_and
@@ -27,12 +33,14 @@ from lab.report.fix_effect import FixEffect
 from lab.report.folder import read_header
 from lab.runner.folder import EXPERIMENT_FILE, INPUTS_FILE, choose_folder
 from lab.studies.duration import describe_minutes
-from lab.studies.shared_caps import keeps_caps, record_to_follow
+from lab.studies.shared_caps import must_keep_caps, record_to_follow
 from lab.studies.study import completed_verdict
+from lab.studies.sweep.plan import as_arm_name
 
 RUNS_FOLDER = Path("runs")
+
 UNFIXED_RUN_AGE_MAX = timedelta(hours=1)
-"""An older run is not used for the comparison, because the speed of a virtual machine changes over the hours."""
+"""An older run is no control, because the speed of a virtual machine changes over the hours."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,8 +49,9 @@ class FixTest:
 
     Args:
         names: the fixes, as given to `--fix`.
-        fixed: the experiment with them, which expects that the platform holds and the backlog of logs does not keep growing.
-        unfixed: the experiment without them.
+        fixed: the experiment with the fixes. It expects that the platform holds, and that the
+            backlog of logs does not keep growing.
+        unfixed: the experiment without the fixes.
     """
 
     names: tuple[str, ...]
@@ -50,76 +59,125 @@ class FixTest:
     unfixed: Experiment
 
     @classmethod
-    def load(cls, source: ExperimentSource, changes: Sequence[str], names: Sequence[str]) -> "FixTest":
-        """Apply the fixes after the user's changes. An expectation among those changes is kept.
+    def load(cls, source: ExperimentSource, changes: Sequence[str], names: Sequence[str]) -> Self:
+        """Load the experiment with the user's changes, once without the fixes and once with them.
 
         Raises:
-            Refused: a fix does not exist, the experiment is invalid with it, or it changes nothing.
+            Refused: a fix does not exist, makes the experiment invalid, or changes nothing.
         """
         unfixed = load_experiment(source, changes)
+
+        # The default expectations come first, so that the user's changes can override them.
         expectations = [*expect_to_hold(unfixed), "expected.backlog_may_grow=false"]
         fixed = load_experiment(source, [*expectations, *changes, *fix_settings(unfixed, names)])
-        ignored = {"expected", "hypothesis_links", "recovery_s_min"}
-        if fixed.model_dump(exclude=ignored) == unfixed.model_dump(exclude=ignored):
-            raise Refused(f"test {join_with_and(names)}", f"{unfixed.name} already has this fix", "remove the option --fix")
+
+        expectation_fields = {"expected", "hypothesis_links", "recovery_s_min"}
+        before = unfixed.model_dump(exclude=expectation_fields)
+        after = fixed.model_dump(exclude=expectation_fields)
+        if before == after:
+            cause = f"{unfixed.name} already has this fix"
+            raise Refused(f"test {join_with_and(names)}", cause, "remove the option --fix")
         return cls(tuple(names), fixed, unfixed)
-
-    def unfixed_run_on_kind(self, out: Path | None, command: str, console: LabConsole) -> judging.JudgedRun:
-        """Return a recent run without the fixes, or make one now with `command`. `out` is the folder for the run with them.
-
-        Raises:
-            LabError: `out` is taken, or the run was refused, aborted or not healed.
-        """
-        choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
-        if folder := self.find_unfixed_run(out):
-            console.text(f"This takes {describe_minutes([self.fixed])}. The fix is compared with {folder}, {self.describe_size()}.")
-            return judging.JudgedRun.read(folder)
-        console.text(
-            f"This takes {describe_minutes([self.unfixed, self.fixed])}. There is no conclusive run of {self.unfixed.name} from the "
-            "last hour to compare with, so it first runs without the fix."
-        )
-        run = dispatch.run_experiment(self.unfixed, "kind", None, command, console, has_next_run=True)
-        console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
-        return run
 
     def describe_changes(self) -> list[str]:
         """Return a sentence for each fix that says what it changes."""
         sentences = []
         for name in self.names:
             fix = find_fix(name)
-            changes = ", ".join(filter(None, [*fix.settings, fix.component]))
+            changes = ", ".join(change for change in (*fix.settings, fix.component) if change)
             sentences.append(f"The run would test the fix {name}: {fix.description} ({changes}).")
         return sentences
 
     def describe_size(self) -> str:
         """Say what the runs with and without the fixes have in common."""
-        if keeps_caps(self.unfixed, self.fixed):
+        if must_keep_caps(self.unfixed, self.fixed):
             return "with the same CPU caps and backlog"
         return "with the same CPU headroom and an equally long flood"
 
     def record_to_follow(self, unfixed_run: Path) -> SizingRecord | None:
-        """Return the record from which the run with the fixes is sized."""
-        return record_to_follow([unfixed_run], self.fixed, keep_caps=keeps_caps(self.unfixed, self.fixed))
+        """Return the record from which the nodes of the run with the fixes are sized."""
+        keep_caps = must_keep_caps(self.unfixed, self.fixed)
+        return record_to_follow([unfixed_run], self.fixed, keep_caps=keep_caps)
+
+    def unfixed_run_on_kind(self, out: Path | None, command: str, console: LabConsole) -> JudgedRun:
+        """Return a recent run without the fixes, or make one now, which records `command`.
+
+        `out` is the folder for the later run with the fixes.
+
+        Raises:
+            LabError: `out` is taken, or the run was refused, aborted or not healed.
+        """
+        # An unusable `out` is refused now, and not after the first run.
+        choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
+
+        if folder := self.find_unfixed_run(out):
+            console.text(
+                f"This takes {describe_minutes([self.fixed])}. "
+                f"The fix is compared with {folder}, {self.describe_size()}."
+            )
+            return JudgedRun.read(folder)
+
+        console.text(
+            f"This takes {describe_minutes([self.unfixed, self.fixed])}. There is no conclusive "
+            f"run of {self.unfixed.name} from the last hour to compare with, "
+            "so it first runs without the fix."
+        )
+        run = dispatch.run_experiment(
+            self.unfixed, "kind", None, command, console, has_next_run=True
+        )
+        console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
+        return run
 
     def find_unfixed_run(self, out: Path | None) -> Path | None:
-        """Return the newest conclusive run on kind without the fixes, in `runs` or next to `out`, unless it is too old."""
-        now, started = SystemClock().utc(), dict[Path, datetime]()
-        for parent in {RUNS_FOLDER, out.parent if out else RUNS_FOLDER}:
+        """Return the newest run in `runs/` or next to `out` that can serve as the control."""
+        now = SystemClock().utc()
+        parents = {RUNS_FOLDER, out.parent} if out else {RUNS_FOLDER}
+
+        started_at: dict[Path, datetime] = {}
+        for parent in parents:
             for folder in subfolders_with_file(HISTORY_FILE, parent):
-                with suppress(LabError, OSError, ValueError, TypeError):  # Another program's or version's folder is no candidate.
+                # A folder of another program or version is no candidate.
+                with suppress(LabError, OSError, ValueError, TypeError):
                     header = read_header(folder)
                     start = datetime.fromisoformat(header.get("started_utc") or "")
-                    on_kind = not (header.get("host") or {}).get("server")
-                    if on_kind and now - start <= UNFIXED_RUN_AGE_MAX and self._is_unfixed_run(folder):
-                        started[folder] = start
-        return max(started, key=started.__getitem__, default=None)
+                    is_recent = now - start <= UNFIXED_RUN_AGE_MAX
+                    is_on_kind = not (header.get("host") or {}).get("server")
+                    if is_recent and is_on_kind and self._is_conclusive_unfixed_run(folder):
+                        started_at[folder] = start
+        return max(started_at, key=lambda folder: started_at[folder], default=None)
 
-    def _is_unfixed_run(self, folder: Path) -> bool:
-        inputs = json.loads((folder / INPUTS_FILE).read_bytes()) if (folder / INPUTS_FILE).exists() else {}
-        if not self._has_unfixed_experiment(folder) or inputs != user_file_digests([self.unfixed]):
+    def effect(self, unfixed: Sequence[Verdict]) -> FixEffect:
+        """Return the comparison that the report shows, given the verdicts without the fixes."""
+        drawbacks = [find_fix(name).drawback for name in self.names]
+        distinct = [drawback for drawback in dict.fromkeys(drawbacks) if drawback]
+        return FixEffect(name=" with ".join(self.names), drawbacks=distinct, unfixed=list(unfixed))
+
+    def effect_on_kind(self, fixed: JudgedRun, unfixed: JudgedRun) -> FixEffect:
+        """Return the `effect`, together with what only the histories of the two runs tell."""
+        setting = ""
+        if limit := fixed.history.first_event("sidecar_limit"):
+            setting = (
+                f"Each sidecar used {1000 * limit['use_cores']:.1f} millicores, "
+                f"and got a limit of {1000 * limit['limit_cores']:.0f}."
+            )
+
+        details = {
+            "common_time": CommonTime.of(fixed.history, unfixed.history),
+            "setting": setting,
+            "caps": (fixed.history.sizing.caps, unfixed.history.sizing.caps),
+        }
+        return self.effect([unfixed.verdict]).model_copy(update=details)
+
+    def _is_conclusive_unfixed_run(self, folder: Path) -> bool:
+        inputs_file = folder / INPUTS_FILE
+        stored_digests = json.loads(inputs_file.read_bytes()) if inputs_file.exists() else {}
+        if not self._has_unfixed_experiment(folder):
             return False
-        if self.unfixed.workload.deployment.path:  # `inputs` cannot tell whether its files were edited.
+        if stored_digests != user_file_digests([self.unfixed]):
             return False
+        if self.unfixed.workload.deployment.path:
+            return False  # The digests cannot tell whether the deployment's files were edited.
+
         verdict = completed_verdict(folder)
         if verdict is None:
             return False
@@ -127,47 +185,53 @@ class FixTest:
         return verdict.verdict != "unknown" and not verdict.is_inconclusive
 
     def _has_unfixed_experiment(self, folder: Path) -> bool:
-        """Return whether the run differs from the unfixed experiment only by the lab's own corrections, or by stopping early."""
-        from lab.sizing.corrections import Corrections  # noqa: PLC0415  # A simulated run needs no clients for containers.
+        """Compare a run's experiment, except for the machine's corrections and `stop_early`."""
+        # A simulated run must work without the clients for containers.
+        from lab.sizing.corrections import Corrections  # noqa: PLC0415
 
         record, _ = read_sizing(folder / HISTORY_FILE)
         wanted = Corrections(record.values_for_machine).apply(self.unfixed).model_dump(mode="json")
         stored = json.loads((folder / EXPERIMENT_FILE).read_bytes())
         return {**stored, "stop_early": False} == {**wanted, "stop_early": False}
 
-    def effect(self, unfixed: Sequence[Verdict]) -> FixEffect:
-        """Return what the runs with the fixes are compared with."""
-        drawbacks = dict.fromkeys(drawback for name in self.names if (drawback := find_fix(name).drawback))
-        return FixEffect(name=" with ".join(self.names), drawbacks=list(drawbacks), unfixed=list(unfixed))
 
-    def effect_on_kind(self, fixed: judging.JudgedRun, unfixed: judging.JudgedRun) -> FixEffect:
-        """Return the same with what only the two histories tell."""
-        setting = ""
-        if limit := fixed.history.first_event("sidecar_limit"):
-            setting = f"Each sidecar used {1000 * limit['use_cores']:.1f} millicores, and got a limit of {1000 * limit['limit_cores']:.0f}."
-        common = CommonTime.of(fixed.history, unfixed.history)
-        caps = (fixed.history.sizing.caps, unfixed.history.sizing.caps)
-        return self.effect([unfixed.verdict]).model_copy(update={"common_time": common, "setting": setting, "caps": caps})
+def extend_to_outlast(experiment: Experiment, other_runs: Iterable[Path]) -> Experiment:
+    """Return the experiment such that it does not stop early before any of `other_runs` ended.
 
-
-def outlasting(experiment: Experiment, other_runs: Iterable[Path]) -> Experiment:
-    """Return the experiment such that it does not stop early before the longest of these runs ended. Without any, it runs in full."""
+    Only an experiment with `recovery_s_min` stops once the platform is calm, so others are returned
+    unchanged. If no other run has a recovery phase, the experiment runs in full.
+    """
     if experiment.recovery_s_min is None:
         return experiment
-    spans_s = (History.read(folder / HISTORY_FILE).phase_span_s("recovery") for folder in other_runs)
-    longest_s = max((math.ceil(end_s - begin_s) for begin_s, end_s in filter(None, spans_s)), default=experiment.recovery_s)
-    return experiment.model_copy(update={"recovery_s_min": max(experiment.recovery_s_min, min(float(longest_s), experiment.recovery_s))})
+
+    recoveries_s = []
+    for folder in other_runs:
+        if span_s := History.read(folder / HISTORY_FILE).phase_span_s("recovery"):
+            begin_s, end_s = span_s
+            recoveries_s.append(math.ceil(end_s - begin_s))
+
+    longest_s = float(max(recoveries_s, default=experiment.recovery_s))
+    recovery_s_min = max(experiment.recovery_s_min, min(longest_s, experiment.recovery_s))
+    return experiment.model_copy(update={"recovery_s_min": recovery_s_min})
 
 
-def arms_with_fixes(source: ExperimentSource, changes: Sequence[str], arms: Sequence[str], names: Sequence[str]) -> tuple[str, ...]:
-    """Return the arms of a study with one more for each fix. If there are only fixes, the unchanged experiment comes first.
+def arms_with_fixes(
+    source: ExperimentSource, changes: Sequence[str], arms: Sequence[str], names: Sequence[str]
+) -> tuple[str, ...]:
+    """Return the arms of a study, followed by one `NAME: FIELD=VALUE ...` for each fix.
+
+    If there are only fixes, the unchanged experiment comes first, as their control.
 
     Raises:
         Refused: a fix does not exist.
     """
     if not names:
         return tuple(arms)
+
     unfixed = load_experiment(source, changes)
-    titles = (Path(name).resolve().name.replace(":", "-").replace("=", "-") for name in names)
-    settings = (shlex.join([*fix_settings(unfixed, [name]), *expect_to_hold(unfixed)]) for name in names)
-    return (*(arms or ["unchanged"]), *(f"{title}: {changed}" for title, changed in zip(titles, settings, strict=True)))
+    all_arms = list(arms) or ["unchanged"]
+    for name in names:
+        title = as_arm_name(Path(name).resolve().name)  # A fix can be the path of a folder.
+        settings = [*fix_settings(unfixed, [name]), *expect_to_hold(unfixed)]
+        all_arms.append(f"{title}: {shlex.join(settings)}")
+    return tuple(all_arms)

@@ -1,10 +1,14 @@
-"""Compares runbooks: a sweep with one arm for each and a control that does nothing, together with any stored runs."""
+"""Compares runbooks by the time until the platform recovers.
+
+A *runbook* is a list of actions that an operator takes during an incident. The comparison is a
+sweep with one arm for each runbook, and a control arm that does nothing. Stored runs, such as one
+in which the user acted by hand, can be shown beside them.
+"""
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from urllib.parse import quote
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.core import screen
@@ -18,37 +22,50 @@ from lab.faults.do_nothing import DoNothing
 from lab.faults.operator_action import OperatorAction
 from lab.live.console import LabConsole
 from lab.report.folder import read_and_judge
-from lab.report.runbooks import ComparedRun, markdown_table, render_comparison, screen_lines, summarize_for_comparison
-from lab.studies.attempts import attempt_folders
+from lab.report.runbooks import (
+    ComparedRun,
+    markdown_table,
+    render_comparison,
+    screen_lines,
+    summarize_for_comparison,
+)
+from lab.studies.attempts import attempt_folders, report_href
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.study import Study, completed_verdict
-from lab.studies.sweep.plan import PlannedRun, StudyPlan, parse_variants
+from lab.studies.sweep.plan import StudyPlan, as_arm_name, parse_variants
 
 CONTROL = "do-nothing"
-PAGE_FILE, TABLE_FILE = "recovery.html", "recovery.md"
+"""This is the name of the control arm, and of its only action."""
+
+PAGE_FILE = "recovery.html"
+TABLE_FILE = "recovery.md"
 ORDER_SEED = 20190115
+
+RunbooksByName = Mapping[str, Sequence[OperatorAction]]
 
 
 @dataclass(frozen=True, slots=True)
 class RunbookComparison:
-    """Holds the sweep that is to be run, which may have no variant, and the stored runs that are shown with it."""
+    """Holds a planned comparison. Its sweep has no variant if only stored runs are compared."""
 
     study: Study
     loader: ExperimentLoader
-    stored: Sequence[ComparedRun]
+    stored_runs: Sequence[ComparedRun]
 
     def print_plan(self, rounds: int, console: LabConsole) -> None:
-        """Print the runs, without changing anything."""
+        """Print the runs that would be compared, without changing anything."""
         if self.study.experiments:
             self.study.check_folder(console, dry_run=True)
+
         for variant, experiment in self.study.experiments.items():
-            console.line(f"{variant.title}: {pluralize(rounds, 'run')} with {join_with_and([step.action for step in experiment.runbook])}")
-        for run in self.stored:
+            actions = join_with_and([step.action for step in experiment.runbook])
+            console.line(f"{variant.title}: {pluralize(rounds, 'run')} with {actions}")
+        for run in self.stored_runs:
             console.line(f"{run.runbook}: a stored run")
         console.line(f"The results would be in {self.study.folder}.")
 
     def run(self, rounds: int, console: LabConsole) -> int:
-        """Execute the missing runs, write the page and the table, and return the number of runs whose verdict stays unknown.
+        """Execute the missing runs, write the results, and return how many runs stay unknown.
 
         Raises:
             LabError: as for a sweep. The page then has the runs that were finished.
@@ -56,84 +73,136 @@ class RunbookComparison:
         if not self.study.experiments:
             self._write_results(rounds, console)
             return 0
-        from lab.studies.containers import ContainerRunner  # noqa: PLC0415  # Stored runs need no clients for containers.
+
+        # Comparing only stored runs must work without the clients for containers.
+        from lab.studies.containers import ContainerRunner  # noqa: PLC0415
         from lab.studies.sweep.on_containers import run_sweep  # noqa: PLC0415
 
         self.study.check_folder(console)
         try:
-            with ContainerRunner(self.study, self.loader, console, None) as runner:
+            with ContainerRunner(self.study, self.loader, console, target=None) as runner:
                 return run_sweep(self.study, runner, rounds, console)
         finally:
             self._write_results(rounds, console)
 
     def _write_results(self, rounds: int, console: LabConsole) -> None:
-        folder = self.study.folder
-        planned = [PlannedRun(number, variant) for variant in self.study.experiments for number in range(1, rounds + 1)]
-        runs = []
-        for run in planned:
-            for place in attempt_folders(folder / run.folder):
-                verdict = completed_verdict(place)
-                if verdict and verdict.recovery:
-                    runs.append(_read_run(place, run.variant.title, f"{quote(place.name)}/report.html"))
-        runs = sorted([*runs, *self.stored], key=lambda run: not run.is_control)
+        runs = [*self._read_sweep_runs(rounds), *self.stored_runs]
         if not runs:
             return
+        runs.sort(key=lambda run: not run.is_control)  # The control comes first.
+
+        folder = self.study.folder
         table = markdown_table(runs)
         try:
             folder.mkdir(parents=True, exist_ok=True)
             write_atomically(folder / TABLE_FILE, table)
             write_atomically(folder / PAGE_FILE, render_comparison(runs, self.study.plan.changes))
         except OSError as error:
-            raise Refused(f"write to {folder}", error.strerror or str(error), "choose another folder with --out") from error
-        console.line(*([table] if console.verbose else ["", *screen_lines(runs, screen.LINES - 4, console.columns)]))
+            cause = error.strerror or str(error)
+            advice = "choose another folder with --out"
+            raise Refused(f"write to {folder}", cause, advice) from error
+
+        if console.verbose:
+            console.line(table)
+        else:
+            console.line("", *screen_lines(runs, screen.LINES - 4, console.columns))
         console.text(f"page: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}")
 
+    def _read_sweep_runs(self, rounds: int) -> list[ComparedRun]:
+        """Read every completed attempt of the sweep whose verdict says how it recovered."""
+        runs = []
+        for variant in self.study.experiments:
+            for round_number in range(1, rounds + 1):
+                for folder in attempt_folders(self.study.folder_of(variant, round_number)):
+                    verdict = completed_verdict(folder)
+                    if verdict and verdict.recovery:
+                        runs.append(_read_run(folder, variant.title, report_href(folder.name)))
+        return runs
 
-def plan_comparison(arguments: Sequence[str], experiment: str, changes: Sequence[str], out: Path) -> RunbookComparison:
-    """Read the runbooks and the stored runs that the arguments name, and add the control if none of them is one.
+
+def plan_comparison(
+    arguments: Sequence[str], experiment: str, changes: Sequence[str], out: Path
+) -> RunbookComparison:
+    """Plan the comparison of the runbooks and stored runs that `arguments` name.
+
+    The control is added, unless one of the arguments is a control.
 
     Raises:
         Refused: a runbook, a stored run or the experiment cannot be used.
     """
-    stored: list[ComparedRun] = []
-    runbooks: dict[str, Sequence[OperatorAction]] = {}
-    for argument in arguments:
-        if (folder := expand_user(argument)).is_dir() and argument:
-            stored.append(_read_run(folder, None, (folder.resolve() / "report.html").as_uri()))
-            continue
-        steps, name = load_runbook(argument), _runbook_name(argument)
-        if name in runbooks:
-            raise Refused(f"compare {argument}", f"another runbook is also called {name}", "name each once, or rename a file")
-        runbooks[name] = steps
-    has_control = any(run.is_control for run in stored) or any({step.action for step in steps} == {CONTROL} for steps in runbooks.values())
-    if runbooks and not has_control:
-        if CONTROL in runbooks:
-            raise Refused(f"compare {CONTROL}", "this is the name of the control, but the runbook does something", "rename its file")
-        first = next(iter(runbooks.values()))[0]
-        runbooks = {CONTROL: [DoNothing(action="do-nothing", after_link=first.after_link, wait_s=first.wait_s)], **runbooks}
-    arms = tuple(f"{name}: {shlex.quote(runbook_override(steps))}" for name, steps in runbooks.items())
-    plan = StudyPlan(experiment, tuple(changes), (), ORDER_SEED, arms=arms)
+    runbooks, stored_runs = _read_arguments(arguments)
+    if runbooks and not _has_control(runbooks, stored_runs):
+        runbooks = _with_control(runbooks)
+
+    arms = tuple(
+        f"{name}: {shlex.quote(runbook_override(steps))}" for name, steps in runbooks.items()
+    )
+    plan = StudyPlan(experiment, tuple(changes), varied=(), seed=ORDER_SEED, arms=arms)
     variants = parse_variants((), arms) if arms else []
     loader = ExperimentLoader(read_source(experiment), changes).continuing(plan, variants, out)
     experiments = {variant: loader.load(variant.settings) for variant in variants}
+
     for loaded in experiments.values():
         refuse_unsupported(loaded, "kind")
         if loaded.hold:
-            raise Refused(f"compare runbooks in {experiment}", "each run would wait for you to end it", "add --set hold=false")
-    return RunbookComparison(Study("sweep", out, plan, experiments), loader, stored)
+            cause = "each run would wait for you to end it"
+            raise Refused(f"compare runbooks in {experiment}", cause, "add --set hold=false")
+    return RunbookComparison(Study("sweep", out, plan, experiments), loader, stored_runs)
+
+
+def _read_arguments(arguments: Sequence[str]) -> tuple[RunbooksByName, list[ComparedRun]]:
+    """Read each folder among the arguments as a stored run, and everything else as a runbook."""
+    runbooks = {}
+    stored_runs = []
+    for argument in arguments:
+        path = expand_user(argument)
+        if argument and path.is_dir():  # An empty argument would mean the current folder.
+            report = path.resolve() / "report.html"
+            stored_runs.append(_read_run(path, None, report.as_uri()))
+            continue
+
+        steps = load_runbook(argument)
+        name = _runbook_name(argument)
+        if name in runbooks:
+            cause = f"another runbook is also called {name}"
+            raise Refused(f"compare {argument}", cause, "name each once, or rename a file")
+        runbooks[name] = steps
+    return runbooks, stored_runs
+
+
+def _has_control(runbooks: RunbooksByName, stored_runs: Sequence[ComparedRun]) -> bool:
+    for steps in runbooks.values():
+        if {step.action for step in steps} == {CONTROL}:
+            return True
+    return any(run.is_control for run in stored_runs)
+
+
+def _with_control(runbooks: RunbooksByName) -> RunbooksByName:
+    """Put a control first, which does nothing at the time of the first runbook's first action."""
+    if CONTROL in runbooks:
+        cause = "this is the name of the control, but the runbook does something"
+        raise Refused(f"compare {CONTROL}", cause, "rename its file")
+
+    first_step = next(iter(runbooks.values()))[0]
+    control_step = DoNothing(
+        action="do-nothing", after_link=first_step.after_link, wait_s=first_step.wait_s
+    )
+    return {CONTROL: [control_step], **runbooks}
 
 
 def _runbook_name(argument: str) -> str:
-    """Name a runbook after its file, or after its run if it was recorded. An arm's name has no colon and no equals sign."""
+    """Name a runbook after its file. A run's own `runbook.yaml` is named after the run."""
     path = Path(argument)
     name = path.resolve().parent.name if path.stem == "runbook" else path.stem
-    return name.replace(":", "-").replace("=", "-").strip() or "runbook"
+    return as_arm_name(name).strip() or "runbook"
 
 
 def _read_run(folder: Path, runbook: str | None, href: str) -> ComparedRun:
-    """Read a run. Without the name of its runbook, it is named after its folder."""
+    """Read a run. Without the name of its runbook, the run is named after its folder."""
     history, verdict = read_and_judge(folder)
     if verdict.recovery is None:
-        raise Refused(f"compare the run {folder}", "it has no runbook and was not held", "lab run rehearsal --runbook NAME")
+        cause = "it has no runbook and was not held"
+        raise Refused(f"compare the run {folder}", cause, "lab run rehearsal --runbook NAME")
+
     name = runbook or f"{folder.resolve().name} (stored)"
     return summarize_for_comparison(name, href, history, verdict, verdict.recovery)

@@ -1,4 +1,9 @@
-"""Decides which runs of a study keep the caps of its first variant. Sizing their own nodes would cancel the change that they test."""
+"""Decides when a run takes its nodes' CPU caps from the run that it is compared with.
+
+A node's *cap* is the most CPU that it may use. A run normally sizes its own caps, as a *multiple*
+of the nodes' use at rest. If a variant changes that use, its own caps would cancel the very change
+that it tests, so it keeps the caps of the first run. docs/developing/sizing.md has the full rules.
+"""
 
 import json
 from collections.abc import Iterable
@@ -11,50 +16,73 @@ from lab.history.history import HISTORY_FILE, History
 from lab.history.sizing import SizingRecord
 from lab.runner.folder import EXPERIMENT_FILE
 
-LOAD_FIELDS = ("workload", "components", "consul", "vault", "neighbour", "clusters")
-LOAD_FIELDS_OF_SHAPE = ("runtime", "kubelet_housekeeping_s")
-"""These fields change what runs on the nodes. Faults, timing, Kubernetes' settings and the other fields of `shape` do not."""
 
-
-def keeps_caps(first: Experiment, other: Experiment) -> bool:
-    """Return whether `other` must keep the caps of `first`, because it changes the load, the shipper or the components."""
-    first, other = (one.model_copy(update={"workload": one.workload.model_copy(update={"backlog_s": 0})}) for one in (first, other))
-    pairs = [(first, other, LOAD_FIELDS), (first.shape, other.shape, LOAD_FIELDS_OF_SHAPE)]
-    differs = any(getattr(one, name) != getattr(two, name) for one, two, names in pairs for name in names)
-    return differs and first.shape.capped and other.shape.capped
+def must_keep_caps(first: Experiment, other: Experiment) -> bool:
+    """Return whether `other` must keep the caps of `first`, because its load at rest differs."""
+    are_both_capped = first.shape.capped and other.shape.capped
+    return are_both_capped and _load_at_rest(first) != _load_at_rest(other)
 
 
 def follows_first_run(first: Experiment, other: Experiment) -> bool:
-    """Return whether a study sizes `other` from a run of `first`. Only a variant that changes just the nodes' shape is sized alone."""
-    return keeps_caps(first, other) or (first.shape.capped and first.shape == other.shape)
+    """Return whether a study sizes `other` from a run of `first`, by its caps or its multiple.
+
+    Of the capped variants, only one that changes just the nodes' shape is sized alone.
+    """
+    has_same_capped_nodes = first.shape.capped and first.shape == other.shape
+    return must_keep_caps(first, other) or has_same_capped_nodes
 
 
 def varies_backlog(experiments: Iterable[Experiment]) -> bool:
-    """Return whether the experiments differ in the logs that their outage leaves. They must then all have the same caps."""
-    return len({(experiment.workload.backlog_s, experiment.outage_s) for experiment in experiments}) > 1
+    """Return whether the outages leave different amounts of logs. All runs then need equal caps."""
+    backlogs = {(experiment.workload.backlog_s, experiment.outage_s) for experiment in experiments}
+    return len(backlogs) > 1
 
 
-def record_to_follow(folders: Iterable[Path], experiment: Experiment, *, keep_caps: bool) -> SizingRecord | None:
-    """Return the record from which the experiment starts: that of the first of these runs that has caps, with that run's speed.
+def record_to_follow(
+    folders: Iterable[Path], experiment: Experiment, *, keep_caps: bool
+) -> SizingRecord | None:
+    """Return the record from which the experiment's nodes are sized, or None if no run has caps.
 
-    Without `keep_caps`, the experiment sizes its own nodes at the same multiple. With it, another multiple scales the app nodes' cap.
+    The record has the sizing and the speed of the first run in `folders` that has caps. Without
+    `keep_caps`, the experiment sizes its own nodes, at the same multiple.
     """
-    from lab.sizing.corrections import Corrections  # noqa: PLC0415  # A simulated run needs no clients for containers.
+    # A simulated run must work without the clients for containers.
+    from lab.sizing.corrections import Corrections  # noqa: PLC0415
 
     for folder in folders:
         history = History.read(folder / HISTORY_FILE)
-        stored = history.sizing
-        if not (stored.caps and stored.caps.core_cap_cores):
+        record = history.sizing
+        if not (record.caps and record.caps.core_cap_cores):
             continue
-        values = stored.values_for_machine
-        stored_multiple = json.loads((folder / EXPERIMENT_FILE).read_bytes())["shape"]["cap_multiple"]
-        cap_factor = Corrections(values).apply(experiment).shape.cap_multiple / stored_multiple
-        caps = replace(stored.caps, app_cap_cores=round(cap_factor * stored.caps.app_cap_cores, 4))
+
+        # If the experiment asks for another multiple, the app nodes' cap is scaled to match.
+        stored_experiment = json.loads((folder / EXPERIMENT_FILE).read_bytes())
+        corrected = Corrections(record.values_for_machine).apply(experiment)
+        factor = corrected.shape.cap_multiple / stored_experiment["shape"]["cap_multiple"]
+        caps = replace(record.caps, app_cap_cores=round(factor * record.caps.app_cap_cores, 4))
+
         changes = {
             "caps": caps if keep_caps else None,
-            "calibrated_values": values,
+            "calibrated_values": record.values_for_machine,
             "control_flood_slowdown": flood_slowdown(history),
             "is_compared": True,
         }
-        return stored.model_copy(update=changes | reference_settings(history))
+        return record.model_copy(update=changes | reference_settings(history))
     return None
+
+
+def _load_at_rest(experiment: Experiment) -> tuple[object, ...]:
+    """Return the settings that decide what runs on the nodes before any fault.
+
+    Faults, timing, the backlog, Kubernetes' settings and the rest of `shape` are not among them.
+    """
+    return (
+        experiment.workload.model_copy(update={"backlog_s": 0}),
+        experiment.components,
+        experiment.consul,
+        experiment.vault,
+        experiment.neighbour,
+        experiment.clusters,
+        experiment.shape.runtime,
+        experiment.shape.kubelet_housekeeping_s,
+    )

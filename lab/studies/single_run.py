@@ -1,19 +1,28 @@
-"""Checks and executes what `lab run` and `lab.api.run` ask for: one experiment, alone or as a test of fixes."""
+"""Checks and executes what `lab run` and `lab.api.run` ask for: one experiment, run once.
+
+`RunRequest.load` reads and checks everything before anything starts. `RunRequest.execute` then
+hands the experiment to `lab.backends.dispatch`, which runs it on kind (the lab's own containers),
+on an existing cluster, or in the simulator.
+
+A *fix* is a change that should prevent the collapse. A run that holds with a fix proves little by
+itself, so it is compared with a *control*: the same experiment without the fix (see `fix.py`).
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Self
 
-from lab.backends import dispatch, judging
+from lab.backends import dispatch
 from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.backends.judging import JudgedRun, print_summary
 from lab.checkers.verdict import Verdict
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole
 from lab.report.fix_effect import conclusion_lines
 from lab.studies.duration import announce_run
-from lab.studies.fix import FixTest, outlasting
+from lab.studies.fix import FixTest, extend_to_outlast
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
@@ -24,12 +33,12 @@ class RunRequest:
     """Holds the checked arguments of a run.
 
     Args:
-        experiment: with all changes and fixes.
-        world: kind or sim.
-        command: repeats the run. The simulator adds its world and the seed.
+        experiment: the experiment with all changes and fixes applied.
+        world: "kind" for containers, also on an existing cluster, or "sim" for the simulator.
+        command: the command line that repeats the run. The run's history records it.
         target: an existing cluster to use instead of kind.
         fix: the fixes under test, if there are any.
-        unfixed_command: repeats the run without them.
+        unfixed_command: the command line that repeats the control.
     """
 
     experiment: Experiment
@@ -40,65 +49,133 @@ class RunRequest:
     unfixed_command: str = ""
 
     @classmethod
-    def load(cls, name: str, changes: Sequence[str], fixes: Sequence[str], world: str, target: "RemoteTarget | None") -> "RunRequest":
+    def load(
+        cls,
+        name: str,
+        changes: Sequence[str],
+        fixes: Sequence[str],
+        world: str,
+        target: "RemoteTarget | None",
+    ) -> Self:
         """Load the experiment with this name or path, without starting anything.
+
+        For example: `RunRequest.load("cascade", ["workload.pods=40"], ["rsyslog"], "kind", None)`.
 
         Raises:
             Refused: an argument is wrong, or the world does not support the experiment.
         """
         source = read_source(name)
-        applied = changes_for_existing_cluster(source, changes) if target else changes
-        fix = FixTest.load(source, applied, fixes) if fixes else None
-        experiment = fix.fixed if fix else load_experiment(source, applied)
+        # An existing cluster is expected to hold where the lab's own starved nodes are lost.
+        overrides = changes_for_existing_cluster(source, changes) if target else changes
+
+        if fixes:
+            fix = FixTest.load(source, overrides, fixes)
+            experiment = fix.fixed
+        else:
+            fix = None
+            experiment = load_experiment(source, overrides)
         dispatch.refuse_unsupported(experiment, world, existing_cluster=target is not None)
-        shown = [change for change in changes if world != "sim" or change.partition("=")[0].strip() != "seed"]
-        context = f" {target.context.options}" if target else ""
-        return cls(experiment, world, dispatch.run_command(name, shown, fixes) + context, target, fix, dispatch.run_command(name, shown))
 
-    def print_plan(self, out: Path | None, console: LabConsole) -> None:
-        """Print what a run on containers would do."""
-        if self.fix:
-            console.text(*self.fix.describe_changes())
-        if self.fix and not self.target:
-            size = self.fix.describe_size()
-            if folder := self.fix.find_unfixed_run(out):
-                console.text(f"The fix would be compared with {folder}, {size}.")
-            else:
-                console.text(f"The fix would be compared with a first run without it, {size}. That run doubles the time.")
-        dispatch.print_plan(self.experiment, console, self.target)
+        # The simulator adds its world and the seed of each run to the command itself.
+        recorded_changes = _without_seed(changes) if world == "sim" else changes
+        unfixed_command = dispatch.run_command(name, recorded_changes)
+        command = dispatch.run_command(name, recorded_changes, fixes)
+        if target:
+            command += f" {target.context.options}"
 
-    def execute(self, out: Path | None, console: LabConsole) -> judging.JudgedRun:
-        """Run and judge the experiment, and print its summary. An existing cluster gets no second run without the fixes.
+        return cls(experiment, world, command, target, fix, unfixed_command)
+
+    @property
+    def is_on_kind(self) -> bool:
+        """Return whether the run uses the lab's own cluster."""
+        return self.world == "kind" and not self.target
+
+    def execute(self, out: Path | None, console: LabConsole) -> JudgedRun:
+        """Run and judge the experiment, and print its summary.
+
+        `out` is the folder of the run, or None for `runs/UTC-NAME`.
 
         Raises:
             LabError: a run was refused, aborted or not healed.
         """
-        unfixed = None
-        if self.fix and self.world == "kind" and not self.target:
-            unfixed = self.fix.unfixed_run_on_kind(out, self.unfixed_command, console)
-        elif self.world == "kind":
-            console.text(announce_run(self.experiment, on_kind=not self.target))
-        first = self.fix.record_to_follow(unfixed.folder) if self.fix and unfixed else None
-        experiment = outlasting(self.experiment, [unfixed.folder] if unfixed else []) if self.fix else self.experiment
-        run = dispatch.run_experiment(experiment, self.world, out, self.command, console, self.target, first=first)
-        if self.fix and unfixed:
-            run.add_fix_effect(self.fix.effect_on_kind(run, unfixed))
-        elif self.fix:
-            run.add_fix_effect(self.fix.effect(self._simulate_unfixed(console, 1) if self.world == "sim" else []))
-        judging.print_summary(run, console)
+        if self.fix is None:
+            run = self._run(self.experiment, out, console)
+        elif self.is_on_kind:
+            run = self._test_fix_on_kind(self.fix, out, console)
+        else:
+            run = self._test_fix_elsewhere(self.fix, out, console)
+
+        print_summary(run, console)
         return run
 
-    def simulate_seeds(self, out: Path | None, console: LabConsole, repeat: int) -> dict[Path, Verdict]:
-        """Simulate consecutive seeds, print their summary, and return the verdict of each run by its folder."""
+    def simulate_seeds(
+        self, out: Path | None, console: LabConsole, repeat: int
+    ) -> dict[Path, Verdict]:
+        """Simulate `repeat` consecutive seeds, and return the verdict of each run by its folder."""
         from lab.backends.simulator import run_seeds  # noqa: PLC0415  # The import takes seconds.
 
-        verdicts = run_seeds(self.experiment, out, self.command, console, repeat)
+        verdict_by_folder = run_seeds(self.experiment, out, self.command, console, repeat)
+
         if self.fix:
-            effect = self.fix.effect(self._simulate_unfixed(console, repeat))
-            console.line("", *conclusion_lines(effect, list(verdicts.values()), simulated=True, columns=console.columns))
-        return verdicts
+            effect = self.fix.effect(self._simulate_controls(self.fix, console, repeat))
+            verdicts = list(verdict_by_folder.values())
+            conclusion = conclusion_lines(effect, verdicts, simulated=True, columns=console.columns)
+            console.line("", *conclusion)
+        return verdict_by_folder
 
-    def _simulate_unfixed(self, console: LabConsole, repeat: int) -> list[Verdict]:
-        from lab.backends.simulator import verdicts_of_seeds  # noqa: PLC0415  # The import takes seconds.
+    def print_plan(self, out: Path | None, console: LabConsole) -> None:
+        """Print what a run on containers would do, for `--dry-run`."""
+        if self.fix:
+            console.text(*self.fix.describe_changes())
+            if not self.target:
+                console.text(_describe_planned_control(self.fix, out))
+        dispatch.print_plan(self.experiment, console, self.target)
 
-        return verdicts_of_seeds(self.fix.unfixed, self.unfixed_command, console, repeat) if self.fix else []
+    def _run(self, experiment: Experiment, out: Path | None, console: LabConsole) -> JudgedRun:
+        """Make one run that depends on no other run."""
+        if self.world == "kind":
+            console.text(announce_run(self.experiment, on_kind=self.is_on_kind))
+        return dispatch.run_experiment(
+            experiment, self.world, out, self.command, console, self.target
+        )
+
+    def _test_fix_on_kind(self, fix: FixTest, out: Path | None, console: LabConsole) -> JudgedRun:
+        """Find or make the control first, and then run with the fix under the same conditions."""
+        control = fix.unfixed_run_on_kind(out, self.unfixed_command, console)
+
+        # The nodes' CPU caps follow those of the control, and the run lasts at least as long.
+        sizing = fix.record_to_follow(control.folder)
+        experiment = extend_to_outlast(self.experiment, [control.folder])
+        run = dispatch.run_experiment(experiment, "kind", out, self.command, console, first=sizing)
+
+        run.add_fix_effect(fix.effect_on_kind(run, control))
+        return run
+
+    def _test_fix_elsewhere(self, fix: FixTest, out: Path | None, console: LabConsole) -> JudgedRun:
+        """Run with the fix, and then simulate the control. An existing cluster gets no control."""
+        experiment = extend_to_outlast(self.experiment, other_runs=[])
+        run = self._run(experiment, out, console)
+
+        controls = self._simulate_controls(fix, console, repeat=1) if self.world == "sim" else []
+        run.add_fix_effect(fix.effect(controls))
+        return run
+
+    def _simulate_controls(self, fix: FixTest, console: LabConsole, repeat: int) -> list[Verdict]:
+        from lab.backends.simulator import verdicts_of_seeds  # noqa: PLC0415  # As above.
+
+        return verdicts_of_seeds(fix.unfixed, self.unfixed_command, console, repeat)
+
+
+def _without_seed(changes: Sequence[str]) -> list[str]:
+    return [change for change in changes if change.partition("=")[0].strip() != "seed"]
+
+
+def _describe_planned_control(fix: FixTest, out: Path | None) -> str:
+    conditions = fix.describe_size()
+    control_folder = fix.find_unfixed_run(out)
+    if control_folder:
+        return f"The fix would be compared with {control_folder}, {conditions}."
+    return (
+        f"The fix would be compared with a first run without it, {conditions}. "
+        "That run doubles the time."
+    )

@@ -37,7 +37,7 @@ def digest_of_run(plan: str, arm: str) -> str:
 
 @pytest.mark.parametrize(("plan", "arm"), DIGESTS)
 def test_a_released_experiment_has_the_same_history(plan: str, arm: str) -> None:
-    assert digest_of_run(plan, arm) == DIGESTS[plan, arm], "if the change is intended, remove the release from EQUIVALENT_INPUTS"
+    assert digest_of_run(plan, arm) == DIGESTS[plan, arm], "if the change is intended, remove the release from FORMER_SIMULATOR_DIGESTS"
 
 
 @pytest.mark.parametrize(("series", "changed"), [("lease_gap_s", []), ("requests_failed_ratio", [SIMULATOR_CODE])])

@@ -1,42 +1,96 @@
-"""States the result of an edge search in sentences, as JSON and as JUnit XML."""
+"""States the result of an edge search in sentences, for the terminal, the page and the exports.
+
+A typical answer begins: "Your nodes survive Kafka being away for 95 s. With 125 s, ...".
+`limits.py` and `shipper.py` add the sentences about limits and about a tested shipper.
+"""
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
-from typing import Any
+from collections.abc import Iterable, Iterator
 
 from lab.core.formatting import join_with_and, long_duration, pluralize
-from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
-from lab.report.sweep.proportions import exact_interval, format_count
+from lab.report.sweep.proportions import format_count
 from lab.studies.edge.limits import limit_sentences
-from lab.studies.edge.result import BACKLOG_FIELD, NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Threshold, round_to_two_digits
-from lab.studies.edge.shipper import lines_lost, shipper_sentences
+from lab.studies.edge.result import (
+    BACKLOG_FIELD,
+    NO_RECOVERY_LINK,
+    NODES_LOST_LINK,
+    SearchResult,
+    Threshold,
+    round_to_two_digits,
+)
+from lab.studies.edge.shipper import shipper_sentences
+
+KAFKA_AWAY_LINK = 0
+FIRST_EFFECT_LINK = 2
+"""The links before this one are the outage and its backlog, which the experiment itself causes."""
 
 
 def describe_result(search: SearchResult) -> str:
-    """Say what the variant's nodes survive, what breaks beyond that, whether the platform recovers, and where a limit breaks."""
-    return " ".join(map(_describe_view, search.views))
+    """Return the whole answer for one arm: first about lost nodes, and then about limits."""
+    return " ".join(map(describe_view, search.views))
 
 
-def _describe_view(search: SearchResult) -> str:
+def describe_view(search: SearchResult) -> str:
+    """Return the answer for one kind of harm; see `SearchResult.views`."""
     if search.doubted_harm:
-        sentences = [*_doubted_harm_sentences(search, search.doubted_harm), *_unknown_run_sentences(search)]
+        parts = [_doubted_harm_sentences(search, search.doubted_harm), _uncounted_sentences(search)]
     elif search.by_limits:
-        sentences = [*limit_sentences(search), *_unknown_run_sentences(search)]
+        parts = [limit_sentences(search), _uncounted_sentences(search)]
     else:
-        sentences = [
-            *_survival_sentences(search),
-            *_recovery_sentences(search),
-            *_unknown_run_sentences(search),
-            *shipper_sentences(search),
+        parts = [
+            _survival_sentences(search),
+            _recovery_sentences(search),
+            _uncounted_sentences(search),
+            shipper_sentences(search),
         ]
-    return " ".join(sentences)
+    return " ".join(sentence for part in parts for sentence in part)
+
+
+def describe_hint(search: SearchResult) -> str | None:
+    """Say where the simulator expected the edge, or return None if it was not asked."""
+    runs_saved = search.runs_saved()
+    if runs_saved is None:
+        return None
+
+    hint = search.hints[NODES_LOST_LINK]
+    if search.axis.contains(hint):
+        where = f"near {search.format_value(round_to_two_digits(hint))}"
+    elif search.axis.step_of_value(hint) < 0:
+        where = "before this range"
+    else:
+        where = "beyond this range"
+
+    verb = "costs" if runs_saved < 0 else "saves"
+    runs = pluralize(abs(runs_saved), "run")
+    return f"The simulator expects the edge {where}. Starting there {verb} {runs} (computed)."
+
+
+def attempt_rows(search: SearchResult) -> list[list[str]]:
+    """Return a table row for each kind of outcome, such as `["lost nodes", "125, 170"]`."""
+    rows = []
+    for view in search.views:
+        if view.by_limits:
+            titles = {False: "kept every limit", True: _harm(view), None: "not counted for limits"}
+        else:
+            titles = {False: f"lost no {view.node_noun}", True: _harm(view), None: "not counted"}
+
+        for is_harmful, title in titles.items():
+            values = [entry.value for entry in view.attempts if entry.is_harmful is is_harmful]
+            if values:
+                values.sort(key=view.axis.step_of_value)
+                rows.append([title, ", ".join(f"{value:g}" for value in values)])
+    return rows
+
+
+def _harm(search: SearchResult) -> str:
+    return "broke a limit" if search.by_limits else f"lost {search.node_noun}s"
 
 
 def _doubted_harm_sentences(search: SearchResult, value: float) -> Iterator[str]:
-    harm = _harm_phrase(search)
-    yield f"The edge is not known: with {search.field} = {search.format_value(value)}, an attempt {harm} but does not count."
+    harm = _harm(search)
+    setting = f"{search.field} = {search.format_value(value)}"
+    yield f"The edge is not known: with {setting}, an attempt {harm} but does not count."
     if search.survived:
         yield f"Up to {search.format_value(search.survived)}, no attempt {harm}."
     if search.first_harm:
@@ -44,230 +98,144 @@ def _doubted_harm_sentences(search: SearchResult, value: float) -> Iterator[str]
     yield "Remove the cause of that attempt's doubt, and search again in another folder with --out."
 
 
-def _harm_phrase(search: SearchResult) -> str:
-    return "broke a limit" if search.by_limits else f"lost {search.node_noun}s"
-
-
-def attempt_rows(search: SearchResult) -> list[list[str]]:
-    """Return a row for each kind of result, with the values of all attempts that had it."""
-    rows = []
-    for view in search.views:
-        titles = {False: f"lost no {view.node_noun}", True: _harm_phrase(view), None: "not counted"}
-        if view.by_limits:
-            titles |= {False: "kept every limit", None: "not counted for limits"}
-        for outcome, title in titles.items():
-            values = sorted((value for value, _, harmful in view.attempts if harmful is outcome), key=view.axis.step_of_value)
-            if values:
-                rows.append([title, ", ".join(f"{value:g}" for value in values)])
-    return rows
-
-
-def describe_hint(search: SearchResult) -> str | None:
-    """Say where the simulator expected the edge and how many runs that saved, or return None if the simulator was not used."""
-    if (saved := search.runs_saved()) is None:
-        return None
-    hint = search.hints[NODES_LOST_LINK]
-    outside = "before this range" if search.axis.step_of_value(hint) < 0 else "beyond this range"
-    where = f"near {search.format_value(round_to_two_digits(hint))}" if search.axis.contains(hint) else outside
-    effect = f"{'costs' if saved < 0 else 'saves'} {pluralize(abs(saved), 'run')}"
-    return f"The simulator expects the edge {where}. Starting there {effect} (computed)."
-
-
 def _survival_sentences(search: SearchResult) -> Iterator[str]:
-    threshold, survived, first_harm = search.threshold(NODES_LOST_LINK), search.survived, search.first_harm
-    tests_shipper = search.on_kind and any(run.verdict.shippers for run in search.runs)
-    owner = "The simulated" if search.simulated else "The lab's" if tests_shipper else "Your"
-    nodes = f"{owner} {search.node_noun}s"
-    harshest, mildest = ("most", "least") if search.axis.is_rising else ("least", "most")
-    if survived is not None:
-        limit = f", the {harshest} that was tried" if first_harm is None else ""
-        yield f"{nodes} survive {_describe_value(search, survived)}{limit}."
-    elif first_harm is not None:
-        yield f"{nodes} do not even survive {_describe_value(search, first_harm)}, the {mildest} that was tried."
-    else:
-        yield f"No {'simulated ' if search.simulated else ''}run shows whether nodes are lost."
-    if first_harm is not None:
-        yield f"With {search.format_value(first_harm)}, {_describe_harm(search, first_harm)}."
-    if counts := [f"{format_count(*_count_losses(search, value))} with {search.format_value(value)}" for value in _values_at_edge(search)]:
+    """Say what the nodes survive, what happens beyond that, and how reliable that edge is."""
+    yield _describe_survived_value(search)
+
+    if search.first_harm is not None:
+        harm = _describe_harm(search, search.first_harm)
+        yield f"With {search.format_value(search.first_harm)}, {harm}."
+
+    counts = [
+        f"{format_count(*search.count_losses(value))} with {search.format_value(value)}"
+        for value in search.sides_of_edge
+    ]
+    if counts:
         yield f"The runs that lost {search.node_noun}s were {join_with_and(counts)}."
+
+    threshold = search.threshold(NODES_LOST_LINK)
     if threshold and threshold.exceptions:
-        exceptions = _list_values(search, (value for value, _ in threshold.exceptions))
-        once = " in one run" if len(threshold.exceptions) == 1 else ""
-        yield f"That edge is not sharp: no {search.node_noun} was lost{once} with {exceptions}."
+        values = _list_values(search, [value for value, _ in threshold.exceptions])
+        node = search.node_noun
+        if len(threshold.exceptions) == 1:
+            yield f"That edge is not sharp: no {node} was lost in one run with {values}."
+        else:
+            yield f"That edge is not sharp: no {node} was lost with {values}."
 
 
-def _values_at_edge(search: SearchResult) -> list[float]:
-    return [value for value in (search.survived, search.first_harm) if value is not None]
+def _describe_survived_value(search: SearchResult) -> str:
+    nodes = f"{_owner_of_nodes(search)} {search.node_noun}s"
+
+    if search.survived is not None:
+        survived = _describe_value(search, search.survived)
+        if search.first_harm is not None:
+            return f"{nodes} survive {survived}."
+        harshest = "most" if search.axis.is_rising else "least"
+        return f"{nodes} survive {survived}, the {harshest} that was tried."
+
+    if search.first_harm is not None:
+        harmful = _describe_value(search, search.first_harm)
+        mildest = "least" if search.axis.is_rising else "most"
+        return f"{nodes} do not even survive {harmful}, the {mildest} that was tried."
+
+    if search.simulated:
+        return "No simulated run shows whether nodes are lost."
+    return "No run shows whether nodes are lost."
 
 
-def _count_losses(search: SearchResult, value: float) -> tuple[int, int]:
-    """Return the number of runs with this value that lost nodes, and the number that can tell."""
-    outcomes = [lost for tried, lost in search.outcomes(NODES_LOST_LINK) if tried == value]
-    return sum(outcomes), len(outcomes)
-
-
-def _describe_harm(search: SearchResult, value: float) -> str:
-    """Say what happened in the first run that lost nodes with this value."""
-    verdict = next(run.verdict for run in search.runs if run.value == value and run.link_fired(NODES_LOST_LINK))
-    if search.has_injected_loss:
-        count = len(verdict.link(NODES_LOST_LINK).evidence["nodes"])
-        return f"{pluralize(count, 'other node')} {'was' if count == 1 else 'were'} lost after the injected loss"
-    effects = [link for link in verdict.links if link.status == "fired" and 2 <= link.link < NO_RECOVERY_LINK]
-    first = min(effects, key=lambda link: link.fired_at_s or 0.0)
-    return ", then ".join(dict.fromkeys(re.split("[,:;] ", link.reason)[0] for link in (first, verdict.link(NODES_LOST_LINK))))
-
-
-def _recovery_sentences(search: SearchResult) -> Iterator[str]:
-    threshold, outcomes = search.threshold(NO_RECOVERY_LINK), search.outcomes(NO_RECOVERY_LINK)
-    if threshold is None:
-        return
-    recovered = sum(not fired for _, fired in outcomes)
-    if 0 < recovered < len(outcomes) and outcomes == search.outcomes(NODES_LOST_LINK):
-        yield f"Of the runs that lost nodes, {format_count(0, len(outcomes) - recovered)} recovered by themselves."
-        return
-    if threshold.value is None:
-        yield f"The platform recovered by itself in {format_count(recovered, len(outcomes))} of the runs."
-    else:
-        direction = "on" if search.axis.is_rising else "down"
-        yield f"From {search.format_value(threshold.value)} {direction}, the platform does not recover by itself."
-    if exceptions := list(_recovery_exceptions(search, threshold)):
-        yield f"Exceptions: it {', and it '.join(exceptions)}."
-
-
-def _recovery_exceptions(search: SearchResult, threshold: Threshold) -> Iterator[str]:
-    for outcome, verb in ((True, "did not recover"), (False, "recovered")):
-        if values := [value for value, fired in threshold.exceptions if fired == outcome]:
-            yield f"{verb} with {_list_values(search, values)}"
-
-
-def _unknown_run_sentences(search: SearchResult) -> Iterator[str]:
-    if unknown := [attempt for _, attempt, harmful in search.attempts if harmful is None]:
-        yield f"Not counted: {pluralize(len(unknown), 'run')} without a clear result."
-        if search.inconclusive:
-            yield f"The search is not finished: its last attempt was {unknown[-1].describe()}."
-
-
-def _list_values(search: SearchResult, values: Iterable[float]) -> str:
-    """List the values. If one is repeated, each gets its number of runs, because a single number would read as the total."""
-    counts = Counter(values)
-    repeated = counts.total() > len(counts)
-    return join_with_and(
-        [search.format_value(value) + (f" ({pluralize(count, 'run')})" if repeated else "") for value, count in counts.items()]
-    )
+def _owner_of_nodes(search: SearchResult) -> str:
+    if search.simulated:
+        return "The simulated"
+    # A test of a shipper on kind promises nothing for the user's own nodes.
+    if search.on_kind and any(run.verdict.shippers for run in search.runs):
+        return "The lab's"
+    return "Your"
 
 
 def _describe_value(search: SearchResult, value: float) -> str:
     if search.field == BACKLOG_FIELD:
         return f"Kafka's return with the logs of {long_duration(value)}"
-    kafka_away = search.field == "outage_s" and any(run.link_fired(0) for run in search.runs)
-    return f"Kafka being away for {search.format_value(value)}" if kafka_away else f"{search.field} = {search.format_value(value)}"
+    if search.field == "outage_s" and any(run.link_fired(KAFKA_AWAY_LINK) for run in search.runs):
+        return f"Kafka being away for {search.format_value(value)}"
+    return f"{search.field} = {search.format_value(value)}"
 
 
-def check_result(search: SearchResult, at_least: float | None) -> Outcome:
-    """Return "failure" if a run was harmful up to `at_least`, "error" if the runs cannot tell, and otherwise "passed"."""
-    outcomes = {_check_view(view, at_least) for view in search.views}
-    if "failure" in outcomes:
-        return "failure"
-    return "error" if "error" in outcomes else "passed"
+def _describe_harm(search: SearchResult, value: float) -> str:
+    """Say what happened in the first run that lost nodes with this value."""
+    runs_with_value = [run for run in search.runs if run.value == value]
+    verdict = next(run.verdict for run in runs_with_value if run.link_fired(NODES_LOST_LINK))
+    loss = verdict.link(NODES_LOST_LINK)
+
+    if search.has_injected_loss:
+        count = len(loss.evidence["nodes"])
+        verb = "was" if count == 1 else "were"
+        return f"{pluralize(count, 'other node')} {verb} lost after the injected loss"
+
+    fired = [link for link in verdict.links if link.status == "fired"]
+    effects = [link for link in fired if FIRST_EFFECT_LINK <= link.link < NO_RECOVERY_LINK]
+    first_effect = min(effects, key=lambda link: link.fired_at_s or 0.0)
+
+    # Each link gives the first clause of its reason. The first effect may be the loss itself.
+    clauses = [re.split("[,:;] ", link.reason)[0] for link in (first_effect, loss)]
+    return ", then ".join(dict.fromkeys(clauses))
 
 
-def _check_view(search: SearchResult, at_least: float | None) -> Outcome:
-    if at_least is None:
-        return "error" if search.inconclusive or search.doubted_harm else "passed"
-    is_harmless = search.is_harmless_up_to(at_least)
-    if is_harmless is False:
-        return "failure"
-    return "passed" if is_harmless and not search.inconclusive else "error"
+def _recovery_sentences(search: SearchResult) -> Iterator[str]:
+    threshold = search.threshold(NO_RECOVERY_LINK)
+    if threshold is None:
+        return
+
+    outcomes = search.outcomes(NO_RECOVERY_LINK)
+    recovered = sum(not stayed_down for _, stayed_down in outcomes)
+    # If exactly the runs that lost nodes stayed down, a second threshold would add nothing.
+    if 0 < recovered < len(outcomes) and outcomes == search.outcomes(NODES_LOST_LINK):
+        count = format_count(0, len(outcomes) - recovered)
+        yield f"Of the runs that lost nodes, {count} recovered by themselves."
+        return
+
+    if threshold.value is None:
+        count = format_count(recovered, len(outcomes))
+        yield f"The platform recovered by itself in {count} of the runs."
+    else:
+        value = search.format_value(threshold.value)
+        direction = "on" if search.axis.is_rising else "down"
+        yield f"From {value} {direction}, the platform does not recover by itself."
+
+    if threshold.exceptions:
+        yield _describe_recovery_exceptions(search, threshold)
 
 
-def as_junit(experiment: str, world: str, searches: Sequence[SearchResult], at_least: float | None) -> bytes:
-    """Return `junit.xml`. For each variant it has the test cases of the answer, and then one for each attempt."""
-    cases = []
-    for search in searches:
-        prefix = f"{search.arm}: " if search.arm else ""
-        answers = [_edge_case(search)] if at_least is None else [_required_value_case(view, at_least) for view in search.views]
-        cases += [replace(case, name=prefix + case.name) for case in (*answers, *_attempt_cases(search, at_least))]
-    return render_junit_xml(f"{experiment}.edge", cases, {"world": world}, "\n".join(map(describe_result, searches)), {"time": "0.000"})
+def _describe_recovery_exceptions(search: SearchResult, threshold: Threshold) -> str:
+    stayed_down = [value for value, fired in threshold.exceptions if fired]
+    recovered = [value for value, fired in threshold.exceptions if not fired]
+
+    clauses = []
+    if stayed_down:
+        clauses.append(f"it did not recover with {_list_values(search, stayed_down)}")
+    if recovered:
+        clauses.append(f"it recovered with {_list_values(search, recovered)}")
+    return f"Exceptions: {', and '.join(clauses)}."
 
 
-def _edge_case(search: SearchResult) -> JunitCase:
-    """Pass only if a harmless run lies before the first harmful one."""
-    outcome = check_result(search, None)
-    has_both_sides = all(view.survived for view in search.views) and any(view.first_harm for view in search.views)
-    if outcome == "passed" and not has_both_sides:
-        outcome = "failure"
-    return JunitCase("the edge is found", outcome, describe_result(search))
+def _uncounted_sentences(search: SearchResult) -> Iterator[str]:
+    uncounted = [entry.attempt for entry in search.attempts if entry.is_harmful is None]
+    if not uncounted:
+        return
+
+    yield f"Not counted: {pluralize(len(uncounted), 'run')} without a clear result."
+    if search.inconclusive:
+        yield f"The search is not finished: its last attempt was {uncounted[-1].describe()}."
 
 
-def _required_value_case(search: SearchResult, at_least: float) -> JunitCase:
-    claim = "limits are kept with" if search.by_limits else "nodes survive"
-    return JunitCase(f"{claim} {search.field}={at_least:g}", _check_view(search, at_least), _describe_view(search))
+def _list_values(search: SearchResult, values: Iterable[float]) -> str:
+    """Return a text such as `95 s and 125 s`, or `95 s (2 runs) and 125 s (1 run)`."""
+    run_counts = Counter(values)
+    if run_counts.total() == len(run_counts):
+        return join_with_and([search.format_value(value) for value in run_counts])
 
-
-def _attempt_cases(search: SearchResult, at_least: float | None) -> Iterator[JunitCase]:
-    """Fail a harmful attempt only up to `at_least`, because a search has to go beyond the edge."""
-    step = search.axis.step_of_value
-    for entries in zip(*(view.attempts for view in search.views), strict=True):
-        value, attempt, _ = entries[0]
-        harms = [harmful for _, _, harmful in entries]
-        outcome: Outcome = "skipped" if None in harms else "passed"
-        if any(harms) and at_least is not None and step(value) <= step(at_least):
-            outcome = "failure"
-        yield JunitCase(f"{attempt.name} with {search.field}={value:g}", outcome, attempt.describe())
-
-
-def as_json(experiment: str, world: str, searches: Sequence[SearchResult]) -> dict[str, Any]:
-    """Return the content of `edge.json`."""
-    return {"experiment": experiment, "world": world, "arms": [_arm_as_json(search) for search in searches]}
-
-
-def _arm_as_json(search: SearchResult) -> dict[str, Any]:
-    links = {"nodes_lost": NODES_LOST_LINK, "stays_down": NO_RECOVERY_LINK}
-    limits = search.views[-1]
-    limit_edge = {"first": limits.first_broken_limits, "kept": limits.survived, "broken": limits.first_harm}
-    return {
-        "arm": search.arm,
-        "field": search.field,
-        "from": search.axis.harmless,
-        "to": search.axis.harmful,
-        "answer": describe_result(search),
-        "edges": {name: _threshold_as_json(search, link) for name, link in links.items()},
-        **({"limit_edge": limit_edge} if limits.by_limits else {}),
-        "losses": [
-            {
-                "value": value,
-                "runs_with_loss": count[0],
-                "runs": count[1],
-                "share_interval": [round(end, 3) for end in exact_interval(*count)],
-            }
-            for value in ([] if search.by_limits else _values_at_edge(search))
-            for count in [_count_losses(search, value)]
-        ],
-        "runs": [
-            {
-                "value": run.value,
-                **{name: run.link_fired(link) for name, link in links.items()},
-                **({"lines_lost": lines_lost(run)} if run.verdict.shippers else {}),
-                **({"limit_broken": run.broke_limit, **run.verdict.model_dump(include={"limits"})} if limits.by_limits else {}),
-                "report": run.href,
-            }
-            for run in search.runs
-        ],
-        "attempts": [
-            {"run": attempt.round, "value": value, "outcome": attempt.outcome, "result": attempt.describe(), "report": attempt.href}
-            for value, attempt, _ in search.attempts
-        ],
-        "runs_saved": search.runs_saved(),
-    }
-
-
-def _threshold_as_json(search: SearchResult, link: int) -> dict[str, Any] | None:
-    if search.by_limits or (threshold := search.threshold(link)) is None:
-        return None
-    return {
-        "found": threshold.found,
-        "value": threshold.value,
-        "exceptions": [value for value, _ in threshold.exceptions],
-        "likely": None if threshold.value is None else [float(f"{value:.3g}") for value in search.estimate(link).likely],
-        "simulated": float(f"{search.hints[link]:.3g}") if link in search.hints else None,
-    }
+    # Every value gets its number of runs, because a single number would read as the total.
+    texts = [
+        f"{search.format_value(value)} ({pluralize(count, 'run')})"
+        for value, count in run_counts.items()
+    ]
+    return join_with_and(texts)

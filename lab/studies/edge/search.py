@@ -1,17 +1,17 @@
-"""Searches how far a setting can go before nodes are lost or a limit breaks. The search is a bisection that tolerates noisy results.
+"""Executes the runs of an edge search, in the simulator or on containers.
 
-Each value follows from the results so far, so an interrupted search continues from the stored runs, also with another range.
+Both worlds share one loop: each arm's `Bisection` names a value, a run tries it, and the results so
+far are published. Every run is stored under a name such as `03-rsyslog-120` (number, arm, value),
+so the same command continues an interrupted search, also with another range.
+A search on kind starts at the estimate of a simulated search, which is called the *hint*.
 """
 
 import json
-import math
 import shutil
-from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
-from urllib.parse import quote
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import LabError
@@ -21,14 +21,22 @@ from lab.experiments.load import parse_location
 from lab.live.console import LabConsole
 from lab.report.sweep.attempts import Attempt
 from lab.runner.folder import EXPERIMENT_FILE
-from lab.studies.attempts import read_attempts, run_name
+from lab.studies.attempts import read_attempts, report_href, run_name
 from lab.studies.duration import estimate_images_min, estimate_run_s
-from lab.studies.edge.estimate import LIMIT_PRECISION_FACTOR, LIMIT_RUNS_MAX, LIMIT_RUNS_PER_SIDE, PRECISION_FACTOR, RUNS_MAX, RUNS_MIN
-from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, SearchResult, Trial
+from lab.studies.edge.bisection import Bisection
+from lab.studies.edge.estimate import RUNS_MAX, RUNS_MIN
+from lab.studies.edge.result import (
+    NO_RECOVERY_LINK,
+    NODES_LOST_LINK,
+    SearchAttempt,
+    SearchResult,
+    Trial,
+)
 from lab.studies.edge.spec import SearchSpec, field_value
-from lab.studies.fix import outlasting
-from lab.studies.study import Study, completed_verdict
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant
+from lab.studies.fix import extend_to_outlast
+from lab.studies.shared_caps import follows_first_run, must_keep_caps
+from lab.studies.study import Study, completed_verdict, has_conclusive_run
+from lab.studies.sweep.plan import PlannedRun, Variant, location_of
 
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
@@ -40,115 +48,252 @@ HintsByArm = Mapping[Variant, Mapping[int, float]]
 PublishResults = Callable[[Sequence[SearchResult]], None]
 
 
-@dataclass(slots=True)
-class _Bisection:
-    """Chooses the next value for one arm. It searches each of `links` in turn with `RUNS_MAX` runs for each, and then the limits."""
+def search_in_simulator(
+    spec: SearchSpec, study: Study, folder: Path, console: LabConsole, publish: PublishResults
+) -> list[SearchResult]:
+    """Search in the simulator, store the runs in `folder`, and return the result of each arm.
 
-    spec: SearchSpec
-    links: Sequence[int]
-    search: SearchResult
-    stored_runs: int = 0
-    budget_used: Counter[bool] = field(default_factory=Counter)
-    """This counts the runs that were chosen for the links (False) and for the limits (True)."""
+    Raises:
+        Refused: the simulator does not support the experiment, or an input has changed.
+    """
+    # The simulator takes seconds to import.
+    from lab.backends import simulator  # noqa: PLC0415
+    from lab.studies.sweep import in_simulator  # noqa: PLC0415
 
-    @property
-    def next_number(self) -> int:
-        """Return the number of the next run."""
-        return max((run.number for run in self.search.runs), default=0) + 1
+    for experiment in spec.experiments_at(spec.axis.harmful):
+        refuse_unsupported(experiment, "sim")
+    simulator.ensure_compiled(console)
+    folder.mkdir(parents=True, exist_ok=True)
 
-    def add(self, trial: Trial) -> None:
-        """Add a run. An unknown run, and a stored run that was chosen for another range, use none of the budget."""
-        for view in self.search.views:
-            if view.is_harmful(trial) is not None and trial.value == self._bisect(view):
-                self.budget_used[view.by_limits] += 1
-        self.search = replace(self.search, runs=(*self.search.runs, trial))
+    stored = {}
+    for file in folder.glob("[0-9]*-*.json"):
+        if stored_run := in_simulator.read_simulated_run(file):
+            for setting in stored_run.settings:
+                if location_of(setting) == parse_location(spec.field):
+                    stored[file.stem] = Trial(float(setting.partition("=")[2]), stored_run.verdict)
 
-    def next_value(self) -> float | None:
-        """Return the value of the next run, or None if the search is over."""
-        has_had_attempts = len(self.search.runs) - self.stored_runs >= RUN_ATTEMPTS_MAX  # The user may have removed an earlier cause.
-        for view in self.search.views:
-            if has_had_attempts and view.inconclusive:
-                continue
-            if value := self._bisect(view) or self._required_value(view):
-                return value
-        return None
+    with console.step(f"Simulating {spec.plan.experiment}", in_simulator.TIMEOUT_S) as step:
 
-    def _required_value(self, view: SearchResult) -> float | None:
-        """Return the value of `--at-least` if no run decides it and it has not been tried."""
-        required = self.spec.at_least
-        if required is None or view.is_harmless_up_to(required) is not None:
-            return None
-        return None if required in dict(view.harm_outcomes()) else required
+        def execute(run: PlannedRun, value: float) -> Trial:
+            step.set_detail(run.variant.title)
+            study.verify_and_record_inputs()
+            experiment = spec.experiment(run.variant, run.round)
+            verdict = in_simulator.simulate_and_store(spec.plan, folder, run, experiment)
+            if study.plan.is_simulated:  # The hints of a search on kind are not its attempts.
+                console.text(Attempt(run.title, verdict).terminal_line())
+            return Trial(value, verdict, number=run.round)
 
-    def _bisect(self, view: SearchResult) -> float | None:
-        budget_used = self.budget_used[view.by_limits]
-        if view.by_limits:
-            return self._value_for_limits(view) if budget_used < LIMIT_RUNS_MAX else None
-        for position, link in enumerate(self.links, 1):
-            never_judged = link != NODES_LOST_LINK and not self.search.outcomes(link)  # An experiment may have no recovery phase.
-            if never_judged or budget_used >= position * RUNS_MAX:
-                continue
-            if not (estimated := self.search.estimate(link)).converged:
-                return self.spec.rounded(estimated.next)
-            if link == NODES_LOST_LINK and (value := self._value_below_first_loss()):
-                return value
-        return None
+        return _continue_search(spec, {}, stored, execute, publish)
 
-    def _value_for_limits(self, view: SearchResult) -> float | None:
-        """Halve the gap around the edge until it is narrow, try both ends if one side has no run, and then repeat each side."""
-        axis, kept, broken = self.spec.axis, view.last_harmless, view.first_harm
-        low, high = axis.clamp(kept or axis.harmless), axis.clamp(broken or axis.harmful)
-        middle = self.spec.rounded(math.sqrt(low * high))
-        if max(low / high, high / low) > LIMIT_PRECISION_FACTOR and middle not in (low, high):
-            return middle
-        tried = [value for value, _ in view.harm_outcomes()]
-        ends = () if kept and broken else (axis.harmless, axis.harmful)
-        untried = [value for value in (low, high, *ends) if value not in tried]
-        unconfirmed = [side for side in (kept, broken) if side and axis.contains(side) and tried.count(side) < LIMIT_RUNS_PER_SIDE]
-        return next(iter(untried + unconfirmed), None)
 
-    def _value_below_first_loss(self) -> float | None:
-        """Return a value that narrows the gap below the first loss, if it is wide. An outlier can leave such a gap."""
-        axis, survived, first_harm = self.spec.axis, self.search.last_harmless, self.search.first_harm
-        if first_harm is None or axis.step_of_value(first_harm) <= 0:
-            return None
-        if survived is None:
-            return axis.harmless
-        middle = self.spec.rounded(math.sqrt(survived * first_harm))
-        is_wide = max(survived / first_harm, first_harm / survived) > PRECISION_FACTOR
-        return middle if is_wide and axis.contains(middle) and middle not in (survived, first_harm) else None
+def search_on_containers(
+    spec: SearchSpec,
+    study: Study,
+    runner: "ContainerRunner",
+    console: LabConsole,
+    publish: PublishResults,
+) -> list[SearchResult]:
+    """Search on kind or on an existing cluster, and return the result of each arm.
+
+    Raises:
+        LabError: a run was refused, aborted or not healed; the same command continues.
+    """
+    console.line(describe_duration(spec))
+    most_harmful = spec.experiments_at(spec.axis.harmful)
+    images_min = estimate_images_min(most_harmful) if study.plan.is_on_kind else 0
+    if images_min:
+        console.line(f"Before that, pulling or building images takes up to {images_min} min.")
+
+    stored = _read_completed_runs(spec, study)
+    if not stored:
+        # Without a finished run the study may have been changed, which outdates its hints.
+        shutil.rmtree(study.folder / HINTS_FOLDER, ignore_errors=True)
+        runner.prepare(most_harmful, spec.runs_max)  # Fail before the minutes of simulation.
+
+    # The simulator does not know the nodes of an existing cluster. Without a hint, the search
+    # starts in the middle of the range, as a search for a broken limit always does.
+    wants_hints = spec.plan.is_on_kind and not spec.by_limits
+    hints = _simulate_hints(spec, study, console) if wants_hints else {}
+
+    def execute(run: PlannedRun, value: float) -> Trial:
+        runner.prepare(most_harmful, spec.runs_max)
+        console.line(f"run {run.round}: {' '.join(run.variant.settings)}")
+        # No other run has this value, so a run with a fix has no control and runs in full.
+        experiment = extend_to_outlast(spec.experiment(run.variant, run.round), other_runs=[])
+        verdict = runner.run(run, experiment, _runs_to_take_caps_from(spec, study, experiment))
+        return Trial(value, verdict, report_href(run.folder), run.round)
+
+    def publish_all_attempts(results: Sequence[SearchResult]) -> None:
+        publish(_with_unfinished_attempts(spec, study, results))
+
+    results = _continue_search(spec, hints, stored, execute, publish_all_attempts)
+    return _with_unfinished_attempts(spec, study, results)
+
+
+def describe_duration(spec: SearchSpec) -> str:
+    """Say how many runs and minutes a search on containers takes."""
+
+    def all_arms_s(value: float) -> float:
+        return sum(map(estimate_run_s, spec.experiments_at(value)))
+
+    typical_s = all_arms_s(spec.rounded(spec.axis.middle))
+    per_arm = f" for each of {pluralize(len(spec.arms), 'variant')}" if len(spec.arms) > 1 else ""
+
+    if spec.has_limits:
+        longest_min = max(map(all_arms_s, spec.axis.ends)) * spec.runs_max / 60
+        return (
+            f"At most {spec.runs_max} runs{per_arm}, together up to {longest_min:.0f} min. "
+            "A run with an unknown verdict is repeated, and stored runs are not."
+        )
+    minutes = f"{typical_s * RUNS_MIN / 60:.0f} to {typical_s * RUNS_MAX / 60:.0f} min"
+    return (
+        f"{RUNS_MIN} to {RUNS_MAX} runs{per_arm}, together {minutes}. Stored runs are not repeated."
+    )
 
 
 def _continue_search(
-    spec: SearchSpec, hints: HintsByArm, stored: Mapping[str, Trial], execute: Callable[[PlannedRun, float], Trial], publish: PublishResults
+    spec: SearchSpec,
+    hints: HintsByArm,
+    stored: Mapping[str, Trial],
+    execute: Callable[[PlannedRun, float], Trial],
+    publish: PublishResults,
 ) -> list[SearchResult]:
-    """Continue the search of every arm from the stored runs. The arms take turns, because a machine changes over the hours.
+    """Continue the search of every arm from the stored runs, until all arms are finished.
 
-    Args:
-        spec: what to search.
-        hints: where each arm starts.
-        stored: the finished runs of all arms, by the name of their folder.
-        execute: executes one run with the given value.
-        publish: is called with the results so far after each run, and at the end, also after an error.
+    `stored` has the finished runs of all arms by their names. `execute` makes one run with a value.
+    `publish` gets the results so far after each run, and at the end, also after an error.
     """
-    simulated = spec.plan.world == "sim"
-    links = (NODES_LOST_LINK, NO_RECOVERY_LINK) if simulated else (NODES_LOST_LINK,)
-    empty = SearchResult("", spec.field, spec.axis, (), {}, simulated, on_kind=spec.plan.world == "kind", by_limits=spec.by_limits)
-    arms = {arm: _Bisection(spec, links, replace(empty, arm=arm.title, hints=hints.get(arm, {}))) for arm in spec.arms}
-    for arm, bisection in arms.items():
-        for name in sorted(stored, key=_run_number):
-            if _is_run_of(spec, arm, name, stored[name].value):
-                bisection.add(replace(stored[name], number=_run_number(name)))
-        bisection.stored_runs = len(bisection.search.runs)
+    bisections = {
+        arm: _resume_bisection(spec, arm, hints.get(arm, {}), stored) for arm in spec.arms
+    }
+
+    def results_so_far() -> list[SearchResult]:
+        return [bisection.result for bisection in bisections.values()]
+
     try:
-        while pending := {arm: value for arm, bisection in arms.items() if (value := bisection.next_value())}:
+        while pending := _next_values(bisections):
+            # The arms take turns, because a machine changes over the hours.
             for arm, value in pending.items():
-                arms[arm].add(execute(spec.planned_run(arm, arms[arm].next_number, value), value))
-                publish([bisection.search for bisection in arms.values()])
+                run = spec.planned_run(arm, bisections[arm].next_number, value)
+                bisections[arm].add(execute(run, value))
+                publish(results_so_far())
     finally:
-        searches = [bisection.search for bisection in arms.values()]
-        publish(searches)
-    return searches
+        publish(results_so_far())
+    return results_so_far()
+
+
+def _next_values(bisections: Mapping[Variant, Bisection]) -> dict[Variant, float]:
+    """Return the next value of each arm whose search is not over."""
+    values = {arm: bisection.next_value() for arm, bisection in bisections.items()}
+    return {arm: value for arm, value in values.items() if value}
+
+
+def _resume_bisection(
+    spec: SearchSpec, arm: Variant, hints: Mapping[int, float], stored: Mapping[str, Trial]
+) -> Bisection:
+    result = SearchResult(
+        arm.title,
+        spec.field,
+        spec.axis,
+        runs=(),
+        hints=hints,
+        simulated=spec.plan.is_simulated,
+        on_kind=spec.plan.is_on_kind,
+        by_limits=spec.by_limits,
+    )
+    links = [NODES_LOST_LINK, NO_RECOVERY_LINK] if spec.plan.is_simulated else [NODES_LOST_LINK]
+    bisection = Bisection(spec, links, result)
+
+    names = [name for name, trial in stored.items() if _is_run_of(spec, arm, name, trial.value)]
+    names.sort(key=_run_number)
+    bisection.add_stored(replace(stored[name], number=_run_number(name)) for name in names)
+    return bisection
+
+
+def _simulate_hints(spec: SearchSpec, study: Study, console: LabConsole) -> HintsByArm:
+    """Return the simulator's estimate of each threshold, for the arms that it supports."""
+    folder = study.folder / HINTS_FOLDER
+    hints = {}
+    for index, arm in enumerate(spec.arms):
+        arm_plan = replace(spec.plan, world="sim", arms=spec.plan.arms[index : index + 1])
+        arm_spec = replace(spec, plan=arm_plan, at_least=None)
+        try:
+            (result,) = search_in_simulator(arm_spec, study, folder, console, lambda _: None)
+        except LabError as error:
+            console.line(f"{error.failure}, so this search starts in the middle of the range")
+        else:
+            links = [link for link in (NODES_LOST_LINK, NO_RECOVERY_LINK) if result.outcomes(link)]
+            hints[arm] = {link: result.estimate(link).middle for link in links}
+    return hints
+
+
+def _runs_to_take_caps_from(
+    spec: SearchSpec, study: Study, experiment: Experiment
+) -> list[Path] | None:
+    """Return the runs whose CPU caps this experiment keeps, or None if it sizes its own nodes."""
+    harmless = spec.experiments_at(spec.axis.harmless)[0]
+    harmful = spec.experiments_at(spec.axis.harmful)[0]
+
+    # If the search varies the load, none of its runs has the unchanged load. The empty list makes
+    # the runner size the nodes in a separate run.
+    if must_keep_caps(harmless, harmful):
+        return []
+
+    earlier_runs = _conclusive_runs_of_first_arm(spec, study)
+    if must_keep_caps(harmful, experiment):
+        return earlier_runs
+
+    # Unless the search varies the nodes' shape, only its first run sizes them, because a new sizing
+    # can also change the number of pods.
+    has_same_nodes = follows_first_run(harmless, harmful) and follows_first_run(harmful, experiment)
+    return earlier_runs if earlier_runs and has_same_nodes else None
+
+
+def _conclusive_runs_of_first_arm(spec: SearchSpec, study: Study) -> list[Path]:
+    """Return the folders of the first arm's conclusive runs, newest first."""
+    folders = [
+        folder
+        for folder in filter(has_conclusive_run, study.folder.glob("[0-9]*-*"))
+        if _is_run_of(spec, spec.arms[0], folder.name, _stored_value(folder, spec.field))
+    ]
+    return sorted(folders, key=lambda folder: _run_number(folder.name), reverse=True)
+
+
+def _read_completed_runs(spec: SearchSpec, study: Study) -> dict[str, Trial]:
+    trials = {}
+    for folder in sorted(study.folder.glob("[0-9]*-*")):
+        if verdict := completed_verdict(folder):
+            value = _stored_value(folder, spec.field)
+            trials[folder.name] = Trial(value, verdict, report_href(folder.name))
+    return trials
+
+
+def _with_unfinished_attempts(
+    spec: SearchSpec, study: Study, results: Sequence[SearchResult]
+) -> list[SearchResult]:
+    return [
+        replace(result, unfinished=_read_unfinished_attempts(spec, study, arm))
+        for arm, result in zip(spec.arms, results, strict=True)
+    ]
+
+
+def _read_unfinished_attempts(spec: SearchSpec, study: Study, arm: Variant) -> list[SearchAttempt]:
+    """Return the arm's attempts that were aborted or interrupted."""
+    value_by_run = {}
+    for file in sorted(study.folder.glob(f"*/{EXPERIMENT_FILE}")):
+        name = run_name(file.parent)
+        # The file is empty if the run was killed as it began.
+        if name[0].isdigit() and file.stat().st_size > 0:
+            value_by_run[name] = _stored_value(file.parent, spec.field)
+
+    unfinished = []
+    for name, value in value_by_run.items():
+        if _is_run_of(spec, arm, name, value):
+            number = _run_number(name)
+            attempts = read_attempts(study.folder / name, f"run {number}", number)
+            aborted = [attempt for attempt in attempts if not attempt.completed]
+            unfinished += [SearchAttempt(value, attempt) for attempt in aborted]
+    return unfinished
 
 
 def _run_number(name: str) -> int:
@@ -156,149 +301,10 @@ def _run_number(name: str) -> int:
 
 
 def _is_run_of(spec: SearchSpec, arm: Variant, name: str, value: float) -> bool:
+    """Return whether the arm would have stored a run with this value under this name."""
     return spec.planned_run(arm, _run_number(name), value).folder == name
 
 
-def search_in_simulator(spec: SearchSpec, study: Study, folder: Path, console: LabConsole, publish: PublishResults) -> list[SearchResult]:
-    """Search in the simulator, and store the runs in `folder`.
-
-    Raises:
-        Refused: the simulator does not support the experiment, or an input has changed.
-    """
-    from lab.backends import simulator  # noqa: PLC0415  # it takes seconds to load
-    from lab.studies.sweep.in_simulator import TIMEOUT_S, read_simulated_run, simulate_and_store  # noqa: PLC0415
-
-    for experiment in spec.experiments_at(spec.axis.harmful):
-        refuse_unsupported(experiment, "sim")
-    simulator.ensure_compiled(console)
-    folder.mkdir(parents=True, exist_ok=True)
-    runs = {file.stem: run for file in folder.glob("[0-9]*-*.json") if (run := read_simulated_run(file))}
-    stored = {name: Trial(value, run.verdict) for name, run in runs.items() for value in _values_in_settings(spec.field, run.settings)}
-    with console.step(f"Simulating {spec.plan.experiment}", TIMEOUT_S) as step:
-
-        def execute(run: PlannedRun, value: float) -> Trial:
-            step.set_detail(run.variant.title)
-            study.verify_and_record_inputs()
-            trial = Trial(value, simulate_and_store(spec.plan, folder, run, spec.experiment(run.variant, run.round)), number=run.round)
-            if study.plan.world == "sim":  # The hints of a search on kind are not its attempts.
-                console.text(Attempt(run.title, trial.verdict).terminal_line())
-            return trial
-
-        return _continue_search(spec, {}, stored, execute, publish)
-
-
-def _values_in_settings(field: str, settings: Iterable[str]) -> Iterator[float]:
-    return (
-        float(value) for name, _, value in (setting.partition("=") for setting in settings) if parse_location(name) == parse_location(field)
-    )
-
-
-def search_on_containers(
-    spec: SearchSpec, study: Study, runner: "ContainerRunner", console: LabConsole, publish: PublishResults
-) -> list[SearchResult]:
-    """Search the threshold above which nodes are lost or a limit breaks.
-
-    On kind the search starts at the simulator's estimate. The simulator does not know the nodes of an existing cluster, so there the search
-    starts in the middle of the range, as a search for a broken limit always does.
-
-    Raises:
-        LabError: a run was refused, aborted or not healed; the same command continues.
-    """
-    console.line(describe_duration(spec))
-    most_harmful = spec.experiments_at(spec.axis.harmful)
-    images_min = estimate_images_min(most_harmful) if study.plan.world == "kind" else 0
-    if images_min:
-        console.line(f"Before that, pulling or building images takes up to {images_min} min.")
-
-    stored = {}
-    for folder in sorted(study.folder.glob("[0-9]*-*")):
-        if verdict := completed_verdict(folder):
-            stored[folder.name] = Trial(_stored_value(folder, spec.field), verdict, f"{quote(folder.name)}/report.html")
-    if not stored:  # without a finished run the study may have been changed, which outdates its hints
-        shutil.rmtree(study.folder / HINTS_FOLDER, ignore_errors=True)
-        runner.prepare(most_harmful, spec.runs_max)  # fail before the minutes of simulation
-
-    def execute(run: PlannedRun, value: float) -> Trial:
-        runner.prepare(most_harmful, spec.runs_max)
-        console.line(f"run {run.round}: {' '.join(run.variant.settings)}")
-        experiment = outlasting(spec.experiment(run.variant, run.round), [])  # No other run has this value, so a fix runs in full.
-        verdict = runner.run(run, experiment, _folders_with_caps(spec, study, experiment))
-        return Trial(value, verdict, f"{quote(run.folder)}/report.html", run.round)
-
-    def with_unfinished(searches: Sequence[SearchResult]) -> list[SearchResult]:
-        pairs = zip(spec.arms, searches, strict=True)
-        return [replace(search, unfinished=_unfinished_attempts(spec, study, arm)) for arm, search in pairs]
-
-    hints = _simulate_hints(spec, study, console) if spec.plan.world == "kind" and not spec.by_limits else {}
-    return with_unfinished(_continue_search(spec, hints, stored, execute, lambda searches: publish(with_unfinished(searches))))
-
-
-def _unfinished_attempts(spec: SearchSpec, study: Study, arm: Variant) -> list[tuple[float, Attempt]]:
-    """Return the arm's attempts that were aborted or interrupted, each with its value."""
-    values = {}
-    for file in sorted(study.folder.glob(f"*/{EXPERIMENT_FILE}")):
-        name = run_name(file.parent)
-        if name[0].isdigit() and file.stat().st_size:  # The file is empty if the run was killed as it began.
-            values[name] = _stored_value(file.parent, spec.field)
-    unfinished = []
-    for name, value in values.items():
-        if _is_run_of(spec, arm, name, value):
-            attempts = read_attempts(study.folder / name, f"run {_run_number(name)}", _run_number(name))
-            unfinished += [(value, attempt) for attempt in attempts if not attempt.completed]
-    return unfinished
-
-
-def _folders_with_caps(spec: SearchSpec, study: Study, experiment: Experiment) -> list[Path] | None:
-    """Return the runs whose caps this experiment keeps, newest first, or None if it sizes its own nodes.
-
-    If the search varies the load, none of its runs has the unchanged one. The list is then empty, so the nodes are sized in a separate run.
-    Unless it varies their shape, only its first run sizes them, because a new sizing can also change the number of pods.
-    """
-    from lab.studies.shared_caps import follows_first_run, keeps_caps  # noqa: PLC0415  # A simulated search needs no clients for containers.
-
-    harmless, harmful = (spec.experiments_at(value)[0] for value in (spec.axis.harmless, spec.axis.harmful))
-    if keeps_caps(harmless, harmful):
-        return []
-    earlier = _runs_of_first_arm(spec, study)
-    has_same_nodes = follows_first_run(harmless, harmful) and follows_first_run(harmful, experiment)
-    return earlier if keeps_caps(harmful, experiment) or (earlier and has_same_nodes) else None
-
-
-def _runs_of_first_arm(spec: SearchSpec, study: Study) -> list[Path]:
-    """Return the folders of the first arm's conclusive runs, newest first."""
-    from lab.studies.containers import has_conclusive_run  # noqa: PLC0415  # A simulated search needs no clients for containers.
-
-    conclusive = filter(has_conclusive_run, study.folder.glob("[0-9]*-*"))
-    folders = sorted(conclusive, key=lambda folder: _run_number(folder.name), reverse=True)
-    return [folder for folder in folders if _is_run_of(spec, spec.arms[0], folder.name, _stored_value(folder, spec.field))]
-
-
 def _stored_value(folder: Path, field: str) -> float:
-    return field_value(json.loads((folder / EXPERIMENT_FILE).read_text(encoding="utf-8")), field)
-
-
-def _simulate_hints(spec: SearchSpec, study: Study, console: LabConsole) -> HintsByArm:
-    """Return the simulator's estimate of each threshold, for the arms that it supports."""
-    hints = {}
-    for index, arm in enumerate(spec.arms):
-        one_arm = replace(spec, plan=replace(spec.plan, world="sim", arms=spec.plan.arms[index : index + 1]), at_least=None)
-        try:
-            (search,) = search_in_simulator(one_arm, study, study.folder / HINTS_FOLDER, console, lambda _: None)
-        except LabError as error:
-            console.line(f"{error.failure}, so this search starts in the middle of the range")
-        else:
-            hints[arm] = {link: search.estimate(link).middle for link in (NODES_LOST_LINK, NO_RECOVERY_LINK) if search.outcomes(link)}
-    return hints
-
-
-def describe_duration(spec: SearchSpec) -> str:
-    """Say how many runs and minutes a search on containers takes."""
-    experiments = spec.experiments_at(spec.rounded(spec.axis.middle))
-    round_s = sum(map(estimate_run_s, experiments))
-    variants = f" for each of {pluralize(len(experiments), 'variant')}" if len(experiments) > 1 else ""
-    if spec.has_limits:
-        longest_s = max(sum(map(estimate_run_s, spec.experiments_at(end))) for end in (spec.axis.harmless, spec.axis.harmful))
-        total = f"At most {spec.runs_max} runs{variants}, together up to {longest_s * spec.runs_max / 60:.0f} min."
-        return f"{total} A run with an unknown verdict is repeated, and stored runs are not."
-    minutes = f"{round_s * RUNS_MIN / 60:.0f} to {round_s * RUNS_MAX / 60:.0f} min"
-    return f"{RUNS_MIN} to {RUNS_MAX} runs{variants}, together {minutes}. Stored runs are not repeated."
+    experiment = json.loads((folder / EXPERIMENT_FILE).read_text(encoding="utf-8"))
+    return field_value(experiment, field)

@@ -1,4 +1,8 @@
-"""Adapts an edge search to a team's shipper: it turns the shipper into settings, and says what the shipper had lost at the edge."""
+"""Adapts an edge search to a team's own log shipper, for `lab edge --shipper`.
+
+Such a search varies the backlog: the minutes of logs that wait when Kafka returns. This file turns
+the shipper into settings of the experiment, and adds to the answer how many lines it had lost.
+"""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -9,49 +13,81 @@ from lab.experiments.real_time import REAL_TIME_PREFIX
 from lab.logs.table import SHIPPERS
 from lab.studies.edge.result import BACKLOG_FIELD, NODES_LOST_LINK, SearchResult, Trial
 
-SEARCH_RANGE = f"{BACKLOG_FIELD}=2m..60m"
+SHIPPER_SEARCH_RANGE = f"{BACKLOG_FIELD}=2m..60m"
 """The harmful end is the longest outage that can be repeated in real time."""
-SCOPE_SENTENCE = "This compares shippers and settings on the lab's starved nodes, and promises nothing for yours."
 
 
 def shipper_settings(shipper: str | None, values: Sequence[str], version: str) -> list[str]:
-    """Return the `FIELD=VALUE` settings that run a stock shipper, a chart, manifests or a config file in an experiment.
+    """Return the `FIELD=VALUE` settings that make an experiment run this shipper.
+
+    `shipper` is the name of a stock shipper, or the path of a chart, manifests or a config file.
 
     Raises:
         Refused: values or a version are given without a chart.
     """
     if shipper is None or shipper in SHIPPERS:
         if values or version:
-            raise Refused("use --values or --version", "they belong to a chart", "name the chart with --shipper")
+            advice = "name the chart with --shipper"
+            raise Refused("use --values or --version", "they belong to a chart", advice)
         return [f"workload.shipper={shipper}"] if shipper else []
-    fields = {"path": shipper, "values": list(values), "version": version}
-    return [f"workload.deployment.{name}={json.dumps(value, ensure_ascii=False)}" for name, value in fields.items() if value]
+
+    deployment = {"path": shipper, "values": list(values), "version": version}
+    return [
+        f"workload.deployment.{name}={json.dumps(value, ensure_ascii=False)}"
+        for name, value in deployment.items()
+        if value
+    ]
 
 
 def lines_lost(run: Trial) -> int | None:
-    """Return the lines that the run's shipper lost, without those of evicted pods, or None if no shipper was measured from outside."""
+    """Return the lines that the run's shipper lost, not counting those of evicted pods.
+
+    The result is None if no shipper was measured from outside.
+    """
     if not run.verdict.shippers:
         return None
-    result = run.verdict.shippers[0]
-    return result.missing_by_shipper if result.stuck else result.lost - result.evicted
+    shipper = run.verdict.shippers[0]
+    return shipper.missing_by_shipper if shipper.stuck else shipper.lost - shipper.evicted
 
 
 def shipper_sentences(search: SearchResult) -> Iterator[str]:
-    """Say how many lines the shipper lost on both sides of the edge, how real time would differ, and what the answer is good for."""
-    measured = [run for run in search.runs if run.link_fired(NODES_LOST_LINK) is not None and run.verdict.shippers]
-    at_edge = {run.value: run for value in (search.survived, search.first_harm) for run in measured if run.value == value}
-    if not at_edge:
+    """Say how many lines the shipper lost on both sides of the edge, and what that is good for."""
+    runs = _latest_measured_runs_at_edge(search)
+    if not runs:
         return
-    yield f"The shipper had lost {join_with_and([_describe_loss(search, run) for run in at_edge.values()])}."
-    warnings = [*at_edge.values()][-1].verdict.warnings
-    if real_time := next((warning for warning in warnings if warning.startswith(REAL_TIME_PREFIX)), None):
-        yield f"A real outage of this length can lose more lines; {real_time}."
+
+    losses = [_describe_loss(search, run) for run in runs]
+    yield f"The shipper had lost {join_with_and(losses)}."
+
+    for warning in runs[-1].verdict.warnings:
+        if warning.startswith(REAL_TIME_PREFIX):
+            yield f"A real outage of this length can lose more lines; {warning}."
+            break
     if search.on_kind:
-        yield SCOPE_SENTENCE
+        yield (
+            "This compares shippers and settings on the lab's starved nodes, "
+            "and promises nothing for yours."
+        )
+
+
+def _latest_measured_runs_at_edge(search: SearchResult) -> list[Trial]:
+    """Return one run for each side of the edge, if a run that counts measured a shipper there."""
+    latest_by_value = {}
+    for run in search.runs:
+        if run.link_fired(NODES_LOST_LINK) is not None and run.verdict.shippers:
+            latest_by_value[run.value] = run
+    return [latest_by_value[value] for value in search.sides_of_edge if value in latest_by_value]
 
 
 def _describe_loss(search: SearchResult, run: Trial) -> str:
-    lost, written = lines_lost(run), run.verdict.shippers[0].written
-    lines = f"{lost:,} of {written:,} lines ({number(lost / written, 'share')})" if lost and written else "no line"
-    is_outage = search.field in (BACKLOG_FIELD, "outage_s")
-    return f"{lines} after {long_duration(run.value)}" if is_outage else f"{lines} with {run.value:g}"
+    """Return a text such as `no line after 2 min`."""
+    lost = lines_lost(run)
+    written = run.verdict.shippers[0].written
+    if lost and written:
+        lines = f"{lost:,} of {written:,} lines ({number(lost / written, 'share')})"
+    else:
+        lines = "no line"
+
+    if search.field in (BACKLOG_FIELD, "outage_s"):
+        return f"{lines} after {long_duration(run.value)}"
+    return f"{lines} with {run.value:g}"

@@ -1,18 +1,25 @@
-"""Parses and checks the arguments of an edge search, and builds the experiment of each of its runs."""
+"""Parses and checks the arguments of an edge search, and builds the experiment of each run.
+
+The user gives one range, such as `--vary outage_s=30s..5m`, whose harmless end comes first. Each
+*arm* (`--arm`, `--fix`) is searched on its own within that range.
+"""
 
 import math
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Self
 
 from lab.core.errors import Refused
 from lab.core.units import unit_of_name
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import parse_location
 from lab.experiments.time_lapse import only_outage, shortest_pause_s
-from lab.studies.edge.estimate import LIMIT_RUNS_MAX, RUNS_MAX, SearchAxis
+from lab.studies.edge.estimate import RUNS_MAX, SearchAxis
 from lab.studies.edge.result import BACKLOG_FIELD
 from lab.studies.experiment_loader import ExperimentLoader
-from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, parse_variants
+from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, location_of, parse_variants
+
+LIMIT_RUNS_MAX = 7
+"""A search for a broken limit has this many runs; with runs of 200 s it ends within 25 minutes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,12 +27,14 @@ class SearchSpec:
     """Describes what an edge search looks for.
 
     Args:
-        plan: the arguments. Its `varied` has only the field's name, so that a search can continue with another range.
+        plan: the arguments. Its `varied` has only the field's name, so that a search can continue
+            with another range.
         loader: loads the experiment of a run.
         axis: the range of values.
         is_integer: whether the field takes only whole numbers.
         at_least: the value that must be harmless, if the user gave one.
-        by_limits: whether the limits alone decide the verdict in every arm, so that the search looks only for a broken limit.
+        by_limits: whether the limits alone decide the verdict in every arm, so that the search
+            looks only for a broken limit.
         has_limits: whether any arm has limits.
     """
 
@@ -38,75 +47,74 @@ class SearchSpec:
     has_limits: bool = False
 
     @classmethod
-    def parse(cls, plan: StudyPlan, loader: ExperimentLoader, at_least: str | None) -> "SearchSpec":
-        """Parse the `FIELD=FROM..TO` in `plan.varied`, and check the experiment at both ends of the range.
+    def parse(cls, plan: StudyPlan, loader: ExperimentLoader, at_least: str | None) -> Self:
+        """Parse the `FIELD=FROM..TO` in `plan.varied`, and check the experiment at both ends.
 
         Raises:
-            Refused: there is not exactly one range of positive numbers, the experiment is invalid there, or `at_least` is outside it.
+            Refused: there is not exactly one range of positive numbers, the experiment is invalid
+                there, or `at_least` is outside the range.
         """
-        varied, *others = plan.varied
-        if others:
-            raise Refused(f"use --vary {others[0]}", "an edge search varies one field", "compare values of another field with --arm")
-        field, _, span = varied.partition("=")
-        ends = [_parse_positive_number(text, field) for text in span.split("..")]
-        if "..." in span or len(ends) != 2 or ends[0] is None or ends[1] is None or ends[0] == ends[1]:
-            raise Refused(
-                f"use --vary {varied}", "it is not FIELD=FROM..TO with two positive numbers and two dots", "--vary outage_s=30s..5m"
-            )
-        spec = cls(replace(plan, varied=(field,)), loader, SearchAxis(ends[0], ends[1]))
-        if any(parse_location(setting.partition("=")[0]) == parse_location(field) for arm in spec.arms for setting in arm.settings):
-            raise Refused(f"use --vary {varied}", f"an arm also sets {field}", "give each field once")
-        experiments = [experiment for end in (ends[0], ends[1]) for experiment in spec.experiments_at(end)]
-        spec = replace(spec, is_integer=isinstance(field_value(experiments[0].model_dump(), field), int))
-        spec = replace(spec, by_limits=all(experiment.expected.limits_only for experiment in experiments))
-        spec = replace(spec, has_limits=any(experiment.limits for experiment in experiments))
+        varied, *further_varied = plan.varied
+        if further_varied:
+            cause = "an edge search varies one field"
+            advice = "compare values of another field with --arm"
+            raise Refused(f"use --vary {further_varied[0]}", cause, advice)
+
+        field, axis = _parse_range(varied)
+        spec = cls(replace(plan, varied=(field,)), loader, axis)
+        arm_settings = [setting for arm in spec.arms for setting in arm.settings]
+        if any(location_of(setting) == parse_location(field) for setting in arm_settings):
+            cause = f"an arm also sets {field}"
+            raise Refused(f"use --vary {varied}", cause, "give each field once")
+
+        experiments = spec.experiments_at(axis.harmless) + spec.experiments_at(axis.harmful)
+        spec = replace(
+            spec,
+            is_integer=isinstance(field_value(experiments[0].model_dump(), field), int),
+            by_limits=all(experiment.expected.limits_only for experiment in experiments),
+            has_limits=any(experiment.limits for experiment in experiments),
+        )
         if at_least is None:
             return spec
-        required = _parse_positive_number(at_least, field)
-        if required is None or not spec.axis.contains(required):
-            raise Refused(
-                f"use --at-least {at_least}", f"it is not within --vary {varied}", "give a number in the range, or widen the range"
-            )
-        round_to_harmful = math.ceil if spec.axis.is_rising else math.floor
-        return replace(spec, at_least=round_to_harmful(required) if spec.is_integer else required)
+        return replace(spec, at_least=spec._parse_at_least(at_least, varied))
 
     @property
     def field(self) -> str:
-        """Return the name of the varied field."""
         return self.plan.varied[0]
 
     @property
     def arms(self) -> list[Variant]:
-        """Return the variants that are searched, each on its own."""
+        """Return the arms. Without `--arm`, there is one that changes nothing."""
         return parse_variants((), self.plan.arms)
 
     @property
     def runs_max(self) -> int:
-        """Return the most conclusive runs that an arm is planned to take on containers. `at_least` may need a run of its own."""
-        for_nodes = 0 if self.by_limits else RUNS_MAX
-        for_limits = LIMIT_RUNS_MAX + (self.at_least is not None) if self.has_limits else 0
-        return for_nodes + for_limits
+        """Return the most conclusive runs that an arm is planned to take on containers."""
+        runs = 0 if self.by_limits else RUNS_MAX
+        if self.has_limits:
+            runs += LIMIT_RUNS_MAX
+            if self.at_least is not None:
+                runs += 1  # The required value may need a run of its own.
+        return runs
 
     def rounded(self, value: float) -> float:
-        """Round a value to a whole number or to three significant digits. The ends of the range are not rounded."""
-        end = next((end for end in (self.axis.harmless, self.axis.harmful) if math.isclose(end, value)), None)
-        return end or (round(value) if self.is_integer else float(f"{value:.3g}"))
+        """Round a value to a whole number or to three digits, unless it is an end of the range."""
+        for end in self.axis.ends:
+            if math.isclose(end, value):
+                return end
+        return round(value) if self.is_integer else float(f"{value:.3g}")
 
     def planned_run(self, arm: Variant, number: int, value: float) -> PlannedRun:
-        """Return the run with this number and this value of the varied field."""
-        settings = (*arm.settings, *self._pause_settings(arm, value), f"{self.field}={value:g}")
-        name = ", ".join(filter(None, [arm.title, settings[-1], f"run {number}"]))
-        return PlannedRun(number, Variant((), f"{arm.title} {value:g}".strip(), settings), name)
+        """Return the arm's run with this number and this value of the varied field."""
+        varied_setting = f"{self.field}={value:g}"
+        settings = (*arm.settings, *self._pause_settings(arm, value), varied_setting)
+        # The value is part of the variant's name, and thus of the name of the run's folder.
+        variant = Variant((), arm=f"{arm.title} {value:g}".strip(), changes=settings)
 
-    def _pause_settings(self, arm: Variant, backlog_s: float) -> list[str]:
-        """Return the setting that makes Kafka's pause fit a varied backlog, unless the user has chosen the pause."""
-        if self.field != BACKLOG_FIELD:
-            return []
-        experiment = self.loader.load(arm.settings)
-        if "outage_s" in experiment.user_set or (outage := only_outage(experiment.faults)) is None:
-            return []
-        pause_s = max(shortest_pause_s(backlog_s), min(backlog_s, outage.heal_at_s - outage.inject_at_s))
-        return [f"outage_s={outage.inject_at_s + pause_s:g}"] if outage.heal_at_s == experiment.outage_s else []
+        name = f"{varied_setting}, run {number}"
+        if arm.title:
+            name = f"{arm.title}, {name}"
+        return PlannedRun(number, variant, name)
 
     def experiment(self, variant: Variant, number: int = 1) -> Experiment:
         """Return a variant's experiment for the run with this number. Each run has its own seed."""
@@ -117,26 +125,77 @@ class SearchSpec:
         """Return the experiment of each arm with this value of the varied field."""
         return [self.experiment(self.planned_run(arm, 1, value).variant) for arm in self.arms]
 
+    def _parse_at_least(self, text: str, varied: str) -> float:
+        required = _parse_positive_number(text, self.field)
+        if required is None or not self.axis.contains(required):
+            cause = f"it is not within --vary {varied}"
+            advice = "give a number in the range, or widen the range"
+            raise Refused(f"use --at-least {text}", cause, advice)
+
+        if not self.is_integer:
+            return required
+        # Rounding towards the harmful end never weakens the requirement.
+        return math.ceil(required) if self.axis.is_rising else math.floor(required)
+
+    def _pause_settings(self, arm: Variant, backlog_s: float) -> list[str]:
+        """Return the setting that makes Kafka's pause fit a varied backlog, if one is needed.
+
+        The pods write the logs of `backlog_s` during a shorter pause, so that pause must be long
+        enough for them. A pause that the user has chosen stays.
+        """
+        if self.field != BACKLOG_FIELD:
+            return []
+
+        experiment = self.loader.load(arm.settings)
+        outage = only_outage(experiment.faults)
+        if "outage_s" in experiment.user_set or outage is None:
+            return []
+        if outage.heal_at_s != experiment.outage_s:
+            return []
+
+        usual_pause_s = outage.heal_at_s - outage.inject_at_s
+        pause_s = max(shortest_pause_s(backlog_s), min(backlog_s, usual_pause_s))
+        return [f"outage_s={outage.inject_at_s + pause_s:g}"]
+
 
 def field_value(experiment: dict[str, Any], field: str) -> float:
-    """Return the value of a numeric field of a serialized experiment.
+    """Return the value of a numeric field, such as `workload.pods`, in a dumped experiment.
 
     Raises:
         Refused: the field is not a number.
     """
-    node: Any = experiment
+    value: Any = experiment
     for key in parse_location(field):
-        node = node[key]
-    if isinstance(node, int | float) and not isinstance(node, bool):
-        return node
-    raise Refused(f"vary {field} in steps", "it is not a number", "lab experiments fields lists every field")
+        value = value[key]
+
+    if isinstance(value, int | float) and not isinstance(value, bool):
+        return value
+    advice = "lab experiments fields lists every field"
+    raise Refused(f"vary {field} in steps", "it is not a number", advice)
+
+
+def _parse_range(varied: str) -> tuple[str, SearchAxis]:
+    """Split `FIELD=FROM..TO` into the field and its range."""
+    field, _, span = varied.partition("=")
+    ends = [_parse_positive_number(text, field) for text in span.split("..")]
+
+    if len(ends) == 2 and "..." not in span:
+        harmless, harmful = ends
+        if harmless is not None and harmful is not None and harmless != harmful:
+            return field, SearchAxis(harmless, harmful)
+
+    cause = "it is not FIELD=FROM..TO with two positive numbers and two dots"
+    raise Refused(f"use --vary {varied}", cause, "--vary outage_s=30s..5m")
 
 
 def _parse_positive_number(text: str, field: str) -> float | None:
-    """Parse a number, which may have a unit that fits the field, such as `5m`. The result has six digits, like a setting."""
+    """Parse a number, which may have a unit that fits the field, such as `5m`, or return None."""
     try:
         number: float | None = float(text)
     except ValueError:
         unit = unit_of_name(field.rpartition(".")[2])
         number = unit.parse(text) if unit else None
-    return float(f"{number:g}") if number is not None and 0 < number < math.inf else None
+
+    if number is None or not 0 < number < math.inf:
+        return None
+    return float(f"{number:g}")  # The setting of a run also has only six digits.

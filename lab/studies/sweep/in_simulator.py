@@ -1,7 +1,7 @@
-"""Simulates the runs of a sweep on all cores or on a Dask cluster, and writes the sweep's tables and page.
+"""Simulates the runs of a sweep on all cores or on a Dask cluster.
 
-Each attempt is stored as a small file with its verdict and the digest of its history. `lab run --world sim` with the same settings and seed
-creates the complete run.
+Each attempt is stored as a small file with its verdict and the digest of its history, such as
+`01-rsyslog.json`. `lab run --world sim` with the same settings and seed creates the complete run.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -27,35 +27,49 @@ from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, StudyPlan
 from lab.studies.sweep.results import describe_early_stop, print_results, write_results
 
 TIMEOUT_S = 86_400.0
-"""A day is enough for any sweep that people wait for. Finished runs are kept, and the same command continues."""
+"""A day is enough for any sweep that people wait for, and the same command continues after it."""
+
 RETRY_SEED_OFFSET = 1_000_000
-"""The same seed gives the same verdict, so an unknown run is repeated with a seed that no round uses."""
+"""The same seed gives the same verdict, so a retry gets a seed that no round uses."""
+
 FIRST_BATCH_ROUNDS = 5
-"""A sweep that may stop early looks after this many rounds, and then after twice as many each time, which keeps all cores busy."""
+"""A sweep that may stop early checks after this many rounds, and then after twice as many each
+time. Such batches keep all cores busy."""
+
+Failures = dict[PlannedRun, str]
+"""The error message of each run that could not be simulated."""
 
 
-def run_sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | None, *, stop_early: bool = False) -> int:
-    """Simulate the missing runs, and return the number of runs whose verdict stays unknown. An interrupt also writes the tables.
+def run_sweep(
+    study: Study,
+    rounds: int,
+    console: LabConsole,
+    scheduler: str | None,
+    *,
+    stop_early: bool = False,
+) -> int:
+    """Simulate the missing runs, write the results, and return how many runs stay unknown.
 
-    Args:
-        study: the sweep.
-        rounds: the number of rounds; each has its own seed.
-        console: shows the progress and the table.
-        scheduler: the address of a Dask scheduler, or None for the cores of this machine.
-        stop_early: stop once the runs have decided between the variants.
+    `scheduler` is the address of a Dask scheduler, or None for the cores of this machine. With
+    `stop_early`, the sweep ends once the runs have decided between the variants.
 
     Raises:
         Aborted: some runs failed, or the time is up; the others are kept.
         LabError: the Dask cluster cannot be used.
     """
-    runs = [PlannedRun(number, variant) for number in range(1, rounds + 1) for variant in study.experiments]
-    failures: dict[PlannedRun, str] = {}
+    round_numbers = range(1, rounds + 1)
+    runs = [
+        PlannedRun(number, variant) for number in round_numbers for variant in study.experiments
+    ]
     if scheduler is None and any(_experiment_for_next_attempt(study, run) for run in runs):
         ensure_compiled(console)
+
+    failures: Failures = {}
+    last_round = min(FIRST_BATCH_ROUNDS, rounds) if stop_early else rounds
     try:
-        last_round = min(FIRST_BATCH_ROUNDS, rounds) if stop_early else rounds
         while True:
-            _simulate_missing(study, [run for run in runs if run.round <= last_round], failures, console, scheduler)
+            batch = [run for run in runs if run.round <= last_round]
+            _simulate_missing(study, batch, failures, console, scheduler)
             if last_round >= rounds:
                 break
             if Conclusion.from_attempts(_stored_attempts(study, runs, failures)).is_decided:
@@ -63,45 +77,32 @@ def run_sweep(study: Study, rounds: int, console: LabConsole, scheduler: str | N
                 break
             last_round *= 2
     finally:
+        # An interrupted sweep also gets its tables.
         attempts = _stored_attempts(study, runs, failures)
         write_results(study, attempts)
+
     console.text(*failures.values())
     print_results(study, attempts, console)
     if failures:
-        raise Aborted("finish the sweep", f"{len(failures)} of {pluralize(len(runs), 'run')} failed", "remove their settings")
-    latest = {(values, attempt.round): attempt for values, arm in attempts.items() for attempt in arm}
-    return sum(attempt.outcome == "unknown" for attempt in latest.values())
+        cause = f"{len(failures)} of {pluralize(len(runs), 'run')} failed"
+        raise Aborted("finish the sweep", cause, "remove their settings")
+    return _count_unknown_runs(attempts)
 
 
-def _simulate_missing(
-    study: Study, runs: Sequence[PlannedRun], failures: dict[PlannedRun, str], console: LabConsole, scheduler: str | None
-) -> None:
-    """Simulate the runs that are missing or unknown, and add a message to `failures` for each that fails."""
-    for _ in range(RUN_ATTEMPTS_MAX):
-        pending = {run: experiment for run in runs if run not in failures and (experiment := _experiment_for_next_attempt(study, run))}
-        if not pending:
-            return
-        study.verify_and_record_inputs()
-        with console.step(f"Simulating {len(pending)} of {pluralize(len(runs), 'run')}", TIMEOUT_S) as step:
-            for done, (run, result) in enumerate(_simulate_in_parallel(study.plan, pending, scheduler), 1):
-                if isinstance(result, LabError):
-                    failures[run] = f"{', '.join((*run.variant.settings, f'seed={pending[run].seed}'))}: {result}"
-                else:
-                    _store_attempt(study, run, result)
-                console.text(_read_attempts(study, run, failures)[-1].terminal_line(run.variant.title))
-                step.set_detail(f"{done} of {len(pending)}")
-
-
-def simulate_and_store(plan: StudyPlan, folder: Path, run: PlannedRun, experiment: Experiment) -> Verdict:
-    """Simulate one run in this process, store it, and return its verdict.
+def simulate_and_store(
+    plan: StudyPlan, folder: Path, run: PlannedRun, experiment: Experiment
+) -> Verdict:
+    """Simulate one run in this process, store it in `folder`, and return its verdict.
 
     Raises:
         LabError: the run cannot be simulated.
     """
-    result = simulate_for_sweep(_create_jobs(plan, {run: experiment})[run], run.variant.settings)
+    job = _create_jobs(plan, {run: experiment})[run]
+    result = simulate_for_sweep(job, run.variant.settings)
     if isinstance(result, LabError):
         raise result
-    _store_simulated_run(folder, run, result)
+
+    _write_simulated_run(_latest_attempt_file(folder, run), result)
     return result.verdict
 
 
@@ -113,39 +114,76 @@ def read_simulated_run(file: Path) -> SimulatedRun | None:
         return None
 
 
+def _simulate_missing(
+    study: Study,
+    runs: Sequence[PlannedRun],
+    failures: Failures,
+    console: LabConsole,
+    scheduler: str | None,
+) -> None:
+    """Simulate the runs that are missing or unknown, and add those that fail to `failures`."""
+    for _ in range(RUN_ATTEMPTS_MAX):
+        pending = {}
+        for run in runs:
+            if run not in failures and (experiment := _experiment_for_next_attempt(study, run)):
+                pending[run] = experiment
+        if not pending:
+            return
+
+        study.verify_and_record_inputs()
+        title = f"Simulating {len(pending)} of {pluralize(len(runs), 'run')}"
+        with console.step(title, TIMEOUT_S) as step:
+            results = _simulate_in_parallel(study.plan, pending, scheduler)
+            for done, (run, result) in enumerate(results, start=1):
+                if isinstance(result, LabError):
+                    settings = ", ".join([*run.variant.settings, f"seed={pending[run].seed}"])
+                    failures[run] = f"{settings}: {result}"
+                else:
+                    _store_attempt(study, run, result)
+
+                latest_attempt = _read_attempts(study, run, failures)[-1]
+                console.text(latest_attempt.terminal_line(run.variant.title))
+                step.set_detail(f"{done} of {len(pending)}")
+
+
 def _experiment_for_next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
-    """Return the experiment with the seed of the run's next attempt, or None if the run is conclusive or out of attempts."""
+    """Return the experiment with the seed of the run's next attempt, or None if there is none."""
     seed = _first_seed(study, run)
-    if stored := read_simulated_run(study.folder / f"{run.folder}.json"):
-        if stored.verdict.verdict != "unknown" or stored.seed >= seed + (RUN_ATTEMPTS_MAX - 1) * RETRY_SEED_OFFSET:
+    if latest := read_simulated_run(_latest_attempt_file(study.folder, run)):
+        last_allowed_seed = seed + (RUN_ATTEMPTS_MAX - 1) * RETRY_SEED_OFFSET
+        if latest.verdict.verdict != "unknown" or latest.seed >= last_allowed_seed:
             return None
-        seed = stored.seed + RETRY_SEED_OFFSET
+        seed = latest.seed + RETRY_SEED_OFFSET
     return study.experiments[run.variant].model_copy(update={"seed": seed})
 
 
-def _create_jobs(plan: StudyPlan, experiments: Mapping[PlannedRun, Experiment]) -> dict[PlannedRun, SimulationJob]:
-    return create_jobs(experiments, lambda run: run_command(plan.experiment, [*plan.changes, *run.variant.settings]))
+def _first_seed(study: Study, run: PlannedRun) -> int:
+    return study.plan.seed + run.round - 1
+
+
+def _create_jobs(
+    plan: StudyPlan, experiments: Mapping[PlannedRun, Experiment]
+) -> dict[PlannedRun, SimulationJob]:
+    def command_of(run: PlannedRun) -> str:
+        return run_command(plan.experiment, [*plan.changes, *run.variant.settings])
+
+    return create_jobs(experiments, command_of)
 
 
 def _simulate_in_parallel(
     plan: StudyPlan, experiments: Mapping[PlannedRun, Experiment], scheduler: str | None
 ) -> Iterator[tuple[PlannedRun, SimulatedRun | LabError]]:
-    calls = {run: partial(simulate_for_sweep, job, run.variant.settings) for run, job in _create_jobs(plan, experiments).items()}
+    """Return each run with its result or its error, in the order in which they finish."""
+    jobs = _create_jobs(plan, experiments)
+    calls = {run: partial(simulate_for_sweep, jobs[run], run.variant.settings) for run in jobs}
     if scheduler is None:
-        return parallel.results_as_completed(calls, TIMEOUT_S, "run the same command again to continue")
+        advice = "run the same command again to continue"
+        return parallel.results_as_completed(calls, TIMEOUT_S, advice)
     return dask_cluster.run_jobs_on_dask(calls, scheduler, TIMEOUT_S)
 
 
-def _store_simulated_run(folder: Path, run: PlannedRun, result: SimulatedRun) -> None:
-    """Write the run's file atomically, because its existence means that the run is finished."""
-    write_atomically(folder / f"{run.folder}.json", result.model_dump_json(indent=1) + "\n")
-
-
-def _store_attempt(study: Study, run: PlannedRun, result: SimulatedRun) -> None:
-    """Store the latest attempt of a run, after a copy of the unknown attempt that it replaces."""
-    if earlier := read_simulated_run(study.folder / f"{run.folder}.json"):
-        write_atomically(_earlier_attempt_file(study, run, earlier.seed), earlier.model_dump_json(indent=1) + "\n")
-    _store_simulated_run(study.folder, run, result)
+def _latest_attempt_file(folder: Path, run: PlannedRun) -> Path:
+    return folder / f"{run.folder}.json"
 
 
 def _earlier_attempt_file(study: Study, run: PlannedRun, seed: int) -> Path:
@@ -153,28 +191,60 @@ def _earlier_attempt_file(study: Study, run: PlannedRun, seed: int) -> Path:
     return study.folder / f"unknown-{number}-{run.folder}.json"
 
 
-def _first_seed(study: Study, run: PlannedRun) -> int:
-    return study.plan.seed + run.round - 1
+def _store_attempt(study: Study, run: PlannedRun, result: SimulatedRun) -> None:
+    """Store the latest attempt of a run, and keep a copy of the unknown one that it replaces."""
+    file = _latest_attempt_file(study.folder, run)
+    if earlier := read_simulated_run(file):
+        _write_simulated_run(_earlier_attempt_file(study, run, earlier.seed), earlier)
+    _write_simulated_run(file, result)
 
 
-def _read_attempts(study: Study, run: PlannedRun, failures: Mapping[PlannedRun, str]) -> list[Attempt]:
-    """Return the attempts of a run, oldest first. Older versions stored only the latest, whose seed tells how many there were."""
+def _write_simulated_run(file: Path, result: SimulatedRun) -> None:
+    # The write is atomic, because the existence of the file means that the run is finished.
+    write_atomically(file, result.model_dump_json(indent=1) + "\n")
+
+
+def _read_attempts(study: Study, run: PlannedRun, failures: Failures) -> list[Attempt]:
+    """Return the attempts of a run, oldest first."""
     attempts = []
-    if latest := read_simulated_run(study.folder / f"{run.folder}.json"):
-        seeds = range(_first_seed(study, run), latest.seed, RETRY_SEED_OFFSET)
-        results = {seed: read_simulated_run(_earlier_attempt_file(study, run, seed)) for seed in seeds} | {latest.seed: latest}
+    if latest := read_simulated_run(_latest_attempt_file(study.folder, run)):
+        # Older versions stored only the latest attempt, whose seed tells how many there were.
+        result_by_seed = {
+            seed: read_simulated_run(_earlier_attempt_file(study, run, seed))
+            for seed in range(_first_seed(study, run), latest.seed, RETRY_SEED_OFFSET)
+        }
+        result_by_seed[latest.seed] = latest
+
         sizing = {"steady_end_s": Scenario(study.experiments[run.variant]).outage}
-        for seed, result in results.items():
-            simulation = {"seed": str(seed), "history_sha256": result.history_sha256 if result else ""}
-            attempts.append(Attempt(f"seed {seed}", result.verdict if result else None, None, sizing, run.round, simulation=simulation))
+        for seed, result in result_by_seed.items():
+            verdict = result.verdict if result else None
+            source = {"seed": str(seed), "history_sha256": result.history_sha256 if result else ""}
+            attempt = Attempt(f"seed {seed}", verdict, None, sizing, run.round, simulation=source)
+            attempts.append(attempt)
+
     if run in failures:
-        simulation = {"seed": "", "history_sha256": ""}
-        attempts.append(Attempt(f"round {run.round}", None, round=run.round, problem=failures[run], simulation=simulation))
+        name = f"round {run.round}"
+        source = {"seed": "", "history_sha256": ""}
+        failed = Attempt(name, None, round=run.round, problem=failures[run], simulation=source)
+        attempts.append(failed)
     return attempts
 
 
-def _stored_attempts(study: Study, runs: Sequence[PlannedRun], failures: Mapping[PlannedRun, str]) -> AttemptsByVariant:
-    attempts: dict[tuple[str, ...], list[Attempt]] = {variant.values: [] for variant in study.experiments}
+def _stored_attempts(
+    study: Study, runs: Sequence[PlannedRun], failures: Failures
+) -> AttemptsByVariant:
+    attempts: dict[tuple[str, ...], list[Attempt]] = {
+        variant.values: [] for variant in study.experiments
+    }
     for run in runs:
         attempts[run.variant.values] += _read_attempts(study, run, failures)
     return attempts
+
+
+def _count_unknown_runs(attempts: AttemptsByVariant) -> int:
+    """Count the runs whose latest attempt is unknown."""
+    unknown = 0
+    for variant_attempts in attempts.values():
+        latest_by_round = {attempt.round: attempt for attempt in variant_attempts}
+        unknown += sum(attempt.outcome == "unknown" for attempt in latest_by_round.values())
+    return unknown

@@ -1,7 +1,11 @@
-"""Plans the runs of a sweep: every combination of arms and field values, several times, in alternating order.
+"""Plans the runs of a sweep: every variant, several times, in alternating order.
 
-A sweep takes hours, and the machine changes in that time. To keep this drift from looking like an effect, each round runs every variant
-once, and each even round reverses the round before it. The order depends only on the seed, so a sweep can be resumed or extended.
+A *setting* is a text `FIELD=VALUE`, and an *arm* is a named list of settings. A *variant* combines
+one arm with one value of each varied field. A *round* runs every variant once.
+
+A sweep takes hours, and the machine changes in that time. To keep this drift from looking like an
+effect, each even round reverses the round before it. The order depends only on the seed, so a sweep
+can be resumed or extended.
 """
 
 import itertools
@@ -15,11 +19,14 @@ import numpy as np
 
 from lab.core.errors import Refused
 from lab.experiments.load import parse_location
+from lab.experiments.locations import Location
 
 SLUG_CHARACTERS_MAX = 200
 """File names can have 255 bytes, including the number of the round and an extension."""
+
 RUN_ATTEMPTS_MAX = 3
-"""A run whose verdict is unknown is tried this often. A cause that outlasts three runs needs the user's attention."""
+"""A run whose verdict is unknown is tried this often. A cause that outlasts three runs needs the
+user's attention."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,9 +50,18 @@ class StudyPlan:
     arms: tuple[str, ...] = ()
 
     @property
+    def is_simulated(self) -> bool:
+        return self.world == "sim"
+
+    @property
+    def is_on_kind(self) -> bool:
+        return self.world == "kind"
+
+    @property
     def variant_columns(self) -> list[str]:
         """Return the titles of the table columns that identify a variant."""
-        return [*(["arm"] if self.arms else []), *(text.partition("=")[0] for text in self.varied)]
+        fields = [field_of(text) for text in self.varied]
+        return ["arm", *fields] if self.arms else fields
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,23 +85,29 @@ class Variant:
 
     @property
     def values(self) -> tuple[str, ...]:
-        """Return the name of the arm, followed by the varied values."""
-        return (*((self.arm,) if self.arm else ()), *(setting.partition("=")[2] for setting in self.varied))
+        """Return the variant's cells in a table, such as `("new key", "40")`."""
+        values = tuple(setting.partition("=")[2] for setting in self.varied)
+        return (self.arm, *values) if self.arm else values
 
     @property
     def title(self) -> str:
-        """Return the variant's name for tables and messages."""
-        return ", ".join((*((self.arm,) if self.arm else ()), *self.varied))
+        """Return the variant's name for messages, such as `new key, workload.pods=40`."""
+        parts = (self.arm, *self.varied) if self.arm else self.varied
+        return ", ".join(parts)
 
     @property
     def slug(self) -> str:
-        """Return the variant's name for folders."""
-        return "+".join(re.sub(r"[^A-Za-z0-9.-]+", "-", value) for value in self.values)[:SLUG_CHARACTERS_MAX]
+        """Return the variant's name for folders, such as `new-key+40`."""
+        safe_values = [re.sub(r"[^A-Za-z0-9.-]+", "-", value) for value in self.values]
+        return "+".join(safe_values)[:SLUG_CHARACTERS_MAX]
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedRun:
-    """Identifies the run of one variant in one round. Rounds are counted from 1. A search gives each run a `name` of its own."""
+    """Identifies the run of one variant in one round. Rounds are counted from 1.
+
+    An edge search has no rounds. It numbers its runs with `round`, and gives each its own `name`.
+    """
 
     round: int
     variant: Variant
@@ -93,77 +115,137 @@ class PlannedRun:
 
     @property
     def title(self) -> str:
-        """Return the name of the run for the terminal."""
-        return self.name or ", ".join(filter(None, [self.variant.title, f"round {self.round}"]))
+        """Return the name of the run for the terminal, such as `new key, round 2`."""
+        if self.name:
+            return self.name
+        if self.variant.title:
+            return f"{self.variant.title}, round {self.round}"
+        return f"round {self.round}"
 
     @property
     def folder(self) -> str:
-        """Return the name of the run's folder within the study's folder."""
-        return f"{self.round:02d}-{self.variant.slug}" if self.variant.values else f"{self.round:02d}"
+        """Return the name of the run's folder within the study's, such as `02-new-key`."""
+        if self.variant.values:
+            return f"{self.round:02d}-{self.variant.slug}"
+        return f"{self.round:02d}"
+
+
+def field_of(setting: str) -> str:
+    """Return the `FIELD` of `FIELD=VALUE`, as the user wrote it."""
+    return setting.partition("=")[0]
+
+
+def location_of(setting: str) -> Location:
+    """Return the field of `FIELD=VALUE` in a form that is equal for all its spellings."""
+    return parse_location(field_of(setting))
+
+
+def as_arm_name(text: str) -> str:
+    """Replace the two characters that the name of an arm cannot contain."""
+    return text.replace(":", "-").replace("=", "-")
+
+
+def alternating_runs(variants: Sequence[Variant], rounds: int, seed: int) -> Iterator[PlannedRun]:
+    """Yield all runs, round by round.
+
+    An odd round has the first variant, and then the others in random order.
+    """
+    generator = np.random.default_rng(seed)
+    first, *others = variants
+
+    order: list[Variant] = []
+    for number in range(1, rounds + 1):
+        if number % 2 == 1:
+            shuffled = [others[index] for index in generator.permutation(len(others))]
+            order = [first, *shuffled]
+        else:
+            order = order[::-1]
+        for variant in order:
+            yield PlannedRun(number, variant)
 
 
 def parse_variants(varied: Sequence[str], arms: Sequence[str] = ()) -> list[Variant]:
-    """Return every combination of arms and field values in the given order, or one unchanged variant if there are neither.
+    """Return every combination of arms and field values, in the given order.
 
-    Args:
-        varied: one `FIELD=VALUE,VALUE,...` for each varied field.
-        arms: one `NAME: FIELD=VALUE FIELD=VALUE ...` for each arm, quoted as in a shell. A name alone means the unchanged experiment.
+    Without arms and varied fields, the result is one variant that changes nothing.
+
+    The arguments have the forms of `StudyPlan`. The settings of an arm are quoted as in a shell,
+    and a name alone means the unchanged experiment.
 
     Raises:
         Refused: the syntax is wrong, a field is given twice, or two variants would share a folder.
     """
     parsed_arms = [_parse_arm(text) for text in arms] or [Variant(())]
-    used_fields = {parse_location(setting.partition("=")[0]) for arm in parsed_arms for setting in arm.settings}
-    axes: list[list[str]] = []
+    used_fields = {location_of(setting) for arm in parsed_arms for setting in arm.settings}
+
+    settings_per_field = []
     for text in varied:
-        field, equals, listed = text.partition("=")
-        values = [value.strip() for value in _rejoin_bracketed_parts(listed.split(","), ",")]
-        if not equals or not field.strip() or not all(values) or parse_location(field) in used_fields:
-            raise Refused(f"use --vary {text}", "it is not FIELD=VALUE,VALUE with each field once", "--vary consul.version=1.2.2,1.2.3")
-        used_fields.add(parse_location(field))
-        axes.append([f"{field}={value}" for value in values])
-    variants = [replace(arm, varied=settings) for arm in parsed_arms for settings in itertools.product(*axes)]
-    slugs = Counter(variant.slug for variant in variants)
-    if colliding := [variant.title for variant in variants if slugs[variant.slug] > 1]:
+        settings_per_field.append(_parse_varied_field(text, used_fields))
+        used_fields.add(location_of(text))
+
+    combinations = list(itertools.product(*settings_per_field))
+    variants = [replace(arm, varied=settings) for arm in parsed_arms for settings in combinations]
+    _refuse_shared_folders(variants)
+    return variants
+
+
+def _parse_varied_field(text: str, used_fields: set[Location]) -> list[str]:
+    """Turn `seed=1,2` into `["seed=1", "seed=2"]`."""
+    field, equals, listed = text.partition("=")
+    values = [value.strip() for value in _rejoin_bracketed_parts(listed.split(","), ",")]
+
+    is_well_formed = equals and field.strip() and all(values)
+    if not is_well_formed or parse_location(field) in used_fields:
+        cause = "it is not FIELD=VALUE,VALUE with each field once"
+        raise Refused(f"use --vary {text}", cause, "--vary consul.version=1.2.2,1.2.3")
+    return [f"{field}={value}" for value in values]
+
+
+def _parse_arm(text: str) -> Variant:
+    tried = f"use --arm '{text}'"
+    example = "--arm 'no key: remedies.0.key=unchanged'"
+
+    name, _, settings_text = text.partition(":")
+    if not name.strip() or "=" in name:
+        raise Refused(tried, "it is not NAME: FIELD=VALUE FIELD=VALUE", example)
+
+    try:
+        settings = _rejoin_bracketed_parts(shlex.split(settings_text), " ")
+    except ValueError as error:
+        raise Refused(tried, "a quote is not closed", example) from error
+
+    for setting in settings:
+        if not re.match("[^=]+=", setting):
+            cause = f"{setting!r} is not FIELD=VALUE; a value that contains a space needs quotes"
+            raise Refused(tried, cause, example)
+    return Variant((), name.strip(), tuple(settings))
+
+
+def _refuse_shared_folders(variants: Sequence[Variant]) -> None:
+    slug_counts = Counter(variant.slug for variant in variants)
+    colliding = [variant.title for variant in variants if slug_counts[variant.slug] > 1]
+    if colliding:
         raise Refused(
             "tell the variants apart",
             f"{colliding[0]!r} and {colliding[1]!r} would share a folder",
             "give each value once, and arm names that differ in a letter a to z or a digit",
         )
-    return variants
-
-
-def _parse_arm(text: str) -> Variant:
-    name, _, rest = text.partition(":")
-    action, example = f"use --arm '{text}'", "--arm 'no key: remedies.0.key=unchanged'"
-    if not name.strip() or "=" in name:
-        raise Refused(action, "it is not NAME: FIELD=VALUE FIELD=VALUE", example)
-    try:
-        settings = _rejoin_bracketed_parts(shlex.split(rest), " ")
-    except ValueError as error:
-        raise Refused(action, "a quote is not closed", example) from error
-    if malformed := [setting for setting in settings if not re.match("[^=]+=", setting)]:
-        raise Refused(action, f"{malformed[0]!r} is not FIELD=VALUE; a value that contains a space needs quotes", example)
-    return Variant((), name.strip(), tuple(settings))
 
 
 def _rejoin_bracketed_parts(parts: Iterable[str], separator: str) -> list[str]:
     """Undo the splits that fell inside a YAML list or mapping, such as `[a, b]`."""
     joined: list[str] = []
     for part in parts:
-        last = joined[-1] if joined else ""
-        if re.match(r"\s*([^=]+=)?[\[{]", last) and sum(map(last.count, "[{")) > sum(map(last.count, "]}")):
+        if joined and _is_unclosed_collection(joined[-1]):
             joined[-1] += separator + part
         else:
             joined.append(part)
     return joined
 
 
-def alternating_runs(variants: Sequence[Variant], rounds: int, seed: int) -> Iterator[PlannedRun]:
-    """Yield all runs, round by round. An odd round has the first variant and then the others in random order; an even round reverses it."""
-    generator = np.random.default_rng(seed)
-    first, *others = variants
-    order: list[Variant] = []
-    for number in range(1, rounds + 1):
-        order = [first, *(others[index] for index in generator.permutation(len(others)))] if number % 2 else order[::-1]
-        yield from (PlannedRun(number, variant) for variant in order)
+def _is_unclosed_collection(text: str) -> bool:
+    """Return whether a value, with or without its `FIELD=`, begins with a bracket that is open."""
+    begins_with_bracket = re.match(r"\s*([^=]+=)?[\[{]", text) is not None
+    opened = text.count("[") + text.count("{")
+    closed = text.count("]") + text.count("}")
+    return begins_with_bracket and opened > closed

@@ -21,7 +21,7 @@ from lab.platform.weights import cpu_weights
 from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment
 from lab.sizing.corrections import Corrections
-from lab.studies.fix import FixTest, arms_with_fixes, outlasting
+from lab.studies.fix import FixTest, arms_with_fixes, extend_to_outlast
 from tests.support import histories
 from tests.support.command_line import SET_SHORT
 from tests.unit.cli.fake_backends import HELD, LOST, unknown
@@ -126,7 +126,7 @@ def test_kubelet_weight_leaves_each_service_a_quarter_and_changes_nothing_else()
 
 def test_a_fix_without_a_run_to_outlast_runs_in_full():
     fixed = FixTest.load(read_source("cascade"), ["stop_early=true"], ["no-eviction"]).fixed
-    assert outlasting(fixed, []).recovery_s_min == fixed.recovery_s
+    assert extend_to_outlast(fixed, []).recovery_s_min == fixed.recovery_s
 
 
 def test_a_taken_folder_is_refused_before_any_run(lab, runs):

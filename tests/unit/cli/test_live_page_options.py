@@ -25,7 +25,7 @@ def test_run_announces_its_page_before_it_touches_the_cluster(lab: Lab, monkeypa
     def refuse(*_, **__: object):
         raise Refused("start the run", "there is no cluster", "")
 
-    monkeypatch.setattr("lab.cli.run_commands.serve_live_page", lambda: nullcontext(address))
+    monkeypatch.setattr("lab.cli.live_page.serve_live_page", lambda: nullcontext(address))
     monkeypatch.setattr("lab.backends.dispatch.run_experiment", refuse)
     answer = lab("run", "cascade", *options)
     assert answer.out.splitlines()[0].endswith(first_line)

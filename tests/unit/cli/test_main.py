@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cli import main, run_commands
+from lab.cli import main, report_commands
 from lab.live import command_log
 from tests.support import histories
 
@@ -35,7 +35,7 @@ def logs() -> list[Path]:
 
 
 def test_a_crash_has_its_own_exit_code_and_names_its_log(lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(run_commands, "open_result", lambda _: {}["value"])
+    monkeypatch.setattr(report_commands, "open_result", lambda _: {}["value"])
     answer = lab("judge", "runs/any")
     assert (answer.code, answer.out, "Traceback" in answer.text) == (main.INTERNAL_ERROR_EXIT_CODE, "", False)
     assert str(logs()[-1]) in answer.text

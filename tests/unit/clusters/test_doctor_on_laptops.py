@@ -10,7 +10,7 @@ import pytest
 import typer
 
 from lab.adapters import packages, shell
-from lab.cli.cluster_commands import doctor_command
+from lab.cli.doctor_command import doctor_command
 from lab.clusters.kind import disks, doctor, obstacles, power
 from lab.clusters.kind.doctor import GIB
 from lab.images import containers, parts, target

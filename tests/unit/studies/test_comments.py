@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.studies.inputs import read_without_comments
+from lab.studies.comments import read_without_comments
 
 PYTHON = 'def rate(pods):\n    """Return lines per second."""\n    return pods * 0  # chosen\n'
 YAML = "# The broker.\nport: 9092\nscript: |\n  # start\n  run\n"

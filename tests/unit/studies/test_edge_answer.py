@@ -8,8 +8,9 @@ from lab.checkers.shippers import ShipperResult
 from lab.core.errors import Refused
 from lab.core.formatting import NBSP
 from lab.experiments.load import load_experiment, read_source
-from lab.studies.edge.answer import as_json, check_result, describe_result
+from lab.studies.edge.answer import describe_result
 from lab.studies.edge.estimate import SearchAxis
+from lab.studies.edge.exports import as_json, check_result
 from lab.studies.edge.result import SearchResult, Trial
 from lab.studies.edge.shipper import shipper_settings
 from lab.studies.edge.spec import SearchSpec
