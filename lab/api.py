@@ -1,7 +1,10 @@
-"""Runs experiments from Python, and reads the verdict, links and series of stored runs.
+"""Runs experiments and shipper tests from Python, and reads stored results.
 
-The names in `__all__`, their parameters and fields are stable; everything else in the package may change. Errors are `LabError`, with the
-exit code of the command line in `exit_code`.
+For example, `api.run("cascade", world="sim").links[3].status` says whether nodes were lost.
+docs/reference/python.md is the manual.
+
+The names in `__all__`, their parameters and fields are stable; everything else in the package may
+change. Errors are `LabError`, with the exit code of the command line in `exit_code`.
 """
 
 import json
@@ -68,14 +71,17 @@ class Series:
 
 
 class Run(JudgedRun):
-    """Gives access to a stored run. `folder` is its folder, and `verdict` has the fields of verdict.json, as from `lab judge`."""
+    """Gives access to a stored run of an experiment.
+
+    `folder` is the run's folder, and `verdict` has the fields of verdict.json, as from `lab judge`.
+    """
 
     def __repr__(self) -> str:
         return f"<Run {self.folder}: {self.verdict.verdict}>"
 
     @property
     def links(self) -> Mapping[int, LinkResult]:
-        """Return the links of the chain by number; `status` is fired, quiet, unknown or unmeasured."""
+        """Return the cascade's links by number. `status` is fired, quiet, unknown or unmeasured."""
         return {link.link: link for link in self.verdict.links}
 
     @property
@@ -84,22 +90,25 @@ class Run(JudgedRun):
         return self.history.origin_s
 
     @property
-    def report_zero_s(self) -> float:
-        """Return the `at_s` from which the report and the terminal count their seconds. After an outage, that is Kafka's return."""
-        return IncidentClock.from_history(self.history).zero_s
-
-    @property
     def steady_end_s(self) -> float:
-        """Return the `at_s` at which the timeline began. Align runs by it, because sizing makes the steady phase vary in length."""
+        """Return the `at_s` at which the steady phase ended and the timeline began.
+
+        Align runs by this time, because sizing the nodes makes the steady phase vary in length.
+        """
         span_s = self.history.phase_span_s("steady")
         return span_s[1] if span_s else self.history.end_s
+
+    @property
+    def report_zero_s(self) -> float:
+        """Return the `at_s` from which the report counts. After an outage, it is Kafka's return."""
+        return IncidentClock.from_history(self.history).zero_s
 
     def series_names(self) -> list[str]:
         """Return the names of the measured series, such as `consul_read_ms`."""
         return sorted({event["series"] for event in self.history.events_of("sample")})
 
     def series(self, name: str) -> dict[str, Series]:
-        """Return a series, keyed by target: a node, a server, a pod, or "" if there is only one target.
+        """Return a series by target: a node, a server, a pod, or "" if there is only one target.
 
         Raises:
             KeyError: there is no series with this name.
@@ -110,7 +119,9 @@ class Run(JudgedRun):
         return {target: _series_as_arrays(self.history, name, target) for target in targets}
 
     def frame(self, *names: str) -> Any:
-        """Return these series (default: all) as a pandas DataFrame with the columns at_s, series, target and value.
+        """Return these series, or by default all of them, as a pandas DataFrame.
+
+        Each row is one sample, with the columns `at_s`, `series`, `target` and `value`.
 
         Raises:
             KeyError: there is no series with one of these names.
@@ -119,28 +130,35 @@ class Run(JudgedRun):
         try:
             pandas = import_module("pandas")
         except ImportError as error:
-            raise Refused("make a DataFrame", "pandas is not installed", package_install_command("--group formats", "pandas")) from error
-        parts = [
-            pandas.DataFrame({"at_s": samples.at_s, "series": name, "target": target, "value": samples.value})
-            for name in names or self.series_names()
-            for target, samples in self.series(name).items()
-        ]
-        return pandas.concat(parts, ignore_index=True)
+            advice = package_install_command("--group formats", "pandas")
+            raise Refused("make a DataFrame", "pandas is not installed", advice) from error
+
+        frames = []
+        for name in names or self.series_names():
+            for target, samples in self.series(name).items():
+                labels = {"series": name, "target": target}
+                columns = {"at_s": samples.at_s, **labels, "value": samples.value}
+                frames.append(pandas.DataFrame(columns))
+        return pandas.concat(frames, ignore_index=True)
 
 
 def open_run(folder: str | Path) -> StoredResult:
-    """Read and judge a folder without writing files, and return a `Run`, a `JudgedShipperTest` or a `JudgedFix`.
+    """Read and judge a stored result, without writing files.
+
+    Depending on the folder, the result is a `Run`, a `JudgedShipperTest` or a `JudgedFix`.
 
     Raises:
         Refused: the result is missing or damaged.
     """
     path = expand_user(folder)
     kind = kind_of(path)
-    return (Run if kind is JudgedRun else kind).read(path)
+    if kind is JudgedRun:
+        return Run.read(path)
+    return kind.read(path)
 
 
 def judge(folder: str | Path) -> StoredResult:
-    """Read and judge a folder as `open_run` does, and write report.html and the result's other files into it.
+    """Read and judge a folder as `open_run` does, and write its files, such as report.html.
 
     Raises:
         Refused: as for `open_run`, or the folder cannot be written.
@@ -150,7 +168,7 @@ def judge(folder: str | Path) -> StoredResult:
     return result
 
 
-def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
+def run(  # noqa: PLR0913  # The arguments mirror the options of `lab run`.
     experiment: str | Path,
     *,
     world: Literal["kind", "sim"] = "kind",
@@ -170,9 +188,11 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
         world: kind runs it on containers, and starts the lab if needed; sim simulates it.
         settings: fields and their values, such as `{"workload.pods": 20}`.
         components: folders of your own kustomize components, applied to the lab's manifests.
-        fixes: names of built-in fixes or folders of components, as for `--fix`. The platform is then expected to hold.
+        fixes: names of built-in fixes or folders of components, as for `--fix`. The platform is
+            then expected to hold.
         out: folder of the run; default: runs/UTC-NAME.
-        context: runs it on the existing cluster of this kubeconfig context. The plan is printed, and no confirmation is asked for.
+        context: runs it on the existing cluster of this kubeconfig context. The plan is printed,
+            and no confirmation is asked for.
         kubeconfig: the kubeconfig file with that context; default: as for kubectl.
         images_from: the registry of `lab images push`; default: the one used last.
         pull_secret: a file like Docker's config.json, with the login for that registry.
@@ -181,10 +201,9 @@ def run(  # noqa: PLR0913  # the arguments mirror the options of `lab run`
         LabError: the run was refused, aborted or not healed.
         KeyboardInterrupt: Ctrl-C; all faults are healed first.
     """
-    return execute_run_request(
-        validate_run_request(experiment, world, settings, components, remote_target(context, kubeconfig, images_from, pull_secret), fixes),
-        out,
-    )
+    target = remote_target(context, kubeconfig, images_from, pull_secret)
+    request = validate_run_request(experiment, world, settings, components, target, fixes)
+    return execute_run_request(request, out)
 
 
 def run_shipper_test(  # noqa: PLR0913  # The arguments mirror the options of `lab shipper test`.
@@ -199,67 +218,74 @@ def run_shipper_test(  # noqa: PLR0913  # The arguments mirror the options of `l
     out: str | Path | None = None,
     **options: Any,
 ) -> JudgedShipperTest:
-    """Test log shippers side by side, like `lab shipper test`, and return `folder`, the counts in `test`, and the verdict in `scorecard`.
+    """Test log shippers side by side, like `lab shipper test`.
 
-    For example, `run_shipper_test(ShipperInput(path="./chart", values=["values.yaml"]), quick=True).scorecard.exit_code` is 0 without loss.
+    The result has its `folder`, the counts of lines in `test`, and the verdict in `scorecard`:
+
+        chart = ShipperInput(path="./chart", values=["values.yaml"])
+        assert run_shipper_test(chart, quick=True).scorecard.exit_code == 0  # No line was lost.
 
     Args:
-        inputs: charts, manifests, config files or names of stock shippers. A `ShipperInput` has its own values and options.
+        inputs: charts, manifests, config files or names of stock shippers. A `ShipperInput` has
+            its own values and options.
         scenarios: the names or files of the scenarios to run; default: the usual selection.
         quick: runs the short selection.
         accept: the scenarios whose losses do not fail the test.
-        wait_s: how long to wait for missing lines after each round; default: as the shippers' retries need.
+        wait_s: how long to wait for missing lines after each round; default: as the shippers'
+            retries need.
         max_duplicates: fails a scenario with more duplicates.
         writers: the namespace, labels and annotations of the pods that write lines.
-        variants: values files, each of which makes a release of the chart with its values added last.
+        variants: values files; each makes a release of the chart with its values added last.
         out: folder of the run; default: runs/UTC-shipper-test.
-        options: `thorough`, `all_nodes`, `explore_minutes`, `seed`, `max_memory`, `max_disk` and `max_burst`, as for the command.
+        options: `thorough`, `all_nodes`, `explore_minutes`, `seed`, `max_memory`, `max_disk` and
+            `max_burst`, as for the command.
 
     Raises:
         LabError: the test was refused, aborted or not healed.
         KeyboardInterrupt: Ctrl-C; everything is removed first.
     """
-    options |= {"scenarios": scenarios, "quick": quick, "accept": accept, "wait_s": wait_s, "max_duplicates": max_duplicates}
-    return execute_shipper_plan(plan_shipper_request(ShipperRequest.of(*inputs, writers=writers, variants=variants, **options)), out)
+    request = ShipperRequest.of(
+        *inputs,
+        scenarios=scenarios,
+        quick=quick,
+        accept=accept,
+        wait_s=wait_s,
+        max_duplicates=max_duplicates,
+        writers=writers,
+        variants=variants,
+        **options,
+    )
+    return execute_shipper_plan(plan_shipper_request(request), out)
 
 
-def plan_shipper_request(request: ShipperRequest) -> "PlannedTest":
-    """Check the inputs of a shipper test and print its plan, without starting anything.
-
-    Raises:
-        Refused: an option or an input has a mistake.
-    """
-    from lab.shippers.planning.plan import plan_shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
-
-    return plan_shipper_test(request, terminal(on_stderr=True))
-
-
-def execute_shipper_plan(test: "PlannedTest", out: str | Path | None = None) -> JudgedShipperTest:
-    """Run and judge what `plan_shipper_request` has accepted. The errors are those of `run_shipper_test`."""
-    from lab.shippers.run import on_kind as shipper_test  # noqa: PLC0415  # A simulated run needs no clients.
-
-    with _keyboard_interrupt_restored():
-        folder, _ = shipper_test.run(test, None if out is None else expand_user(out), terminal(on_stderr=True))
-    return judge_folder(folder)
+# The functions below are the steps of `run` and `run_shipper_test`, and are not stable.
+# `lab.testing` calls them one by one, so that it can prepare the cluster after the checks.
+# Their imports are local, because a simulated run must work without the cluster's clients.
 
 
 def remote_target(
-    context: str | None, kubeconfig: str | Path | None, images_from: str | None, pull_secret: str | Path | None
+    context: str | None,
+    kubeconfig: str | Path | None,
+    images_from: str | None,
+    pull_secret: str | Path | None,
 ) -> "RemoteTarget | None":
-    """Return the existing cluster that these arguments of `run` select, or None for this machine's lab.
+    """Return the existing cluster that these arguments of `run` select, or None for kind.
 
     Raises:
         Refused: the context does not exist, or an argument needs a context.
     """
     if context is None:
         if kubeconfig or images_from or pull_secret:
-            raise Refused("use kubeconfig, images_from or pull_secret", "they are for an existing cluster", 'add context="NAME"')
+            tried = "use kubeconfig, images_from or pull_secret"
+            raise Refused(tried, "they are for an existing cluster", 'add context="NAME"')
         return None
-    from lab.adapters.kubeconfig import resolve_context  # noqa: PLC0415  # a simulated run needs no clients
+
+    from lab.adapters.kubeconfig import resolve_context  # noqa: PLC0415
     from lab.backends.existing.remote import RemoteTarget  # noqa: PLC0415
 
-    resolved = resolve_context(context, expand_user(kubeconfig) if kubeconfig else None)
-    return RemoteTarget(resolved, images_from or "", expand_user(pull_secret) if pull_secret else None)
+    kube_context = resolve_context(context, expand_user(kubeconfig) if kubeconfig else None)
+    pull_secret_file = expand_user(pull_secret) if pull_secret else None
+    return RemoteTarget(kube_context, images_from or "", pull_secret_file)
 
 
 def validate_run_request(
@@ -270,34 +296,55 @@ def validate_run_request(
     target: "RemoteTarget | None",
     fixes: Sequence[str | Path] = (),
 ) -> RunRequest:
-    """Check the arguments of `run` as strictly as the command line checks its own, without starting anything.
+    """Check the arguments of `run` as strictly as the command line does, and start nothing.
 
     Raises:
         Refused: an argument is wrong.
     """
-    if not isinstance(settings or {}, Mapping):
-        raise Refused(f"run {experiment}", f"settings is {settings!r:.60}; allowed: fields with values", 'settings={"workload.pods": 20}')
-    wanted = dict(settings or {})
+    if settings and not isinstance(settings, Mapping):
+        cause = f"settings is {settings!r:.60}; allowed: fields with values"
+        raise Refused(f"run {experiment}", cause, 'settings={"workload.pods": 20}')
+
+    value_by_field = dict(settings or {})
     if components:
-        wanted["components"] = _as_names(components)
-    changes = [f"{field}={value if isinstance(value, str) else json.dumps(value, default=str)}" for field, value in wanted.items()]
+        value_by_field["components"] = _as_names(components)
+
+    changes = [_as_override(field, value) for field, value in value_by_field.items()]
     return RunRequest.load(str(experiment), changes, _as_names(fixes), world, target)
 
 
-def _as_names(names: Sequence[str | Path]) -> list[str]:
-    return [str(name) for name in ([names] if isinstance(names, str | Path) else names)]
-
-
 def execute_run_request(request: RunRequest, out: str | Path | None = None) -> Run:
-    """Run and judge a request that `validate_run_request` has accepted. The errors are those of `run`."""
+    """Run and judge what `validate_run_request` has accepted. The errors are those of `run`."""
+    folder = None if out is None else expand_user(out)
     with _keyboard_interrupt_restored():
-        judged = request.execute(None if out is None else expand_user(out), terminal(on_stderr=True))
+        judged = request.execute(folder, terminal(on_stderr=True))
     return Run(judged.folder, judged.history, judged.verdict)
+
+
+def plan_shipper_request(request: ShipperRequest) -> "PlannedTest":
+    """Check the inputs of a shipper test and print its plan, without starting anything.
+
+    Raises:
+        Refused: an option or an input has a mistake.
+    """
+    from lab.shippers.planning.plan import plan_shipper_test  # noqa: PLC0415
+
+    return plan_shipper_test(request, terminal(on_stderr=True))
+
+
+def execute_shipper_plan(test: "PlannedTest", out: str | Path | None = None) -> JudgedShipperTest:
+    """Run and judge a planned test. The errors are those of `run_shipper_test`."""
+    from lab.shippers.run import on_kind  # noqa: PLC0415
+
+    chosen_folder = None if out is None else expand_user(out)
+    with _keyboard_interrupt_restored():
+        folder, _exit_code = on_kind.run(test, chosen_folder, terminal(on_stderr=True))
+    return judge_folder(folder)
 
 
 @contextmanager
 def _keyboard_interrupt_restored() -> Iterator[None]:
-    """Let Ctrl-C end the caller's program, although the runner has turned it into an error of the lab."""
+    """Let Ctrl-C end the caller's program, although the runner has turned it into a `LabError`."""
     try:
         yield
     except LabError as error:
@@ -306,7 +353,21 @@ def _keyboard_interrupt_restored() -> Iterator[None]:
         raise
 
 
+def _as_override(field: str, value: object) -> str:
+    """Return the `FIELD=VALUE` that `--set` would take for this value."""
+    text = value if isinstance(value, str) else json.dumps(value, default=str)
+    return f"{field}={text}"
+
+
+def _as_names(names: Sequence[str | Path]) -> list[str]:
+    """Return the names as texts. A single name is also accepted in place of a list."""
+    if isinstance(names, str | Path):
+        return [str(names)]
+    return [str(name) for name in names]
+
+
 def _series_as_arrays(history: History, name: str, target: str) -> Series:
     samples = history.samples(name, target)
+    times_s = [sample.at_s for sample in samples]
     values = [np.nan if sample.value is None else sample.value for sample in samples]
-    return Series(np.array([sample.at_s for sample in samples]), np.array(values, dtype=np.float64))
+    return Series(np.array(times_s), np.array(values, dtype=np.float64))
