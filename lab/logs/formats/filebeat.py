@@ -1,27 +1,42 @@
-"""Reads the configs of Filebeat."""
+"""Reads the configs of Filebeat.
+
+A config is YAML in which a key with dots, such as `output.kafka`, stands for nested keys. All files
+and the `-E KEY=VALUE` options are merged into one tree. Inputs can be in that tree, in external
+files, or in *autodiscover*, which starts an input for each container: either from a template, or
+from the *hints* in the pod's annotations.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.logs import writer_pods
+from lab.logs.formats import http, kafka
+from lab.logs.formats.filebeat_conditions import condition_test
 from lab.logs.formats.format import Format
-from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, in_base64, record_secrets, refuse_logins, refuse_proxy
-from lab.logs.formats.kafka import KafkaOutput, add_output, no_stand_in, topic_with_wildcards, warn_of_old_protocol
-from lab.logs.formats.pod_rules import beats_condition
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import InputFilters
-from lab.logs.formats.text import Text, listed, located, mistake, section, sections, where, yaml_config, yaml_tree
+from lab.logs.formats.text import (
+    Text,
+    listed,
+    located,
+    mistake,
+    section,
+    sections,
+    where,
+    yaml_config,
+    yaml_tree,
+)
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
 
-OVERRIDE, DATA_OPTIONS = "-E", ("--path.data", "-path.data")
+OVERRIDE = "-E"
+DATA_OPTIONS = ("--path.data", "-path.data")
 INPUTS = "enabled inputs"
-_HOME = "/usr/share/filebeat"
+"""The lab adds this key to the tree. It lists the enabled inputs, wherever the config has them."""
 FILE_INPUTS = ("filestream", "log", "container")
-_DROPPING_PROCESSORS = ("drop_event", "rate_limit")
 DEFAULT_HINTS_INPUT = {
     "type": "filestream",
     "id": "kubernetes-container-logs-${data.kubernetes.container.id}",
@@ -29,178 +44,322 @@ DEFAULT_HINTS_INPUT = {
     "parsers": [{"container": {"stream": "all"}}],
     "prospector.scanner.symlinks": True,
 }
-"""Filebeat 9 starts this input for each container, unless `hints.default_config` has other settings than `enabled`."""
-_OLD_IMAGE = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")
+"""Filebeat 9 starts this input, unless `hints.default_config` has more than `enabled`."""
+
+_HOME = "/usr/share/filebeat"
+_DROPPING_PROCESSORS = ("drop_event", "rate_limit")
+_TLS_KEYS = ("certificate_authorities", "certificate", "key")
+_IMAGE_BEFORE_9 = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")
 _FLUSH_S_BY_PRESET = {"balanced": 10.0, "throughput": 5.0, "scale": 20.0, "latency": 1.0}
 """A preset of the Elasticsearch output overrides the queue's flush time-out."""
 _KEY_DOTS_MAX = 5
 """The lab reads no setting that is deeper than `output.elasticsearch.queue.mem.flush.timeout`."""
 
 
+class _Input(NamedTuple):
+    """Holds an input, and the namespace to which autodiscover confines it, if any."""
+
+    setting: Setting
+    namespace: str = ""
+
+
 def _read(reader: Reader, paths: Sequence[str]) -> Setting:
-    """Return the merged config. Its entry `INPUTS` lists the inputs that are turned on, wherever the config has them."""
-    root = Setting(Syntax(reader, lambda key: key.split(".", _KEY_DOTS_MAX), has_dotted_keys=True), paths[0])
-    for file in (file for path in paths for file in reader.open(path)):
-        root.load(yaml_config(file), file.path)
-    for key, _, value in (option.partition("=") for option in reader.options(OVERRIDE)):
-        root.below(Text(key, OVERRIDE)).load(Text(value, OVERRIDE), OVERRIDE, (key,))
+    root = _load(reader, paths)
     tree = section(root.plain())
-    for name, settings in section(tree, "output").items():
-        if name == "kafka" and _enabled(reader, section(settings)):
-            _kafka(reader, name, section(settings))
-        elif _enabled(reader, section(settings)):
-            place = Text(name, where(name))
-            add_http_output(reader, place, section(settings), partial(_http, reader, place, section(settings), section(tree, "cloud")))
-    if "id" in section(tree, "cloud") and not section(tree, "output"):
-        place = Text("elasticsearch", where(tree["cloud"]))
-        add_http_output(reader, place, {}, partial(_http, reader, place, {}, section(tree, "cloud")))
-    inputs = _inputs(reader, root["filebeat"], [*reader.options("--path.config", "-path.config"), _HOME][0])
-    enabled = [(one, namespace) for one, namespace in inputs if one.children and one["enabled"].flag(default=True)]
-    root.below(INPUTS).children = dict(enumerate(one for one, _ in enabled))
-    for one, namespace in enabled:
-        _input(reader, section(one.plain()), namespace)
-    _processors(reader, tree.get("processors"))
-    data = [*reversed(reader.options(*DATA_OPTIONS)), section(tree, "path").get("data"), f"{_HOME}/data"]
-    reader.keeps_state(folder=_with_paths(next(filter(None, data)), _HOME))
-    for own in (section(tree, "queue", "disk").get("path"), section(tree, "filebeat", "registry").get("path")):
-        reader.keeps_state(folder=own if isinstance(own, str) and own.startswith("/") else None)
-    reader.holds_lines(reader.seconds(section(tree, "queue", "mem", "flush").get("timeout"), 10.0))
-    if _enabled(reader, section(tree, "http"), default=False):
+    _read_outputs(reader, tree)
+
+    inputs = list(filter(_is_running, _find_inputs(reader, root["filebeat"])))
+    root.below(INPUTS).children = dict(enumerate(setting for setting, _ in inputs))
+    for setting, namespace in inputs:
+        _read_input(reader, section(setting.plain()), namespace)
+    _read_processors(reader, tree.get("processors"))
+
+    _read_state_folders(reader, tree)
+    flush_timeout = section(tree, "queue", "mem", "flush").get("timeout")
+    reader.record_flush_delay(reader.seconds(flush_timeout, 10.0))
+    if _is_enabled(reader, section(tree, "http"), default=False):
         reader.settings.metrics_port = reader.port(section(tree, "http").get("port"), 5066)
     return root
 
 
-def _enabled(reader: Reader, settings: dict[str, Any], *, default: bool = True) -> bool:
+def _load(reader: Reader, paths: Sequence[str]) -> Setting:
+    syntax = Syntax(reader, lambda key: key.split(".", _KEY_DOTS_MAX), has_dotted_keys=True)
+    root = Setting(syntax, paths[0])
+    for path in paths:
+        for file in reader.open(path):
+            root.load(yaml_config(file), file.path)
+
+    for option in reader.options(OVERRIDE):
+        key, _, value = option.partition("=")
+        root.below(Text(key, OVERRIDE)).load(Text(value, OVERRIDE), OVERRIDE, (key,))
+    return root
+
+
+def _is_enabled(reader: Reader, settings: dict[str, Any], *, default: bool = True) -> bool:
     return reader.flag(settings.get("enabled"), default=default)
 
 
-def _with_paths(raw: Any, config_folder: str) -> Text:
-    """Expand Filebeat's own variables: its folders, and the fields of a discovered container, which can have any value."""
+def _expand_builtins(raw: Any, config_folder: str = _HOME) -> Text:
+    """Expand Filebeat's own variables. A field of a discovered container becomes `*`."""
     text = str(raw).replace("${path.config}", config_folder).replace("${path.home}", _HOME)
     return Text(re.sub(r"\$\{(?:data|kubernetes)\.[^}]*\}", "*", text), where(raw))
 
 
-def _inputs(reader: Reader, filebeat: Setting, folder: str) -> Iterator[tuple[Setting, str]]:
-    """Yield each input with the namespace to which autodiscover confines it, or with an empty text."""
-    yield from ((one, "") for one in (filebeat["inputs"] if isinstance(filebeat["inputs"].value, list) else [filebeat["inputs"]]))
+def _read_state_folders(reader: Reader, tree: dict[str, Any]) -> None:
+    # Filebeat obeys the last --path.data.
+    data_folder = section(tree, "path").get("data") or f"{_HOME}/data"
+    for option in reader.options(*DATA_OPTIONS):
+        data_folder = option or data_folder
+    reader.record_state(folder=_expand_builtins(data_folder))
+
+    for store in (section(tree, "queue", "disk"), section(tree, "filebeat", "registry")):
+        path = store.get("path")
+        if isinstance(path, str) and path.startswith("/"):
+            reader.record_state(folder=path)
+
+
+def _is_running(candidate: _Input) -> bool:
+    setting = candidate.setting
+    return bool(setting.children) and setting["enabled"].flag(default=True)
+
+
+def _find_inputs(reader: Reader, filebeat: Setting) -> Iterator[_Input]:
+    """Yield all inputs, also those that are turned off."""
+    inline = filebeat["inputs"]
+    yield from map(_Input, inline if isinstance(inline.value, list) else [inline])
+
     external = filebeat["config"]["inputs"]
     if external["path"].exists and external["enabled"].flag(default=True):
-        for file in reader.open(_with_paths(external["path"].value, folder), folder):
-            yield from ((one, "") for one in Setting(filebeat.syntax, file.path).load(listed(yaml_tree(file)), file.path))
+        # A relative path starts in Filebeat's home, and not next to the file of -c.
+        folder, *_ = reader.options("--path.config", "-path.config") or [_HOME]
+        for file in reader.open(_expand_builtins(external["path"].value, folder), folder):
+            entries = Setting(filebeat.syntax, file.path).load(listed(yaml_tree(file)), file.path)
+            yield from map(_Input, entries)
+
     for provider in filebeat["autodiscover"]["providers"]:
         reader.settings.components.add(f"providers.{provider['type'].text()}")
-        yield from ((one, reader.value(provider["namespace"].value)) for one in _discovered_inputs(reader, provider))
-    reader.settings.other_inputs += [reader.value(module["module"].value) for module in filebeat["modules"]]
+        for setting in _discovered_inputs(reader, provider):
+            yield _Input(setting, reader.value(provider["namespace"].value))
+
+    for module in filebeat["modules"]:
+        reader.settings.other_inputs.append(reader.value(module["module"].value))
 
 
 def _discovered_inputs(reader: Reader, provider: Setting) -> Iterator[Setting]:
-    """Yield the inputs that autodiscover starts for a pod, and warn if it may start none for the lab's pods."""
-    templates, hints = sections(provider["templates"].plain()), provider["hints"]
-    yield from (one for template in provider["templates"] for one in template["config"])
+    """Yield the inputs that autodiscover starts, and warn if the lab's pods may get none."""
+    templates = sections(provider["templates"].plain())
+    for template in provider["templates"]:
+        yield from template["config"]
+
+    hints = provider["hints"]
     if hints["enabled"].flag():
-        default = hints["default_config"]
-        is_on, own = default["enabled"].flag(default=True), {key: one for key, one in default.children.items() if key != "enabled"}
-        if is_on or not templates:  # A pod's annotation turns this input on, even if it is off by default.
-            built_in = Setting(default.syntax, default.file, is_written=False)
-            built_in.load(located(DEFAULT_HINTS_INPUT, where(hints.plain())), default.file, default.path)
-            yield replace(default, children={"type": built_in["type"], "paths": built_in["paths"], **own}) if own else built_in
-        if is_on:
+        if hints["default_config"]["enabled"].flag(default=True):
+            yield _hints_input(hints)
             return
         if not templates:
-            reader.settings.needed_annotation = Text("co.elastic.logs/enabled", where(default.plain()))
+            # A pod's annotation turns this input on, even if it is off by default.
+            yield _hints_input(hints)
+            place = where(hints["default_config"].plain())
+            reader.settings.needed_annotation = Text("co.elastic.logs/enabled", place)
+
     if templates and all("condition" in template for template in templates):
         reader.settings.warnings.append(
-            f"Each autodiscover template has a condition ({where(templates)}). "
-            f"If none matches the lab's pods, no line arrives; a shipper test adapts them with {writer_pods.OPTIONS}."
+            f"Each autodiscover template has a condition ({where(templates)}). If none matches the "
+            f"lab's pods, no line arrives; a shipper test adapts them with {writer_pods.OPTIONS}."
         )
 
 
-def _input(reader: Reader, settings: dict[str, Any], namespace: str) -> None:
+def _hints_input(hints: Setting) -> Setting:
+    """Return the config's input for hints, completed by Filebeat's defaults."""
+    configured = hints["default_config"]
+    built_in = Setting(configured.syntax, configured.file, is_written=False)
+    defaults = located(DEFAULT_HINTS_INPUT, where(hints.plain()))
+    built_in.load(defaults, configured.file, configured.path)
+
+    settings = {key: child for key, child in configured.children.items() if key != "enabled"}
+    if not settings:
+        return built_in
+    children = {"type": built_in["type"], "paths": built_in["paths"], **settings}
+    return replace(configured, children=children)
+
+
+def _read_input(reader: Reader, settings: dict[str, Any], namespace: str) -> None:
     kind = reader.value(settings.get("type"), default="log")
     reader.settings.components.add(f"inputs.{kind}")
     if kind not in FILE_INPUTS:
         reader.settings.other_inputs.append(kind)
         return
-    if kind != "filestream" and not _OLD_IMAGE.search(reader.image) and not reader.flag(settings.get("allow_deprecated_use")):
+
+    is_deprecated = kind != "filestream" and not _IMAGE_BEFORE_9.search(reader.image)
+    if is_deprecated and not reader.flag(settings.get("allow_deprecated_use")):
         reader.settings.warnings.append(
-            f"Filebeat 9 may refuse the deprecated input {kind} ({where(settings)}). If it does, give your own version with --image."
+            f"Filebeat 9 may refuse the deprecated input {kind} ({where(settings)}). "
+            "If it does, give your own version with --image."
         )
+
+    # The input filestream has these settings in its scanner, and the older inputs at the top.
     scanner = section(settings, "prospector", "scanner")
-    discovery_s = reader.seconds(scanner.get("check_interval") or settings.get("scan_frequency"), 10.0)
+    interval = scanner.get("check_interval") or settings.get("scan_frequency")
+    excluded = (scanner if kind == "filestream" else settings).get("exclude_files")
+    symlinks = scanner.get("symlinks", settings.get("symlinks"))
+
+    discovery_s = reader.seconds(interval, 10.0)
     filters = InputFilters(
         pod_fields=f"metadata.namespace={namespace}" if namespace else "",
         included_files=tuple(map(reader.value, listed(scanner.get("include_files")))),
-        excluded_files=tuple(map(reader.value, listed((scanner if kind == "filestream" else settings).get("exclude_files")))),
-        follows_links=reader.flag(scanner.get("symlinks", settings.get("symlinks")), default=kind == "container"),
+        excluded_files=tuple(map(reader.value, listed(excluded))),
+        follows_links=reader.flag(symlinks, default=kind == "container"),
     )
-    reader.reads_files([_with_paths(path, _HOME) for path in listed(settings.get("paths"))], (), discovery_s, filters)
-    for key in (key for key in settings if key in ("include_lines", "exclude_lines")):
-        reader.drops_lines(f"setting {key}", key)
-    _processors(reader, settings.get("processors"))
+    patterns = [_expand_builtins(path) for path in listed(settings.get("paths"))]
+    reader.record_file_input(patterns, (), discovery_s, filters)
+
+    for key in settings:
+        if key in ("include_lines", "exclude_lines"):
+            reader.record_filter(f"setting {key}", key)
+    _read_processors(reader, settings.get("processors"))
 
 
-def _processors(reader: Reader, processors: Any, *, is_unconditional: bool = True) -> None:
-    for name, settings in (entry for processor in sections(processors) for entry in processor.items()):
-        if name not in ("if", "then", "else"):
-            reader.settings.components.add(f"processors.{name}")
-        if name in _DROPPING_PROCESSORS:
-            keeps = beats_condition(section(settings).get("when")).negated() if name == "drop_event" and is_unconditional else None
-            reader.drops_lines(f"processor {name}", name, settings, keeps=keeps)
-            lines, _, unit = reader.value(section(settings).get("limit"), "tuning").partition("/")
-            reader.limits_rate(reader.number(lines, 0.0), reader.seconds(f"1{unit.strip()}", 0.0))
-        elif name in ("then", "else"):
-            _processors(reader, settings, is_unconditional=False)
-        elif name == "script":
-            for file in [*listed(section(settings).get("file")), *listed(section(settings).get("files"))]:
-                reader.open(_with_paths(file, _HOME), _HOME, parsed=False)
+def _read_processors(reader: Reader, processors: Any, *, is_conditional: bool = False) -> None:
+    for processor in sections(processors):
+        for name, settings in processor.items():
+            if name in ("then", "else"):
+                _read_processors(reader, settings, is_conditional=True)
+            elif name != "if":
+                _read_processor(reader, name, settings, is_conditional=is_conditional)
 
 
-def _http(reader: Reader, name: Text, settings: dict[str, Any], cloud: dict[str, Any]) -> HttpOutput | None:
+def _read_processor(reader: Reader, name: str, raw: Any, *, is_conditional: bool) -> None:
+    reader.settings.components.add(f"processors.{name}")
+    settings = section(raw)
+
+    if name in _DROPPING_PROCESSORS:
+        keeps = None
+        if name == "drop_event" and not is_conditional:
+            keeps = condition_test(settings.get("when")).negated()
+        reader.record_filter(f"processor {name}", name, raw, keeps=keeps)
+
+        # A limit looks like "1000/m".
+        lines, _, unit = reader.value(settings.get("limit"), "tuning").partition("/")
+        reader.record_rate_limit(reader.number(lines, 0.0), reader.seconds(f"1{unit.strip()}", 0.0))
+    elif name == "script":
+        for file in listed(settings.get("file")) + listed(settings.get("files")):
+            reader.open(_expand_builtins(file), _HOME, parsed=False)
+
+
+def _read_outputs(reader: Reader, tree: dict[str, Any]) -> None:
+    outputs = section(tree, "output")
+    cloud = section(tree, "cloud")
+
+    def add_http_output(name: Text, settings: dict[str, Any]) -> None:
+        read = partial(_http_output, reader, name, settings, cloud)
+        http.add_http_output(reader, name, settings, read)
+
+    for name in outputs:
+        settings = section(outputs, name)
+        if not _is_enabled(reader, settings):
+            continue
+        if name == "kafka":
+            _read_kafka_output(reader, name, settings)
+        else:
+            add_http_output(Text(name, where(name)), settings)
+
+    # A Cloud ID alone implies the output to Elasticsearch.
+    if "id" in cloud and not outputs:
+        add_http_output(Text("elasticsearch", where(cloud)), {})
+
+
+def _http_output(
+    reader: Reader, name: Text, settings: dict[str, Any], cloud: dict[str, Any]
+) -> http.HttpOutput | None:
     if name != "elasticsearch":
         return None
-    kerberos, tls = section(settings, "kerberos"), section(settings, "ssl")
-    refuse_logins(name, {"an Elastic Cloud ID": reader.value(cloud.get("id")), "Kerberos": kerberos and _enabled(reader, kerberos)})
-    refuse_proxy(reader, settings.get("proxy_url"))
-    if "ca_sha256" in tls:
-        raise mistake(name, "it pins its CA with ssl.ca_sha256, so it cannot trust the lab's", "for the test, leave that setting out")
-    output = HttpOutput("opensearch", settings.get("hosts"), port=9200, tls=reader.value(settings.get("protocol"), "tuning") == "https")
-    output.tls_files = tls_settings(tls, "certificate_authorities", "certificate", "key") if _enabled(reader, tls) else {}
-    output.user, output.password, output.headers = settings.get("username"), settings.get("password"), header_pairs(settings.get("headers"))
-    if key := reader.value(settings.get("api_key"), "password"):
-        record_secrets(reader, key, key.partition(":")[2])
-        if ":" in key:  # Filebeat documents only ID:KEY, so the header for another value is unknown.
-            output.token = "ApiKey", in_base64(key)
+    _refuse_unsupported(reader, name, settings, cloud)
+
+    output = http.HttpOutput(
+        kind="opensearch",
+        urls=settings.get("hosts"),
+        port=9200,
+        tls=reader.value(settings.get("protocol"), "tuning") == "https",
+        user=settings.get("username"),
+        password=settings.get("password"),
+        headers=http.header_pairs(settings.get("headers")),
+    )
+    tls = section(settings, "ssl")
+    if _is_enabled(reader, tls):
+        output.tls_files = tls_settings(tls, *_TLS_KEYS)
+
+    if api_key := reader.value(settings.get("api_key"), "password"):
+        http.record_secrets(reader, api_key, api_key.partition(":")[2])
+        # Filebeat documents only ID:KEY, so the header for another value is unknown.
+        if ":" in api_key:
+            output.token = ("ApiKey", http.in_base64(api_key))
+
     preset = reader.value(settings.get("preset"), "tuning")
-    output.flush_s = _FLUSH_S_BY_PRESET.get(preset, reader.seconds(section(settings, "queue", "mem", "flush").get("timeout"), 0.0))
-    output.retry_pause_s = 300.0 if preset == "scale" else reader.seconds(section(settings, "backoff").get("max"), 60.0)
+    flush_s = reader.seconds(section(settings, "queue", "mem", "flush").get("timeout"), 0.0)
+    output.flush_s = _FLUSH_S_BY_PRESET.get(preset, flush_s)
+    output.retry_pause_s = 300.0 if preset == "scale" else _backoff_s(reader, settings)
     return output
 
 
-def _kafka(reader: Reader, name: str, settings: dict[str, Any]) -> None:
-    if "kerberos" in settings and _enabled(reader, section(settings, "kerberos")):
-        raise no_stand_in(settings["kerberos"], "Kerberos")
-    raw_topics = [*listed(settings.get("topic")), *(rule.get("topic") for rule in sections(settings.get("topics")))]
-    topics = [topic_with_wildcards(reader, topic, r"%\{[^}]*\}") for topic in raw_topics or [Text("", where(name))]]
-    output = KafkaOutput(name, settings.get("hosts"), topics, user=settings.get("username"), password=settings.get("password"))
-    output.acks = settings.get("required_acks", "1")
-    reader.pauses_between_retries(reader.seconds(section(settings, "backoff").get("max"), 60.0))
+def _refuse_unsupported(
+    reader: Reader, name: Text, settings: dict[str, Any], cloud: dict[str, Any]
+) -> None:
+    cloud_id = reader.value(cloud.get("id"))
+    kerberos = section(settings, "kerberos")
+    uses_kerberos = bool(kerberos) and _is_enabled(reader, kerberos)
+    if cloud_id:
+        raise http.unsupported_login(name, "an Elastic Cloud ID")
+    if uses_kerberos:
+        raise http.unsupported_login(name, "Kerberos")
+
+    http.refuse_proxy(reader, settings.get("proxy_url"))
+    if "ca_sha256" in section(settings, "ssl"):
+        cause = "it pins its CA with ssl.ca_sha256, so it cannot trust the lab's"
+        raise mistake(name, cause, "for the test, leave that setting out")
+
+
+def _backoff_s(reader: Reader, settings: dict[str, Any]) -> float:
+    return reader.seconds(section(settings, "backoff").get("max"), 60.0)
+
+
+def _read_kafka_output(reader: Reader, name: str, settings: dict[str, Any]) -> None:
+    if "kerberos" in settings and _is_enabled(reader, section(settings, "kerberos")):
+        raise kafka.unsupported_login(settings["kerberos"], "Kerberos")
+
+    rule_topics = [rule.get("topic") for rule in sections(settings.get("topics"))]
+    raw_topics = listed(settings.get("topic")) + rule_topics or [Text("", where(name))]
+    output = kafka.KafkaOutput(
+        place=name,
+        brokers=settings.get("hosts"),
+        topics=[kafka.topic_with_wildcards(reader, raw, r"%\{[^}]*\}") for raw in raw_topics],
+        user=settings.get("username"),
+        password=settings.get("password"),
+        acks=settings.get("required_acks", "1"),
+    )
+    reader.record_retry_pause(_backoff_s(reader, settings))
+
     mechanism = section(settings, "sasl").get("mechanism")
     if output.user or reader.value(mechanism, "mechanism").upper().startswith(("OAUTH", "AWS")):
         output.mechanism = mechanism or "PLAIN"
-    if (tls := section(settings, "ssl")) and _enabled(reader, tls):
+    tls = section(settings, "ssl")
+    if tls and _is_enabled(reader, tls):
         output.tls = True
-        output.tls_files = tls_settings(tls, "certificate_authorities", "certificate", "key")
-    add_output(reader, output)
-    old_default = "1.0.0" if _OLD_IMAGE.search(reader.image) else ""
-    version = reader.value(settings.get("version"), "tuning", old_default)
-    warn_of_old_protocol(reader, Text(version, version.where or where(name)), "version")
+        output.tls_files = tls_settings(tls, *_TLS_KEYS)
+    kafka.add_output(reader, output)
+
+    default_version = "1.0.0" if _IMAGE_BEFORE_9.search(reader.image) else ""
+    version = reader.value(settings.get("version"), "tuning", default_version)
+    kafka.warn_of_old_protocol(reader, Text(version, version.where or where(name)), "version")
 
 
 FILEBEAT = Format(
     name="filebeat",
     title="Filebeat",
     program_pattern=re.compile(r"filebeat"),
-    config_pattern=re.compile(r"(?m)^\s{0,2}\"?(?:filebeat(?:\.[\w.]+)?|output\.(?:kafka|elasticsearch|logstash)[\w.]*)\"?:"),
+    config_pattern=re.compile(
+        r"(?m)^\s{0,2}\"?(?:filebeat(?:\.[\w.]+)?"
+        r"|output\.(?:kafka|elasticsearch|logstash)[\w.]*)\"?:"
+    ),
     variable_pattern=re.compile(r"\$\{(?P<name>[A-Za-z_]\w*)(?::\?[^}]*|:(?P<default>[^}]*))?\}"),
     config_options=("-c", "--c"),
     default_config=f"{_HOME}/filebeat.yml",

@@ -1,6 +1,8 @@
 """Checks the indentation of Fluent Bit's classic format, as its own parser does.
 
-The rules are those of `read_config` and check_indent in src/config_format/flb_cf_fluentbit.c.
+The first indented line of a file sets the indentation, which all later lines must repeat or
+double. The rules are those of `read_config` and check_indent in
+src/config_format/flb_cf_fluentbit.c.
 """
 
 from lab.core.formatting import pluralize
@@ -55,6 +57,7 @@ def _check_content(content: str, place: str) -> None:
 
 
 def _describe(indent: str) -> str:
+    """Return a phrase such as "1 tab and 2 spaces"."""
     parts = []
     if tabs := indent.count("\t"):
         parts.append(pluralize(tabs, "tab"))

@@ -1,4 +1,8 @@
-"""Defines what the lab knows about a program and its config format."""
+"""Defines what the lab knows about a program and its config format.
+
+Each program's module ends with its `Format`. The lab uses the format to recognise the program in
+a pod, to find the config files, and to parse them.
+"""
 
 import re
 from collections.abc import Callable, Sequence
@@ -13,23 +17,27 @@ class Format:
     """Describes one program and its config format.
 
     Args:
-        name: its key in `FORMATS`, which is also the name of its stock shipper.
-        title: its name in sentences.
-        program_pattern: matches the name of its image or command.
-        config_pattern: matches text that only its configs have.
-        variable_pattern: matches a variable in a config, with the groups `name...` and optionally `default...`.
+        name: the key in `FORMATS`, which is also the name of the program's stock shipper.
+        title: the program's name in sentences.
+        program_pattern: matches the name of the program's image or command.
+        config_pattern: matches text that only this program's configs have.
+        variable_pattern: matches a variable in a config. The group `name` has the variable's name,
+            and `default` its default. Alternatives number their groups, as in `name2`.
         config_options: the options that name a config file.
         default_config: the path of the config file if no option names one.
-        read: reads the config files at the given paths into the reader's settings, and returns their tree if the lab can edit them.
+        read: reads the config files at the given paths into the reader's settings. It returns
+            their merged tree if the lab can edit this format.
         output_example: the shortest description of an output, for messages.
-        image: the image for a config file that comes alone, if the program has no stock shipper.
+        image: the image for a config file that comes alone, if there is no stock shipper.
         arguments: the arguments for that image.
-        image_files: the files that its official image brings along.
+        image_files: the files that the official image contains.
         folder_options: the options that name a folder of config files.
         config_variables: the variables that name config files.
         folder_variable: the variable that names folders of config files.
-        base_options: the options that name the folder in which a relative config path starts; the first that is given counts.
-        working_folder_options: the options that change its working folder, in which it looks first for each file that a config names.
+        base_options: the options that name the folder in which a relative config path starts.
+            The first one that is given counts.
+        working_folder_options: the options that change the working folder, in which the program
+            looks first for each file that a config names.
     """
 
     name: str
@@ -51,7 +59,7 @@ class Format:
     working_folder_options: tuple[str, ...] = ()
 
     def read_config(self, paths: Sequence[str], reader: Reader) -> Setting | None:
-        """Read a config as the reader's container would, and return what `read` returns. The reader then has the results."""
+        """Read a config into the reader's settings, and return its tree if the lab can edit it."""
         tree = self.read(reader, paths)
         reader.look_up_other_variables()
         return tree

@@ -1,4 +1,8 @@
-"""Warns of components that the Collector's official images no longer have."""
+"""Warns of components that the Collector's official images no longer have.
+
+Such a config is not refused, because a team can build an image of the same name with any
+components.
+"""
 
 import re
 from collections.abc import Iterator
@@ -49,10 +53,7 @@ _NEWEST_IMAGE = re.compile(r"(?:.*/)?opentelemetry-collector(?:-contrib|-k8s)?(?
 
 
 def removed_component_warnings(config: dict[str, Any], image: str) -> Iterator[str]:
-    """Yield a warning for each component of a config that was removed before the image's version.
-
-    It is no refusal, because a team can build an image of the same name with any components.
-    """
+    """Yield a warning for each configured component that was removed before the image's version."""
     for group in _REMOVED_IN:
         # The Collector also rejects an unknown type that no pipeline uses.
         for name in section(config, group):

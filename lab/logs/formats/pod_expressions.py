@@ -1,96 +1,160 @@
-"""Applies a condition in Vector's VRL or in the Collector's OTTL to a pod.
+"""Turns a condition in Vector's VRL or the Collector's OTTL into a test of a pod.
 
-Conditions in both languages differ from Python's only in their tokens. They are parsed as Python and interpreted here, never executed.
+Conditions in both languages differ from Python's only in their tokens. So the tokens are
+translated, and each path into the record becomes a name: `.kubernetes.pod_namespace == "shop"`
+becomes `path0 == 'shop'`. Python's parser builds the syntax tree, which is interpreted here and
+never executed. Whatever the lab cannot interpret has an unknown result.
 """
 
 import ast
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any
 
-from lab.logs.formats.pod_rules import PodField, PodTest, Unknown, all_hold, compiled, pod_field
+from lab.logs.formats.pod_rules import (
+    PodField,
+    PodTest,
+    Unknown,
+    all_hold,
+    compiled,
+    negate,
+    pod_field,
+)
 from lab.logs.writer_pods import WriterPods
 
 _CHARACTERS_MAX = 4000
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _TOKEN = re.compile(
-    rf"(?P<skipped>#.*|\s+|!(?=\()(?<=\w!))|(?P<string>{_STRING})|[rs]'(?P<raw>[^']*)'"
-    rf"|(?P<path>(?:[A-Za-z_]\w*)?(?:\.\w+|\.{_STRING}|\[{_STRING}\])+)|[!=<>]=|&&|\|\||\w+|."
+    r"(?P<skipped>#.*|\s+|!(?=\()(?<=\w!))"  # The ! in `string!(` is no negation.
+    rf"|(?P<string>{_STRING})|[rs]'(?P<raw>[^']*)'"
+    rf"|(?P<path>(?:[A-Za-z_]\w*)?(?:\.\w+|\.{_STRING}|\[{_STRING}\])+)"
+    r"|[!=<>]=|&&|\|\||\w+|."
 )
-_IN_PYTHON = {"&&": "and", "||": "or", "!": "not", "true": "True", "false": "False", "null": "None", "nil": "None"}
-_TEXT_TESTS = {"contains": str.__contains__, "starts_with": str.startswith, "ends_with": str.endswith}
+_PYTHON_WORDS = {
+    "&&": "and",
+    "||": "or",
+    "!": "not",
+    "true": "True",
+    "false": "False",
+    "null": "None",
+    "nil": "None",
+}
+_TEXT_FUNCTIONS = {
+    "contains": str.__contains__,
+    "starts_with": str.startswith,
+    "ends_with": str.endswith,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class _Translation:
+    """Holds a condition as Python code, the pod's fields by their names in it, and its strings."""
+
+    code: str
+    fields: dict[str, PodField]
+    texts: tuple[str, ...]
 
 
 def expression_test(source: str) -> PodTest:
-    """Return the test that a condition is true. Whatever the lab cannot interpret has an unknown result."""
-    fields: dict[str, PodField] = {}
-    words, texts = list[str](), list[str]()
-    for token in _TOKEN.finditer(source):
-        if token["path"]:
-            words.append(name := f"path{len(words)}")
-            fields |= {name: field} if (field := pod_field(token["path"])) else {}
-        elif token["string"] or token["raw"] is not None:
-            texts.append(re.sub(r'\\(["\\])', r"\1", token["string"][1:-1]) if token["string"] else token["raw"])
-            words.append("variable" if "${" in texts[-1] else repr(texts[-1]))
-        elif not token["skipped"]:
-            words.append(_IN_PYTHON.get(token[0], token[0]))
-    used = tuple(dict.fromkeys(fields.values()))
+    """Return the test that a condition is true."""
+    translation = _translate(source)
+    fields = tuple(dict.fromkeys(translation.fields.values()))
+    if len(source) > _CHARACTERS_MAX:
+        return PodTest(fields=fields)
     try:
-        tree = ast.parse(" ".join(words) if len(source) <= _CHARACTERS_MAX else "", mode="eval").body
+        tree = ast.parse(translation.code, mode="eval").body
     except (SyntaxError, ValueError, RecursionError, MemoryError):
-        return PodTest(fields=used)
+        return PodTest(fields=fields)
 
     def holds(writers: WriterPods) -> bool | None:
+        values = {name: field.value_of(writers) for name, field in translation.fields.items()}
         try:
-            return _truth(tree, {name: field.value_of(writers) for name, field in fields.items()})
+            return _truth_of(tree, values)
         except RecursionError:
             return None
 
-    return PodTest(holds, used, tuple(texts))
+    return PodTest(holds, fields, translation.texts)
 
 
-def _truth(node: ast.expr, values: Mapping[str, str | None]) -> bool | None:
-    return value if isinstance(value := _value(node, values), bool) else None
+def _translate(source: str) -> _Translation:
+    words: list[str] = []
+    fields = {}
+    texts = []
+    for token in _TOKEN.finditer(source):
+        if token["path"]:
+            name = f"path{len(words)}"
+            words.append(name)
+            if field := pod_field(token["path"]):
+                fields[name] = field
+        elif token["string"] or token["raw"] is not None:
+            text = _unquote(token["string"]) if token["string"] else token["raw"]
+            texts.append(text)
+            # A string with a variable becomes an undefined name, whose value is unknown.
+            words.append("variable" if "${" in text else repr(text))
+        elif not token["skipped"]:
+            words.append(_PYTHON_WORDS.get(token[0], token[0]))
+    return _Translation(" ".join(words), fields, tuple(texts))
 
 
-def _negated(result: bool | None) -> bool | None:
-    return None if result is None else not result
+def _unquote(string: str) -> str:
+    return re.sub(r'\\(["\\])', r"\1", string[1:-1])
 
 
-def _value(node: ast.expr, values: Mapping[str, str | None]) -> Any:
-    result = None
+def _truth_of(node: ast.expr, values: Mapping[str, str | None]) -> bool | None:
+    value = _evaluate(node, values)
+    return value if isinstance(value, bool) else None
+
+
+def _evaluate(node: ast.expr, values: Mapping[str, str | None]) -> Any:
+    """Return the value of an expression, or `Unknown.VALUE`."""
+    truth = None
     match node:
         case ast.Constant(value=constant):
             return constant
         case ast.Name(id=name):
             return values.get(name, Unknown.VALUE)
-        case ast.List(elts=items):
-            found = [_value(item, values) for item in items]
-            return Unknown.VALUE if Unknown.VALUE in found else found
+        case ast.List(elts=elements):
+            items = [_evaluate(element, values) for element in elements]
+            return Unknown.VALUE if Unknown.VALUE in items else items
         case ast.Call(func=ast.Name(id=name), args=arguments, keywords=[]):
-            return _call(name, [_value(argument, values) for argument in arguments])
+            return _call(name, [_evaluate(argument, values) for argument in arguments])
+
         case ast.Compare(left=left, ops=[ast.Eq() | ast.NotEq() as operator], comparators=[right]):
-            sides = _value(left, values), _value(right, values)
-            result = None if Unknown.VALUE in sides else (sides[0] == sides[1]) == isinstance(operator, ast.Eq)
+            is_equal = _are_equal(_evaluate(left, values), _evaluate(right, values))
+            truth = is_equal if isinstance(operator, ast.Eq) else negate(is_equal)
         case ast.UnaryOp(op=ast.Not(), operand=operand):
-            result = _negated(_truth(operand, values))
+            truth = negate(_truth_of(operand, values))
         case ast.BoolOp(op=ast.And(), values=operands):
-            result = all_hold(_truth(operand, values) for operand in operands)
+            truth = all_hold(_truth_of(operand, values) for operand in operands)
         case ast.BoolOp(op=ast.Or(), values=operands):
-            result = _negated(all_hold(_negated(_truth(operand, values)) for operand in operands))
-    return Unknown.VALUE if result is None else result
+            all_fail = all_hold(negate(_truth_of(operand, values)) for operand in operands)
+            truth = negate(all_fail)
+    return Unknown.VALUE if truth is None else truth
 
 
-def _call(name: str, arguments: list[Any]) -> Any:
-    match name, [] if Unknown.VALUE in arguments else arguments:
-        case "exists" | "is_null", [value]:
-            return (value is None) == (name == "is_null")
+def _are_equal(left: object, right: object) -> bool | None:
+    return None if Unknown.VALUE in (left, right) else left == right
+
+
+def _call(function: str, arguments: list[Any]) -> Any:
+    """Return the result of one of the functions that the lab knows, or `Unknown.VALUE`."""
+    result: Any = Unknown.VALUE
+    if Unknown.VALUE in arguments:
+        return result
+
+    match function, arguments:
+        case "exists", [value]:
+            result = value is not None
+        case "is_null", [value]:
+            result = value is None
         case "string" | "to_string", [str(text)]:
-            return text
+            result = text
         case "includes", [list(items), value]:
-            return value in items
-        case "match" | "IsMatch", [str() | None as value, str(pattern)] if expression := compiled(pattern):
-            return value is not None and bool(expression.search(value))
-        case _, [str(text), str(part)] if name in _TEXT_TESTS:
-            return _TEXT_TESTS[name](text, part)
-    return Unknown.VALUE
+            result = value in items
+        case "match" | "IsMatch", [str() | None as value, str(pattern)]:
+            if expression := compiled(pattern):
+                result = value is not None and bool(expression.search(value))
+        case _, [str(text), str(part)] if function in _TEXT_FUNCTIONS:
+            result = _TEXT_FUNCTIONS[function](text, part)
+    return result

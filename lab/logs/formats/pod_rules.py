@@ -1,6 +1,9 @@
-"""Describes the rules by which a config keeps or drops the lines of a pod, so that the plan can apply them to the writers.
+"""Describes the rules by which a config keeps or drops the lines of a pod.
 
-Each test of a rule has three results: True, False, and None if it depends on something that the lab does not know, such as a line's text.
+The plan applies these rules to the *writers*, the lab's pods that write the test's lines, to learn
+whether the shipper would ignore them. Each parser translates its filters into a `PodTest`. A test
+has three results: True, False, and None if the result depends on something that the lab does not
+know, such as a line's text.
 """
 
 import re
@@ -8,24 +11,36 @@ import warnings
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from typing import Any, Literal, NamedTuple
+from itertools import chain
+from typing import Literal, NamedTuple
 
-from lab.logs.formats.text import Text, listed, section, sections, strings
+from lab.logs.formats.text import Text
 from lab.logs.writer_pods import CONTAINER_NAME, OWNER_KIND, WORKLOAD_NAME, WriterPods
 
-FieldKind = Literal["namespace", "label", "annotation", "namespace label", "container", "controller kind", "controller name"]
-_PATHS: dict[FieldKind, str] = {
+FieldKind = Literal[
+    "namespace",
+    "label",
+    "annotation",
+    "namespace label",
+    "container",
+    "controller kind",
+    "controller name",
+]
+_PATH_PATTERNS: dict[FieldKind, str] = {
     "namespace": r"kubernetes\.(?:namespace|namespace_name|pod_namespace)|k8s\.namespace\.name",
     "label": r"(?:kubernetes\.(?:pod_)?labels|k8s\.pod\.labels?)\.(.+)",
     "annotation": r"(?:kubernetes\.(?:pod_)?annotations|k8s\.pod\.annotations?)\.(.+)",
-    "namespace label": r"(?:kubernetes\.namespace_labels|kubernetes_namespace\.labels|k8s\.namespace\.labels?)\.(.+)",
+    "namespace label": (
+        r"(?:kubernetes\.namespace_labels|kubernetes_namespace\.labels|k8s\.namespace\.labels?)"
+        r"\.(.+)"
+    ),
     "container": r"kubernetes\.container[._]name|k8s\.container\.name",
 }
-"""These are the names that Fluent Bit, Fluentd, Vector, Filebeat and the Collector give to a pod's metadata."""
+"""Fluent Bit, Fluentd, Vector, Filebeat and the Collector give these names to a pod's metadata."""
 
 
 class Unknown(Enum):
-    """Stands for a value that the lab does not know. None stands for a value that is known to be missing."""
+    """Stands for a value that the lab does not know. None, in contrast, is known to be missing."""
 
     VALUE = "unknown"
 
@@ -40,8 +55,8 @@ class PodField(NamedTuple):
         return f"{self.kind} {self.key}".strip()
 
     def value_of(self, writers: WriterPods) -> str | None:
-        """Return the writers' value. Many programs replace the punctuation in keys, so it is ignored."""
-        entries = {
+        """Return the writers' value of this field, or None if they lack it."""
+        entries_by_kind = {
             "label": writers.all_labels,
             "annotation": writers.annotations,
             "namespace label": writers.all_namespace_labels,
@@ -49,13 +64,23 @@ class PodField(NamedTuple):
             "container": {"": CONTAINER_NAME},
             "controller kind": {"": OWNER_KIND},
             "controller name": {"": WORKLOAD_NAME},
-        }[self.kind]
-        return {with_underscores(key): value for key, value in entries.items()}.get(with_underscores(self.key))
+        }
+        entries = entries_by_kind[self.kind]
+
+        # Many programs replace the punctuation in keys, so the comparison ignores it.
+        values = {with_underscores(key): value for key, value in entries.items()}
+        return values.get(with_underscores(self.key))
 
 
 @dataclass(frozen=True, slots=True)
 class PodTest:
-    """Tests a pod. `fields` are what it looks at, and `texts` are the values and patterns with which it compares them."""
+    """Tests a pod. By default, the result is unknown.
+
+    Args:
+        holds: returns the result for the writers.
+        fields: the metadata that the test looks at.
+        texts: the values and patterns with which the test compares the fields.
+    """
 
     holds: Callable[[WriterPods], bool | None] = lambda _: None
     fields: tuple[PodField, ...] = ()
@@ -63,91 +88,95 @@ class PodTest:
 
     def negated(self) -> "PodTest":
         """Return the opposite test."""
-        return PodTest(lambda writers: None if (holds := self.holds(writers)) is None else not holds, self.fields, self.texts)
+        return PodTest(lambda writers: negate(self.holds(writers)), self.fields, self.texts)
 
 
 class PodRule(NamedTuple):
-    """Holds a setting's name with its place, and the test that the pods pass whose lines it keeps."""
+    """Holds a filter's name with its place, and the test for the pods whose lines it keeps."""
 
     title: Text
     keeps: PodTest
 
 
 def with_underscores(key: str) -> str:
-    """Return a key as Prometheus spells it."""
+    """Return a key as Prometheus spells it: "example.com/team" becomes "example_com_team"."""
     return re.sub(r"\W", "_", key)
 
 
 def pod_field(path: str) -> PodField | None:
-    """Return the metadata at a record's path, such as `$kubernetes['labels']['team']` or `.kubernetes.pod_labels.team`."""
-    dotted = re.sub(r"^(?:resource\.attributes|resource|attributes)\.", "", ".".join(re.findall(r"[^\s$.\[\]'\"]+", path)))
-    matches = ((kind, re.fullmatch(pattern, dotted)) for kind, pattern in _PATHS.items())
-    return next((PodField(kind, "".join(match.groups())) for kind, match in matches if match), None)
+    """Return the metadata at a record's path, or None if the path leads to something else.
+
+    Both `$kubernetes['labels']['team']` and `.kubernetes.pod_labels.team` are the label team.
+    """
+    dotted = ".".join(re.findall(r"[^\s$.\[\]'\"]+", path))
+    dotted = re.sub(r"^(?:resource\.attributes|resource|attributes)\.", "", dotted)
+
+    for kind, pattern in _PATH_PATTERNS.items():
+        if match := re.fullmatch(pattern, dotted):
+            return PodField(kind, key="".join(match.groups()))
+    return None
 
 
 def unknown_test(rule: str) -> PodTest:
-    """Return the test of a script or setting that the lab cannot interpret. If it names the container, it has the fields that it names."""
+    """Return the test for a script or setting that the lab cannot interpret.
+
+    If the rule names the container, the test has each kind of field that the rule names.
+    """
     if not re.search(r"(?i)container\W*_?name", rule):
         return PodTest()
-    named = [PodField(kind) for kind in _PATHS if kind in rule.lower()]
-    return PodTest(fields=tuple(named))
+    return PodTest(fields=tuple(PodField(kind) for kind in _PATH_PATTERNS if kind in rule.lower()))
 
 
 def compiled(pattern: str) -> re.Pattern[str] | None:
-    """Return a regular expression of another language, or None if Python rejects it or may read it differently."""
+    """Compile a regular expression of another language, unless Python may read it differently."""
+    has_posix_class = "[[:" in pattern
+    has_variable = "${" in pattern
+    if has_posix_class or has_variable:
+        return None
+
     with warnings.catch_warnings(action="error"):
         try:
-            return None if "[[:" in pattern or "${" in pattern else re.compile(pattern)
+            return re.compile(pattern)
         except (re.error, Warning, RecursionError, OverflowError):
             return None
 
 
+def negate(result: bool | None) -> bool | None:
+    """Return the opposite of a result. An unknown result stays unknown."""
+    return None if result is None else not result
+
+
 def all_hold(results: Iterable[bool | None]) -> bool | None:
-    """Return the conjunction of results that may be unknown."""
-    found = set(results)
-    return False if False in found else None if None in found else True
+    """Return whether all results are true. One False decides, even if others are unknown."""
+    distinct = set(results)
+    if False in distinct:
+        return False
+    return None if None in distinct else True
 
 
 def all_of(tests: Sequence[PodTest]) -> PodTest:
-    """Return the test that holds if all of these do."""
-    fields = tuple(dict.fromkeys(field for test in tests for field in test.fields))
-    texts = tuple(text for test in tests for text in test.texts)
+    """Return the test that holds if all of these tests do."""
+    fields = tuple(dict.fromkeys(chain.from_iterable(test.fields for test in tests)))
+    texts = tuple(chain.from_iterable(test.texts for test in tests))
     return PodTest(lambda writers: all_hold(test.holds(writers) for test in tests), fields, texts)
 
 
 def any_of(tests: Sequence[PodTest]) -> PodTest:
-    """Return the test that holds if one of these does."""
+    """Return the test that holds if one of these tests does."""
     return all_of([test.negated() for test in tests]).negated()
 
 
 def field_matches(path: str, pattern: str) -> PodTest:
-    """Return the test that a record has this field, and that the pattern is found in it."""
-    field, expression = pod_field(path), compiled(pattern)
-    if field is None or expression is None:
-        return PodTest(fields=(field,) if field else ())
-    return PodTest(lambda writers: (value := field.value_of(writers)) is not None and bool(expression.search(value)), (field,), (pattern,))
+    """Return the test that a record has a field at this path, in which the pattern is found."""
+    field = pod_field(path)
+    if field is None:
+        return PodTest()
+    expression = compiled(pattern)
+    if expression is None:
+        return PodTest(fields=(field,))
 
+    def holds(writers: WriterPods) -> bool:
+        value = field.value_of(writers)
+        return value is not None and bool(expression.search(value))
 
-def beats_condition(condition: Any) -> PodTest:
-    """Return the test of a condition of Filebeat, such as `{not: {equals: {kubernetes.namespace: shop}}}`."""
-    tests = []
-    for name, operand in section(condition).items():
-        if name in ("and", "or"):
-            tests.append((all_of if name == "and" else any_of)([beats_condition(one) for one in sections(operand)]))
-        elif name == "not":
-            tests.append(beats_condition(operand).negated())
-        elif name == "has_fields":
-            tests += [field_matches(path, "") for path in strings(operand)]
-        elif name in ("equals", "contains", "regexp"):
-            for path, value in _flattened(operand):
-                patterns = {"equals": f"^{re.escape(value)}$", "contains": re.escape(value), "regexp": value}
-                tests.append(field_matches(path, value if "${" in value else patterns[name]))
-        else:
-            tests.append(PodTest())
-    return all_of(tests) if tests else PodTest()
-
-
-def _flattened(tree: Any, path: str = "") -> list[tuple[str, str]]:
-    if isinstance(tree, dict):
-        return [entry for key, item in tree.items() for entry in _flattened(item, f"{path}.{key}")]
-    return [(path, str(value)) for value in listed(tree)]
+    return PodTest(holds, (field,), (pattern,))

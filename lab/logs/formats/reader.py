@@ -1,4 +1,10 @@
-"""Gives a format's parser the files, variables and arguments of the shipper's container, and collects what it finds."""
+"""Gives a parser the files, variables and arguments of a shipper's container.
+
+A parser passes each *raw* setting, as the config writes it, to a method of `Reader`, which expands
+the variables and converts the result. The parser also states the setting's *role*, such as `port`
+or `password`, so that the lab can choose a fitting value for a variable that the input leaves
+unset. The `record_*` methods collect the parser's findings in the reader's `Settings`.
+"""
 
 import posixpath
 import re
@@ -11,21 +17,25 @@ from lab.core.units import parse_duration_s
 from lab.logs.deployment import RateLimit
 from lab.logs.formats.pod_rules import PodRule, PodTest, unknown_test
 from lab.logs.formats.settings import InputFilters, LogPath, Settings
-from lab.logs.formats.text import Text, TextFile, listed, mistake, where
+from lab.logs.formats.text import Text, TextFile, list_entries, listed, mistake, where
 
 AddressRole = Literal["url", "loki_url", "otlp_url", "host"]
 Role = (
-    Literal["", "brokers", "topic", "name_part", "port", "user", "password", "mechanism", "protocol"]
-    | Literal["logs", "log_folder", "state", "tuning", "file", "pem"]
+    Literal["", "brokers", "topic", "name_part", "port", "user", "password", "mechanism"]
+    | Literal["protocol", "logs", "log_folder", "state", "tuning", "file", "pem"]
     | AddressRole
 )
-"""This says what a config uses a variable for, which decides the value that the lab gives it. A `name_part` is in an address or a topic."""
+"""A role says what a config uses a variable for. A `name_part` is in an address or a topic."""
 ADDRESS_ROLES: tuple[Role, ...] = get_args(AddressRole)
+
 FILES_MAX = 200
 """A config with more included files than this most likely includes itself."""
 TLS_PATH = re.compile(r"(?<![\w/}*.:-])/[\w./-]{1,200}\.(?:pem|crt|cer|key)\b(?![./])")
+"""This matches the absolute path of a certificate or a key."""
+
 _NUMBER = re.compile(r"[0-9]{1,12}(\.[0-9]+)?")
 _TRUE_WORDS = ("true", "on", "yes", "1")
+_DAY_S = 86_400
 
 
 class Files(Protocol):
@@ -38,14 +48,14 @@ class Files(Protocol):
         """Return whether a file that was not found could be a part of the user's image."""
 
     def missing_object(self, path: str) -> str:
-        """Return the kind and name of the Secret or ConfigMap that is mounted at a path but is not in the input, or an empty text."""
+        """Name the Secret or ConfigMap that is mounted at a path, if the input lacks it."""
 
 
 class Variables(Protocol):
     """Gives access to the variables that the container will have."""
 
     def get(self, name: Text, role: Role, default: str | None) -> str:
-        """Return a variable's value. If it is not set and has no default, choose a value for its role."""
+        """Return a variable's value. Without a value or a default, choose one for its role."""
 
     def file_content(self, path: Text, role: Role) -> str:
         """Return the content of a file that a config uses like a variable."""
@@ -57,7 +67,7 @@ class Surroundings:
 
     Args:
         kafka_only: whether the lab runs no other server, as in an experiment.
-        shipper_at: returns the description of another shipper of the input that answers at a host, or an empty text.
+        shipper_at: describes another shipper of the input that answers at a host, or returns "".
     """
 
     kafka_only: bool = False
@@ -66,9 +76,12 @@ class Surroundings:
 
 @dataclass(slots=True)
 class Reader:
-    """Holds the state of reading one config. `defined` has the variables that the config sets itself.
+    """Holds the state of reading one config.
 
-    With `prefers_working_folder`, a file is looked for in the working folder first, and then in the folder that `open` is given.
+    Args:
+        defined: the variables that the config sets itself.
+        opened: the files read so far in which the program expands variables.
+        prefers_working_folder: whether `open` tries the working folder before the given folder.
     """
 
     variable_pattern: re.Pattern[str]
@@ -85,70 +98,122 @@ class Reader:
     prefers_working_folder: bool = False
 
     def look_up_other_variables(self) -> None:
-        """Look up every variable in the opened files, so that the missing ones get values, and note the paths of certificates."""
-        for line in (line for file in self.opened for line in file.lines()):
-            self.settings.other_tls_paths += TLS_PATH.findall(self.value(Text(line.partition(" # ")[0], line.where)))
+        """Expand all opened files, so that each unset variable gets a value, and note TLS paths."""
+        for file in self.opened:
+            for line in file.lines():
+                without_comment = Text(line.partition(" # ")[0], line.where)
+                self.settings.other_tls_paths += TLS_PATH.findall(self.value(without_comment))
 
     def open(self, name: Any, folder: str = "", *, parsed: bool = True) -> list[TextFile]:
-        """Return the files that a config refers to. Only a pattern, or a file of the image, may match nothing.
+        """Return the files that a config refers to.
 
         Args:
-            name: a path or a glob pattern.
+            name: a path or a glob pattern. Only a pattern or a file of the image may match nothing.
             folder: the folder that a relative path starts in, if that is not the working folder.
             parsed: whether the program expands variables in the file.
         """
         path = self.path(name, folder)
-        if self.prefers_working_folder and "*" not in path and self._is_in_working_folder(name, path):
+        may_be_elsewhere = self.prefers_working_folder and "*" not in path
+        if may_be_elsewhere and self._is_in_working_folder(name, path):
             path = self.path(name)
-        found = self.files.find(path)
-        is_pattern = any(sign in path for sign in "*?")
-        if not found and (missing := self.files.missing_object(path)):
-            lacks, advice = f"the input lacks the {missing} that is mounted there", f"add the manifest of the {missing}: -f FILE"
-            if not is_pattern:
-                raise mistake(name, f"it refers to {path}, but {lacks}", advice)
-            self.settings.warnings.append(
-                f"No file matches {path} ({where(name) or 'the arguments'}), because {lacks}. To test them, {advice}"
-            )
-        if not found and not is_pattern and not any(fnmatchcase(path, own) for own in self.image_files):
-            if not self.files.may_be_in_image(path):
-                raise mistake(name, f"it refers to {self.value(name)}, which does not exist", "add that file, or correct its name")
-            self.settings.warnings.append(f"The lab could not check {path} ({where(name)}), which must be a part of the image.")
-        if parsed:
-            self.opened += found
-        if len(self.opened) > FILES_MAX:
-            raise mistake(name, f"the config includes itself, or more than {FILES_MAX} files", "remove the include that is repeated")
-        return found
 
-    def _is_in_working_folder(self, name: Any, other: str) -> bool:
-        """Return whether a file is mounted in the working folder, or is a part of the image there and not mounted at the other path."""
+        files = self.files.find(path)
+        if not files:
+            self._report_missing(name, path)
+
+        if parsed:
+            self.opened += files
+        if len(self.opened) > FILES_MAX:
+            cause = f"the config includes itself, or more than {FILES_MAX} files"
+            raise mistake(name, cause, "remove the include that is repeated")
+        return files
+
+    def _is_in_working_folder(self, name: Any, fallback_path: str) -> bool:
         path = self.path(name)
-        is_in_image = any(fnmatchcase(path, own) for own in self.image_files) and self.files.may_be_in_image(path)
-        return bool(self.files.find(path)) or (is_in_image and not self.files.find(other))
+        is_in_image = self._is_image_file(path) and self.files.may_be_in_image(path)
+        if self.files.find(path):
+            return True
+        return is_in_image and not self.files.find(fallback_path)
+
+    def _is_image_file(self, path: str) -> bool:
+        return any(fnmatchcase(path, pattern) for pattern in self.image_files)
+
+    def _report_missing(self, name: Any, path: str) -> None:
+        """Refuse a path that matches no file, or warn if the program may start all the same."""
+        is_pattern = "*" in path or "?" in path
+
+        if missing_object := self.files.missing_object(path):
+            cause = f"the input lacks the {missing_object} that is mounted there"
+            advice = f"add the manifest of the {missing_object}: -f FILE"
+            if not is_pattern:
+                raise mistake(name, f"it refers to {path}, but {cause}", advice)
+            place = where(name) or "the arguments"
+            warning = f"No file matches {path} ({place}), because {cause}. To test them, {advice}"
+            self.settings.warnings.append(warning)
+
+        if is_pattern or self._is_image_file(path):
+            return
+        if not self.files.may_be_in_image(path):
+            cause = f"it refers to {self.value(name)}, which does not exist"
+            raise mistake(name, cause, "add that file, or correct its name")
+        self.settings.warnings.append(
+            f"The lab could not check {path} ({where(name)}), which must be a part of the image."
+        )
 
     def value(self, raw: Any, role: Role = "", default: str = "") -> Text:
-        """Return a setting with its variables expanded, or the default if the setting is missing."""
+        """Return a setting with its variables expanded, or the default if it is missing."""
         if not isinstance(raw, str):
             return Text(default, where(raw))
-        return Text(self.variable_pattern.sub(lambda match: self._variable(match, raw, role), raw), where(raw))
+        expanded = self.variable_pattern.sub(lambda match: self._expand(match, raw, role), raw)
+        return Text(expanded, where(raw))
+
+    def _expand(self, match: re.Match[str], raw: str, role: Role) -> str:
+        # A pattern with several alternatives numbers its groups: name, name2.
+        groups = {
+            group.rstrip("0123456789"): text
+            for group, text in match.groupdict().items()
+            if text is not None
+        }
+        role = role_at(match, role)
+
+        if "file" in groups:
+            return self.variables.file_content(self.path(Text(groups["file"], where(raw))), role)
+        if "name" not in groups:  # The match is an escaped dollar sign.
+            return match[0][1:]
+        name = groups["name"]
+        if name not in self.defined:
+            return self.variables.get(Text(name, where(raw)), role, groups.get("default"))
+
+        # A definition may refer to the container's variable of the same name.
+        definition = self.defined.pop(name)
+        value = self.value(definition, role)
+        self.defined[name] = definition
+        return value
 
     def values(self, raw: Any, role: Role = "") -> list[Text]:
         """Return the entries of a list, or of a text with commas."""
-        expanded = (self.value(item, role) for item in listed(raw))
-        return [Text(entry, text.where) for text in expanded for part in text.split(",") if (entry := part.strip(" \t\n\"'[]"))]
+        entries = []
+        for item in listed(raw):
+            text = self.value(item, role)
+            entries += list_entries(text.split(","), text.where)
+        return entries
 
     def flag(self, raw: Any, *, default: bool = False) -> bool:
-        """Return a boolean setting."""
-        return self.value(raw, "tuning").lower() in _TRUE_WORDS if isinstance(raw, str) else default
+        """Return a boolean setting, or the default if it is missing."""
+        if not isinstance(raw, str):
+            return default
+        return self.value(raw, "tuning").lower() in _TRUE_WORDS
 
     def seconds(self, raw: Any, default: float, unit_s: float = 1.0) -> float:
-        """Return a duration. A plain number counts in `unit_s`."""
+        """Return a duration such as "5m" in seconds. A plain number counts in `unit_s`."""
         text = self.value(raw, "tuning").strip()
         if _NUMBER.fullmatch(text):
             return float(text) * unit_s
         if text.endswith("d") and _NUMBER.fullmatch(text[:-1]):
-            return float(text[:-1]) * 86_400
-        parsed = parse_duration_s(text)
-        return default if parsed is None else parsed
+            return float(text[:-1]) * _DAY_S
+
+        duration_s = parse_duration_s(text)
+        return default if duration_s is None else duration_s
 
     def number(self, raw: Any, default: float) -> float:
         """Return a setting that is a plain number, or the default for anything else."""
@@ -156,90 +221,103 @@ class Reader:
         return float(text) if _NUMBER.fullmatch(text) else default
 
     def port(self, raw: Any, default: int | None = None) -> int | None:
-        """Return the port of a setting that is a port or an address."""
+        """Return the port of a setting such as "2020" or "0.0.0.0:2020"."""
         match = re.search(r"(?:^|:)([0-9]{1,5})$", self.value(raw))
         return int(match[1]) if match else default
 
     def path(self, raw: Any, folder: str = "", role: Role = "") -> Text:
-        """Return a setting as an absolute path."""
-        path = posixpath.normpath(posixpath.join(folder or self.working_folder, self.value(raw, role)))
-        return Text("/" + path.lstrip("/"), where(raw))
-
-    def reads_files(
-        self, patterns: Iterable[Any], excluded: Iterable[Any] = (), discovery_s: float = 0.0, filters: InputFilters | None = None
-    ) -> None:
-        """Record a file input."""
-        paths = [self.path(pattern, role="logs") for pattern in patterns]
-        skipped = tuple(self.value(pattern) for pattern in excluded)
-        self.settings.log_paths += [LogPath(path, skipped, filters or InputFilters()) for path in paths]
-        self.settings.discovery_s = max(self.settings.discovery_s, discovery_s)
-
-    def keeps_state(self, *, folder: Any = None, file: Any = None) -> None:
-        """Record a folder or a file with offsets or buffers."""
-        for raw, paths in ((folder, self.settings.state_folders), (file, self.settings.state_files)):
-            if raw and isinstance(raw, str):
-                paths.append(str(self.path(raw, role="state")))
-
-    def holds_lines(self, seconds: float) -> None:
-        """Record for how long a step holds a line back."""
-        self.settings.flush_s = max(self.settings.flush_s, seconds)
-
-    def pauses_between_retries(self, seconds: float) -> None:
-        """Record the longest pause between the retries of an output."""
-        self.settings.retry_pause_s = max(self.settings.retry_pause_s, seconds)
-
-    def drops_lines(self, what: str, place: Any, rule: Any = "", *, samples: bool = False, keeps: PodTest | None = None) -> None:
-        """Record a setting that drops lines on purpose.
-
-        `rule` has its options, `samples` says that it may be a sampler, and `keeps` tests whether it keeps a pod's lines.
-        """
-        self.settings.filters.append(f"The {what} ({where(place)}) can drop lines on purpose.")
-        self.settings.samples |= samples
-        keeps = keeps or unknown_test(str(rule))
-        if keeps.fields or re.search(r"(?i)namespace|label|annotation", str(rule)):
-            self.settings.pod_rules.append(PodRule(Text(what, where(place)), keeps))
-
-    def limits_rate(self, lines: float, window_s: float) -> None:
-        """Record a filter that lets this many lines pass in each window."""
-        if lines > 0 and window_s > 0:
-            self.settings.rate_limits.append(RateLimit(lines / window_s, window_s))
+        """Return a setting as an absolute path. `folder` defaults to the working folder."""
+        path = posixpath.join(folder or self.working_folder, self.value(raw, role))
+        return Text("/" + posixpath.normpath(path).lstrip("/"), where(raw))
 
     def options(self, *names: str) -> list[str]:
         """Return the values of these options on the container's command line."""
         return list(option_values(self.arguments, names))
 
-    def _variable(self, match: re.Match[str], raw: str, role: Role) -> str:
-        groups = {group.rstrip("0123456789"): text for group, text in match.groupdict().items() if text is not None}
-        role = role_at(match, role)
-        if "file" in groups:
-            return self.variables.file_content(self.path(Text(groups["file"], where(raw))), role)
-        if "name" not in groups:  # It is an escaped dollar sign.
-            return match[0][1:]
-        name = groups["name"]
-        if name in self.defined:
-            own = self.defined.pop(name)  # A definition may refer to the variable of the same name.
-            value = self.value(own, role)
-            self.defined[name] = own
-            return value
-        return self.variables.get(Text(name, where(raw)), role, groups.get("default"))
+    def record_file_input(
+        self,
+        patterns: Iterable[Any],
+        excluded: Iterable[Any] = (),
+        discovery_s: float = 0.0,
+        filters: InputFilters | None = None,
+    ) -> None:
+        """Record an input that reads files, and notices a new file within `discovery_s`."""
+        paths = [self.path(pattern, role="logs") for pattern in patterns]
+        skipped = tuple(self.value(pattern) for pattern in excluded)
+        for path in paths:
+            self.settings.log_paths.append(LogPath(path, skipped, filters or InputFilters()))
+        self.settings.discovery_s = max(self.settings.discovery_s, discovery_s)
+
+    def record_state(self, *, folder: Any = None, file: Any = None) -> None:
+        """Record a folder or a file with offsets or buffers, unless the setting is missing."""
+        if folder and isinstance(folder, str):
+            self.settings.state_folders.append(str(self.path(folder, role="state")))
+        if file and isinstance(file, str):
+            self.settings.state_files.append(str(self.path(file, role="state")))
+
+    def record_flush_delay(self, seconds: float) -> None:
+        """Record for how long a step holds a line back."""
+        self.settings.flush_s = max(self.settings.flush_s, seconds)
+
+    def record_retry_pause(self, seconds: float) -> None:
+        """Record the longest pause between the retries of an output."""
+        self.settings.retry_pause_s = max(self.settings.retry_pause_s, seconds)
+
+    def record_filter(
+        self,
+        title: str,
+        place: Any,
+        rule: Any = "",
+        *,
+        samples: bool = False,
+        keeps: PodTest | None = None,
+    ) -> None:
+        """Record a setting that drops lines on purpose.
+
+        Args:
+            title: the filter's name in messages, such as "filter grep".
+            place: a value that knows the filter's file and line.
+            rule: the filter's options or code, which are searched for a pod's metadata.
+            samples: whether the filter may be a sampler.
+            keeps: tests whether the filter keeps a pod's lines, if the parser can tell.
+        """
+        self.settings.filters.append(f"The {title} ({where(place)}) can drop lines on purpose.")
+        self.settings.samples |= samples
+
+        keeps = keeps or unknown_test(str(rule))
+        if keeps.fields or re.search(r"(?i)namespace|label|annotation", str(rule)):
+            self.settings.pod_rules.append(PodRule(Text(title, where(place)), keeps))
+
+    def record_rate_limit(self, lines: float, window_s: float) -> None:
+        """Record a filter that lets this many lines pass in each window."""
+        if lines > 0 and window_s > 0:
+            self.settings.rate_limits.append(RateLimit(lines / window_s, window_s))
 
 
 def role_at(match: re.Match[str], role: Role) -> Role:
-    """Return the role of a variable that may be only a part of a setting."""
-    first = match.string[max(match.start() - 1, 0) : match.start()] in ("", ",", " ", '"', "'", "[")
-    last = match.string[match.end() : match.end() + 1] in ("", ",", " ", '"', "'", "]")
-    if role in ADDRESS_ROLES and not (first and last):
-        rest = match.string[match.end() :]
-        if rest.startswith("@"):
+    """Return the role of a matched variable, which may be only a part of a setting with `role`.
+
+    In the URL "http://${HOST}:${PORT}", the first variable is a `name_part` and the second a port.
+    """
+    setting = match.string
+    start, end = match.span()
+    starts_entry = setting[max(start - 1, 0) : start] in ("", ",", " ", '"', "'", "[")
+    ends_entry = setting[end : end + 1] in ("", ",", " ", '"', "'", "]")
+    is_whole_entry = starts_entry and ends_entry
+
+    if role in ADDRESS_ROLES and not is_whole_entry:
+        if setting.startswith("@", end):
             return "password"
-        if match.string[: match.start()].endswith(":") and (last or rest.startswith("/")):
+        precedes_path = setting.startswith("/", end)
+        if setting.endswith(":", 0, start) and (ends_entry or precedes_path):
             return "port"
-        return "url" if first and rest.startswith("/") else "name_part"
-    if role in ("brokers", "topic") and not (first and last):
+        return "url" if starts_entry and precedes_path else "name_part"
+
+    if role in ("brokers", "topic") and not is_whole_entry:
         return "name_part"
-    if role in ("logs", "log_folder", "state", "file") and not first:
+    if role in ("logs", "log_folder", "state", "file") and not starts_entry:
         return ""
-    return "log_folder" if role == "logs" and not last else role
+    return "log_folder" if role == "logs" and not ends_entry else role
 
 
 def option_values(arguments: Sequence[str], names: Sequence[str]) -> Iterator[str]:

@@ -1,23 +1,44 @@
-"""Finds the rules by which Alloy and Promtail select pods, and applies them as Prometheus's relabeling does.
+"""Finds the rules by which Alloy and Promtail select pods, and applies them to the writers.
 
-A route is the list of rules between the discovery of pods and one reader of logs. A pod's lines arrive if all rules of some route keep it.
+Both programs use Prometheus's *relabeling*. The discovery gives each pod labels such as
+`__meta_kubernetes_namespace`, and each rule in turn changes the labels, or keeps or drops the pod.
+Here, a *route* is the list of rules between the discovery of pods and one reader of logs. A pod's
+lines arrive if all rules of some route keep the pod.
 """
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.formats.pod_rules import FieldKind, PodField, PodRule, PodTest, compiled, with_underscores
-from lab.logs.formats.text import NESTING_MAX, Text, TextFile, listed, section, sections, strings, where, yaml_tree
+from lab.logs.formats.alloy_syntax import COMPUTED, Block, parse_into
+from lab.logs.formats.pod_rules import (
+    FieldKind,
+    PodField,
+    PodRule,
+    PodTest,
+    compiled,
+    with_underscores,
+)
+from lab.logs.formats.text import (
+    Text,
+    TextFile,
+    listed,
+    section,
+    sections,
+    strings,
+    where,
+    yaml_tree,
+)
 from lab.logs.writer_pods import WriterPods
 
-Rule = Mapping[str, Any]
-"""This is a rule as Promtail writes it. A value that Alloy computes is `_COMPUTED`."""
-_COMPUTED = "${computed}"
+_Rule = Mapping[str, Any]
+"""This is a rule as Promtail writes it: {"source_labels": [...], "regex": ..., "action": ...}."""
+_Labels = dict[str, str | None]
+"""These are a pod's labels during relabeling. An unknown value is None."""
+
 _META = "__meta_kubernetes_"
 _META_FIELDS: dict[str, FieldKind] = {
     "namespace": "namespace",
@@ -27,184 +48,224 @@ _META_FIELDS: dict[str, FieldKind] = {
     "pod_controller_kind": "controller kind",
     "pod_controller_name": "controller name",
 }
-_PRESENT = re.compile(rf"{_META}pod_(label|annotation)present_(.+)")
+_PRESENCE_LABEL = re.compile(rf"{_META}pod_(label|annotation)present_(.+)")
 _POD_LOGS = re.compile(r"/log/(?:pods|containers|\*)")
-_ALLOY_TOKEN = re.compile(r'(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|`[^`]*`|[\w.]+|\n|\S')
-_ROUTES_MAX, _COMPONENTS_MAX = 50, 10
+_EQUALITY_SELECTOR = re.compile(r"(?:^|,)\s*([\w./-]+)\s*==?\s*([\w.-]+)\s*(?=,|$)")
+_OPAQUE_SOURCE = re.compile(
+    r"import\.|remotecfg|loki\.source\.(?:podlogs|docker)|otelcol\.receiver\.file"
+)
+"""These blocks of Alloy may read the pods' logs by rules that the lab cannot follow."""
+_ROUTES_MAX = 50
+_COMPONENTS_PER_ROUTE_MAX = 10
 
 
 def relabeling_routes(files: Iterable[TextFile]) -> list[list[PodRule]]:
-    """Return the routes of all configs among these files. A route that the lab cannot follow has no rules."""
-    root, routes = _Block(Text("")), []
+    """Return the routes of all configs among these files. One that is unclear has no rules."""
+    alloy_config = Block(Text(""))
+    routes: list[list[_Rule]] = []
     for file in files:
         if "loki.source." in file.text or "discovery." in file.text:
-            _parse_alloy(file, root)
+            parse_into(alloy_config, file)
         if re.search(r"(?m)^scrape_configs:", file.text):
             with suppress(Refused):
-                routes += [route for job in sections(section(yaml_tree(file)).get("scrape_configs")) for route in _promtail_routes(job)]
-    return [list(_pod_rules(route)) for route in [*routes, *_alloy_routes(root)]]
+                routes += _promtail_routes(section(yaml_tree(file)))
+
+    routes += _alloy_routes(alloy_config)
+    return [list(_pod_rules(route)) for route in routes]
 
 
-def _promtail_routes(job: Rule) -> Iterator[list[Rule]]:
-    if any(map(_POD_LOGS.search, strings(job.get("static_configs")))):
-        yield []
-    for discovery in (one for one in sections(job.get("kubernetes_sd_configs")) if one.get("role") == "pod"):
-        namespaces = section(discovery, "namespaces").get("names")
-        yield [*_discovery_rules(namespaces, sections(discovery.get("selectors"))), *sections(job.get("relabel_configs"))]
+def _promtail_routes(config: dict[str, Any]) -> Iterator[list[_Rule]]:
+    for job in sections(config.get("scrape_configs")):
+        if any(map(_POD_LOGS.search, strings(job.get("static_configs")))):
+            yield []
+
+        for discovery in sections(job.get("kubernetes_sd_configs")):
+            if discovery.get("role") == "pod":
+                namespaces = section(discovery, "namespaces").get("names")
+                limits = _discovery_rules(namespaces, sections(discovery.get("selectors")))
+                yield [*limits, *sections(job.get("relabel_configs"))]
 
 
-def _discovery_rules(namespaces: Any, selectors: Sequence[Rule]) -> Iterator[Rule]:
-    """Yield the limits of a discovery as rules. Of a label selector, only the requirements that a label has one value count."""
+def _discovery_rules(namespaces: Any, selectors: Sequence[_Rule]) -> Iterator[_Rule]:
+    """Yield the limits of a discovery as rules. In a selector, only KEY=VALUE counts."""
     if names := list(strings(namespaces)):
-        yield {"source_labels": [f"{_META}namespace"], "regex": "|".join(names), "action": Text("keep", where(names))}
-    for selector in (text for one in selectors for text in strings(one.get("label"))):
-        for key, value in re.findall(r"(?:^|,)\s*([\w./-]+)\s*==?\s*([\w.-]+)\s*(?=,|$)", selector):
-            yield {"source_labels": [f"{_META}pod_label_{key}"], "regex": re.escape(value), "action": Text("keep", where(selector))}
+        yield _keep_rule(f"{_META}namespace", "|".join(names), where(names))
+
+    for selector in strings([entry.get("label") for entry in selectors]):
+        for key, value in _EQUALITY_SELECTOR.findall(selector):
+            yield _keep_rule(f"{_META}pod_label_{key}", re.escape(value), where(selector))
 
 
-@dataclass(slots=True)
-class _Block:
-    """Holds a block of Alloy's syntax, with the tokens of each attribute."""
-
-    kind: Text
-    label: str = ""
-    attributes: dict[str, list[Text]] = field(default_factory=dict)
-    children: list["_Block"] = field(default_factory=list)
-
-    def values(self, kind: str) -> list[Rule]:
-        """Return the attributes of its blocks of this kind."""
-        blocks = (block for block in self.children if block.kind == kind)
-        return [{Text(name, one.kind.where): _literal(tokens) for name, tokens in one.attributes.items()} for one in blocks]
+def _keep_rule(label: str, regex: str, place: str) -> _Rule:
+    return {"source_labels": [label], "regex": regex, "action": Text("keep", place)}
 
 
-def _parse_alloy(file: TextFile, root: _Block) -> None:
-    stack, statement, depth, line = [root], list[Text](), 0, 1
-    for match in _ALLOY_TOKEN.finditer(file.text + "\n"):
-        word, line = Text(match[0], file.at(line)), line + match[0].count("\n")
-        is_attribute = statement[1:2] == ["="]
-        if word.startswith(("//", "/*")) or (word == "\n" and depth):
-            continue
-        if word == "{" and statement and not is_attribute and len(stack) < NESTING_MAX:
-            stack[-1].children.append(_Block(statement[0], "".join(statement[1:2]).strip('"')))
-            stack, statement = [*stack, stack[-1].children[-1]], []
-        elif word in ("\n", "}") and not depth:
-            if is_attribute:
-                stack[-1].attributes[statement[0]] = statement[2:]
-            stack, statement = stack[:-1] if word == "}" and len(stack) > 1 else stack, []
-        else:
-            depth = max(0, depth + (word in ("(", "[", "{")) - (word in (")", "]", "}")))
-            statement.append(word)
-
-
-def _literal(tokens: Sequence[Text]) -> Any:
-    """Return the text or the list of texts that these tokens spell."""
-    items = [token for token in tokens if token not in ("[", ",", "]")]
-    if not all(len(token) > 1 and token[0] in '"`' for token in items):
-        return _COMPUTED
-    texts = [Text(one[1:-1] if one[0] == "`" else re.sub(r'\\(["\\])', r"\1", one[1:-1]), one.where) for one in items]
-    return texts[0] if len(tokens) == len(texts) == 1 else texts
-
-
-def _alloy_routes(scope: _Block) -> Iterator[list[Rule]]:
+def _alloy_routes(scope: Block) -> Iterator[list[_Rule]]:
     components = {f"{block.kind}.{block.label}": block for block in scope.children}
     for block in scope.children:
         if block.kind == "declare":
             yield from _alloy_routes(block)
         elif block.kind in ("loki.source.file", "loki.source.kubernetes"):
-            yield from _routes_to(block, components, _COMPONENTS_MAX)
-        elif re.match(r"import\.|remotecfg|loki\.source\.(?:podlogs|docker)|otelcol\.receiver\.file", block.kind):
+            yield from _routes_to(block, components, _COMPONENTS_PER_ROUTE_MAX)
+        elif _OPAQUE_SOURCE.match(block.kind):
             yield []
 
 
-def _routes_to(block: _Block, components: Mapping[str, _Block], steps_left: int) -> list[list[Rule]]:
+def _routes_to(block: Block, components: Mapping[str, Block], steps_left: int) -> list[list[_Rule]]:
+    """Follow a component's targets back to the discoveries, and collect the rules on the way."""
     if block.kind == "discovery.kubernetes":
-        names = [one.get("names") for one in block.values("namespaces")]
-        finds_pods = _literal(block.attributes.get("role", [])) == "pod"
-        return [list(_discovery_rules(names, block.values("selectors")))] if finds_pods else []
-    tokens = block.attributes.get("targets") or block.attributes.get("path_targets") or []
-    routes: list[list[Rule]] = [[]] if not tokens or any(map(_POD_LOGS.search, tokens)) else []
-    for name in dict.fromkeys(token.rpartition(".")[0] for token in tokens if re.fullmatch(r"\w+(?:\.\w+){2,}", token)):
-        routes += _routes_to(components[name], components, steps_left - 1) if name in components and steps_left else [[]]
-    return [[*route, *block.values("rule")] for route in routes[:_ROUTES_MAX]]
+        if block.value("role") != "pod":
+            return []
+        namespaces = [entry.get("names") for entry in block.values_of_children("namespaces")]
+        return [list(_discovery_rules(namespaces, block.values_of_children("selectors")))]
+
+    targets = block.attributes.get("targets") or block.attributes.get("path_targets") or []
+    routes: list[list[_Rule]] = []
+    if not targets or any(map(_POD_LOGS.search, targets)):
+        routes.append([])
+
+    # A reference such as discovery.relabel.pods.output is a component's name and one more word.
+    references = (token for token in targets if re.fullmatch(r"\w+(?:\.\w+){2,}", token))
+    for name in dict.fromkeys(reference.rpartition(".")[0] for reference in references):
+        if name in components and steps_left:
+            routes += _routes_to(components[name], components, steps_left - 1)
+        else:
+            routes.append([])
+
+    rules = block.values_of_children("rule")
+    return [[*route, *rules] for route in routes[:_ROUTES_MAX]]
 
 
-def _pod_rules(route: Sequence[Rule]) -> Iterator[PodRule]:
-    """Yield the rules that keep or drop, each with the metadata from which earlier rules have made its labels."""
+def _pod_rules(route: Sequence[_Rule]) -> Iterator[PodRule]:
+    """Yield the rules that keep or drop a pod by its metadata.
+
+    Such a rule may look at a label that earlier rules have made, so each label's origin is tracked.
+    """
     origins: dict[str, list[PodField]] = {}
-    texts: list[str] = []
+    patterns: list[str] = []
     for index, rule in enumerate(route):
+        patterns.insert(0, str(rule.get("regex") or ""))
+        fields = []
+        for label in _source_labels(rule):
+            if origins.get(label):
+                fields += origins[label]
+            elif field := _discovered_field(label) or _mapped_field(label, route[:index]):
+                fields.append(field)
+
         action = _action(rule)
-        fields = [
-            one for name in _sources(rule) for one in origins.get(name) or filter(None, [_field(name) or _mapped(name, route[:index])])
-        ]
-        texts.insert(0, str(rule.get("regex") or ""))
         if action in ("keep", "drop") and fields:
             title = Text(f"{action} rule", where(rule) or where(rule["action"]))
-            yield PodRule(title, PodTest(partial(_keeps, route[: index + 1]), tuple(dict.fromkeys(fields)), tuple(texts)))
+            keeps = partial(_last_rule_keeps, route[: index + 1])
+            yield PodRule(title, PodTest(keeps, tuple(dict.fromkeys(fields)), tuple(patterns)))
         elif target := rule.get("target_label"):
-            origins[str(target)] = [*origins.get(str(target), ()), *fields]
+            origins.setdefault(str(target), []).extend(fields)
 
 
-def _action(rule: Rule) -> str:
+def _action(rule: _Rule) -> str:
     return str(rule.get("action") or "replace").lower()
 
 
-def _sources(rule: Rule) -> list[str]:
-    return [str(name) for name in listed(rule.get("source_labels"))]
+def _source_labels(rule: _Rule) -> list[str]:
+    return [str(label) for label in listed(rule.get("source_labels"))]
 
 
-def _field(name: str) -> PodField | None:
-    for pattern, kind in _META_FIELDS.items():
-        if match := re.fullmatch(_META + pattern, _PRESENT.sub(rf"{_META}pod_\1_\2", name)):
-            return PodField(kind, re.sub(r"^app_kubernetes_io_", "app.kubernetes.io/", "".join(match.groups())).replace("/part_", "/part-"))
-    return None
-
-
-def _mapped(name: str, earlier: Sequence[Rule]) -> PodField | None:
-    """Return the pod's label that `labelmap` has copied to this name."""
-    copies = any(_action(rule) == "labelmap" and str(rule.get("regex")).startswith(f"{_META}pod_label_(") for rule in earlier)
-    return _field(f"{_META}pod_label_{name}") if copies and not name.startswith("__") else None
-
-
-def _keeps(rules: Sequence[Rule], writers: WriterPods) -> bool | None:
-    """Return whether the last of these rules keeps the writers. A label whose value is unknown is None."""
-    labels: dict[str, str | None] = {}
-    for kind, entries in (("label", writers.all_labels), ("annotation", writers.annotations)):
-        labels |= {f"{_META}pod_{kind}_{with_underscores(key)}": value for key, value in entries.items()}
-    for rule in rules[:-1]:
-        labels |= _changes(rule, labels, writers)
-    text, expression = _source_text(rules[-1], labels, writers), _expression(rules[-1])
-    return None if text is None or expression is None else bool(expression.fullmatch(text)) == (_action(rules[-1]) == "keep")
-
-
-def _changes(rule: Rule, labels: Mapping[str, str | None], writers: WriterPods) -> dict[str, str | None]:
-    action, expression, text = _action(rule), _expression(rule), _source_text(rule, labels, writers)
-    if action == "labelmap" and expression:
-        return {_replacement(rule, match): value for name, value in labels.items() if (match := expression.fullmatch(name))}
-    if not (target := str(rule.get("target_label") or "")) or action.endswith("equal"):
-        return {}
-    if action != "replace" or text is None or expression is None or rule.get("replacement") == _COMPUTED:
-        return {target: None}
-    return {target: _replacement(rule, match)} if (match := expression.fullmatch(text)) else {}
-
-
-def _expression(rule: Rule) -> re.Pattern[str] | None:
+def _regex(rule: _Rule) -> re.Pattern[str] | None:
     return compiled(str(rule.get("regex", "(.*)") or ""))
 
 
-def _replacement(rule: Rule, match: re.Match[str]) -> str:
-    groups = {str(number): text for number, text in enumerate((match[0], *match.groups()))} | match.groupdict()
-    return re.sub(r"\$\{(\w+)\}|\$(\w+)", lambda name: groups.get(name[1] or name[2]) or "", str(rule.get("replacement", "$1") or ""))
+def _discovered_field(label: str) -> PodField | None:
+    """Return the metadata from which the discovery makes a label."""
+    label = _PRESENCE_LABEL.sub(rf"{_META}pod_\1_\2", label)
+    for pattern, kind in _META_FIELDS.items():
+        if match := re.fullmatch(_META + pattern, label):
+            # The discovery has replaced all punctuation. Restore that of the well-known labels.
+            key = re.sub(r"^app_kubernetes_io_", "app.kubernetes.io/", "".join(match.groups()))
+            return PodField(kind, key.replace("/part_", "/part-"))
+    return None
 
 
-def _source_text(rule: Rule, labels: Mapping[str, str | None], writers: WriterPods) -> str | None:
-    values = [labels[name] if name in labels else _discovered(name, writers) for name in _sources(rule)]
-    return None if None in values else str(rule.get("separator", ";") or "").join(map(str, values))
+def _mapped_field(label: str, earlier_rules: Sequence[_Rule]) -> PodField | None:
+    """Return the pod's label that an earlier `labelmap` has copied to this name."""
+    if label.startswith("__"):
+        return None
+    for rule in earlier_rules:
+        if _action(rule) == "labelmap" and str(rule.get("regex")).startswith(f"{_META}pod_label_("):
+            return _discovered_field(f"{_META}pod_label_{label}")
+    return None
 
 
-def _discovered(name: str, writers: WriterPods) -> str | None:
-    """Return a label that no rule has set. Those of the discovery that the lab does not model are unknown."""
-    if found := _field(name):
-        value = found.value_of(writers)
-        return "" if value is None else "true" if _PRESENT.fullmatch(name) else value
-    return None if name.startswith(("__meta_", "__address__", _COMPUTED)) else ""
+def _last_rule_keeps(rules: Sequence[_Rule], writers: WriterPods) -> bool | None:
+    """Relabel the writers by the earlier rules, and return whether the last rule keeps them."""
+    labels: _Labels = {}
+    for kind, entries in (("label", writers.all_labels), ("annotation", writers.annotations)):
+        for key, value in entries.items():
+            labels[f"{_META}pod_{kind}_{with_underscores(key)}"] = value
+
+    *earlier_rules, last_rule = rules
+    for rule in earlier_rules:
+        labels |= _changed_labels(rule, labels, writers)
+
+    text = _source_text(last_rule, labels, writers)
+    regex = _regex(last_rule)
+    if text is None or regex is None:
+        return None
+    matches = bool(regex.fullmatch(text))
+    return matches if _action(last_rule) == "keep" else not matches
+
+
+def _changed_labels(rule: _Rule, labels: _Labels, writers: WriterPods) -> _Labels:
+    action = _action(rule)
+    regex = _regex(rule)
+    if action == "labelmap" and regex:
+        copies = {}
+        for name, value in labels.items():
+            if match := regex.fullmatch(name):
+                copies[_replacement(rule, match)] = value
+        return copies
+
+    # The actions keepequal and dropequal only read their target.
+    target = str(rule.get("target_label") or "")
+    if not target or action.endswith("equal"):
+        return {}
+
+    text = _source_text(rule, labels, writers)
+    is_modelled = action == "replace" and rule.get("replacement") != COMPUTED
+    if not is_modelled or text is None or regex is None:
+        return {target: None}
+    match = regex.fullmatch(text)
+    return {target: _replacement(rule, match)} if match else {}
+
+
+def _replacement(rule: _Rule, match: re.Match[str]) -> str:
+    """Return a rule's replacement, with the match's groups in place of `$1` or `${name}`."""
+    numbered = {str(number): text for number, text in enumerate((match[0], *match.groups()))}
+    groups = numbered | match.groupdict()
+
+    def group_text(reference: re.Match[str]) -> str:
+        return groups.get(reference[1] or reference[2]) or ""
+
+    return re.sub(r"\$\{(\w+)\}|\$(\w+)", group_text, str(rule.get("replacement", "$1") or ""))
+
+
+def _source_text(rule: _Rule, labels: _Labels, writers: WriterPods) -> str | None:
+    """Return the joined values of a rule's source labels, or None if one is unknown."""
+    values = []
+    for label in _source_labels(rule):
+        value = labels[label] if label in labels else _discovered_value(label, writers)
+        if value is None:
+            return None
+        values.append(value)
+    return str(rule.get("separator", ";") or "").join(values)
+
+
+def _discovered_value(label: str, writers: WriterPods) -> str | None:
+    """Return the value of a label that no rule has set. A missing label is empty."""
+    field = _discovered_field(label)
+    if field is None:
+        # The discovery sets more labels than the lab models.
+        return None if label.startswith(("__meta_", "__address__", COMPUTED)) else ""
+
+    value = field.value_of(writers)
+    if value is None:
+        return ""
+    return "true" if _PRESENCE_LABEL.fullmatch(label) else value

@@ -1,77 +1,136 @@
-"""Reads the `input` and `action` statements of an rsyslog config. The directives that start with `$` are not read."""
+"""Reads the configs of rsyslog.
+
+A regular expression finds the statements `input`, `action`, `global` and `include`, such as
+`action(type="omkafka" broker=["a", "b"])`. The parameter `type` names the module. Everything else
+is skipped, also the older directives that start with `$`.
+"""
 
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from functools import partial
 
+from lab.logs.formats import http, kafka
 from lab.logs.formats.format import Format
-from lab.logs.formats.http import HttpOutput, add_http_output, header_lines
-from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import Text, TextFile
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.urls import Url
 
 _STRING = r"\"(?:\\.|[^\"\\])*+\"|`[^`]*`"
-_STATEMENT = re.compile(rf"#.*|{_STRING}|\b(?P<kind>input|action|global|include)\((?P<body>(?:{_STRING}|#.*|[^()\"`#])*+)\)")
+_STATEMENT = re.compile(
+    rf"#.*|{_STRING}"  # Comments and strings match too, so that no statement is found in them.
+    rf"|\b(?P<kind>input|action|global|include)\((?P<body>(?:{_STRING}|#.*|[^()\"`#])*+)\)"
+)
 _PARAMETER = re.compile(rf"\b([\w.]+)\s*=\s*({_STRING}|\[(?:{_STRING}|[\s,])*+\])")
+
+
+@dataclass(frozen=True, slots=True)
+class _Statement:
+    """Holds a statement, with all values of each parameter by its name in lower case."""
+
+    kind: str
+    lists: dict[str, list[Text]]
+
+    @property
+    def parameters(self) -> dict[str, Text]:
+        """Return the first value of each parameter."""
+        return {name: values[0] for name, values in self.lists.items() if values}
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
     for file in reader.open(paths[-1]):
-        for kind, parameters in _statements(reader, file):
-            first = {name: values[0] for name, values in parameters.items() if values}
-            module = first.get("type", Text(""))
-            if module == "imfile":
-                reader.reads_files(parameters.get("file", []))
-            elif module == "omkafka":
-                _kafka(reader, first, parameters)
-            elif module and kind == "input":
-                reader.settings.other_inputs.append(module)
-            elif module and module != "omfile":
-                add_http_output(reader, module, first, partial(_http, reader, first, parameters))
-            reader.keeps_state(folder=first.get("workdirectory"))
+        for statement in _parse(reader, file):
+            if module := statement.parameters.get("type"):
+                _read_module(reader, module, statement)
+            reader.record_state(folder=statement.parameters.get("workdirectory"))
 
 
-def _statements(reader: Reader, file: TextFile) -> Iterator[tuple[str, dict[str, list[Text]]]]:
+def _parse(reader: Reader, file: TextFile) -> Iterator[_Statement]:
+    """Yield the statements of a file, with those of the included files in their places."""
     line = 1
     position = 0
-    for match in (match for match in _STATEMENT.finditer(file.text) if match["kind"]):
-        line, position = line + file.text.count("\n", position, match.start()), match.start()
-        parameters = {
-            name.lower(): [
-                Text(value.removeprefix("`echo ")[:-1].removeprefix('"'), file.at(line)) for value in re.findall(_STRING, values)
-            ]
-            for name, values in _PARAMETER.findall(match["body"])
-        }
-        for name in parameters.get("file", []) if match["kind"] == "include" else ():
-            yield from (found for other in reader.open(name, posixpath.dirname(file.path)) for found in _statements(reader, other))
-        yield match["kind"], parameters
+    for match in _STATEMENT.finditer(file.text):
+        if not match["kind"]:
+            continue
+        line += file.text.count("\n", position, match.start())
+        position = match.start()
+        statement = _Statement(match["kind"], _parse_parameters(match["body"], file.at(line)))
+
+        if statement.kind == "include":
+            for name in statement.lists.get("file", []):
+                for included in reader.open(name, posixpath.dirname(file.path)):
+                    yield from _parse(reader, included)
+        yield statement
 
 
-def _http(reader: Reader, first: dict[str, Text], parameters: dict[str, list[Text]]) -> HttpOutput | None:
-    if first["type"] not in ("omelasticsearch", "omhttp"):
+def _parse_parameters(body: str, place: str) -> dict[str, list[Text]]:
+    lists = {}
+    for name, value in _PARAMETER.findall(body):
+        lists[name.lower()] = [Text(_unquote(item), place) for item in re.findall(_STRING, value)]
+    return lists
+
+
+def _unquote(string: str) -> str:
+    """Return the content of "text", or the variable in `echo $NAME`."""
+    return string.removeprefix("`echo ")[:-1].removeprefix('"')
+
+
+def _read_module(reader: Reader, module: Text, statement: _Statement) -> None:
+    if module == "imfile":
+        reader.record_file_input(statement.lists.get("file", []))
+    elif module == "omkafka":
+        _read_kafka_action(reader, module, statement)
+    elif statement.kind == "input":
+        reader.settings.other_inputs.append(module)
+    elif module != "omfile":
+        read = partial(_http_output, reader, module, statement)
+        http.add_http_output(reader, module, statement.parameters, read)
+
+
+def _http_output(reader: Reader, module: Text, action: _Statement) -> http.HttpOutput | None:
+    parameters = action.parameters
+    if module == "omhttp":
+        path = "/" + reader.value(parameters.get("restpath"))
+        kind = Url("", path=path).kind_by_path or "json"
+        default_port = 443
+    elif module == "omelasticsearch":
+        kind = "opensearch"
+        default_port = 9200
+    else:
         return None
-    is_http = first["type"] == "omhttp"
-    kind = (Url("", path=f"/{reader.value(first.get('restpath'))}").kind_by_path or "json") if is_http else "opensearch"
-    port = reader.port(reader.value(first.get("serverport"), "port"), 443 if is_http else 9200)
-    output = HttpOutput(kind, parameters.get("server", "localhost"), "host", port, reader.flag(first.get("usehttps"), default=is_http))
-    output.tls_files = tls_settings(first, "tls.cacert", "tls.mycert", "tls.myprivkey")
-    output.user, output.password = first.get("uid"), first.get("pwd")
-    output.headers = [*header_lines(parameters.get("httpheaders")), (first.get("httpheaderkey", ""), first.get("httpheadervalue"))]
-    output.retry_pause_s = reader.seconds(first.get("action.resumeintervalmax"), 1800.0)
-    return output
+
+    header = (parameters.get("httpheaderkey", ""), parameters.get("httpheadervalue"))
+    return http.HttpOutput(
+        kind=kind,
+        urls=action.lists.get("server", "localhost"),
+        url_role="host",
+        port=reader.port(reader.value(parameters.get("serverport"), "port"), default_port),
+        tls=reader.flag(parameters.get("usehttps"), default=module == "omhttp"),
+        tls_files=tls_settings(parameters, "tls.cacert", "tls.mycert", "tls.myprivkey"),
+        user=parameters.get("uid"),
+        password=parameters.get("pwd"),
+        headers=[*http.header_lines(action.lists.get("httpheaders")), header],
+        retry_pause_s=reader.seconds(parameters.get("action.resumeintervalmax"), 1800.0),
+    )
 
 
-def _kafka(reader: Reader, first: dict[str, Text], parameters: dict[str, list[Text]]) -> None:
-    topic = Text("*") if reader.flag(first.get("dynatopic")) else reader.value(first.get("topic"), "topic")
-    output = KafkaOutput(first["type"], parameters.get("broker"), [topic])
-    options = {entry.partition("=")[0]: Text(entry.partition("=")[2], entry.where) for entry in parameters.get("confparam", [])}
-    apply_librdkafka_options(reader, output, {"security.protocol": "PLAINTEXT", **options})
-    if reader.flag(first.get("resubmitonfailure")):
-        output.line_age_s_max = 0.0
-    add_output(reader, output)
+def _read_kafka_action(reader: Reader, module: Text, action: _Statement) -> None:
+    parameters = action.parameters
+    is_dynamic = reader.flag(parameters.get("dynatopic"))
+    topic = Text("*") if is_dynamic else reader.value(parameters.get("topic"), "topic")
+    output = kafka.KafkaOutput(module, action.lists.get("broker"), [topic])
+
+    options = {"security.protocol": "PLAINTEXT"}
+    for entry in action.lists.get("confparam", []):
+        key, _, value = entry.partition("=")
+        options[key] = Text(value, entry.where)
+    kafka.apply_librdkafka_options(reader, output, options)
+
+    if reader.flag(parameters.get("resubmitonfailure")):
+        output.line_age_s_max = 0.0  # The action never gives a line up.
+    kafka.add_output(reader, output)
 
 
 RSYSLOG = Format(

@@ -1,4 +1,8 @@
-"""Defines what the lab learns from a shipper's config."""
+"""Defines what the lab learns from a shipper's config.
+
+Every parser fills the same `Settings`, so the code that plans a test needs no knowledge of the
+config's format. Outputs with the same *route* get the same lines (see `Output`).
+"""
 
 import math
 from dataclasses import dataclass, field
@@ -13,25 +17,27 @@ TlsRole = Literal["ca", "certificate", "key"]
 
 @dataclass(frozen=True, slots=True)
 class TlsFile:
-    """Holds the absolute path of a file that an output needs for TLS, or its PEM text if the config has it inline."""
+    """Holds a certificate or key that an output needs, as an absolute path or as PEM text."""
 
     role: TlsRole
     value: str = field(repr=False)
 
     @property
     def inline(self) -> bool:
-        """Return whether the value is PEM text."""
+        """Return whether the config has the PEM text itself, and not a path."""
         return "-----BEGIN" in self.value
 
 
 @dataclass(frozen=True, slots=True)
 class InputFilters:
-    """Holds the settings by which an input skips files that its glob patterns match. An empty one skips nothing.
+    """Holds the settings by which an input skips files that its glob patterns match.
+
+    The defaults skip nothing.
 
     Args:
         pod_labels, namespace_labels, pod_fields: Kubernetes selectors.
         included_files, excluded_files: regular expressions for a file's path.
-        follows_links: whether it reads files that are symbolic links.
+        follows_links: whether the input reads files that are symbolic links.
     """
 
     pod_labels: str = ""
@@ -44,7 +50,7 @@ class InputFilters:
 
 @dataclass(frozen=True, slots=True)
 class LogPath:
-    """Holds a glob pattern of files that an input reads, the patterns that the same input skips, and its other filters."""
+    """Holds a glob pattern of files that an input reads, and what the same input skips."""
 
     pattern: Text
     excluded: tuple[Text, ...] = ()
@@ -53,7 +59,13 @@ class LogPath:
 
 @dataclass(frozen=True, slots=True)
 class OtherOutput:
-    """Holds the type and host of an output that the lab cannot serve, the reason as a clause, and what to try."""
+    """Describes an output that the lab cannot serve.
+
+    Args:
+        title: the output's type and host, such as "forward to logs.example".
+        reason: a clause, such as "the lab has no server for its protocol".
+        advice: what the user can try.
+    """
 
     title: Text
     reason: str
@@ -73,30 +85,33 @@ class Settings:
         server_names: further names that the servers' certificate must have.
         outputs: the Kafka outputs for log lines.
         http_outputs: the HTTP and gRPC outputs for log lines that the lab serves.
-        secrets: the passwords, tokens and headers with which these log in.
-        outputs_share_lines: whether it gives each line to only one of several outputs, in turn or after a failure.
-        lines_by_route: patterns for the lines that the outputs with a route can get. Outputs whose patterns overlap can get the same
-            lines, and a route that is not listed can get any.
-        log_paths: the files that it reads.
+        secrets: the passwords, tokens and headers with which the HTTP outputs log in.
+        outputs_share_lines: whether each line goes to only one of several outputs, in turn or
+            after a failure.
+        lines_by_route: patterns for the lines that the outputs with a route can get. Outputs whose
+            patterns overlap can get the same lines, and a route that is not listed can get any.
+        log_paths: the files that the shipper reads.
         needed_annotation: the annotation that a pod must have set to true for its log to be read.
-        other_inputs: the kinds of its inputs that read no files.
+        other_inputs: the kinds of the inputs that read no files.
         other_outputs: the outputs for log lines that the lab cannot serve.
         state_folders: the folders for offsets and buffers.
         state_files: the single files for offsets.
-        flush_s: the longest time for which it holds a line back.
-        discovery_s: the longest time until it notices a new file.
+        flush_s: the longest time for which the shipper holds a line back.
+        discovery_s: the longest time until the shipper notices a new file.
         filters: a sentence for each setting that drops lines on purpose.
-        pod_rules: those of these settings that look at a pod's namespace, labels, annotations or container.
-        samples: whether one of them may drop lines by chance or by a count.
-        rate_limits: the limits of those that drop the lines above a rate.
+        pod_rules: the filters that look at a pod's namespace, labels, annotations or container.
+        samples: whether a filter may drop lines by chance or by a count.
+        rate_limits: the limits of the filters that drop the lines above a rate.
         untested: a sentence for each risk in the config that no scenario can show.
-        retry_pause_s: the longest pause between its retries.
+        retry_pause_s: the longest pause between an output's retries.
         line_age_s_max: the time after which a Kafka output gives a line up.
-        metrics_port: the port of its own metrics.
-        components: the plugins that it needs, as SECTION.TYPE, for the programs of which the lab has a smaller build.
+        metrics_port: the port of the shipper's own metrics.
+        components: the plugins that the config needs, as SECTION.TYPE. They matter for the
+            programs of which the lab has a smaller build.
         warnings: a sentence for each thing that may not work in the lab.
-        start_failures: a sentence for each reason why the official image cannot start with it.
-        bulk_settings_off: the settings of Fluent Bit's outputs to the bulk API that are off, with the outputs' places.
+        start_failures: a sentence for each reason why the official image cannot start.
+        bulk_settings_off: the settings of Fluent Bit's outputs to the bulk API that are off, with
+            the outputs' places.
         indexes_pod_labels: whether Vector sends the pods' labels to the bulk API unchanged.
     """
 
@@ -135,5 +150,5 @@ class Settings:
 
     @property
     def log_patterns(self) -> list[Text]:
-        """Return the glob patterns of the files that it reads."""
+        """Return the glob patterns of the files that the shipper reads."""
         return [path.pattern for path in self.log_paths]

@@ -1,4 +1,9 @@
-"""Reads the configs of syslog-ng."""
+"""Reads the configs of syslog-ng.
+
+A config consists of blocks, such as `destination d { ... };`. A block holds *drivers*, such as
+`kafka(topic("logs"))`, whose options have the same form. The parser keeps a stack of the open
+brackets, and turns blocks, drivers and options alike into a tree of `_Call`.
+"""
 
 import posixpath
 import re
@@ -6,17 +11,18 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from lab.logs.deployment import OutputKind
+from lab.logs.formats import http, kafka
 from lab.logs.formats.format import Format
-from lab.logs.formats.http import HttpOutput, add_http_output, header_lines, refuse_logins, refuse_proxy
-from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import NESTING_MAX, Text, TextFile, mistake
 from lab.logs.formats.tls import tls_settings
 
 _TOKEN = re.compile(
-    r"(?P<skip>\s+|#.*|=>|,)|@(?P<pragma>.*)|\"(?P<double>(?:\\.|[^\"\\])*+)\"|'(?P<single>[^']*)'|(?P<sign>[(){};])"
-    r"|(?P<word>(?:(?!=>)[^\s(){};,\"'#])+)|(?P<stray>.)"
+    r"(?P<skip>\s+|#.*|=>|,)|@(?P<pragma>.*)"
+    r"|\"(?P<double>(?:\\.|[^\"\\])*+)\"|'(?P<single>[^']*)'"
+    r"|(?P<sign>[(){};])|(?P<word>(?:(?!=>)[^\s(){};,\"'#])+)|(?P<stray>.)"
 )
+_OPENING_BRACKETS = {")": "(", "}": "{"}
 _LOCAL_DESTINATIONS = ("file", "pipe", "stdout", "usertty", "channel", "log")
 _HTTP_DESTINATIONS: dict[str, OutputKind | None] = {
     "http": None,
@@ -28,12 +34,12 @@ _HTTP_DESTINATIONS: dict[str, OutputKind | None] = {
     "opentelemetry": "otlp-grpc",
 }
 """The driver loki() is missing because it speaks Loki's own gRPC protocol."""
-_OPENING = {")": "(", "}": "{"}
+_TEMPLATE = r"\$\{[^}]*\}|\$\(.*\)|\$\w+"
 
 
 @dataclass(slots=True, repr=False)
 class _Call:
-    """Holds `name(values and calls)` or `name id { calls }`. Underscores in the name are written as hyphens."""
+    """Holds `name(values and calls)` or `name id { calls }`. The name has hyphens for `_`."""
 
     name: Text
     bracket: str = ""
@@ -45,39 +51,51 @@ class _Call:
             yield call
             yield from call.descendants()
 
+    def options(self, name: str) -> list[Text]:
+        """Return the first value of each option with this name, at any depth."""
+        named = (call for call in self.descendants() if call.name == name)
+        return [call.values[0] for call in named if call.values]
+
     def option(self, name: str) -> Text | None:
-        return next((call.values[0] for call in self.descendants() if call.name == name and call.values), None)
+        values = self.options(name)
+        return values[0] if values else None
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
     root = _Call(Text(""))
     for file in reader.open(paths[-1]):
         _parse(reader, file, root)
-    for block in sorted(root.descendants(), key=lambda call: call.name == "source"):
-        for driver in block.calls if block.bracket == "{" else ():
-            if block.name == "destination":
-                _destination(reader, driver)
-            elif block.name == "source":
-                _source(reader, driver)
-            elif block.name == "log" and driver.name == "filter":
-                reader.drops_lines("filter", driver.name)
-        if block.name == "disk-buffer":
-            reader.keeps_state(folder=block.option("dir"))
-    pauses = [call.values[0] for call in root.descendants() if call.name == "time-reopen" and call.values]
-    for pause in pauses or [Text("60")] * bool(reader.settings.http_outputs):  # librdkafka retries by itself, without this default.
-        reader.pauses_between_retries(reader.seconds(pause, 0.0))
-    persist = reader.options("-R", "--persist-file")
-    reader.keeps_state(folder=posixpath.dirname(persist[-1]) if persist else "/var/lib/syslog-ng")
+
+    sources_last = sorted(root.descendants(), key=lambda call: call.name == "source")
+    for call in sources_last:
+        if call.bracket == "{":
+            _read_block(reader, call)
+        if call.name == "disk-buffer":
+            reader.record_state(folder=call.option("dir"))
+
+    # The default pause does not apply to Kafka, because librdkafka retries by itself.
+    pauses = root.options("time-reopen")
+    if not pauses and reader.settings.http_outputs:
+        reader.record_retry_pause(60.0)
+    for pause in pauses:
+        reader.record_retry_pause(reader.seconds(pause, 0.0))
+
+    persist_files = reader.options("-R", "--persist-file")
+    folder = posixpath.dirname(persist_files[-1]) if persist_files else "/var/lib/syslog-ng"
+    reader.record_state(folder=folder)
 
 
 def _tokens(file: TextFile) -> Iterator[tuple[str, Text]]:
+    """Yield the kind of each token, which is its group in `_TOKEN`, and its unquoted text."""
     line = 1
     for match in _TOKEN.finditer(file.text):
         kind = match.lastgroup or ""
         if kind == "stray":
             raise mistake(file.at(line), "a quote is not closed", "add the closing quote")
-        if kind != "skip":
-            yield kind, Text(re.sub(r"\\([\\\"])", r"\1", match[kind]) if kind == "double" else match[kind], file.at(line))
+        if kind == "double":
+            yield kind, Text(re.sub(r"\\([\\\"])", r"\1", match[kind]), file.at(line))
+        elif kind != "skip":
+            yield kind, Text(match[kind], file.at(line))
         line += match[0].count("\n")
 
 
@@ -86,75 +104,124 @@ def _parse(reader: Reader, file: TextFile, root: _Call) -> None:
     words: list[Text] = []
     for kind, text in _tokens(file):
         if kind == "pragma":
-            _pragma(reader, text, posixpath.dirname(file.path), stack[-1])
-        elif kind != "sign":
-            words.append(text)
-        elif text in "({" and len(stack) < NESTING_MAX:
-            name = (words.pop() if text == "(" else words[0]) if words else text
-            stack[-1].values += words
-            stack[-1].calls.append(_Call(Text(name.replace("_", "-"), name.where), text))
-            stack.append(stack[-1].calls[-1])
+            _apply_pragma(reader, text, posixpath.dirname(file.path), stack[-1])
+        elif kind == "sign":
+            _apply_sign(stack, text, words)
             words = []
         else:
-            stack[-1].values += words
-            words = []
-            if text != ";" and (len(stack) == 1 or stack.pop().bracket != _OPENING.get(text)):
-                raise mistake(text, f"the {text} does not match the bracket that is open", "correct the brackets")
+            words.append(text)
+
     if len(stack) > 1:
-        raise mistake(stack[-1].name, f"a {stack[-1].bracket} is not closed", "add the closing bracket")
+        call = stack[-1]
+        raise mistake(call.name, f"a {call.bracket} is not closed", "add the closing bracket")
 
 
-def _pragma(reader: Reader, line: Text, folder: str, parent: _Call) -> None:
+def _apply_sign(stack: list[_Call], sign: Text, words: list[Text]) -> None:
+    """Handle a bracket or a semicolon, which follows these words."""
+    parent = stack[-1]
+    if sign in "({" and len(stack) < NESTING_MAX:
+        name = sign
+        if words:
+            # An option is named by the word before it, and a block by its first word.
+            name = words.pop() if sign == "(" else words[0]
+        call = _Call(Text(name.replace("_", "-"), name.where), sign)
+        parent.calls.append(call)
+        stack.append(call)
+    elif len(stack) > 1 and parent.bracket == _OPENING_BRACKETS.get(sign):
+        stack.pop()
+    elif sign != ";":
+        cause = f"the {sign} does not match the bracket that is open"
+        raise mistake(sign, cause, "correct the brackets")
+    parent.values += words
+
+
+def _apply_pragma(reader: Reader, line: Text, folder: str, parent: _Call) -> None:
     if define := re.match(r"define\s+([\w-]+)\s+\"?([^\"]*)", line):
         reader.defined[define[1]] = Text(define[2].strip(), line.where)
-    elif (include := re.match(r"include\s+[\"']?([^\"'\s]+)", line)) and not re.match(r"scl[./]|`scl-root`", include[1]):
-        name = include[1] + "*" if include[1].endswith(("/", ".d")) else include[1]
-        for file in reader.open(Text(name.replace(".d*", ".d/*"), line.where), folder):
-            _parse(reader, file, parent)
+        return
+
+    # The SCL is syslog-ng's own library of drivers.
+    include = re.match(r"include\s+[\"']?([^\"'\s]+)", line)
+    if not include or re.match(r"scl[./]|`scl-root`", include[1]):
+        return
+
+    # A folder, such as "conf/" or "conf.d", stands for all its files.
+    name = include[1] + "*" if include[1].endswith(("/", ".d")) else include[1]
+    for file in reader.open(Text(name.replace(".d*", ".d/*"), line.where), folder):
+        _parse(reader, file, parent)
 
 
-def _source(reader: Reader, driver: _Call) -> None:
-    follow_s = reader.seconds(driver.option("follow-freq"), 1.0)
+def _read_block(reader: Reader, block: _Call) -> None:
+    for driver in block.calls:
+        if block.name == "destination":
+            _read_destination(reader, driver)
+        elif block.name == "source":
+            _read_source(reader, driver)
+        elif block.name == "log" and driver.name == "filter":
+            reader.record_filter("filter", driver.name)
+
+
+def _read_source(reader: Reader, driver: _Call) -> None:
+    discovery_s = reader.seconds(driver.option("follow-freq"), 1.0)
     if driver.name == "file":
-        reader.reads_files(driver.values[:1], (), follow_s)
+        reader.record_file_input(driver.values[:1], discovery_s=discovery_s)
     elif driver.name in ("wildcard-file", "kubernetes"):
         folder = reader.value(driver.option("base-dir"), "log_folder", "/var/log/containers")
         names = reader.value(driver.option("filename-pattern"), default="*.log")
-        below = "/**/" if reader.flag(driver.option("recursive")) else "/"
-        reader.reads_files([Text(folder + below + names, driver.name.where)], (), follow_s)
+        separator = "/**/" if reader.flag(driver.option("recursive")) else "/"
+        pattern = Text(folder + separator + names, driver.name.where)
+        reader.record_file_input([pattern], discovery_s=discovery_s)
     elif driver.name not in ("channel", "log"):
         reader.settings.other_inputs.append(driver.name)
 
 
-def _http(reader: Reader, driver: _Call) -> HttpOutput | None:
+def _read_destination(reader: Reader, driver: _Call) -> None:
+    if driver.name in ("kafka", "kafka-c"):
+        _read_kafka_destination(reader, driver)
+    elif driver.name not in _LOCAL_DESTINATIONS:
+        address = {"host": driver.option("url") or driver.values[:1]}
+        http.add_http_output(reader, driver.name, address, lambda: _http_output(reader, driver))
+
+
+def _http_output(reader: Reader, driver: _Call) -> http.HttpOutput | None:
     if driver.name not in _HTTP_DESTINATIONS:
         return None
     options: dict[str, list[Text]] = {call.name: call.values for call in driver.descendants()}
-    refuse_logins(driver.name, {"a cloud account": options.keys() & {"cloud-auth", "adc", "alts", "service-account"}})
-    refuse_proxy(reader, driver.option("proxy"))
-    output = HttpOutput(_HTTP_DESTINATIONS[driver.name], options.get("url"), tls=driver.name == "opentelemetry" and "tls" in options)
-    output.tls_files = tls_settings(options, "ca-file", "cert-file", "key-file")
-    output.user, output.password = driver.option("user"), driver.option("password")
-    output.headers, output.token = header_lines(options.get("headers")), ("Splunk", driver.option("token"))
-    output.flush_s = reader.seconds(driver.option("batch-timeout"), 0.0, 0.001)
-    return output
+    if options.keys() & {"cloud-auth", "adc", "alts", "service-account"}:
+        raise http.unsupported_login(driver.name, "a cloud account")
+    http.refuse_proxy(reader, driver.option("proxy"))
+
+    return http.HttpOutput(
+        kind=_HTTP_DESTINATIONS[driver.name],
+        urls=options.get("url"),
+        tls=driver.name == "opentelemetry" and "tls" in options,
+        tls_files=tls_settings(options, "ca-file", "cert-file", "key-file"),
+        user=driver.option("user"),
+        password=driver.option("password"),
+        headers=http.header_lines(options.get("headers")),
+        token=("Splunk", driver.option("token")),
+        flush_s=reader.seconds(driver.option("batch-timeout"), 0.0, unit_s=0.001),
+    )
 
 
-def _destination(reader: Reader, driver: _Call) -> None:
-    if driver.name not in ("kafka", "kafka-c"):
-        if driver.name not in _LOCAL_DESTINATIONS:
-            add_http_output(reader, driver.name, {"host": driver.option("url") or driver.values[:1]}, lambda: _http(reader, driver))
-        return
-    options: dict[str, Text] = {}
-    for call in (call for call in driver.calls if call.name in ("config", "option")):
-        options |= dict(zip(call.values[::2], call.values[1::2], strict=False))
-        options |= {entry.name: entry.values[0] for entry in call.calls if entry.values}
-    names = [driver.option("topic") or Text("", driver.name.where), *filter(None, [driver.option("fallback-topic")])]
-    topics = [topic_with_wildcards(reader, name, r"\$\{[^}]*\}|\$\(.*\)|\$\w+") for name in names]
-    output = KafkaOutput(driver.name, driver.option("bootstrap-servers") or driver.option("kafka-bootstrap-servers"), topics)
-    apply_librdkafka_options(reader, output, {"security.protocol": "PLAINTEXT", **options})
-    add_output(reader, output)
-    reader.holds_lines(reader.seconds(driver.option("batch-timeout"), 0.0, 0.001))
+def _read_kafka_destination(reader: Reader, driver: _Call) -> None:
+    raw_topics = [driver.option("topic") or Text("", driver.name.where)]
+    if fallback := driver.option("fallback-topic"):
+        raw_topics.append(fallback)
+    topics = [kafka.topic_with_wildcards(reader, raw, _TEMPLATE) for raw in raw_topics]
+    brokers = driver.option("bootstrap-servers") or driver.option("kafka-bootstrap-servers")
+    output = kafka.KafkaOutput(driver.name, brokers, topics)
+
+    options = {"security.protocol": "PLAINTEXT"}
+    for call in driver.calls:
+        if call.name in ("config", "option"):
+            # An option is written as "key" => "value", or as key("value").
+            options.update(zip(call.values[::2], call.values[1::2], strict=False))
+            options.update({entry.name: entry.values[0] for entry in call.calls if entry.values})
+    kafka.apply_librdkafka_options(reader, output, options)
+
+    kafka.add_output(reader, output)
+    reader.record_flush_delay(reader.seconds(driver.option("batch-timeout"), 0.0, unit_s=0.001))
 
 
 SYSLOG_NG = Format(

@@ -1,4 +1,7 @@
-"""Lists the programs whose configs the lab reads. To add one, write a module with its `Format` and add it here."""
+"""Lists the programs whose configs the lab reads.
+
+To add a program, write a module with its `Format`, and add that to `FORMATS`.
+"""
 
 from collections.abc import Mapping
 
@@ -12,18 +15,27 @@ from lab.logs.formats.rsyslog import RSYSLOG
 from lab.logs.formats.syslog_ng import SYSLOG_NG
 from lab.logs.formats.vector import VECTOR
 
-FORMATS: Mapping[str, Format] = {each.name: each for each in (FLUENT_BIT, OTEL_COLLECTOR, FILEBEAT, SYSLOG_NG, VECTOR, FLUENTD, RSYSLOG)}
+FORMATS: Mapping[str, Format] = {
+    config_format.name: config_format
+    for config_format in (FLUENT_BIT, OTEL_COLLECTOR, FILEBEAT, SYSLOG_NG, VECTOR, FLUENTD, RSYSLOG)
+}
 
 
 def format_named(program: str) -> Format:
-    """Return the format of a program, by its name in the table or by its usual name."""
+    """Return the format of a program, which a user may call "Fluent Bit" or "otelcol".
+
+    Raises:
+        Refused: the lab does not know the program.
+    """
     name = program.strip().lower().replace(" ", "-").replace("_", "-")
-    for each in FORMATS.values():
-        if name == each.name or each.program_pattern.search(name):
-            return each
-    raise Refused(f"use the program {program}", "the lab does not know its config format", f"use one of {', '.join(FORMATS)}, or other")
+    for config_format in FORMATS.values():
+        if name == config_format.name or config_format.program_pattern.search(name):
+            return config_format
+
+    advice = f"use one of {', '.join(FORMATS)}, or other"
+    raise Refused(f"use the program {program}", "the lab does not know its config format", advice)
 
 
 def formats_of_config(text: str) -> list[Format]:
-    """Return the formats that a config's text could have."""
-    return [each for each in FORMATS.values() if each.config_pattern.search(text)]
+    """Return the formats that a config could have, judged by its text alone."""
+    return [candidate for candidate in FORMATS.values() if candidate.config_pattern.search(text)]

@@ -1,7 +1,12 @@
-"""Decodes and parses a shipper's text files. Errors name the file and the line, and never quote a value, which could be a password."""
+"""Parses a shipper's text files into trees whose values know their file and line.
+
+A *tree* consists of plain dicts and lists, and has a `Text` for each key and scalar. A user's tree
+can have any shape, so parsers read it with `section`, `sections` and `listed`, which never fail.
+Errors name the file and the line, and never quote a value, which could be a password.
+"""
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Self
 
@@ -11,18 +16,19 @@ from lab.core.errors import Refused
 from lab.core.text import decode_unicode
 
 NESTING_MAX = 100
-"""Real files are about 15 levels deep. The limit keeps the recursive parsers within their stacks."""
+"""Real files are about 15 levels deep. The limit keeps recursive parsers within their stacks."""
 ALIAS_VALUES_MAX = 50_000
-"""YAML aliases may add this many values to a file, because a few nested ones can expand to billions."""
+"""YAML aliases may add this many values to a file. A few nested ones can expand to billions."""
 
-# PyYAML reads YAML 1.1 as Kubernetes does (0644 is octal), and its C parser is fast enough for the output of `kubectl get`.
+# PyYAML reads YAML 1.1 as Kubernetes does (0644 is octal), and its C parser is fast enough for the
+# output of `kubectl get`.
 _Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _TYPED_TAGS = {f"tag:yaml.org,2002:{name}" for name in ("int", "float", "bool")}
 _TEMPLATE = re.compile(r"(?m)^ *(?:- +)?(?:[\w./-]+: +)?(?:\{\{.*?\}\}|\{%.*?%\})")
 
 
 class Text(str):
-    """Holds a value of a config, and in `where` its file and line."""
+    """Holds a value of a config, and in `where` its place, such as "main.conf, line 3"."""
 
     __slots__ = ("where",)
     where: str
@@ -35,7 +41,7 @@ class Text(str):
 
 @dataclass(frozen=True, slots=True, repr=False)
 class TextFile:
-    """Holds a file's text. `path` is its place in the container, and `label` is its name in messages."""
+    """Holds a file's path in the container, its name in messages (`label`), and its text."""
 
     path: str
     label: str
@@ -53,137 +59,200 @@ class TextFile:
 
 
 def where(value: object) -> str:
-    """Return the file and line of a value, or of the first key of a mapping."""
+    """Return the file and line of a value. A mapping or list has those of its first entry."""
     if isinstance(value, Mapping | list):
-        return next(filter(None, map(where, value)), "")
+        for entry in value:
+            if place := where(entry):
+                return place
     return value.where if isinstance(value, Text) else ""
 
 
 def located(tree: Any, place: str) -> Any:
-    """Return a tree as if it were read at this place, with a `Text` for each key and each scalar."""
+    """Return a tree as if it were read at this place, with a `Text` for each key and scalar."""
     if isinstance(tree, dict):
         return {Text(key, place): located(value, place) for key, value in tree.items()}
-    return [located(item, place) for item in tree] if isinstance(tree, list) else Text(str(tree), place)
+    if isinstance(tree, list):
+        return [located(item, place) for item in tree]
+    return Text(str(tree), place)
 
 
 def mistake(place: object, cause: str, advice: str) -> Refused:
-    """Return the error for a mistake at a value, or at a place that is given as plain text."""
+    """Return the error for a mistake at a value, or at a place that is given as a plain string."""
     name = place if type(place) is str else where(place)
-    return Refused(f"use {name or 'the config'}", cause, advice)
+    name = name or "the config"
+    return Refused(f"use {name}", cause, advice)
 
 
 def decode(raw: bytes, label: str) -> str:
-    """Return text in any Unicode encoding without its byte order mark, and with Unix line ends."""
-    text = decode_unicode(raw, f"read {label}", "give a text file that is saved as UTF-8")
+    """Decode a file in any Unicode encoding, without a byte order mark and with Unix line ends."""
+    failure = f"read {label}"
+    text = decode_unicode(raw, failure, "give a text file that is saved as UTF-8")
     if "\0" in text:
-        raise Refused(f"read {label}", "it is not a text file", "give a chart, manifests or a config file")
+        raise Refused(failure, "it is not a text file", "give a chart, manifests or a config file")
     return text
 
 
 def yaml_documents(file: TextFile) -> list[Any]:
-    """Return the documents of a YAML or JSON file that are not empty, with numbers and booleans as Kubernetes reads them."""
+    """Return the non-empty documents of a YAML or JSON file, typed as Kubernetes reads them."""
     constructor = yaml.constructor.SafeConstructor()
 
-    def typed(node: Any) -> Any:
-        if node.tag not in _TYPED_TAGS or ":" in node.value:  # Kubernetes has no numbers in base 60.
+    def typed_value(node: Any) -> Any:
+        # Kubernetes has no numbers in base 60, such as 12:30.
+        if node.tag not in _TYPED_TAGS or ":" in node.value:
             return node.value
         try:
             return constructor.construct_object(node)
         except (ValueError, LookupError):
             return node.value
 
-    return _parse(file, typed, lambda node: node.value)
+    return _YamlParser(file, typed_value, lambda node: node.value).documents()
 
 
 def yaml_config(file: TextFile) -> dict[str, Any]:
-    """Return the settings of a YAML or JSON config, in which each key and each value is a `Text`."""
+    """Return the tree of a YAML or JSON config, and refuse one that is not a mapping."""
     tree = yaml_tree(file) or {}
     if not isinstance(tree, dict):
-        raise mistake(file.label, "it has no settings of the form `name: value`", "write it as a YAML mapping")
+        cause = "it has no settings of the form `name: value`"
+        raise mistake(file.label, cause, "write it as a YAML mapping")
     return tree
 
 
 def yaml_tree(file: TextFile) -> Any:
-    """Return the first document of a YAML or JSON file, in which each key and each value is a `Text`."""
+    """Return the first document of a YAML or JSON file as a tree, or None if there is none."""
 
     def text_of(node: Any) -> Text:
         return Text(node.value, file.at(node.start_mark.line + 1))
 
-    return next(iter(_parse(file, text_of, text_of)), None)
+    documents = _YamlParser(file, text_of, text_of).documents()
+    return documents[0] if documents else None
 
 
-def _parse(file: TextFile, value: Callable[[Any], Any], key: Callable[[Any], str]) -> list[Any]:
-    try:
-        _check_nesting(file)
-        nodes = list(yaml.compose_all(file.text, _Loader))
-    except yaml.YAMLError as error:
-        raise _syntax_error(file, error) from None
-    budget = len(file.text) + ALIAS_VALUES_MAX
+class _YamlParser:
+    """Turns PyYAML's nodes into dicts and lists. Two given functions convert values and keys."""
 
-    def convert(node: Any, depth: int) -> Any:
-        nonlocal budget
-        budget -= 1
-        if budget < 0 or depth > NESTING_MAX:
-            raise Refused(f"read {file.label}", "its YAML aliases refer to themselves or expand to too many values", "use fewer aliases")
+    def __init__(
+        self, file: TextFile, value_of: Callable[[Any], Any], key_of: Callable[[Any], str]
+    ) -> None:
+        self._file = file
+        self._value_of = value_of
+        self._key_of = key_of
+        self._values_left = len(file.text) + ALIAS_VALUES_MAX
+
+    def documents(self) -> list[Any]:
+        try:
+            _check_nesting(self._file)
+            nodes = list(yaml.compose_all(self._file.text, _Loader))
+        except yaml.YAMLError as error:
+            raise _syntax_error(self._file, error) from None
+
+        documents = [self._convert(node, 0) for node in nodes]
+        return [document for document in documents if document is not None]
+
+    def _convert(self, node: Any, depth: int) -> Any:
+        self._values_left -= 1
+        if self._values_left < 0 or depth > NESTING_MAX:
+            cause = "its YAML aliases refer to themselves or expand to too many values"
+            raise Refused(f"read {self._file.label}", cause, "use fewer aliases")
+
         if isinstance(node, yaml.ScalarNode):
-            return None if node.tag.endswith(":null") else value(node)
+            return None if node.tag.endswith(":null") else self._value_of(node)
         if isinstance(node, yaml.SequenceNode):
-            return [convert(item, depth + 1) for item in node.value]
-        merged: dict[str, Any] = {}
-        for name, item in node.value:
-            if not isinstance(name, yaml.ScalarNode):
-                raise _syntax_error(file, yaml.MarkedYAMLError(problem="a key must be text", problem_mark=name.start_mark))
-            if name.tag.endswith(":merge"):
-                merged = {k: v for base in reversed(listed(convert(item, depth + 1))) for k, v in section(base).items()} | merged
-            else:
-                merged[key(name)] = convert(item, depth + 1)
-        return merged
+            return [self._convert(item, depth + 1) for item in node.value]
 
-    return [document for node in nodes if (document := convert(node, 0)) is not None]
+        mapping: dict[str, Any] = {}
+        for key, item in node.value:
+            if not isinstance(key, yaml.ScalarNode):
+                problem = "a key must be text"
+                error = yaml.MarkedYAMLError(problem=problem, problem_mark=key.start_mark)
+                raise _syntax_error(self._file, error)
+
+            value = self._convert(item, depth + 1)
+            if key.tag.endswith(":merge"):
+                # With `<<`, the mapping's own keys win, and then those of the earlier bases.
+                inherited: dict[str, Any] = {}
+                for base in reversed(listed(value)):
+                    inherited |= section(base)
+                mapping = inherited | mapping
+            else:
+                mapping[self._key_of(key)] = value
+        return mapping
 
 
 def _check_nesting(file: TextFile) -> None:
     depth = 0
     for event in yaml.parse(file.text, _Loader):
-        depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
+        if isinstance(event, yaml.CollectionStartEvent):
+            depth += 1
+        elif isinstance(event, yaml.CollectionEndEvent):
+            depth -= 1
+
         if depth > NESTING_MAX:
-            raise Refused(f"read {file.at(event.start_mark.line + 1)}", f"it is nested more than {NESTING_MAX} levels deep", "simplify it")
+            cause = f"it is nested more than {NESTING_MAX} levels deep"
+            raise Refused(f"read {file.at(event.start_mark.line + 1)}", cause, "simplify it")
 
 
 def _syntax_error(file: TextFile, error: Exception) -> Refused:
+    """Explain an error of PyYAML by its most likely cause."""
     mark = getattr(error, "problem_mark", None)
     if mark is None:
-        return Refused(f"read {file.label}", "it has control characters, which YAML does not allow", "remove them")
+        cause = "it has control characters, which YAML does not allow"
+        return Refused(f"read {file.label}", cause, "remove them")
+    if pasting_error := pasting_mistake(file, mark.line + 1):
+        return pasting_error
+
     lines = file.text.split("\n")
-    line = lines[min(mark.line, len(lines) - 1)]
+    number = min(mark.line + 1, len(lines))
+    line = lines[number - 1]
+    indent = line.removesuffix(line.lstrip())
+    is_at_line_start = not line[: mark.column].strip()
+    # Remove what PyYAML quotes from the file, because it could be a password.
     problem = re.sub(r" ?(['\"]).{2,}\1", "", str(getattr(error, "problem", "")))
-    if pasted := pasting_mistake(file, mark.line + 1):
-        return pasted
+
     if _TEMPLATE.search(line):
-        cause, advice = "it is a template that was not filled in", "give the chart's folder, or the rendered file"
-    elif "\t" in line[: len(line) - len(line.lstrip())]:
-        cause, advice = "the line is indented with a tab, and YAML allows only spaces", "indent it with spaces"
-    elif not line[: mark.column].strip() and "expected" in problem and "','" not in str(error):
-        cause, advice = "the indentation does not match the lines above", "give the keys of one group the same indentation"
+        cause = "it is a template that was not filled in"
+        advice = "give the chart's folder, or the rendered file"
+    elif "\t" in indent:
+        cause = "the line is indented with a tab, and YAML allows only spaces"
+        advice = "indent it with spaces"
+    elif is_at_line_start and "expected" in problem and "','" not in str(error):
+        cause = "the indentation does not match the lines above"
+        advice = "give the keys of one group the same indentation"
     else:
-        cause, advice = f"it is not valid YAML: {problem}", "correct this line or the one above; special characters need quotes"
-    return Refused(f"read {file.at(min(mark.line + 1, len(lines)))}", cause, advice)
+        cause = f"it is not valid YAML: {problem}"
+        advice = "correct this line or the one above; special characters need quotes"
+    return Refused(f"read {file.at(number)}", cause, advice)
 
 
 def pasting_mistake(file: TextFile, line: int) -> Refused | None:
-    """Return the error for a syntax error at this line, if it comes from copying the text from a web page."""
+    """Explain a syntax error by text from a web page, if this line or the one above has any."""
     lines = file.text.split("\n")
     for number in range(min(line, len(lines)), max(line - 2, 0), -1):
+        failure = f"read {file.at(number)}"
         if lines[number - 1].startswith("```"):
-            return Refused(f"read {file.at(number)}", "it is a code fence of Markdown", "remove the lines with ```")
+            return Refused(failure, "it is a code fence of Markdown", "remove the lines with ```")
         if "\u00a0" in lines[number - 1]:
-            return Refused(f"read {file.at(number)}", "it has a non-breaking space (U+00A0)", "replace it by a normal space")
+            cause = "it has a non-breaking space (U+00A0)"
+            return Refused(failure, cause, "replace it by a normal space")
     return None
+
+
+def split_first_word(line: str) -> tuple[str, str]:
+    """Split "Path  /var/log" into its first word and the rest. A missing part is empty."""
+    word, rest, *_ = [*line.split(None, 1), "", ""]
+    return word, rest
+
+
+def list_entries(parts: Iterable[str], place: str) -> list[Text]:
+    """Return the parts of a split list without spaces, quotes and brackets, unless empty."""
+    entries = (part.strip(" \t\n\"'[]") for part in parts)
+    return [Text(entry, place) for entry in entries if entry]
 
 
 def listed(value: Any) -> list[Any]:
     """Return a setting that may be missing, single or a list as a list."""
-    return value if isinstance(value, list) else [] if value is None else [value]
+    if value is None:
+        return []
+    return value if isinstance(value, list) else [value]
 
 
 def section(tree: Any, *keys: str) -> dict[str, Any]:
@@ -198,16 +267,11 @@ def sections(value: Any) -> list[dict[str, Any]]:
     return [item for item in listed(value) if isinstance(item, dict)]
 
 
-def merge(base: dict[str, Any], other: dict[str, Any]) -> dict[str, Any]:
-    """Return two configs as one, in which the values of the second win."""
-    both = {key: merge(base[key], value) for key, value in other.items() if isinstance(value, dict) and isinstance(base.get(key), dict)}
-    return {**base, **other, **both}
-
-
 def strings(tree: Any) -> Iterator[str]:
     """Yield all text values of a tree."""
     if isinstance(tree, str):
         yield tree
     elif isinstance(tree, dict | list):
-        for item in tree.values() if isinstance(tree, dict) else tree:
+        items = tree.values() if isinstance(tree, dict) else tree
+        for item in items:
             yield from strings(item)

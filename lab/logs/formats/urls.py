@@ -1,4 +1,8 @@
-"""Parses the address of an HTTP or gRPC server, and finds the URLs of well-known log APIs in any text."""
+"""Parses the address of an HTTP or gRPC server, and finds such addresses in any text.
+
+For a program whose config the lab cannot parse, `urls_in` finds the addresses. A well-known path
+or port then tells the protocol: "http://logs.example/_bulk" leads to OpenSearch.
+"""
 
 import ipaddress
 import re
@@ -10,12 +14,20 @@ from lab.logs.deployment import OutputKind
 from lab.logs.formats.text import Text, mistake, where
 
 _URL = re.compile(
-    r"(?:(?P<scheme>https?|grpcs?)://|dns:///?)?(?:(?P<login>[^\s/]*)@)?(?P<host>[^\s:/?#@]*)(?::(?P<port>[0-9]{1,5}))?(?P<path>[/?#].*)?",
+    r"(?:(?P<scheme>https?|grpcs?)://|dns:///?)?"
+    r"(?:(?P<login>[^\s/]*)@)?"
+    r"(?P<host>[^\s:/?#@]*)(?::(?P<port>[0-9]{1,5}))?"
+    r"(?P<path>[/?#].*)?",
     re.IGNORECASE | re.ASCII,
+)
+_URL_IN_TEXT = re.compile(
+    r"(?i)\b(?:https?|grpcs?)://[^\s\"'`<>,;\\]+"
+    r"|(?<![\w.:/@$}{)-])[a-z0-9][\w.-]{0,252}:(?:9200|4317|4318)(?![\w.:-])"
 )
 _LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _HOST_NAME = re.compile(rf"(?=.{{1,253}}$)(?:{_LABEL}\.)*(?![0-9]+$){_LABEL}")
-"""Kubernetes accepts these as a pod's host aliases. A name that ends in a number is a damaged IP address."""
+"""Kubernetes accepts these as host aliases. A name that ends in a number is a damaged address."""
+
 _KIND_BY_PATH: dict[str, OutputKind] = {
     r"/loki/api/v1/push\b|/api/prom/push\b": "loki",
     r"/_bulk\b|/insert/elasticsearch\b": "opensearch",
@@ -23,13 +35,16 @@ _KIND_BY_PATH: dict[str, OutputKind] = {
     r"/services/collector\b": "splunk",
     r"^/insert/(?![0-9]|multitenant)": "json",  # VictoriaMetrics takes metrics at /insert/TENANT.
 }
-_KIND_BY_PORT: dict[int | None, OutputKind] = {9200: "opensearch", 4317: "otlp-grpc", 4318: "otlp-http"}
-_IN_TEXT = re.compile(r"(?i)\b(?:https?|grpcs?)://[^\s\"'`<>,;\\]+|(?<![\w.:/@$}{)-])[a-z0-9][\w.-]{0,252}:(?:9200|4317|4318)(?![\w.:-])")
+_KIND_BY_PORT: dict[int | None, OutputKind] = {
+    9200: "opensearch",
+    4317: "otlp-grpc",
+    4318: "otlp-http",
+}
 
 
 @dataclass(frozen=True, slots=True)
 class Url:
-    """Holds the parts of an address. `tls` is None if it has no scheme, and `path` includes the query."""
+    """Holds the parts of an address. `tls` is None without a scheme. `path` includes the query."""
 
     host: str
     port: int | None = None
@@ -41,41 +56,69 @@ class Url:
     @property
     def kind_by_path(self) -> OutputKind | None:
         """Return the protocol of a well-known path."""
-        return next((kind for path, kind in _KIND_BY_PATH.items() if re.search(path, self.path.partition("?")[0])), None)
+        path = self.path.partition("?")[0]
+        for pattern, kind in _KIND_BY_PATH.items():
+            if re.search(pattern, path):
+                return kind
+        return None
 
     @property
     def kind(self) -> OutputKind | None:
         """Return the protocol of a well-known path, or of a well-known port if there is no path."""
-        return self.kind_by_path or (None if self.path.strip("/") else _KIND_BY_PORT.get(self.port))
+        if self.path.strip("/"):
+            return self.kind_by_path
+        return _KIND_BY_PORT.get(self.port)
 
 
 def parse_url(text: str) -> Url:
     """Parse a URL or HOST[:PORT].
 
     Raises:
-        Refused: it is no address, or one that cannot lead to a server of the lab. The message has neither its login nor its path.
+        Refused: the text is no address, or one that cannot lead to a server of the lab. The
+            message shows neither the login nor the path.
     """
     place = where(text) or "the address"
     match = _URL.fullmatch(text.strip())
     host = match["host"].lower().removesuffix(".") if match else ""
-    address = _ipv4_address(host)
     if "*" in host:
-        raise mistake(place, "its host is known only when the pod runs", "for the test, give it a fixed host name")
-    if not match or not (address or _HOST_NAME.fullmatch(host)) or not 0 < int(match["port"] or 1) < 65536:
-        raise mistake(place, "its address is not a URL or HOST:PORT with a name or an IPv4 address", "correct the address")
-    is_local = address and (address.is_loopback or address.is_unspecified or address.is_link_local or address.is_multicast)
-    if is_local or host.rpartition(".")[2] == "localhost":
-        cause = f"its server {host} is in the shipper's own pod or on its node, so it cannot lead to a server of the lab"
-        raise mistake(place, cause, "name the server as in production; any other name or IPv4 address works")
-    user, _, password = (match["login"] or "").partition(":")
+        cause = "its host is known only when the pod runs"
+        raise mistake(place, cause, "for the test, give it a fixed host name")
+
+    is_valid_host = _ipv4_address(host) or _HOST_NAME.fullmatch(host)
+    if not match or not is_valid_host or not _is_valid_port(match["port"]):
+        cause = "its address is not a URL or HOST:PORT with a name or an IPv4 address"
+        raise mistake(place, cause, "correct the address")
+    if _is_local(host):
+        raise mistake(
+            place,
+            f"its server {host} is in the shipper's own pod or on its node, "
+            "so it cannot lead to a server of the lab",
+            "name the server as in production; any other name or IPv4 address works",
+        )
+
+    port = int(match["port"]) if match["port"] else None
     tls = match["scheme"].lower().endswith("s") if match["scheme"] else None
-    return Url(host, int(match["port"]) if match["port"] else None, tls, match["path"] or "", unquote(user), unquote(password))
+    user, _, password = (match["login"] or "").partition(":")
+    return Url(host, port, tls, match["path"] or "", unquote(user), unquote(password))
 
 
 def urls_in(line: Text) -> Iterator[Text]:
-    """Yield what looks like a URL, or like HOST:PORT with a well-known port, in a line of any language. Comments are skipped."""
-    code = re.split(r"(?:^|\s)(?:#|//)", line, maxsplit=1)[0]
-    yield from (Text(found.rstrip(")]}"), line.where) for found in _IN_TEXT.findall(code))
+    """Yield each URL, or HOST:PORT with a well-known port, in a line of any language."""
+    without_comment = re.split(r"(?:^|\s)(?:#|//)", line, maxsplit=1)[0]
+    for url in _URL_IN_TEXT.findall(without_comment):
+        yield Text(url.rstrip(")]}"), line.where)
+
+
+def _is_valid_port(digits: str | None) -> bool:
+    return digits is None or 0 < int(digits) < 65536
+
+
+def _is_local(host: str) -> bool:
+    """Return whether connections to a host stay in the pod or on its node."""
+    ip = _ipv4_address(host)
+    if ip is None:
+        return host.rpartition(".")[2] == "localhost"
+    return any((ip.is_loopback, ip.is_unspecified, ip.is_link_local, ip.is_multicast))
 
 
 def _ipv4_address(host: str) -> ipaddress.IPv4Address | None:

@@ -1,27 +1,28 @@
-"""Reads the configs of Vector, in TOML, YAML and JSON."""
+"""Reads the configs of Vector.
+
+A config is a graph of *components*: sources, transforms and sinks. Each transform or sink names the
+components before it in its `inputs`. Sinks with the same inputs get the same lines, so these names
+serve as a sink's route.
+"""
 
 import re
-import tomllib
-from collections.abc import Iterator, Sequence
+from collections import deque
+from collections.abc import Sequence
 from fnmatch import fnmatchcase
-from functools import reduce
-from pathlib import PurePosixPath
 from typing import Any
 
-from lab.core.errors import Refused
 from lab.logs.deployment import OutputKind
+from lab.logs.formats import http, kafka
 from lab.logs.formats.format import Format
-from lab.logs.formats.http import HttpOutput, add_http_output, header_pairs, refuse_logins, refuse_proxy
-from lab.logs.formats.kafka import KafkaOutput, add_output, apply_librdkafka_options, topic_with_wildcards
 from lab.logs.formats.pod_expressions import expression_test
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import InputFilters
-from lab.logs.formats.text import Text, TextFile, listed, merge, mistake, pasting_mistake, section, strings, where, yaml_config
+from lab.logs.formats.text import Text, listed, mistake, section, strings, where
 from lab.logs.formats.tls import tls_settings
+from lab.logs.formats.vector_files import load_config
 from lab.logs.formats.vrl_aborts import script_keeps
 from lab.logs.topics import lines_of_files
 
-_SUFFIXES = (".toml", ".yaml", ".yml", ".json")
 _LOCAL_SINKS = ("console", "blackhole", "file", "prometheus_exporter")
 _HTTP_SINKS: dict[str, OutputKind | None] = {
     "loki": "loki",
@@ -31,209 +32,260 @@ _HTTP_SINKS: dict[str, OutputKind | None] = {
     "http": None,
 }
 _DROPPING_TRANSFORMS = ("filter", "sample", "throttle", "dedupe")
-_UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
-"""Vector expands variables before it parses a file, so a TOML value may be a variable without quotes."""
-_CHANGES_LABELS = re.compile(r"(?m)pod_labels|(?:^|[;{])\s*(?:del\(\s*\.kubernetes\s*[,)]|\.(?:kubernetes)?\s*=(?!=|\s*merge))")
-"""This matches VRL that handles the pods' labels, or that deletes or replaces the object which holds them."""
+_LABEL_FIELDS = {"kubernetes", "kubernetes.pod_labels"}
+_CHANGES_LABELS = re.compile(
+    r"(?m)pod_labels|(?:^|[;{])\s*"
+    r"(?:del\(\s*\.kubernetes\s*[,)]|\.(?:kubernetes)?\s*=(?!=|\s*merge))"
+)
+"""This matches VRL that handles the pods' labels, or deletes or replaces the object around them."""
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
-    tree: dict[str, Any] = reduce(merge, (tree for path in paths for tree in _trees(reader, path)), {})
-    for group, step in (("sinks", _sink), ("sources", _source), ("transforms", _transform)):
+    tree = load_config(reader, paths)
+    readers = {"sinks": _read_sink, "sources": _read_source, "transforms": _read_transform}
+    for group, read_component in readers.items():
         for name, settings in section(tree, group).items():
             kind = reader.value(section(settings).get("type"))
             if not kind:
                 raise mistake(name, f"the component {name} has no type", "add its `type`")
-            step(reader, Text(kind, where(name)), settings)
-    reader.keeps_state(folder=tree.get("data_dir") or "/var/lib/vector")
-    for inputs in (reader.values(section(sink).get("inputs")) for sink in section(tree, "sinks").values()):
-        reader.settings.lines_by_route[",".join(sorted(inputs))] = _lines_from(reader, tree, inputs)
-    reader.settings.indexes_pod_labels = any(_indexes_pod_labels(reader, tree, section(sink)) for sink in section(tree, "sinks").values())
+            read_component(reader, Text(kind, where(name)), settings)
+    reader.record_state(folder=tree.get("data_dir") or "/var/lib/vector")
+
+    sinks = section(tree, "sinks").values()
+    producers = section(tree, "sources") | section(tree, "transforms")
+    for sink in sinks:
+        inputs = reader.values(sink.get("inputs"))
+        reader.settings.lines_by_route[_route(inputs)] = _lines_from(reader, producers, inputs)
+    reader.settings.indexes_pod_labels = any(
+        _indexes_pod_labels(reader, producers, sink) for sink in sinks
+    )
 
 
-def _upstream(reader: Reader, components: dict[str, Any], inputs: Sequence[str]) -> list[dict[str, Any]]:
-    """Return those of the components whose events can reach these inputs."""
-    reached: dict[str, dict[str, Any]] = {}
-    patterns = list(inputs)
-    for pattern in patterns:
-        for name in (name for name in components if name not in reached and fnmatchcase(name, pattern.partition(".")[0])):
-            reached[name] = section(components[name])
-            patterns.extend(reader.values(reached[name].get("inputs")))  # The list is the queue of a breadth-first search.
+def _route(inputs: Sequence[str]) -> str:
+    return ",".join(sorted(inputs))
+
+
+def _upstream(
+    reader: Reader, producers: dict[str, Any], inputs: Sequence[str]
+) -> list[dict[str, Any]]:
+    """Return the producers whose events can reach these inputs, by a breadth-first search."""
+    reached = {}
+    queue = deque(inputs)
+    while queue:
+        # An input may have wildcards, and may name one output of a component: NAME.OUTPUT.
+        pattern = queue.popleft().partition(".")[0]
+        for name, settings in producers.items():
+            if name not in reached and fnmatchcase(name, pattern):
+                reached[name] = settings
+                queue.extend(reader.values(settings.get("inputs")))
     return list(reached.values())
 
 
-def _lines_from(reader: Reader, tree: dict[str, Any], inputs: Sequence[str]) -> list[str]:
+def _lines_from(reader: Reader, producers: dict[str, Any], inputs: Sequence[str]) -> list[str]:
     """Return the lines of the files that can reach a sink through these inputs."""
-    reached = _upstream(reader, section(tree, "sources") | section(tree, "transforms"), inputs)
-    paths: list[str] = [path for one in reached if one.get("type") == "file" for path in reader.values(one.get("include"), "logs")]
-    return lines_of_files([*paths, *("/var/log/pods/*" for one in reached if one.get("type") == "kubernetes_logs")])
+    file_patterns = []
+    pod_patterns = []
+    for settings in _upstream(reader, producers, inputs):
+        if settings.get("type") == "file":
+            file_patterns += reader.values(settings.get("include"), "logs")
+        elif settings.get("type") == "kubernetes_logs":
+            pod_patterns.append("/var/log/pods/*")
+    return lines_of_files([*file_patterns, *pod_patterns])
 
 
-def _indexes_pod_labels(reader: Reader, tree: dict[str, Any], sink: dict[str, Any]) -> bool:
-    """Return whether this is a sink for the bulk API that the pods' labels reach on a route that does not change them."""
-    holders = {"kubernetes", "kubernetes.pod_labels"}
-    only, omitted = (
-        {name.lstrip(".") for name in reader.values(section(sink, "encoding").get(key))} for key in ("only_fields", "except_fields")
-    )
-    if sink.get("type") != "elasticsearch" or omitted & holders or (only and not only & holders):
+def _indexes_pod_labels(reader: Reader, producers: dict[str, Any], sink: dict[str, Any]) -> bool:
+    """Return whether a sink writes to the bulk API, and the pods' labels reach it unchanged."""
+    encoding = section(sink, "encoding")
+    only = {name.lstrip(".") for name in reader.values(encoding.get("only_fields"))}
+    omitted = {name.lstrip(".") for name in reader.values(encoding.get("except_fields"))}
+    omits_labels = omitted & _LABEL_FIELDS or (only and not only & _LABEL_FIELDS)
+    if sink.get("type") != "elasticsearch" or omits_labels:
         return False
-    keeping = {
-        name: one
-        for name, one in (section(tree, "sources") | section(tree, "transforms")).items()
-        if section(one, "pod_annotation_fields").get("pod_labels") != ""
-        and not any(map(_CHANGES_LABELS.search, [*_code(reader, section(one)), *strings(section(one, "hooks"))]))
-    }
-    return any(one.get("type") == "kubernetes_logs" for one in _upstream(reader, keeping, reader.values(sink.get("inputs"))))
+
+    keeping = {name: step for name, step in producers.items() if _keeps_labels(reader, step)}
+    upstream = _upstream(reader, keeping, reader.values(sink.get("inputs")))
+    return any(settings.get("type") == "kubernetes_logs" for settings in upstream)
 
 
-def _trees(reader: Reader, path: str) -> Iterator[dict[str, Any]]:
-    """Yield the configs at a path. A folder may also have one component in each file, as in `sinks/NAME.yaml`."""
-    is_folder = path.endswith("/*")
-    for file in reader.open(path):
-        if not is_folder or file.path.endswith(_SUFFIXES):
-            yield _tree(file)
-    for group in ("sources", "transforms", "sinks") if is_folder else ():
-        for file in (file for file in reader.open(f"{path[:-1]}{group}/*") if file.path.endswith(_SUFFIXES)):
-            yield {group: {Text(PurePosixPath(file.path).stem, file.label): _tree(file)}}
+def _keeps_labels(reader: Reader, settings: dict[str, Any]) -> bool:
+    if section(settings, "pod_annotation_fields").get("pod_labels") == "":
+        return False
+    scripts = [*_scripts(reader, settings), *strings(section(settings, "hooks"))]
+    return not any(map(_CHANGES_LABELS.search, scripts))
 
 
-def _tree(file: TextFile) -> dict[str, Any]:
-    is_toml = file.path.endswith(".toml") if file.path.endswith(_SUFFIXES) else re.search(r"(?m)^\s*\[(?:sources|sinks)", file.text)
-    return _toml(file) if is_toml else yaml_config(file)
-
-
-def _toml(file: TextFile) -> dict[str, Any]:
-    try:
-        tree = tomllib.loads(_UNQUOTED_VARIABLE.sub(r'= "\1"', file.text))
-    except (tomllib.TOMLDecodeError, RecursionError) as error:
-        position = re.search(r"at line (\d+)", str(error))
-        number = int(position[1]) if position else file.text.count("\n") + 1
-        raise pasting_mistake(file, number) or Refused(f"read {file.at(number)}", "it is not valid TOML", "correct this line") from None
-    headers = {match[1]: line.where for line in reversed([*file.lines()]) if (match := re.match(r"\s*\[\w+\.\"?([\w-]+)", line))}
-
-    def located(value: Any, place: str, depth: int) -> Any:
-        """Convert the values to text. The TOML parser keeps no positions, so each value gets the line of its component."""
-        if isinstance(value, dict):
-            places = {key: headers.get(key, place) if depth == 1 else place for key in value}
-            return {Text(key, places[key]): located(item, places[key], depth + 1) for key, item in value.items()}
-        return [located(item, place, depth + 1) for item in value] if isinstance(value, list) else Text(str(value), place)
-
-    return dict(located(tree, file.label, 0))
-
-
-def _source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
-    reader.keeps_state(folder=settings.get("data_dir"))
-    cooldown = settings.get("glob_minimum_cooldown_ms")
+def _read_source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    reader.record_state(folder=settings.get("data_dir"))
     if kind == "file":
-        reader.reads_files(listed(settings.get("include")), listed(settings.get("exclude")), reader.seconds(cooldown, 1.0, 0.001))
+        discovery_s = reader.seconds(settings.get("glob_minimum_cooldown_ms"), 1.0, unit_s=0.001)
+        patterns = listed(settings.get("include"))
+        reader.record_file_input(patterns, listed(settings.get("exclude")), discovery_s)
     elif kind == "kubernetes_logs":
-        included = [_below_pods_folder(pattern) for pattern in listed(settings.get("include_paths_glob_patterns"))]
-        excluded = listed(settings.get("exclude_paths_glob_patterns"))
-        labels, namespace_labels, fields = (
-            reader.value(settings.get(f"extra_{of}_selector")) for of in ("label", "namespace_label", "field")
-        )
-        patterns = included or [Text("/var/log/pods/*/*/*.log", kind.where)]
-        reader.reads_files(patterns, excluded, reader.seconds(cooldown, 60.0, 0.001), InputFilters(labels, namespace_labels, fields))
-        if "self_node_name" not in settings:
-            reader.variables.get(Text("VECTOR_SELF_NODE_NAME", kind.where), "", None)
-        for key in (key for key in settings if key.endswith("_selector")):
-            reader.drops_lines(f"setting {key}", key)
+        _read_kubernetes_source(reader, kind, settings)
     else:
         reader.settings.other_inputs.append(kind)
 
 
+def _read_kubernetes_source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    included = listed(settings.get("include_paths_glob_patterns"))
+    excluded = listed(settings.get("exclude_paths_glob_patterns"))
+    patterns = list(map(_below_pods_folder, included))
+    if not patterns:
+        patterns = [Text("/var/log/pods/*/*/*.log", kind.where)]
+
+    filters = InputFilters(
+        pod_labels=reader.value(settings.get("extra_label_selector")),
+        namespace_labels=reader.value(settings.get("extra_namespace_label_selector")),
+        pod_fields=reader.value(settings.get("extra_field_selector")),
+    )
+    discovery_s = reader.seconds(settings.get("glob_minimum_cooldown_ms"), 60.0, unit_s=0.001)
+    reader.record_file_input(patterns, excluded, discovery_s, filters)
+
+    if "self_node_name" not in settings:
+        # The look-up gives the variable a value if it is unset.
+        reader.variables.get(Text("VECTOR_SELF_NODE_NAME", kind.where), "", None)
+    for key in settings:
+        if key.endswith("_selector"):
+            reader.record_filter(f"setting {key}", key)
+
+
 def _below_pods_folder(pattern: Any) -> Any:
-    """Make a pattern that starts with `**` absolute. Vector applies it only to the files below the pods' folder."""
+    """Make a pattern that starts with `**` absolute. Vector applies it only to the pods' files."""
     if not isinstance(pattern, str) or not pattern.startswith("**"):
         return pattern
-    return Text(re.sub(r"^\*\*(?:(?:(?:/var)?/log)?/pods(?=/)|(?=/))", "/var/log/pods/**", pattern), where(pattern))
+    absolute = re.sub(r"^\*\*(?:(?:(?:/var)?/log)?/pods(?=/)|(?=/))", "/var/log/pods/**", pattern)
+    return Text(absolute, where(pattern))
 
 
-def _code(reader: Reader, settings: dict[str, Any]) -> list[str]:
-    names = [*listed(settings.get("file")), *listed(settings.get("files"))] if reader.value(settings.get("type")) == "remap" else []
-    return [str(settings.get("source", "")), *(file.text for name in names for file in reader.open(name, parsed=False))]
+def _scripts(reader: Reader, settings: dict[str, Any]) -> list[str]:
+    """Return a component's inline code, and that of the files which a remap names."""
+    scripts = [str(settings.get("source", ""))]
+    if reader.value(settings.get("type")) == "remap":
+        for name in listed(settings.get("file")) + listed(settings.get("files")):
+            scripts += [file.text for file in reader.open(name, parsed=False)]
+    return scripts
 
 
-def _transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
-    code = _code(reader, settings)
-    aborts = kind == "remap" and (re.search(r"\babort\b", "\n".join(code)) or reader.flag(settings.get("drop_on_error")))
-    if kind in _DROPPING_TRANSFORMS or aborts:
-        rule = [*code, settings.get("condition")]
-        condition = reader.value(section(settings, "condition").get("source") or settings.get("condition"))
-        samples = kind in ("sample", "remap") or "random_" in str(rule)
-        keeps = None
-        if kind == "filter":
-            keeps = expression_test(condition)
-        elif kind == "remap":
-            drops_on_abort = reader.flag(settings.get("drop_on_abort"), default=True)
-            keeps = script_keeps("\n".join(code) if drops_on_abort else "")
-        reader.drops_lines(f"transform {kind}", kind, rule, samples=samples, keeps=keeps)
+def _read_transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+    scripts = _scripts(reader, settings)
+    code = "\n".join(scripts)
+    if kind == "remap":
+        can_drop = bool(re.search(r"\babort\b", code)) or reader.flag(settings.get("drop_on_error"))
+    else:
+        can_drop = kind in _DROPPING_TRANSFORMS
+    if not can_drop:
+        return
+
+    raw_condition = settings.get("condition")
+    condition = reader.value(section(raw_condition).get("source") or raw_condition)
+    keeps = None
+    if kind == "filter":
+        keeps = expression_test(condition)
+    elif kind == "remap":
+        drops_on_abort = reader.flag(settings.get("drop_on_abort"), default=True)
+        keeps = script_keeps(code if drops_on_abort else "")
+
+    rule = [*scripts, raw_condition]
+    samples = kind in ("sample", "remap") or "random_" in str(rule)
+    reader.record_filter(f"transform {kind}", kind, rule, samples=samples, keeps=keeps)
     if kind == "throttle":
-        reader.limits_rate(reader.number(settings.get("threshold"), 0.0), reader.seconds(settings.get("window_secs"), 0.0))
+        lines = reader.number(settings.get("threshold"), 0.0)
+        reader.record_rate_limit(lines, reader.seconds(settings.get("window_secs"), 0.0))
 
 
-def _sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+def _read_sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     if kind == "prometheus_exporter":
         reader.settings.metrics_port = reader.port(settings.get("address"), 9598)
-    if kind == "kafka":
-        _kafka(reader, kind, settings)
+    elif kind == "kafka":
+        _read_kafka_sink(reader, kind, settings)
     elif kind not in _LOCAL_SINKS:
-        client = settings | section(settings, "protocol")  # The sink for OTLP has its client's settings there.
-        add_http_output(reader, kind, client, lambda: _http(reader, kind, client))
+        # The sink for OTLP has its client's settings below `protocol`.
+        client = settings | section(settings, "protocol")
+        http.add_http_output(reader, kind, client, lambda: _http_output(reader, kind, client))
 
 
 def _refuse_secret_backends(settings: dict[str, Any]) -> None:
-    for text in (text for text in strings(settings) if "SECRET[" in text):
-        raise mistake(text, "the lab has no stand-in for Vector's secret backends", "for the test, use a variable such as ${PASSWORD}")
+    for text in strings(settings):
+        if "SECRET[" in text:
+            advice = "for the test, use a variable such as ${PASSWORD}"
+            raise mistake(text, "the lab has no stand-in for Vector's secret backends", advice)
 
 
-def _http(reader: Reader, kind: Text, settings: dict[str, Any]) -> HttpOutput | None:
+def _http_output(reader: Reader, kind: Text, settings: dict[str, Any]) -> http.HttpOutput | None:
     if kind not in _HTTP_SINKS:
         return None
-    auth, tls, request = section(settings, "auth"), section(settings, "tls"), section(settings, "request")
+    auth = section(settings, "auth")
+    proxy = section(settings, "proxy")
     _refuse_secret_backends(settings)
-    refuse_logins(kind, {"AWS SigV4": reader.value(auth.get("strategy")) == "aws"})
-    if reader.flag(section(settings, "proxy").get("enabled"), default=True):
-        refuse_proxy(reader, section(settings, "proxy").get("https") or section(settings, "proxy").get("http"))
-    output = HttpOutput(_HTTP_SINKS[kind], settings.get("endpoints") or settings.get("endpoint") or settings.get("uri"))
-    if kind == "opentelemetry":
-        output.kind, output.url_role = (
-            ("otlp-grpc", "url") if "grpc" in (settings.get("protocol"), settings["type"]) else ("otlp-http", "otlp_url")
-        )
-    output.tls_files, output.server_name = tls_settings(tls, "ca_file", "crt_file", "key_file"), tls.get("server_name")
-    output.user, output.password = auth.get("user"), auth.get("password")
-    output.headers = [*header_pairs(request.get("headers") or settings.get("headers")), ("Authorization", auth.get("value"))]
-    output.token = (
-        ("Splunk", settings.get("default_token") or settings.get("token")) if output.kind == "splunk" else ("Bearer", auth.get("token"))
+    if reader.value(auth.get("strategy")) == "aws":
+        raise http.unsupported_login(kind, "AWS SigV4")
+    if reader.flag(proxy.get("enabled"), default=True):
+        http.refuse_proxy(reader, proxy.get("https") or proxy.get("http"))
+
+    tls = section(settings, "tls")
+    request = section(settings, "request")
+    urls = settings.get("endpoints") or settings.get("endpoint") or settings.get("uri")
+    headers = http.header_pairs(request.get("headers") or settings.get("headers"))
+    output = http.HttpOutput(
+        kind=_HTTP_SINKS[kind],
+        urls=urls,
+        tls_files=tls_settings(tls, "ca_file", "crt_file", "key_file"),
+        server_name=tls.get("server_name"),
+        user=auth.get("user"),
+        password=auth.get("password"),
+        headers=[*headers, ("Authorization", auth.get("value"))],
+        token=("Bearer", auth.get("token")),
+        route=_route(reader.values(settings.get("inputs"))),
+        flush_s=reader.seconds(section(settings, "batch").get("timeout_secs"), 1.0),
+        retry_pause_s=reader.seconds(request.get("retry_max_duration_secs"), 30.0),
     )
-    output.route = ",".join(sorted(reader.values(settings.get("inputs"))))
-    output.flush_s = reader.seconds(section(settings, "batch").get("timeout_secs"), 1.0)
-    output.retry_pause_s = reader.seconds(request.get("retry_max_duration_secs"), 30.0)
+
+    if kind == "splunk_hec_logs":
+        output.token = ("Splunk", settings.get("default_token") or settings.get("token"))
+    elif kind == "opentelemetry":
+        if "grpc" in (settings.get("protocol"), settings["type"]):
+            output.kind = "otlp-grpc"
+        else:
+            output.url_role = "otlp_url"
     return output
 
 
-def _kafka(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
+def _read_kafka_sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     _refuse_secret_backends(settings)
-    output = KafkaOutput(kind, settings.get("bootstrap_servers"), [topic_with_wildcards(reader, settings.get("topic"), r"\{\{.*?\}\}|%\w")])
-    output.route = ",".join(sorted(reader.values(settings.get("inputs"))))
-    sasl, tls = section(settings, "sasl"), section(settings, "tls")
-    output.user, output.password = sasl.get("username"), sasl.get("password")
+    sasl = section(settings, "sasl")
+    tls = section(settings, "tls")
+    output = kafka.KafkaOutput(
+        place=kind,
+        brokers=settings.get("bootstrap_servers"),
+        topics=[kafka.topic_with_wildcards(reader, settings.get("topic"), r"\{\{.*?\}\}|%\w")],
+        tls_files=tls_settings(tls, "ca_file", "crt_file", "key_file"),
+        user=sasl.get("username"),
+        password=sasl.get("password"),
+        route=_route(reader.values(settings.get("inputs"))),
+    )
     if reader.flag(sasl.get("enabled")):
         output.mechanism = sasl.get("mechanism") or "GSSAPI"
     output.tls = reader.flag(tls.get("enabled"))
-    output.tls_files = tls_settings(tls, "ca_file", "crt_file", "key_file")
-    timeout = {"message.timeout.ms": settings.get("message_timeout_ms")}
-    apply_librdkafka_options(reader, output, timeout | section(settings, "librdkafka_options"))
-    add_output(reader, output)
-    reader.holds_lines(reader.seconds(section(settings, "batch").get("timeout_secs"), 0.0))
+
+    options = {"message.timeout.ms": settings.get("message_timeout_ms")}
+    options |= section(settings, "librdkafka_options")
+    kafka.apply_librdkafka_options(reader, output, options)
+
+    kafka.add_output(reader, output)
+    reader.record_flush_delay(reader.seconds(section(settings, "batch").get("timeout_secs"), 0.0))
 
 
 VECTOR = Format(
     name="vector",
     title="Vector",
     program_pattern=re.compile(r"\bvector\b"),
-    config_pattern=re.compile(r"(?m)^\s*\[(?:sources|sinks)[.\]]|^(?:sources|sinks):|^\s*\"(?:sources|sinks)\":"),
-    variable_pattern=re.compile(r"\$\$|\$(?P<name>[A-Za-z_]\w*)|\$\{(?P<name2>[A-Za-z_]\w*)(?::?\?[^}]*|:?-(?P<default>[^}]*))?\}"),
+    config_pattern=re.compile(
+        r"(?m)^\s*\[(?:sources|sinks)[.\]]|^(?:sources|sinks):|^\s*\"(?:sources|sinks)\":"
+    ),
+    variable_pattern=re.compile(
+        r"\$\$|\$(?P<name>[A-Za-z_]\w*)"
+        r"|\$\{(?P<name2>[A-Za-z_]\w*)(?::?\?[^}]*|:?-(?P<default>[^}]*))?\}"
+    ),
     config_options=("-c", "--config", "--config-toml", "--config-yaml", "--config-json"),
     default_config="/etc/vector/vector.yaml",
     read=_read,
@@ -241,6 +293,11 @@ VECTOR = Format(
     image="timberio/vector:0.56.0-distroless-libc",
     arguments=("--config", "$(CONFIG_FILE)"),
     folder_options=("-C", "--config-dir"),
-    config_variables=("VECTOR_CONFIG", "VECTOR_CONFIG_YAML", "VECTOR_CONFIG_TOML", "VECTOR_CONFIG_JSON"),
+    config_variables=(
+        "VECTOR_CONFIG",
+        "VECTOR_CONFIG_YAML",
+        "VECTOR_CONFIG_TOML",
+        "VECTOR_CONFIG_JSON",
+    ),
     folder_variable="VECTOR_CONFIG_DIR",
 )

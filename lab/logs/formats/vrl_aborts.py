@@ -1,4 +1,9 @@
-"""Finds the condition under which a script in Vector's VRL aborts, which drops the line."""
+"""Finds the condition under which a script in Vector's VRL aborts, which drops the line.
+
+The script is split into words and statements. A block aborts if any of its statements does, and an
+`if` aborts if the branch that its condition selects does. `pod_expressions.py` interprets the
+conditions, after each variable that is assigned only once has been replaced by its value.
+"""
 
 import re
 from collections import Counter
@@ -8,51 +13,61 @@ from lab.logs.formats.pod_expressions import expression_test
 from lab.logs.formats.pod_rules import PodTest, all_of, any_of, pod_field
 
 _STRING = r'"(?:[^"\\]|\\.)*"'
-_WORD = re.compile(rf"#.*|{_STRING}|[rst]'[^']*'|\w+!\(|(?:\.{_STRING}|[\w.])+|[!=<>]=|&&|\|\||\?\?|\n|\S")
+_WORD = re.compile(
+    rf"#.*|{_STRING}|[rst]'[^']*'|\w+!\(|(?:\.{_STRING}|[\w.])+|[!=<>]=|&&|\|\||\?\?|\n|\S"
+)
 """A path such as `.labels."a/b"` is one word, and so is the start of a call such as `string!(`."""
-_ENDS_OF_STATEMENT = ("\n", ";")
-_CONTINUING = ("&&", "||", "??", "=", "==", "!=", "else")
-"""A statement goes on in the next line after one of these."""
+_STATEMENT_ENDS = ("\n", ";")
+_CONTINUING_WORDS = ("&&", "||", "??", "=", "==", "!=", "else")
+"""A statement goes on in the next line after one of these words."""
 _WORDS_MAX = 5000
-_ALWAYS = PodTest(lambda _: True)
 
-Words = Sequence[str]
+_Words = Sequence[str]
+_Aliases = dict[str, str]
+"""This maps a variable to the source of its value: {"ns": "(.kubernetes.pod_namespace)"}."""
 
 
 def script_keeps(source: str) -> PodTest:
-    """Return the test that the script does not abort. Whatever the lab cannot interpret has an unknown result."""
+    """Return the test that a script does not abort. Its result is unknown for a complex script."""
     words = [word for word in _WORD.findall(source) if not word.startswith("#")]
     if len(words) > _WORDS_MAX:
         return PodTest()
     try:
-        keeps = _aborts(words, _aliases(words)).negated()
+        keeps = _block_aborts(words, _find_aliases(words)).negated()
     except RecursionError:
         return PodTest()
-    if "return" in words or _changes_pod_fields(words):
+
+    # The conditions do not decide if the script can end early, or can change what they look at.
+    if "return" in words or any(map(_holds_pod_metadata, _assigned_names(words))):
         return PodTest(fields=keeps.fields)
     return keeps
 
 
-def _aborts(block: Words, aliases: dict[str, str]) -> PodTest:
-    return any_of([_statement_aborts(statement, aliases) for statement in _statements(block) if "abort" in statement])
+def _block_aborts(block: _Words, aliases: _Aliases) -> PodTest:
+    aborting = (statement for statement in _statements(block) if "abort" in statement)
+    return any_of([_statement_aborts(statement, aliases) for statement in aborting])
 
 
-def _statement_aborts(statement: Words, aliases: dict[str, str]) -> PodTest:
+def _statement_aborts(statement: _Words, aliases: _Aliases) -> PodTest:
     if statement[0] == "abort":
-        return _ALWAYS
+        return PodTest(lambda _: True)
     if statement[0] == "{":
         body, _ = _split_block(statement)
-        return _aborts(body, aliases)
+        return _block_aborts(body, aliases)
     if statement[0] != "if" or "{" not in statement:
         return PodTest()
+
     opening = statement.index("{")
-    condition = expression_test(_source(statement[1:opening], aliases))
+    condition = expression_test(_to_source(statement[1:opening], aliases))
     body, rest = _split_block(statement[opening:])
-    otherwise = rest[1:]  # This follows `else`, and is a block or another `if`.
-    return any_of([all_of([condition, _aborts(body, aliases)]), all_of([condition.negated(), _aborts(otherwise, aliases)])])
+    else_body = rest[1:]  # This follows `else`, and is a block or another `if`.
+
+    then_aborts = all_of([condition, _block_aborts(body, aliases)])
+    else_aborts = all_of([condition.negated(), _block_aborts(else_body, aliases)])
+    return any_of([then_aborts, else_aborts])
 
 
-def _with_depths(words: Words) -> Iterator[tuple[str, int]]:
+def _with_depths(words: _Words) -> Iterator[tuple[str, int]]:
     """Yield each word with the number of brackets that are open after it."""
     depth = 0
     for word in words:
@@ -63,48 +78,55 @@ def _with_depths(words: Words) -> Iterator[tuple[str, int]]:
         yield word, depth
 
 
-def _statements(block: Words) -> list[list[str]]:
+def _statements(block: _Words) -> list[list[str]]:
     """Split a block into its statements, which have no line breaks outside of brackets."""
     statements: list[list[str]] = [[]]
     for word, depth in _with_depths(block):
+        # An `else` at the start of a line continues the previous statement.
         if word == "else" and not statements[-1] and len(statements) > 1:
             statements.pop()
-        if word not in _ENDS_OF_STATEMENT or depth:
-            statements[-1].append(word)
-        elif statements[-1] and statements[-1][-1] not in _CONTINUING:
+
+        current = statements[-1]
+        if word not in _STATEMENT_ENDS or depth:
+            current.append(word)
+        elif current and current[-1] not in _CONTINUING_WORDS:
             statements.append([])
     return [statement for statement in statements if statement]
 
 
-def _split_block(words: Words) -> tuple[Words, Words]:
-    """Return the content of the block with which the words begin, and what follows it."""
-    closing = next((index for index, (_, depth) in enumerate(_with_depths(words)) if not depth), len(words))
-    return words[1:closing], words[closing + 1 :]
+def _split_block(words: _Words) -> tuple[_Words, _Words]:
+    """Return the content of the block with which the words begin, and the words after it."""
+    for index, (_, depth) in enumerate(_with_depths(words)):
+        if depth == 0:
+            return words[1:index], words[index + 1 :]
+    return words[1:], []
 
 
-def _assigned(words: Words) -> list[str]:
-    """Return the variable or field of each assignment. In `value, error = ...` that is both."""
-    names = []
-    for index in (index for index, word in enumerate(words) if word == "=" and index):
-        names.append(words[index - 1])
-        if index > 2 and words[index - 2] == ",":
-            names.append(words[index - 3])
-    return names
+def _assigned_names(words: _Words) -> Iterator[str]:
+    """Yield the variable or field of each assignment, and both names of `value, error = ...`."""
+    for index in range(1, len(words)):
+        if words[index] == "=":
+            yield words[index - 1]
+            if index > 2 and words[index - 2] == ",":
+                yield words[index - 3]
 
 
-def _aliases(words: Words) -> dict[str, str]:
-    """Return the source of the value of each variable or field that is assigned only once, and outside of any block."""
-    assignments = Counter(_assigned(words))
-    aliases: dict[str, str] = {}
+def _find_aliases(words: _Words) -> _Aliases:
+    """Return the variables and fields that are assigned only once, and outside of any block."""
+    assignments = Counter(_assigned_names(words))
+    aliases: _Aliases = {}
     for name, *rest in _statements(words):
         if rest[:1] == ["="] and assignments[name] == 1:
-            aliases[name] = f"({_source(rest[1:], aliases)})"[:_WORDS_MAX]
+            # The cut keeps aliases of aliases from growing without limit.
+            aliases[name] = f"({_to_source(rest[1:], aliases)})"[:_WORDS_MAX]
     return aliases
 
 
-def _changes_pod_fields(words: Words) -> bool:
-    return any(name in (".", ".kubernetes") or pod_field(name) for name in _assigned(words) if name.startswith("."))
+def _holds_pod_metadata(name: str) -> bool:
+    if name in (".", ".kubernetes"):
+        return True
+    return name.startswith(".") and pod_field(name) is not None
 
 
-def _source(words: Words, aliases: dict[str, str]) -> str:
+def _to_source(words: _Words, aliases: _Aliases) -> str:
     return " ".join(aliases.get(word, word) for word in words)

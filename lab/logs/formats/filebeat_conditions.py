@@ -1,0 +1,48 @@
+"""Turns a condition of Filebeat into a test of a pod (see `pod_rules.py`).
+
+A condition is a tree of operators, such as `{not: {equals: {kubernetes.namespace: shop}}}`. Each
+comparison in it becomes a regular expression, and any other operator has an unknown result.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Any
+
+from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches
+from lab.logs.formats.text import listed, section, sections, strings
+
+
+def condition_test(condition: Any) -> PodTest:
+    """Return the test that a condition is true. With several operators, all must be true."""
+    tests = []
+    for operator, operand in section(condition).items():
+        if operator in ("and", "or"):
+            combine = all_of if operator == "and" else any_of
+            tests.append(combine([condition_test(part) for part in sections(operand)]))
+        elif operator == "not":
+            tests.append(condition_test(operand).negated())
+        elif operator == "has_fields":
+            tests += [field_matches(path, "") for path in strings(operand)]
+        elif operator in ("equals", "contains", "regexp"):
+            for path, value in _leaves(operand):
+                tests.append(field_matches(path, _as_pattern(operator, value)))
+        else:
+            tests.append(PodTest())
+    return all_of(tests) if tests else PodTest()
+
+
+def _as_pattern(operator: str, value: str) -> str:
+    # A variable stays unescaped, so that `field_matches` sees it and leaves the result unknown.
+    if operator == "regexp" or "${" in value:
+        return value
+    return f"^{re.escape(value)}$" if operator == "equals" else re.escape(value)
+
+
+def _leaves(tree: Any, path: str = "") -> Iterator[tuple[str, str]]:
+    """Yield each value of a tree with its dotted path: (".kubernetes.namespace", "shop")."""
+    if isinstance(tree, dict):
+        for key, child in tree.items():
+            yield from _leaves(child, f"{path}.{key}")
+    else:
+        for value in listed(tree):
+            yield path, str(value)

@@ -1,0 +1,90 @@
+"""Loads the config files of Vector, in TOML, YAML or JSON, and merges them into one tree."""
+
+import re
+import tomllib
+from collections.abc import Iterator, Sequence
+from pathlib import PurePosixPath
+from typing import Any
+
+from lab.core.errors import Refused
+from lab.logs.formats.reader import Reader
+from lab.logs.formats.text import Text, TextFile, located, pasting_mistake, yaml_config
+
+_SUFFIXES = (".toml", ".yaml", ".yml", ".json")
+_UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
+"""Vector expands variables before it parses a file, so a variable in TOML needs no quotes."""
+
+
+def load_config(reader: Reader, paths: Sequence[str]) -> dict[str, Any]:
+    """Return the merged tree of the files at these paths. A folder is given as FOLDER/*."""
+    config: dict[str, Any] = {}
+    for path in paths:
+        is_folder = path.endswith("/*")
+        trees = _load_folder(reader, path) if is_folder else map(_parse, reader.open(path))
+        for tree in trees:
+            config = _merge(config, tree)
+    return config
+
+
+def _load_folder(reader: Reader, pattern: str) -> Iterator[dict[str, Any]]:
+    yield from map(_parse, _config_files(reader, pattern))
+
+    # A folder may also have one component in each file, as in sinks/NAME.yaml.
+    folder = pattern.removesuffix("/*")
+    for group in ("sources", "transforms", "sinks"):
+        for file in _config_files(reader, f"{folder}/{group}/*"):
+            name = Text(PurePosixPath(file.path).stem, file.label)
+            yield {group: {name: _parse(file)}}
+
+
+def _config_files(reader: Reader, pattern: str) -> list[TextFile]:
+    return [file for file in reader.open(pattern) if file.path.endswith(_SUFFIXES)]
+
+
+def _merge(base: dict[str, Any], update: dict[str, Any]) -> dict[str, Any]:
+    """Merge two trees at all depths. Where both have a value, that of `update` wins."""
+    merged = base | update
+    for key, value in update.items():
+        if isinstance(value, dict) and isinstance(base.get(key), dict):
+            merged[key] = _merge(base[key], value)
+    return merged
+
+
+def _parse(file: TextFile) -> dict[str, Any]:
+    if file.path.endswith(_SUFFIXES):
+        is_toml = file.path.endswith(".toml")
+    else:
+        is_toml = bool(re.search(r"(?m)^\s*\[(?:sources|sinks)", file.text))
+    return _parse_toml(file) if is_toml else yaml_config(file)
+
+
+def _parse_toml(file: TextFile) -> dict[str, Any]:
+    try:
+        parsed = tomllib.loads(_UNQUOTED_VARIABLE.sub(r'= "\1"', file.text))
+    except (tomllib.TOMLDecodeError, RecursionError) as error:
+        raise _toml_error(file, error) from None
+
+    # The TOML parser keeps no positions, so each value gets the line of its component's header.
+    header_places: dict[str, str] = {}
+    for line in file.lines():
+        if header := re.match(r"\s*\[\w+\.\"?([\w-]+)", line):
+            header_places.setdefault(header[1], line.where)
+
+    tree: dict[str, Any] = {}
+    for key, value in parsed.items():
+        if isinstance(value, dict):
+            group: dict[str, Any] = {}
+            for name, component in value.items():
+                group |= located({name: component}, header_places.get(name, file.label))
+            tree[Text(key, file.label)] = group
+        else:
+            tree |= located({key: value}, file.label)
+    return tree
+
+
+def _toml_error(file: TextFile, error: Exception) -> Refused:
+    position = re.search(r"at line (\d+)", str(error))
+    line = int(position[1]) if position else file.text.count("\n") + 1
+    if pasting_error := pasting_mistake(file, line):
+        return pasting_error
+    return Refused(f"read {file.at(line)}", "it is not valid TOML", "correct this line")
