@@ -30,6 +30,9 @@ FORMER_SIMULATOR_DIGESTS = ("0d7c2cc2e35129ad", "1fda437af4148b2d", "aeca13d6bc6
 """These versions of the simulator give the same events as today's (tests/sim/test_released.py), so
 a study that began with one of them continues."""
 
+EQUAL_SIMULATOR_DIGESTS = ("1b88ee0eff808eff", "61f12f4a493edc99")
+"""These versions of the simulator, 04209df7 and 3a307327, also give the same users' requests."""
+
 
 def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> dict[str, str]:
     """Return the digests of the user's files, and of the lab's manifests or its simulator."""
@@ -45,6 +48,7 @@ def changed_inputs(
 
     # An older study has the digests of the user's whole files, with their comments.
     equivalent = set(user_file_digests(experiments).items())
+    equivalent |= {(SIMULATOR_CODE, equal) for equal in EQUAL_SIMULATOR_DIGESTS}
     # In the former simulators, the users' requests did not fail with the balancer.
     if not any(map(_limits_requests_through_balancer, experiments)):
         equivalent |= {(SIMULATOR_CODE, former) for former in FORMER_SIMULATOR_DIGESTS}

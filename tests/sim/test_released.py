@@ -44,3 +44,9 @@ def test_a_released_experiment_has_the_same_history(plan: str, arm: str) -> None
 def test_a_released_study_continues_unless_its_verdicts_depend_on_users_requests(series: str, changed: list[str]) -> None:
     experiment = load_experiment("cascade", [f"limits=[{{name: a, series: {series}, max: 0.5}}]"])
     assert changed_inputs({SIMULATOR_CODE: "aeca13d6bc6835af"}, {SIMULATOR_CODE: "today"}, [experiment]) == changed
+
+
+def test_a_study_of_the_last_release_continues_with_a_limit_on_users_requests() -> None:
+    experiment = load_experiment("cascade", ["limits=[{name: a, series: requests_failed_ratio, max: 0.5}]"])
+    assert changed_inputs({SIMULATOR_CODE: "1b88ee0eff808eff"}, {SIMULATOR_CODE: "today"}, [experiment]) == []
+    assert changed_inputs({SIMULATOR_CODE: "another"}, {SIMULATOR_CODE: "today"}, [experiment]) == [SIMULATOR_CODE]
