@@ -20,13 +20,15 @@ from lab.runner.folder import choose_folder, make_folder
 from lab.shippers.proof.stored import JudgedFix
 from lab.shippers.scorecard.stored import judge_folder
 
-RECORDED_RUN_FOLDER = Path(__file__).parents[1] / "example"
+EXAMPLES_FOLDER = Path(__file__).parents[1] / "examples"
+
+RECORDED_RUN_FOLDER = EXAMPLES_FOLDER / "run"
 """The output of `make cascade`, without the services' logs and the files made from the history."""
 
-RECORDED_SHIPPER_TEST_FOLDER = Path(__file__).parents[1] / "example-shippers"
+RECORDED_SHIPPER_TEST_FOLDER = EXAMPLES_FOLDER / "shipper-test"
 """The history of a shipper test, whose command is in docs/shippers/results.md."""
 
-RECORDED_FIX_FOLDER = Path(__file__).parents[1] / "example-fix"
+RECORDED_FIX_FOLDER = EXAMPLES_FOLDER / "shipper-fix"
 """The result of `lab shipper fix` without its reports, and the file that the patch changes."""
 
 OutOption = Annotated[
@@ -73,16 +75,16 @@ def example(
 
     console = terminal()
     if fix:
-        folder = _copy_recording(RECORDED_FIX_FOLDER, out)
+        folder = _copy_recording(RECORDED_FIX_FOLDER, out or Path("runs/example-fix"))
         _show_fix(folder, console, open_page=open_page)
         return
 
     if shippers:
-        folder = _copy_recording(RECORDED_SHIPPER_TEST_FOLDER, out)
+        folder = _copy_recording(RECORDED_SHIPPER_TEST_FOLDER, out or Path("runs/example-shippers"))
         judge_folder(folder).finish(console)
         next_step = ("lab shipper test fluent-bit --quick", "run such a test on containers")
     else:
-        folder = _copy_recording(RECORDED_RUN_FOLDER, out)
+        folder = _copy_recording(RECORDED_RUN_FOLDER, out or Path("runs/example"))
         print_summary(judge_and_report(folder), console)
         next_step = (f"lab watch {quote(str(folder))} --speed 5", "replay it in the terminal")
 
@@ -95,9 +97,8 @@ def example(
         serve(replay=folder, port=0, open_page=True)
 
 
-def _copy_recording(recording: Path, out: Path | None) -> Path:
-    """Copy a recording to `out`, or by default into `runs/`, and return the new folder."""
-    folder = out or Path("runs", recording.name)
+def _copy_recording(recording: Path, folder: Path) -> Path:
+    """Copy a recording into a new or empty folder, and return that folder."""
     choose_folder("example", folder, folder.parent, SystemClock())  # This refuses a used folder.
     make_folder(folder)
 

@@ -9,7 +9,7 @@ from lab.history.history import HISTORY_FILE, History
 
 
 def _folder(run):
-    return project() / ("lab/example" if run == "example" else f"tests/data/recorded/{run}")
+    return project() / ("lab/examples/run" if run == "example" else f"tests/data/recorded/{run}")
 
 
 @functools.cache

@@ -38,7 +38,7 @@ def test_consul_is_slow_from_the_first_read_that_hangs_and_not_from_the_third_ti
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("folder", ["lab/example", "tests/data/recorded/shared-service"])
+@pytest.mark.parametrize("folder", ["lab/examples/run", "tests/data/recorded/shared-service"])
 def test_in_a_real_run_consul_is_slow_before_vault_fails_and_no_cause_follows_its_effect(folder):
     _, verdict = read_and_judge(paths.project() / folder)
     assert verdict.link(2).fired_at_s < verdict.link(6).fired_at_s < verdict.link(7).fired_at_s
