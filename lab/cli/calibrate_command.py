@@ -12,7 +12,6 @@ from typing import Annotated
 
 import typer
 
-from lab.backends.simulator import ensure_compiled, history_sha256
 from lab.cli.help import ABORT_EXIT_CODES, flag, register_command
 from lab.cli.output import path_option, write_output
 from lab.cli.reference_runs import (
@@ -26,7 +25,6 @@ from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole, terminal
-from lab.sim.fit.by_simulation import fit_dynamics
 from lab.sim.fit.equations import Estimate, fit_costs
 from lab.sim.fit.observed import read_observations
 from lab.sim.fit.store import USER_CALIBRATION_FILE, Calibration, FittedRun
@@ -107,6 +105,9 @@ def _calibrate_machine(pods: int, requests_per_s: float) -> None:
 
 def _fit_simulator(folders: list[Path], out: Path, seeds: int) -> None:
     """Fit the simulator's parameters to the runs in `folders`, and store them in `out`."""
+    # The simulator needs Numba, which an Intel Mac lacks. Measuring the machine must work there.
+    from lab.backends.simulator import history_sha256  # noqa: PLC0415
+
     if not folders:
         raise Refused("fit the simulator", "no runs given", "lab calibrate --sim runs/A runs/B")
     if not find_spec("scipy"):
@@ -137,6 +138,9 @@ def _fit_by_simulation(
     folders: list[Path], estimates: dict[str, Estimate], seeds: int, console: LabConsole
 ) -> dict[str, Estimate]:
     """Fit the remaining parameters to the runs of the first experiment that has faults."""
+    from lab.backends.simulator import ensure_compiled  # noqa: PLC0415
+    from lab.sim.fit.by_simulation import fit_dynamics  # noqa: PLC0415
+
     ensure_compiled(console)
     experiments = {folder: read_experiment_without_seed(folder) for folder in folders}
     with_faults = [experiment for experiment in experiments.values() if experiment.faults]

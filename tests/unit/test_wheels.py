@@ -59,7 +59,7 @@ def test_without_numba_the_container_commands_load_and_the_simulator_explains_wh
     script = """
 import sys
 sys.modules["numba"] = None
-import lab.backends.kind.runner, lab.cli.cluster_commands, lab.cli.main
+import lab.backends.kind.runner, lab.cli.calibrate_command, lab.cli.cluster_commands, lab.cli.main
 sys.argv = ["lab", "run", "cascade", "--world", "sim"]
 lab.cli.main.main()
 """
