@@ -1,4 +1,8 @@
-"""Runs the agent for kind: one session on standard input and output."""
+"""Runs the agent for kind: one session on standard input and output.
+
+`lab.adapters.node_agent` starts this program in the agent's container, once for each process of
+the lab. The only argument names the session's *owner*, which is that process.
+"""
 
 import json
 import sys
@@ -9,8 +13,10 @@ from .session import Session
 
 
 def main() -> None:
-    """Execute commands until the input ends, then undo all open faults. The first argument identifies the client process."""
-    session = Session(Handlers(*sys.argv[1:2]), _print_reply)
+    """Execute one command for each line of input. When the input ends, undo all open faults."""
+    owner = sys.argv[1] if len(sys.argv) > 1 else ""
+    session = Session(Handlers(owner), _print_reply)
+
     try:
         for line in sys.stdin:
             session.submit(json.loads(line))

@@ -1,6 +1,11 @@
-"""Declares every command of the node agent. To add one, write a method with `@command`, and call it from `lab.core.nodes.Nodes`.
+"""Declares every command of the node agent.
 
-Undo files on disk contain the names and parameters of commands, so commands that a fault's `heal` can send must keep both.
+To add a command, write a method with `@command`, and call it from `lab.core.nodes.Nodes`. Undo
+files on disk contain the names and parameters of commands, so a command that a fault's `heal` can
+send must keep both.
+
+In the parameters, a `node` is the full id of the node's container, and a `group` is the path of a
+cgroup within that node. An empty `group` stands for the whole node.
 """
 
 import contextlib
@@ -13,41 +18,45 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, is_dataclass
 from typing import Any
 
-from . import machine, nodes, priority, processes, runtimes, service_logs, sockets
-from .claim import ClientLock
+from . import files, machine, nodes, priority, processes, routes, runtimes, service_logs, sockets
+from .client_lock import ClientLock
+from .consul_agents import ConsulAgents, agent_name
+from .consul_logs import ConsulLogs
 from .delays import Delays
 from .failure import CommandFailed
-from .logs import AgentLogs
 from .loops import Loops
 from .machine import MachineCpu
 from .nodes import CpuCounters, CpuSettings, CpuStalls
+from .processes import Process
 from .protocol import COMMAND_KEY, COMMANDS, REPLY_TIMEOUT_S, Request, command
 from .undo import RETRY_DURATION_S, UNDO_DIR, Undo
-from .usage import CgroupUsage
+from .usage import CgroupUsage, Usage
 
 COUNTERS_DIR = UNDO_DIR / "tally"
 """The app nodes mount this folder, and the workload's pods write their counters into it."""
 COUNTER_FILE_BYTES_MAX = 128
 """A pod's tally has 64 bytes, so a longer reply shows that a file is something else."""
+SHIPPER_VARIABLE = "LAB_SHIPPER"
+"""Every process of a log shipper has this environment variable (lab/logs/objects.py)."""
 
 
-def _concatenate_replies(replies: list[list[Any]]) -> list[Any]:
+def _concatenate_lists(replies: list[list[Any]]) -> list[Any]:
     return [item for reply in replies for item in reply]
 
 
-def _merge_dict_replies(replies: list[dict[str, Any]]) -> dict[str, Any]:
+def _merge_dicts(replies: list[dict[str, Any]]) -> dict[str, Any]:
     return {key: value for reply in replies for key, value in reply.items()}
 
 
 def _sum_by_key(replies: list[dict[str, float]]) -> dict[str, float]:
-    total: Counter[str] = Counter()
+    totals: Counter[str] = Counter()
     for reply in replies:
-        total.update(reply)
-    return dict(total)
+        totals.update(reply)
+    return dict(totals)
 
 
 class Handlers:
-    """Executes the commands of one session. A node is identified by the full id of its container."""
+    """Executes the commands of one session on kind. `owner` identifies the client process."""
 
     counters_folder = COUNTERS_DIR
 
@@ -55,14 +64,14 @@ class Handlers:
         self._nodes: dict[str, nodes.Node] = {}
         self._loops = Loops()
         self._delays = Delays()
-        self._logs = AgentLogs()
+        self._consul_logs = ConsulLogs()
         self._usage = CgroupUsage()
-        self._agents = processes.ConsulAgents()
+        self._consul_agents = ConsulAgents()
         self.undo = Undo(self.dispatch, owner)
         self.client_lock = ClientLock(owner)
 
     def dispatch(self, request: Request) -> object:
-        """Execute one command and return its reply as a JSON value.
+        """Execute one command, and return its reply as a JSON value.
 
         Raises:
             CommandFailed: the command is unknown, not allowed, or unsuccessful.
@@ -70,15 +79,26 @@ class Handlers:
         params = dict(request)
         name = params.pop(COMMAND_KEY)
         if name not in COMMANDS:
-            raise CommandFailed("send a command to the node agent", f"it does not know {name!r}; it may be of another version")
-        self._authorize(name, [*params.get("nodes", ()), *([params["node"]] if "node" in params else ())])
+            cause = f"it does not know {name!r}; it may be of another version"
+            raise CommandFailed("send a command to the node agent", cause)
+
+        containers = list(params.get("nodes", ()))
+        if "node" in params:
+            containers.append(params["node"])
+        self._authorize(name, containers)
+
         try:
             reply = getattr(self, name)(**params)
         except (OSError, ValueError, KeyError) as error:
-            raise CommandFailed(f"{name.replace('_', ' ')} on a node", f"{type(error).__name__}: {error}") from error
-        return asdict(reply) if is_dataclass(reply) and not isinstance(reply, type) else reply
+            action = name.replace("_", " ")
+            cause = f"{type(error).__name__}: {error}"
+            raise CommandFailed(f"{action} on a node", cause) from error
 
-    # These commands read or set the CPU of nodes.
+        if is_dataclass(reply) and not isinstance(reply, type):
+            return asdict(reply)
+        return reply
+
+    # These commands read or set the CPU of nodes. `nodes.Node` and `machine` have the details.
 
     @command(on_existing=True)
     def cpu(self, node: str) -> CpuCounters:
@@ -89,7 +109,7 @@ class Handlers:
         return self._node(node).cgroup_used_s(group)
 
     @command(on_existing=True)
-    def cgroup_usage(self, node: str, names: Sequence[str]) -> dict[str, tuple[float, int | None, int | None]]:
+    def cgroup_usage(self, node: str, names: Sequence[str]) -> dict[str, Usage]:
         return self._usage.read(self._node(node), names)
 
     @command(on_existing=True)
@@ -97,16 +117,11 @@ class Handlers:
         return {group: self._node(node).cpu_weight(group) for group in groups}
 
     @command()
-    def cpu_weights_by_node(self, nodes: Sequence[str], groups: Sequence[str]) -> list[dict[str, float]]:
-        """Return the weights in each of these nodes. A cgroup that cannot be read, as in a stopped node, is left out."""
-        found: list[dict[str, float]] = [{} for _ in nodes]
-        for container, weights in zip(nodes, found, strict=True):
-            with contextlib.suppress(CommandFailed):
-                node = self._node(container)
-                for group in groups:
-                    with contextlib.suppress(CommandFailed):
-                        weights[group] = node.cpu_weight(group)
-        return found
+    def cpu_weights_by_node(
+        self, nodes: Sequence[str], groups: Sequence[str]
+    ) -> list[dict[str, float]]:
+        """Return the weights in each node. An unreadable cgroup, as in a stopped node, has none."""
+        return [self._readable_cpu_weights(node, groups) for node in nodes]
 
     @command()
     def write_cpu_weight(self, node: str, group: str, weight: float) -> None:
@@ -114,8 +129,9 @@ class Handlers:
 
     @command(on_existing=True)
     def cpu_left(self, node: str) -> dict[str, float]:
-        """Return the node's `cores`, and the `kept_cores` that kubelet and runtime keep when the pods want all of them."""
-        raise CommandFailed(f"compute the spare CPU of {node[:12]}", "only the agents of an existing cluster do that")
+        """Return the node's `cores`, and the `kept_cores` of kubelet and runtime under load."""
+        cause = "only the agents of an existing cluster do that"
+        raise CommandFailed(f"compute the spare CPU of {node[:12]}", cause)
 
     @command()
     def cpu_stalls(self, node: str) -> CpuStalls:
@@ -135,11 +151,15 @@ class Handlers:
 
     @command()
     def consul_cgroups(self, node: str) -> dict[str, str]:
-        """Return the cgroup of each pod in this node that runs Consul, by the name of its agent. kind's kubelet has the systemd driver."""
-        running = processes.find_by_program([node], "consul")
-        slices = {name: process.pod.replace("-", "_") for process in running if process.pod and (name := processes.agent_name(process.pid))}
-        found = self._node(node).find_cgroups(list(slices.values()))
-        return {name: found[uid] for name, uid in sorted(slices.items()) if uid in found}
+        """Return the cgroup of each pod that runs Consul in this node, by its agent's name."""
+        uid_by_agent = {}
+        for process in processes.find_by_program([node], "consul"):
+            if process.pod and (name := agent_name(process.pid)):
+                # kind's kubelet has the systemd driver, which spells a pod's uid with underscores.
+                uid_by_agent[name] = process.pod.replace("-", "_")
+
+        cgroups = self._node(node).find_cgroups(list(uid_by_agent.values()))
+        return {name: cgroups[uid] for name, uid in sorted(uid_by_agent.items()) if uid in cgroups}
 
     @command()
     def pin(self, node: str, number: int | None, count: int = 1) -> None:
@@ -160,60 +180,75 @@ class Handlers:
     # These commands observe what runs in the nodes.
 
     @command(on_existing=True, wait_s=1.0, skip_on_exit=True)
-    def runtime_latency_s(self, node: str, socket: str, timeout_s: float, container: str = "") -> float:
+    def runtime_latency_s(
+        self, node: str, socket: str, timeout_s: float, container: str = ""
+    ) -> float:
+        """Time a call to the container runtime. `socket` is relative to the node's root."""
         return runtimes.time_runtime_call(self._node(node).root / socket, timeout_s, container)
 
     @command(on_existing=True)
     def dropped_messages(self, node: str) -> int:
-        return self._logs.dropped(self._node(node).root)
+        return self._consul_logs.count_dropped_messages(self._node(node).root)
 
     @command(on_existing=True, skip_on_exit=True)
-    def container_log(self, node: str, pod: str, container: str, since_utc_s: float, bytes_max: int) -> tuple[str, int]:
-        """Return the log of a container in the lab's pod NAME_UID, and the number of lines that are left out."""
-        return service_logs.fit_lines(service_logs.read_container_log(self._node(node).root, pod, container, since_utc_s), bytes_max)
+    def container_log(
+        self, node: str, pod: str, container: str, since_utc_s: float, bytes_max: int
+    ) -> tuple[str, int]:
+        """Return a container's log, and the number of lines left out. `pod` is NAME_UID."""
+        lines = service_logs.read_container_log(self._node(node).root, pod, container, since_utc_s)
+        return service_logs.fit_lines(lines, bytes_max)
 
     @command(skip_on_exit=True)
     def kubelet_log(self, node: str, since_utc_s: float, bytes_max: int) -> tuple[str, int]:
-        """Return the kubelet's journal, and the number of lines that are left out."""
-        return service_logs.fit_lines(service_logs.read_kubelet_log(self._node(node), since_utc_s), bytes_max)
+        """Return the kubelet's journal, and the number of lines left out."""
+        lines = service_logs.read_kubelet_log(self._node(node), since_utc_s)
+        return service_logs.fit_lines(lines, bytes_max)
 
-    @command(on_existing=True, merge=_concatenate_replies)
+    @command(on_existing=True, merge=_concatenate_lists)
     def consul_agents(self) -> list[str]:
-        return list(self._agents.running())
+        return list(self._consul_agents.running())
 
     @command(on_existing=True, merge=sum)
     def count_connections(self, nodes: Sequence[str], program: str, port: int) -> int:
-        """Return the connections that a program has accepted on a port, in all pods of these nodes together."""
-        pid_by_pod = {process.pod: process.pid for process in processes.find_by_program(self._cgroup_markers(nodes), program)}
+        """Count the connections that a program has accepted on a port, in all pods of the nodes."""
+        # The processes of a pod share one network namespace, so one of them shows all connections.
+        pid_by_pod = {process.pod: process.pid for process in self._find_program(nodes, program)}
         return sum(sockets.count_accepted_connections(pid, port) for pid in pid_by_pod.values())
 
-    @command(on_existing=True, merge=_concatenate_replies)
+    @command(on_existing=True, merge=_concatenate_lists)
     def pods(self, nodes: Sequence[str]) -> list[str]:
         return list(processes.running_pod_uids(self._cgroup_markers(nodes)))
 
     @command(on_existing=True, core_only=True)
     def process_tree(self) -> dict[str, tuple[str, float]]:
-        """Return the command line and CPU seconds of the agent and each of its descendants, by pid. Loops that load a node on purpose
-        are left out, because their CPU is part of the node's use.
-        """
-        tree, charged = processes.process_tree(os.getpid()), self._loops.charged_pids()
-        return {str(pid): (argv, processes.cpu_used_s(pid)) for pid, argv in tree.items() if pid not in charged}
+        """Return the command line and the CPU seconds of the agent and its descendants, by pid.
 
-    @command(on_existing=True, merge=_concatenate_replies)
+        Loops that load a node on purpose are left out, because their CPU is part of the node's use.
+        """
+        command_lines = processes.process_tree(os.getpid())
+        charged_pids = self._loops.charged_pids()
+        return {
+            str(pid): (command_line, processes.cpu_used_s(pid))
+            for pid, command_line in command_lines.items()
+            if pid not in charged_pids
+        }
+
+    @command(on_existing=True, merge=_concatenate_lists)
     def read_process_states(self, nodes: Sequence[str], program: str) -> list[str]:
         """Return the state, as in proc(5), of every process of a program in these nodes."""
-        return [process.state for process in processes.find_by_program(self._cgroup_markers(nodes), program)]
+        return [process.state for process in self._find_program(nodes, program)]
 
-    @command(on_existing=True, merge=_merge_dict_replies)
+    @command(on_existing=True, merge=_merge_dicts)
     def counters(self) -> dict[str, str]:
-        """Return the end of each file in the workload's counter folder, in base64."""
+        """Return the end of each file in the workload's counter folder, in base64, by file name."""
         return {
-            file.name: b64encode(machine.read_file_end(file, COUNTER_FILE_BYTES_MAX)).decode() for file in self.counters_folder.glob("*")
+            file.name: b64encode(files.read_end(file, COUNTER_FILE_BYTES_MAX)).decode()
+            for file in self.counters_folder.glob("*")
         }
 
     @command(on_existing=True)
     def delete_counters(self) -> None:
-        """Delete the counter files of earlier pods, and create the folder so that every pod may write to it."""
+        """Delete the counter files of earlier pods, and let every new pod write to their folder."""
         self.counters_folder.mkdir(parents=True, exist_ok=True)
         self.counters_folder.chmod(0o1777)
         for file in self.counters_folder.iterdir():
@@ -221,9 +256,13 @@ class Handlers:
 
     @command(on_existing=True)
     def remove_files(self) -> None:
-        """Delete what the lab's pods have stored on the node. On kind, the files are removed with the agent's volume instead."""
+        """Delete what the lab's pods have stored on the node.
 
-    # Faults use these commands. On an existing cluster, programs and paths refer to the agent's own container.
+        On kind there is nothing to do, because the files are removed with the agent's volume.
+        """
+
+    # Faults use these commands. On an existing cluster, programs and paths are those of the
+    # agent's own container.
 
     @command(on_existing=True, wait_s=2.0)
     def run(self, node: str, argv: Sequence[str], timeout_s: float) -> tuple[int, str]:
@@ -231,40 +270,44 @@ class Handlers:
 
     @command(on_existing=True)
     def read(self, node: str, path: str) -> str:
-        return (self._node(node).files / path.lstrip("/")).read_text(encoding="utf-8")
+        file = self._node(node).program_root / path.lstrip("/")
+        return file.read_text(encoding="utf-8")
 
     @command(on_existing=True)
     def write(self, node: str, path: str, text: str) -> None:
-        machine.write_atomically(self._node(node).files / path.lstrip("/"), text)
+        file = self._node(node).program_root / path.lstrip("/")
+        files.write_atomically(file, text)
 
     @command(on_existing=True, merge=sum)
     def send_signal(self, nodes: Sequence[str], program: str, number: int) -> int:
-        """Send a signal to every process of a program in these nodes, and return the number of processes."""
-        targets = processes.find_by_program(self._cgroup_markers(nodes), program)
+        """Send a signal to every process of a program in these nodes, and count the processes."""
+        targets = self._find_program(nodes, program)
         processes.send_signal(targets, number)
         return len(targets)
 
     @command(on_existing=True, merge=sum)
     def kill_shippers(self, nodes: Sequence[str]) -> int:
         """Kill the processes of all log shippers in these nodes, and return their number."""
-        targets = processes.find_by_variable(self._cgroup_markers(nodes), "LAB_SHIPPER")
-        processes.send_signal(targets, signal.SIGKILL)
-        return len(targets)
+        shippers = self._find_shippers(nodes)
+        processes.send_signal(shippers, signal.SIGKILL)
+        return len(shippers)
 
     @command()
     def kill_pods(self, nodes: Sequence[str]) -> None:
         """Kill every process of every pod in these nodes."""
-        processes.send_signal(processes.find_in_pods(self._cgroup_markers(nodes)), signal.SIGKILL)
+        in_pods = processes.find_in_pods(self._cgroup_markers(nodes))
+        processes.send_signal(in_pods, signal.SIGKILL)
 
     @command(on_existing=True)
     def kill_pod(self, node: str, uid: str) -> None:
         """Kill every process of one of the lab's pods."""
         in_pods = processes.find_in_pods(self._cgroup_markers([node]))
-        processes.send_signal((process for process in in_pods if process.pod == uid), signal.SIGKILL)
+        targets = [process for process in in_pods if process.pod == uid]
+        processes.send_signal(targets, signal.SIGKILL)
 
     @command()
     def start_delay(self, node: str, queue: int, settings: Mapping[str, float]) -> None:
-        """Hold the packets of a netfilter queue in this node. The settings are those of `packet_queue.main`."""
+        """Hold the packets of a netfilter queue, with the settings of `packet_queue.main`."""
         self._delays.start(self._node(node), queue, settings)
 
     @command()
@@ -276,31 +319,41 @@ class Handlers:
         self._delays.end(queue)
 
     @command()
-    def signal_shippers(self, nodes: Sequence[str], number: int, pods: Sequence[str] | None = None) -> None:
-        """Send a signal to the log shippers in these nodes, or only to those in the pods with these uids."""
-        shippers = processes.find_by_variable(self._cgroup_markers(nodes), "LAB_SHIPPER")
-        processes.send_signal((process for process in shippers if pods is None or process.pod in pods), number)
+    def signal_shippers(
+        self, nodes: Sequence[str], number: int, pods: Sequence[str] | None = None
+    ) -> None:
+        """Send a signal to the log shippers in these nodes. `pods` limits that to some pod uids."""
+        shippers = self._find_shippers(nodes)
+        if pods is not None:
+            shippers = [process for process in shippers if process.pod in pods]
+        processes.send_signal(shippers, number)
 
     @command()
     def read_shipper_states(self, nodes: Sequence[str]) -> dict[str, str]:
-        """Return the states, as in proc(5), of the log shippers' processes in these nodes, as one letter each and by pod uid."""
+        """Return the states of the log shippers in these nodes, by pod uid.
+
+        Each process has one letter, as in proc(5): "TT" is a pod with two stopped processes.
+        """
         states: dict[str, str] = {}
-        for process in processes.find_by_variable(self._cgroup_markers(nodes), "LAB_SHIPPER"):
+        for process in self._find_shippers(nodes):
             states[process.pod] = states.get(process.pod, "") + process.state
         return states
 
     @command(on_existing=True)
     def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str = "") -> None:
+        """Start a *loop*, which is a shell script that runs in each node until `end_loop`."""
         self._loops.start(name, [self._node(node) for node in nodes], script, group)
 
     @command(on_existing=True, wait_s=REPLY_TIMEOUT_S + 2)
     def end_loop(self, name: str) -> None:
-        if left := self._loops.end(name):
-            raise CommandFailed(f"end {name}", f"processes {', '.join(map(str, left))} are still running after SIGKILL")
+        surviving_pids = self._loops.end(name)
+        if surviving_pids:
+            pids = ", ".join(map(str, surviving_pids))
+            raise CommandFailed(f"end {name}", f"processes {pids} are still running after SIGKILL")
 
     @command(on_existing=True, merge=_sum_by_key)
     def loop(self, name: str) -> dict[str, float]:
-        """Return the number of processes of a background script, and the CPU seconds that they have used."""
+        """Return the number of a loop's processes, and the CPU seconds that they have used."""
         pids = self._loops.pids(name)
         return {"running": len(pids), "used_s": sum(map(processes.cpu_used_s, pids))}
 
@@ -312,14 +365,15 @@ class Handlers:
     def clear_undo(self, name: str) -> None:
         self.undo.clear(name)
 
-    @command(on_existing=True, merge=_concatenate_replies, wait_s=RETRY_DURATION_S + 10)
+    @command(on_existing=True, merge=_concatenate_lists, wait_s=RETRY_DURATION_S + 10)
     def undo_all(self) -> list[str]:
-        """Undo the faults of this session and of dead ones, and return the names of those that could not be undone."""
+        """Undo the faults of this session and of dead sessions, and name the faults that remain."""
         self.undo.adopt(any_owner=True)
         return self.undo.run_all()
 
     @command(on_existing=True, core_only=True)
     def claim(self, who: str) -> str | None:
+        """Lock the lab for this client. Return None, or the `who` of the client that has it."""
         return self.client_lock.acquire(who)
 
     # These commands concern the machine that the nodes run on.
@@ -334,21 +388,31 @@ class Handlers:
 
     @command()
     def raise_priority(self, weight: int, pid: int, started_s: float) -> bool:
-        """Put the lab before other work, and return whether that includes the client, which has this pid and start time."""
-        has_client = machine.is_process(pid, started_s)
-        priority.LabCgroup().raise_priority(weight, [*priority.docker_helper_pids(), *([pid] if has_client else [])])
-        return has_client
+        """Put the lab before other work, and return whether that includes the client.
+
+        The client has this pid and start time. It may run on another machine, or in a container.
+        """
+        is_client_here = processes.is_process(pid, started_s)
+        cgroup = priority.LabCgroup()
+
+        pids = priority.docker_helper_pids()
+        if is_client_here:
+            pids.append(pid)
+        cgroup.raise_priority(weight, pids)
+        return is_client_here
 
     @command()
     def restore_priority(self) -> None:
-        with contextlib.suppress(CommandFailed):  # Without a cgroup of its own, the lab never had a priority.
+        # Without a cgroup of its own, the lab never had a priority.
+        with contextlib.suppress(CommandFailed):
             priority.LabCgroup().restore_priority()
 
     @command()
     def priority_weight(self) -> int:
-        with contextlib.suppress(CommandFailed):
+        try:
             return priority.LabCgroup().weight()
-        return priority.DEFAULT_WEIGHT
+        except CommandFailed:
+            return priority.DEFAULT_WEIGHT
 
     @command()
     def raise_inotify(self, at_least: int) -> int:
@@ -356,20 +420,21 @@ class Handlers:
 
     @command()
     def restore_inotify(self, instances: int) -> None:
-        machine.INOTIFY_LIMIT_FILE.write_text(str(instances), encoding="ascii")
+        machine.set_inotify_limit(instances)
 
     @command()
     def blackhole(self, cidr: str, *, there: bool) -> None:
-        machine.set_blackhole_route(cidr, present=there)
+        """Add the route that drops packets to these addresses, or remove it if not `there`."""
+        routes.set_blackhole_route(cidr, present=there)
 
     @command()
     def has_blackhole(self, cidr: str) -> bool:
-        return machine.has_blackhole(cidr)
+        return routes.has_blackhole(cidr)
 
     @command()
     def save_text(self, name: str, text: str) -> None:
         """Store a text on this machine, where later sessions can read it."""
-        machine.write_atomically(UNDO_DIR / f"{name}.kept", text)
+        files.write_atomically(UNDO_DIR / f"{name}.kept", text)
 
     @command()
     def load_text(self, name: str) -> str:
@@ -377,8 +442,10 @@ class Handlers:
         file = UNDO_DIR / f"{name}.kept"
         return file.read_text(encoding="utf-8") if file.exists() else ""
 
-    def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002  # Subclasses use `name` to deny commands.
-        """Raise `CommandFailed` unless the command is allowed for these nodes."""
+    # The remaining methods are no commands. `OwnNodeHandlers` overrides the first three.
+
+    def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002
+        """Raise `CommandFailed` unless the command `name` is allowed for these nodes."""
         for container in containers:
             nodes.require_lab_node(container)
 
@@ -387,7 +454,27 @@ class Handlers:
         return nodes
 
     def _node(self, container: str) -> nodes.Node:
+        """Return the node of a container. After a restart, the node is looked up again."""
         node = self._nodes.get(container)
         if node is None or not node.is_running():
-            node = self._nodes[container] = nodes.Node(container)
+            node = nodes.Node(container)
+            self._nodes[container] = node
         return node
+
+    def _find_program(self, nodes: Sequence[str], program: str) -> list[Process]:
+        return processes.find_by_program(self._cgroup_markers(nodes), program)
+
+    def _find_shippers(self, nodes: Sequence[str]) -> list[Process]:
+        return processes.find_by_variable(self._cgroup_markers(nodes), SHIPPER_VARIABLE)
+
+    def _readable_cpu_weights(self, container: str, groups: Sequence[str]) -> dict[str, float]:
+        try:
+            node = self._node(container)
+        except CommandFailed:
+            return {}
+
+        weights = {}
+        for group in groups:
+            with contextlib.suppress(CommandFailed):
+                weights[group] = node.cpu_weight(group)
+        return weights

@@ -1,4 +1,8 @@
-"""Runs one `packet_queue` for each path that is slow. Each is a process of its own, so that no other command delays a packet further."""
+"""Runs the program `packet_queue` for each network path that a fault makes slow.
+
+The fault's firewall rules send the packets of a path to a numbered netfilter queue. Each queue is
+served by a process of its own, so that no other command of the agent delays a packet further.
+"""
 
 import json
 import subprocess
@@ -6,43 +10,62 @@ import sys
 import threading
 from collections.abc import Mapping
 from pathlib import Path
+from subprocess import PIPE
 
 from .failure import CommandFailed
 from .nodes import Node
 
-PROGRAM = Path(__file__).with_name("packet_queue.py")
+PROGRAM_FILE = Path(__file__).with_name("packet_queue.py")
 
 
 class Delays:
-    """Starts, asks and ends the programs of this session, by the number of their queue. They end with the session in any case."""
+    """Starts, queries and ends the programs of one session, by the number of their queue.
+
+    A program exits when its input closes, so none outlives the session. The class is thread-safe.
+    """
 
     def __init__(self) -> None:
-        self._running: dict[int, subprocess.Popen[bytes]] = {}
+        self._programs: dict[int, subprocess.Popen[bytes]] = {}
         self._lock = threading.Lock()
 
-    def start(self, node: Node, number: int, settings: Mapping[str, float]) -> None:
-        """Start the program of a queue unless it runs, and wait until it has bound the queue."""
+    def start(self, node: Node, queue: int, settings: Mapping[str, float]) -> None:
+        """Start the program of a queue unless it is running, and wait until it has bound it."""
         with self._lock:
-            if number in self._running:
+            if queue in self._programs:
                 return
-            arguments = json.dumps({"number": number, **settings})
-            argv = ["nsenter", f"--target={node.pid}", "--net", "--", sys.executable, "-I", "-S", str(PROGRAM), arguments]
-            started = subprocess.Popen(argv, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
-            if not (started.stdout and started.stdout.readline()):
-                raise CommandFailed(f"bind netfilter queue {number}", started.communicate()[1].decode().strip().rpartition("\n")[2])
-            self._running[number] = started
 
-    def counters(self, number: int) -> dict[str, float]:
-        """Return what the program of a queue has counted, which is nothing if it does not run."""
+            argv = _command_line(node, queue, settings)
+            program = subprocess.Popen(argv, bufsize=0, stdin=PIPE, stdout=PIPE, stderr=PIPE)
+
+            # The first line of output says that the queue is bound.
+            if not program.stdout or not program.stdout.readline():
+                _, errors = program.communicate()
+                last_line = errors.decode().strip().rpartition("\n")[2]
+                raise CommandFailed(f"bind netfilter queue {queue}", last_line)
+            self._programs[queue] = program
+
+    def counters(self, queue: int) -> dict[str, float]:
+        """Return what the program of a queue has counted, or nothing if it is not running."""
         with self._lock:
-            program = self._running.get(number)
-            if not (program and program.poll() is None and program.stdin and program.stdout):
+            program = self._programs.get(queue)
+            if program is None or program.poll() is not None:
                 return {}
-            program.stdin.write(b"\n")
-            return dict(json.loads(program.stdout.readline() or "{}"))
 
-    def end(self, number: int) -> None:
-        """Let the program of a queue release its packets and exit, if it runs."""
+            assert program.stdin is not None
+            assert program.stdout is not None
+            program.stdin.write(b"\n")  # The program answers each line with its counters.
+            reply = program.stdout.readline()
+            return dict(json.loads(reply)) if reply else {}
+
+    def end(self, queue: int) -> None:
+        """Let the program of a queue release its packets and exit, if it is running."""
         with self._lock:
-            if program := self._running.pop(number, None):
+            program = self._programs.pop(queue, None)
+            if program:
                 program.communicate()
+
+
+def _command_line(node: Node, queue: int, settings: Mapping[str, float]) -> list[str]:
+    in_node_network = ["nsenter", f"--target={node.pid}", "--net", "--"]
+    arguments = json.dumps({"number": queue, **settings})
+    return [*in_node_network, sys.executable, "-I", "-S", str(PROGRAM_FILE), arguments]

@@ -1,8 +1,12 @@
-"""Defines the errors of commands."""
+"""Defines the errors of the agent's commands.
+
+The agent cannot import `lab.core.errors`. A session sends the two parts of a `CommandFailed` in its
+reply, and the client raises them again as `Unavailable`.
+"""
 
 
 class CommandFailed(Exception):
-    """Reports what a command tried to do, and why it failed."""
+    """Reports what a command tried, such as "read the logs of a node", and why that failed."""
 
     def __init__(self, tried: str, cause: str) -> None:
         super().__init__(f"{tried}: {cause}")

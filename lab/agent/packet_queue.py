@@ -1,7 +1,11 @@
-"""Holds the packets of one netfilter queue for a while, or drops them. It needs no netem, and copies nothing of a packet but its id.
+"""Holds the packets of one netfilter queue for a while, or drops them.
 
-`lab.agent.delays` runs this file as a program in a node's network namespace. It answers each line of input with its counters, and exits
-when the input ends. The queue's rules have `--queue-bypass`, so packets flow again as soon as it is gone.
+The kernel keeps each queued packet until this program sends a *verdict* on it. So the program needs
+no netem, and copies nothing of a packet but its id. The queue's rules have `--queue-bypass`, so
+packets flow again as soon as the program is gone.
+
+`lab.agent.delays` runs this file alone in a node's network namespace, so it can import no other
+module of the agent. It answers each line of input with its counters, and exits when the input ends.
 """
 
 import json
@@ -14,24 +18,56 @@ import sys
 import time
 from collections import deque
 
-AF_NETLINK, NETLINK_NETFILTER, QUEUE_SUBSYSTEM, SO_RCVBUFFORCE, SOL_NETLINK, NETLINK_NO_ENOBUFS = 16, 12, 3, 33, 270, 5
-PACKET, VERDICT, CONFIG, VERDICT_BATCH, ERROR = 0, 1, 2, 3, 2
-DROP, ACCEPT, REQUEST, ACKNOWLEDGE = 0, 1, 1, 4
-"""These numbers are those of linux/socket.h, linux/netlink.h and linux/netfilter/nfnetlink_queue.h."""
+# These numbers are from linux/socket.h and linux/netlink.h.
+AF_NETLINK = 16
+NETLINK_NETFILTER = 12
+SO_RCVBUFFORCE = 33
+SOL_NETLINK = 270
+NETLINK_NO_ENOBUFS = 5
+NLMSG_ERROR = 2
+NLM_F_REQUEST = 1
+NLM_F_ACK = 4
+
+# These numbers are from linux/netfilter/nfnetlink_queue.h and the headers that it builds on.
+QUEUE_SUBSYSTEM = 3
+PACKET_MESSAGE = QUEUE_SUBSYSTEM << 8 | 0
+VERDICT_MESSAGE = QUEUE_SUBSYSTEM << 8 | 1
+CONFIG_MESSAGE = QUEUE_SUBSYSTEM << 8 | 2
+BATCH_VERDICT_MESSAGE = QUEUE_SUBSYSTEM << 8 | 3
+NFQA_VERDICT_HDR = 2
+NFQA_CFG_CMD = 1
+NFQA_CFG_PARAMS = 2
+NFQA_CFG_QUEUE_MAXLEN = 3
+NFQA_CFG_MASK = 4
+NFQA_CFG_FLAGS = 5
+NFQA_CFG_F_FAIL_OPEN = 1
+NFQA_CFG_F_GSO = 4
+NFQNL_CFG_CMD_BIND = 1
+NFQNL_COPY_META = 1
+DROP = 0
+ACCEPT = 1
+
+HEADER_BYTES = 16
+MESSAGE_TYPE_OFFSET = 4
 PACKET_ID_OFFSET = 24
+
+RECEIVE_BUFFER_BYTES = 16 * 1024 * 1024
 HELD_PACKETS_MAX = 20_000
 """Further packets pass at once, and are counted. Each held packet occupies the kernel's memory."""
-RECEIVE_BUFFER_BYTES = 1 << 24
-JITTER_PERIOD_S_MIN, JITTER_PERIOD_FACTOR = 0.1, 5
-"""The delay changes at most this often, and stays for this multiple of the jitter. Packets keep their order, so a delay that changed with
-each of them would soon be the longest one for all."""
+JITTER_PERIOD_S_MIN = 0.1
+JITTER_PERIOD_FACTOR = 5
+"""The delay stays the same for this multiple of the jitter, and at least for the time above.
+
+Packets keep their order, so a delay that changed with each packet would soon be the longest one for
+all of them.
+"""
 
 
 class KernelQueue:
-    """Receives the ids of queued packets, and sends the verdicts on them.
+    """Receives the ids of the packets in one netfilter queue, and sends the verdicts on them.
 
     Raises:
-        OSError: the kernel has no such queues, or another program has this one.
+        OSError: the kernel has no such queues, or another program has bound this one.
     """
 
     def __init__(self, number: int) -> None:
@@ -39,85 +75,147 @@ class KernelQueue:
         self.socket = socket.socket(AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER)
         self.socket.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, RECEIVE_BUFFER_BYTES)
         self.socket.setsockopt(SOL_NETLINK, NETLINK_NO_ENOBUFS, 1)
-        bind, only_metadata, length = struct.pack("!BxH", 1, 0), struct.pack("!IB", 0, 1), struct.pack("!I", 2**20)
-        flags = struct.pack("!I", 1 | 4)  # Accept a packet that does not fit, and do not split large ones.
-        self._send(CONFIG, {1: bind, 2: only_metadata, 3: length, 4: flags, 5: flags}, REQUEST | ACKNOWLEDGE)
-        reply = self.socket.recv(4096)
-        if struct.unpack_from("=H", reply, 4)[0] == ERROR and (code := -struct.unpack_from("=i", reply, 16)[0]):
-            raise OSError(code, os.strerror(code))
+        self._bind()
 
     def receive(self) -> int | None:
         """Return the id of the next packet, or None for any other message."""
         message = self.socket.recv(4096)
-        is_packet = struct.unpack_from("=H", message, 4)[0] == QUEUE_SUBSYSTEM << 8 | PACKET
-        return struct.unpack_from("!I", message, PACKET_ID_OFFSET)[0] if is_packet else None
+        (message_type,) = struct.unpack_from("=H", message, MESSAGE_TYPE_OFFSET)
+        if message_type != PACKET_MESSAGE:
+            return None
 
-    def decide(self, verdict: int, packet: int, *, and_earlier: bool = False) -> None:
-        """Accept or drop a packet, and perhaps all that were queued before it."""
-        self._send(VERDICT_BATCH if and_earlier else VERDICT, {2: struct.pack("!II", verdict, packet)}, REQUEST)
+        packet_id: int = struct.unpack_from("!I", message, PACKET_ID_OFFSET)[0]
+        return packet_id
 
-    def _send(self, kind: int, attributes: dict[int, bytes], flags: int) -> None:
+    def decide(self, verdict: int, packet_id: int, *, and_earlier: bool = False) -> None:
+        """Accept or drop a packet, and with `and_earlier` also all that were queued before it."""
+        message_type = BATCH_VERDICT_MESSAGE if and_earlier else VERDICT_MESSAGE
+        attributes = {NFQA_VERDICT_HDR: struct.pack("!II", verdict, packet_id)}
+        self._send(message_type, attributes, NLM_F_REQUEST)
+
+    def _bind(self) -> None:
+        # The kernel is to accept a packet that does not fit, and not to split large ones.
+        flags = struct.pack("!I", NFQA_CFG_F_FAIL_OPEN | NFQA_CFG_F_GSO)
+        settings = {
+            NFQA_CFG_CMD: struct.pack("!BxH", NFQNL_CFG_CMD_BIND, 0),
+            NFQA_CFG_PARAMS: struct.pack("!IB", 0, NFQNL_COPY_META),
+            NFQA_CFG_QUEUE_MAXLEN: struct.pack("!I", 2**20),
+            NFQA_CFG_MASK: flags,
+            NFQA_CFG_FLAGS: flags,
+        }
+        self._send(CONFIG_MESSAGE, settings, NLM_F_REQUEST | NLM_F_ACK)
+
+        # An acknowledgement is an error message with the number 0.
+        reply = self.socket.recv(4096)
+        (message_type,) = struct.unpack_from("=H", reply, MESSAGE_TYPE_OFFSET)
+        if message_type == NLMSG_ERROR:
+            error_number = -struct.unpack_from("=i", reply, HEADER_BYTES)[0]
+            if error_number:
+                raise OSError(error_number, os.strerror(error_number))
+
+    def _send(self, message_type: int, attributes: dict[int, bytes], flags: int) -> None:
         body = struct.pack("!BBH", 0, 0, self._number)
-        for name, value in attributes.items():
-            body += struct.pack("=HH", 4 + len(value), name) + value + bytes(-len(value) % 4)
-        self.socket.send(struct.pack("=IHHII", 16 + len(body), QUEUE_SUBSYSTEM << 8 | kind, flags, 0, 0) + body)
+        for attribute_type, value in attributes.items():
+            padding = bytes(-len(value) % 4)
+            body += struct.pack("=HH", 4 + len(value), attribute_type) + value + padding
+
+        header = struct.pack("=IHHII", HEADER_BYTES + len(body), message_type, flags, 0, 0)
+        self.socket.send(header + body)
 
 
 class Delay:
-    """Decides what becomes of each packet, and counts that. `delay_s` and `jitter_s` apply to one direction."""
+    """Decides what becomes of each packet, and counts that.
 
-    def __init__(self, queue: KernelQueue, delay_s: float, jitter_s: float, loss_ratio: float, seed: int) -> None:
+    A packet is dropped with the probability `loss_ratio`. Otherwise it is held for `delay_s`, plus
+    or minus up to `jitter_s`. Both times apply to one direction.
+    """
+
+    def __init__(
+        self, queue: KernelQueue, delay_s: float, jitter_s: float, loss_ratio: float, seed: int
+    ) -> None:
         self._queue = queue
-        self._delay_s, self._jitter_s, self._loss_ratio = delay_s, jitter_s, loss_ratio
+        self._delay_s = delay_s
+        self._jitter_s = jitter_s
+        self._loss_ratio = loss_ratio
         self._random = random.Random(seed)
+
         self._held: deque[tuple[float, float, int]] = deque()
-        self._last_id = 0
-        self._offset_s = self._offset_until_s = 0.0
+        """Each entry has the time at which a packet is due, its time of arrival, and its id."""
+        self._last_packet_id = 0
+        self._jitter_offset_s = 0.0
+        self._next_jitter_at_s = 0.0
         self.counters = {"held": 0, "dropped": 0, "not_held": 0, "held_s": 0.0}
 
-    def admit(self, packet: int, now_s: float) -> None:
-        """Hold, drop or pass a new packet. A gap in the ids means that the kernel has passed packets that did not fit the socket."""
-        self.counters["not_held"] += packet - self._last_id - 1
-        self._last_id = packet
+    def admit(self, packet_id: int, now_s: float) -> None:
+        """Hold, drop or pass a new packet."""
+        # A gap in the ids means that the kernel has passed packets that did not fit the socket.
+        self.counters["not_held"] += packet_id - self._last_packet_id - 1
+        self._last_packet_id = packet_id
+
         if self._random.random() < self._loss_ratio:
-            self._queue.decide(DROP, packet)
+            self._queue.decide(DROP, packet_id)
             self.counters["dropped"] += 1
         elif len(self._held) >= HELD_PACKETS_MAX:
-            self._queue.decide(ACCEPT, packet)
+            self._queue.decide(ACCEPT, packet_id)
             self.counters["not_held"] += 1
         else:
-            if now_s >= self._offset_until_s:
-                self._offset_s = self._random.uniform(-self._jitter_s, self._jitter_s)
-                self._offset_until_s = now_s + max(JITTER_PERIOD_S_MIN, JITTER_PERIOD_FACTOR * self._jitter_s)
-            self._held.append((now_s + self._delay_s + self._offset_s, now_s, packet))
+            if now_s >= self._next_jitter_at_s:
+                self._draw_jitter(now_s)
+            due_s = now_s + self._delay_s + self._jitter_offset_s
+            self._held.append((due_s, now_s, packet_id))
 
     def release(self, now_s: float, *, everything: bool = False) -> float | None:
-        """Accept the packets that are due, and return the time until the next one is."""
-        last = None
-        while self._held and (everything or self._held[0][0] <= now_s):
-            _, arrived_s, last = self._held.popleft()
+        """Accept the packets that are due, and return the time until the next one is, if any."""
+        last_released_id = None
+        wait_s = None
+        while self._held:
+            due_s, arrived_s, packet_id = self._held[0]
+            if due_s > now_s and not everything:
+                wait_s = due_s - now_s
+                break
+            self._held.popleft()
+            last_released_id = packet_id
             self.counters["held"] += 1
             self.counters["held_s"] += now_s - arrived_s
-        if last is not None:
-            self._queue.decide(ACCEPT, last, and_earlier=True)
-        return self._held[0][0] - now_s if self._held else None
+
+        if last_released_id is not None:
+            self._queue.decide(ACCEPT, last_released_id, and_earlier=True)
+        return wait_s
+
+    def _draw_jitter(self, now_s: float) -> None:
+        self._jitter_offset_s = self._random.uniform(-self._jitter_s, self._jitter_s)
+        period_s = max(JITTER_PERIOD_S_MIN, JITTER_PERIOD_FACTOR * self._jitter_s)
+        self._next_jitter_at_s = now_s + period_s
 
 
 def main(number: int, delay_s: float, jitter_s: float, loss_ratio: float, seed: int) -> None:
-    """Serve the queue until the input ends. The first line of output says that the queue is bound."""
+    """Serve the queue with this number until the input ends. `Delay` explains the settings."""
     queue = KernelQueue(number)
-    delay, started_s = Delay(queue, delay_s, jitter_s, loss_ratio, seed), time.monotonic()
-    is_asked, start_cpu_s = True, time.process_time()
+    delay = Delay(queue, delay_s, jitter_s, loss_ratio, seed)
+    started_s = time.monotonic()
+    cpu_at_start_s = time.process_time()
+
+    def print_counters() -> None:
+        cpu_s = time.process_time() - cpu_at_start_s
+        active_s = time.monotonic() - started_s
+        counters = {**delay.counters, "cpu_s": cpu_s, "active_s": active_s}
+        os.write(1, json.dumps(counters).encode() + b"\n")
+
+    print_counters()  # This first line tells the agent that the queue is bound.
     while True:
-        if is_asked:
-            times = {"cpu_s": time.process_time() - start_cpu_s, "active_s": time.monotonic() - started_s}
-            os.write(1, json.dumps(delay.counters | times).encode() + b"\n")
-        readable = select.select([queue.socket, sys.stdin], [], [], delay.release(time.monotonic()))[0]
-        if queue.socket in readable and (packet := queue.receive()) is not None:
-            delay.admit(packet, time.monotonic())
-        if (is_asked := sys.stdin in readable) and not os.read(0, 1):
-            delay.release(time.monotonic(), everything=True)
-            return
+        wait_s = delay.release(time.monotonic())
+        readable, _, _ = select.select([queue.socket, sys.stdin], [], [], wait_s)
+
+        if queue.socket in readable:
+            packet_id = queue.receive()
+            if packet_id is not None:
+                delay.admit(packet_id, time.monotonic())
+
+        if sys.stdin in readable:
+            if not os.read(0, 1):
+                delay.release(time.monotonic(), everything=True)
+                return
+            print_counters()
 
 
 if __name__ == "__main__":

@@ -1,7 +1,11 @@
 """Stores the commands that undo each fault on disk, before the fault is injected.
 
-A session locks its undo files, so an unlocked file belongs to a dead session. The next session of the same client process adopts it, and
-so does any session that receives `undo_all`. Other sessions, such as that of `lab status`, leave it alone.
+So a fault ends even if the lab dies: the agent runs the commands when the session ends, or when the
+fault's deadline has passed.
+
+A session locks its undo files, so an unlocked file belongs to a dead session. The next session of
+the same *owner* (the client process) adopts such a file, and so does any session that receives
+`undo_all`. Other sessions, such as that of `lab status`, leave it alone.
 """
 
 import contextlib
@@ -10,6 +14,7 @@ import json
 import os
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
@@ -29,112 +34,143 @@ UNDO_THREADS = 64
 
 
 @dataclass(frozen=True, slots=True)
-class _UndoRecord:
+class _OpenFault:
     file: IO[str]
-    """The file stays open and locked, so that other sessions leave it alone."""
+    """The undo file stays open and locked, so that other sessions leave it alone."""
     commands: Sequence[Request]
     deadline_s: float
 
 
 class Undo:
-    """Holds the faults that this session can undo. They are undone in parallel, so that an unresponsive node delays no other.
+    """Holds the faults that one session can undo.
+
+    The faults are undone in parallel, so that an unresponsive node delays no other.
 
     Args:
-        dispatch: executes one command, and raises if it fails.
-        owner: identifies the client process, whose next session adopts the faults if this session dies.
+        dispatch: executes one command, and raises if the command fails.
+        owner: identifies the client process, whose next session adopts the faults of a dead one.
         folder: contains the undo files.
     """
 
-    def __init__(self, dispatch: Callable[[Request], object], owner: str = "", folder: Path = UNDO_DIR) -> None:
+    def __init__(
+        self, dispatch: Callable[[Request], object], owner: str = "", folder: Path = UNDO_DIR
+    ) -> None:
         self._dispatch = dispatch
         self._owner = owner
         self._folder = folder
-        self._registered: dict[str, _UndoRecord] = {}
-        self._undoing: dict[str, Future[bool]] = {}
+        self._faults: dict[str, _OpenFault] = {}
+        self._attempts: dict[str, Future[bool]] = {}
         self._lock = threading.Lock()
         self._pool = ThreadPoolExecutor(UNDO_THREADS)
 
     def register(self, name: str, commands: Sequence[Request], after_s: float) -> None:
-        """Store the commands that undo the fault `name`, and schedule them to run after `after_s` seconds.
+        """Store the commands that undo the fault `name`, and schedule them in `after_s` seconds.
 
         Raises:
             OSError: the commands are not on disk, so the fault must not be injected.
         """
         deadline_s = time.monotonic() + after_s
+        record = {"name": name, "orders": list(commands), "by_s": deadline_s, "owner": self._owner}
+
         self._folder.mkdir(parents=True, exist_ok=True)
-        path = self._undo_file(name)
-        temporary = path.with_suffix(".draft")
-        file = temporary.open("w+", encoding="utf-8")
-        fcntl.flock(file, fcntl.LOCK_EX)
-        json.dump({"name": name, "orders": list(commands), "by_s": deadline_s, "owner": self._owner}, file)
-        file.flush()
-        os.fsync(file.fileno())
-        temporary.replace(path)
-        folder = os.open(self._folder, os.O_RDONLY)
-        os.fsync(folder)
-        os.close(folder)
+        file = _write_locked(self._undo_path(name), record)
         with self._lock:
-            self._registered[name] = _UndoRecord(file, commands, deadline_s)
+            self._faults[name] = _OpenFault(file, commands, deadline_s)
 
     def clear(self, name: str) -> None:
         """Delete the undo commands of a healed fault, if there are any."""
         with self._lock:
-            self._undo_file(name).unlink(missing_ok=True)
-            if registered := self._registered.pop(name, None):
-                registered.file.close()
+            self._undo_path(name).unlink(missing_ok=True)
+            fault = self._faults.pop(name, None)
+            if fault:
+                fault.file.close()
 
     def adopt(self, *, any_owner: bool) -> None:
-        """Adopt the faults of this owner's dead sessions, or those of all dead sessions."""
+        """Adopt the faults of this owner's dead sessions, or of all dead sessions."""
         for path in self._folder.glob("*.json"):
-            with contextlib.suppress(OSError, ValueError, KeyError), self._lock, contextlib.ExitStack() as cleanup:
-                file = cleanup.enter_context(path.open("r+", encoding="utf-8"))
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                record = json.load(file)
-                is_cleared = os.fstat(file.fileno()).st_nlink == 0  # Its session has just deleted the file.
-                if not is_cleared and (any_owner or record["owner"] == self._owner):
-                    self._registered[record["name"]] = _UndoRecord(file, record["orders"], record["by_s"])
-                    cleanup.pop_all()
+            # The file may be locked by a living session, deleted, or damaged.
+            with contextlib.suppress(OSError, ValueError, KeyError), self._lock:
+                self._adopt_file(path, any_owner=any_owner)
 
     def run_all(self) -> list[str]:
-        """Undo every fault of this session, and return the names of those that could not be undone."""
-        undoing = {name: self._start_undo(name) for name in list(self._registered)}
-        return [name for name, undone in undoing.items() if not undone.result()]
+        """Undo every fault of this session, and return the names of the faults that remain."""
+        attempts = {name: self._ensure_attempt(name) for name in list(self._faults)}
+        return [name for name, attempt in attempts.items() if not attempt.result()]
 
     def start_overdue(self) -> None:
         """Start to undo the faults whose deadline has passed."""
-        for name, registered in list(self._registered.items()):
-            if registered.deadline_s <= time.monotonic():
-                self._start_undo(name)
+        for name, fault in list(self._faults.items()):
+            if fault.deadline_s <= time.monotonic():
+                self._ensure_attempt(name)
 
-    def _start_undo(self, name: str) -> Future[bool]:
+    def _adopt_file(self, path: Path, *, any_owner: bool) -> None:
+        with contextlib.ExitStack() as unless_adopted:
+            file = unless_adopted.enter_context(path.open("r+", encoding="utf-8"))
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            record = json.load(file)
+
+            if os.fstat(file.fileno()).st_nlink == 0:
+                return  # The file's session has just cleared the fault.
+            if any_owner or record["owner"] == self._owner:
+                self._faults[record["name"]] = _OpenFault(file, record["orders"], record["by_s"])
+                unless_adopted.pop_all()
+
+    def _ensure_attempt(self, name: str) -> Future[bool]:
         with self._lock:
-            undoing = self._undoing.get(name)
-            if undoing is None or undoing.done():
-                undoing = self._undoing[name] = self._pool.submit(self._run_undo_commands, name)
-            return undoing
+            attempt = self._attempts.get(name)
+            if attempt is None or attempt.done():
+                attempt = self._pool.submit(self._undo_with_retries, name)
+                self._attempts[name] = attempt
+            return attempt
 
-    def _run_undo_commands(self, name: str) -> bool:
-        until_s = time.monotonic() + RETRY_DURATION_S
-        registered = self._registered.get(name)
-        pending = list(registered.commands) if registered else []
-        while pending and name in self._registered:  # The lab may heal the fault in the meantime.
+    def _undo_with_retries(self, name: str) -> bool:
+        """Execute a fault's undo commands in order, and return whether the fault is gone."""
+        give_up_at_s = time.monotonic() + RETRY_DURATION_S
+        fault = self._faults.get(name)
+        pending = deque(fault.commands if fault else ())
+
+        while pending and name in self._faults:  # The lab may heal the fault in the meantime.
             try:
-                with contextlib.suppress(NodeGone):
-                    _check_exit_code(pending[0], self._dispatch(pending[0]))
-            except Exception:  # noqa: BLE001  # A starved node can fail in any way, so every error is retried.
-                if time.monotonic() >= until_s:
+                self._execute(pending[0])
+            except Exception:  # noqa: BLE001  # A starved node can fail in any way.
+                if time.monotonic() >= give_up_at_s:
                     return False
                 time.sleep(RETRY_INTERVAL_S)
             else:
-                pending.pop(0)
+                pending.popleft()
+
         self.clear(name)
         return True
 
-    def _undo_file(self, name: str) -> Path:
-        return self._folder / f"{quote(name, safe='')}.json"
+    def _execute(self, command: Request) -> None:
+        """Execute one undo command, and raise unless it has succeeded or its node is gone."""
+        try:
+            reply: Any = self._dispatch(command)
+        except NodeGone:
+            return
+
+        # `run` reports the failure of its program in a normal reply.
+        if command[COMMAND_KEY] == "run":
+            exit_code, output = reply
+            if exit_code:
+                raise CommandFailed(f"run {command['argv']}", f"exit {exit_code}: {output}")
+
+    def _undo_path(self, name: str) -> Path:
+        return self._folder / (quote(name, safe="") + ".json")
 
 
-def _check_exit_code(command: Request, reply: Any) -> None:
-    """Raise if a `run` command reports a non-zero exit code, which it returns as a normal reply."""
-    if command[COMMAND_KEY] == "run" and reply[0]:
-        raise CommandFailed(f"run {command['argv']}", f"exit {reply[0]}: {reply[1]}")
+def _write_locked(path: Path, record: dict[str, Any]) -> IO[str]:
+    """Write a record through to the disk, and return its file, which is still open and locked."""
+    # The file gets its name last, so no other session can find it unlocked or incomplete.
+    draft = path.with_suffix(".draft")
+    file = draft.open("w+", encoding="utf-8")
+    fcntl.flock(file, fcntl.LOCK_EX)
+    json.dump(record, file)
+    file.flush()
+    os.fsync(file.fileno())
+    draft.replace(path)
+
+    folder_descriptor = os.open(path.parent, os.O_RDONLY)
+    os.fsync(folder_descriptor)
+    os.close(folder_descriptor)
+    return file

@@ -1,4 +1,7 @@
-"""Reads the CPU, memory and disk use of single containers and services in a node, without asking the container runtime."""
+"""Reads the CPU, memory and disk use of single containers and services in a node.
+
+The lab measures log shippers this way, without a call to the container runtime.
+"""
 
 import contextlib
 import os
@@ -11,34 +14,57 @@ from .processes import PROC
 
 STATE_DIR = "var/lib/shipper"
 """Each shipper's container has its state folder here (lab/logs/objects.py)."""
+_BLOCK_BYTES = 512
+"""stat(2) counts the space that a file occupies in blocks of this size."""
+
+Usage = tuple[float, int | None, int | None]
+"""These are the CPU seconds, the bytes of memory, and the bytes in `STATE_DIR`. None is unknown."""
 
 
 class CgroupUsage:
-    """Finds each cgroup once, because searching a node's cgroups costs far more than reading one."""
+    """Reads the usage of cgroups. It keeps their paths: a search costs far more than a read."""
 
     def __init__(self, proc: Path = PROC) -> None:
         self._proc = proc
-        self._paths: dict[str, str] = {}
+        self._group_by_name: dict[str, str] = {}
 
-    def read(self, node: Node, names: Sequence[str]) -> dict[str, tuple[float, int | None, int | None]]:
-        """Return the CPU seconds, memory bytes and disk bytes for each container id or unit name that has running processes."""
-        if unknown := [name for name in names if name not in self._paths]:
-            self._paths |= node.find_cgroups(unknown)
-        usage = {}
+    def read(self, node: Node, names: Sequence[str]) -> dict[str, Usage]:
+        """Return the usage for each container id or unit name that has running processes."""
+        new_names = [name for name in names if name not in self._group_by_name]
+        if new_names:
+            self._group_by_name |= node.find_cgroups(new_names)
+
+        usage_by_name = {}
         for name in names:
-            with contextlib.suppress(CommandFailed):  # The container has ended.
-                if (path := self._paths.get(name)) and (pids := node.cgroup_pids(path)):
-                    state = self._proc / str(pids[0]) / "root" / STATE_DIR
-                    usage[name] = (node.cgroup_used_s(path), node.cgroup_memory_bytes(path), _disk_bytes(state))
-        return usage
+            group = self._group_by_name.get(name)
+            usage = self._read_group(node, group) if group else None
+            if usage:
+                usage_by_name[name] = usage
+        return usage_by_name
+
+    def _read_group(self, node: Node, group: str) -> Usage | None:
+        """Return the usage of a cgroup, or None if its container has ended."""
+        try:
+            pids = node.cgroup_pids(group)
+            if not pids:
+                return None
+            cpu_s = node.cgroup_used_s(group)
+            memory_bytes = node.cgroup_memory_bytes(group)
+        except CommandFailed:
+            return None
+
+        container_root = self._proc / str(pids[0]) / "root"
+        return cpu_s, memory_bytes, _disk_bytes(container_root / STATE_DIR)
 
 
 def _disk_bytes(folder: Path) -> int | None:
-    if not os.path.isdir(folder):  # noqa: PTH112  # Path.is_dir raises if the process is ending.
+    # `Path.is_dir` would raise if the process is ending.
+    if not os.path.isdir(folder):  # noqa: PTH112
         return None
-    total = 0
-    for parent, _, files in os.walk(folder):
-        for file in files:
+
+    blocks = 0
+    for parent, _, file_names in os.walk(folder):
+        for file_name in file_names:
             with contextlib.suppress(OSError):  # The shipper has deleted the file.
-                total += 512 * Path(parent, file).lstat().st_blocks
-    return total
+                blocks += Path(parent, file_name).lstat().st_blocks
+    return blocks * _BLOCK_BYTES

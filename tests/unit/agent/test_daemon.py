@@ -9,7 +9,7 @@ from queue import Queue
 
 import pytest
 
-from lab.agent.claim import ClientLock
+from lab.agent.client_lock import ClientLock
 from lab.agent.commands import Handlers
 from lab.agent.coordinator import Coordinator
 from lab.agent.daemon import Sessions

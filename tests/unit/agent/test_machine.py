@@ -7,19 +7,21 @@ import sys
 import psutil
 import pytest
 
-from lab.agent.machine import MachineCpu, cpu_seconds, is_process, raise_inotify_limit, set_blackhole_route
+from lab.agent.machine import MachineCpu, cpu_seconds, raise_inotify_limit
+from lab.agent.processes import is_process
+from lab.agent.routes import set_blackhole_route
 from lab.core.paths import project
 
 ALONE = ["unshare", "--user", "--map-root-user", "--net"]
 ROUTE = """
-from agent import machine
-from agent.machine import set_blackhole_route, has_blackhole
+from agent import routes
+from agent.routes import set_blackhole_route, has_blackhole
 for present in (True, True, False, False):
     set_blackhole_route("198.18.0.0/15", present=present)
     print(has_blackhole("198.18.0.0/15"), has_blackhole("198.20.0.0/15"))
-machine._PROTO_STATIC = 3  # Released versions created routes with this protocol.
+routes._PROTO_STATIC = 3  # Released versions created routes with this protocol.
 set_blackhole_route("198.18.0.0/15", present=True)
-machine._PROTO_STATIC = 4
+routes._PROTO_STATIC = 4
 set_blackhole_route("198.18.0.0/15", present=False)
 print(has_blackhole("198.18.0.0/15"), False)
 """

@@ -10,9 +10,9 @@ import pytest
 
 from lab.adapters import local_processes
 from lab.adapters.clock import SystemClock
+from lab.agent.consul_agents import ConsulAgents
 from lab.agent.loops import Loops
 from lab.agent.processes import (
-    ConsulAgents,
     Process,
     cpu_used_s,
     find_by_program,

@@ -2,8 +2,8 @@
 
 import pytest
 
+from lab.agent.consul_logs import ConsulLogs
 from lab.agent.failure import CommandFailed
-from lab.agent.logs import AgentLogs
 
 FULL = "2026-01-01T00:00:00Z stdout F [WARN] memberlist: handler queue full, dropping message (3) from=198.19.5.6:19002\n"
 OTHER = "2026-01-01T00:00:00Z stdout F [WARN] memberlist: Refuting a suspect message (from: app-1)\n"
@@ -27,34 +27,34 @@ def test_only_the_agents_of_a_node_count(tmp_path, log):
     log(FULL, container="app")
     log(FULL, pod="kube-system_consul_uid")
     log(FULL, node="n2")
-    logs = AgentLogs()
-    assert [logs.dropped(tmp_path / node) for node in ("n1", "n2", "n1")] == [2, 1, 2]
+    logs = ConsulLogs()
+    assert [logs.count_dropped_messages(tmp_path / node) for node in ("n1", "n2", "n1")] == [2, 1, 2]
     with pytest.raises(CommandFailed, match=r"no .*n3"):
-        logs.dropped(tmp_path / "n3")
+        logs.count_dropped_messages(tmp_path / "n3")
 
 
 def test_a_line_counts_once_it_is_complete_and_stays_counted(tmp_path, log):
-    file, logs = log(FULL + FULL[:60]), AgentLogs()
-    assert logs.dropped(tmp_path / "n1") == 1
+    file, logs = log(FULL + FULL[:60]), ConsulLogs()
+    assert logs.count_dropped_messages(tmp_path / "n1") == 1
     with file.open("a") as opened:
         opened.write(FULL[60:])
-    assert logs.dropped(tmp_path / "n1") == 2
+    assert logs.count_dropped_messages(tmp_path / "n1") == 2
     file.write_text(FULL)  # This new log reuses the inode of a deleted one.
-    assert logs.dropped(tmp_path / "n1") == 3
+    assert logs.count_dropped_messages(tmp_path / "n1") == 3
     file.unlink()
-    assert logs.dropped(tmp_path / "n1") == 3
+    assert logs.count_dropped_messages(tmp_path / "n1") == 3
 
 
 def test_a_rotated_log_is_read_to_its_end(tmp_path, log):
-    file, logs = log(FULL + OTHER), AgentLogs()
-    assert logs.dropped(tmp_path / "n1") == 1
+    file, logs = log(FULL + OTHER), ConsulLogs()
+    assert logs.count_dropped_messages(tmp_path / "n1") == 1
     with file.open("a") as writer:  # The runtime writes to the old file until it reopens the log.
         rotated = file.rename(f"{file}.20260101-000000")
         writer.write(FULL)
     file.write_text(FULL + OTHER + OTHER + FULL)
-    assert [logs.dropped(tmp_path / "n1") for _ in range(2)] == [4, 4]
+    assert [logs.count_dropped_messages(tmp_path / "n1") for _ in range(2)] == [4, 4]
     rotated.rename(f"{rotated}.gz")
-    assert logs.dropped(tmp_path / "n1") == 4
+    assert logs.count_dropped_messages(tmp_path / "n1") == 4
 
 
 def test_docker_s_links_are_followed_inside_the_node(tmp_path, log):
@@ -63,4 +63,4 @@ def test_docker_s_links_are_followed_inside_the_node(tmp_path, log):
     kept.write_text(FULL + FULL)
     file.unlink()
     file.symlink_to("/var/lib/docker/containers/abc/abc-json.log")
-    assert AgentLogs().dropped(tmp_path / "n1") == 2
+    assert ConsulLogs().count_dropped_messages(tmp_path / "n1") == 2

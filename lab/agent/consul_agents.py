@@ -1,0 +1,71 @@
+"""Finds the Consul agents that run on this machine, by looking at its processes.
+
+The answer does not depend on the gossip pool, so the lab can compare it with what the pool reports.
+"""
+
+import threading
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from .processes import PROC, all_pids, cmdline, read_proc_file
+
+RECHECK_DURATION_S = 10.0
+"""A new process is rechecked for this long, because on a starved node a container runs `runc` for
+seconds before it becomes Consul."""
+
+
+def agent_name(pid: int, proc: Path = PROC) -> str | None:
+    """Return NAME from the option `-node=NAME` of a process. As in Consul, the last one wins."""
+    for argument in reversed(cmdline(pid, proc)):
+        if argument.lstrip("-").startswith("node="):
+            return argument.partition("=")[2]
+    return None
+
+
+class ConsulAgents:
+    """Scans the process table for Consul agents. The class is thread-safe.
+
+    Other processes are examined only while they are new, so later scans read little more than the
+    agents' command lines.
+    """
+
+    def __init__(self, proc: Path = PROC, now_s: Callable[[], float] = time.monotonic) -> None:
+        self._proc = proc
+        self._now_s = now_s
+        self._agent_pids: set[int] = set()
+        self._others_first_seen_s: dict[int, float] = {}
+        self._lock = threading.Lock()
+
+    def running(self) -> set[str]:
+        """Return the names of the running agents. A zombie does not count."""
+        with self._lock:
+            name_by_pid = {}
+            for pid in self._candidate_pids():
+                name = self._examine(pid)
+                if name:
+                    name_by_pid[pid] = name
+
+            self._agent_pids = set(name_by_pid)
+            return set(name_by_pid.values())
+
+    def _candidate_pids(self) -> set[int]:
+        """Return the processes that are agents, or are new enough to become one."""
+        pids = set(all_pids(self._proc))
+        self._others_first_seen_s = {
+            pid: seen_s for pid, seen_s in self._others_first_seen_s.items() if pid in pids
+        }
+
+        cutoff_s = self._now_s() - RECHECK_DURATION_S
+        ruled_out = {pid for pid, seen_s in self._others_first_seen_s.items() if seen_s < cutoff_s}
+        return pids - ruled_out
+
+    def _examine(self, pid: int) -> str | None:
+        """Return the name of an agent. For any other process, note when it was first seen."""
+        is_consul = pid in self._agent_pids or read_proc_file(self._proc, pid, "comm") == "consul"
+        if not is_consul:
+            self._others_first_seen_s.setdefault(pid, self._now_s())
+            return None
+
+        self._others_first_seen_s.pop(pid, None)
+        return agent_name(pid, self._proc)
