@@ -1,1 +1,5 @@
-"""These modules hold all access to other systems, such as Docker, Kubernetes and Kafka, and turn their exceptions into `LabError`."""
+"""Holds all access to other systems, such as Docker, Kubernetes, Kafka, Consul and Vault.
+
+Each module wraps one system or one way to reach it. An adapter turns that system's exceptions into
+a `LabError`, so the rest of the lab needs to know neither the client libraries nor their errors.
+"""

@@ -1,7 +1,8 @@
-"""Runs a program in its own process group, and makes it exit when the lab exits.
+"""Runs a program in the background, and makes it exit when the lab exits.
 
-The program must exit when its standard input closes, which also happens if the lab is killed. PR_SET_PDEATHSIG does not work here,
-because it fires when the starting thread ends.
+The program must exit when its standard input closes, which also happens if the lab is killed.
+PR_SET_PDEATHSIG does not work here, because it fires when the starting thread ends. For a program
+that runs to its end while the caller waits, use `lab.adapters.shell`.
 """
 
 import contextlib
@@ -18,13 +19,13 @@ from lab.core.errors import Unavailable
 
 
 class ChildProcess:
-    """Starts a program and holds the write end of its standard input.
+    """Starts a program in its own process group, and holds the write end of its standard input.
 
     Args:
-        argv: program and arguments; not interpreted by a shell.
-        log: a file to append both output streams to. Without it, the caller reads standard output from `output`.
+        argv: the program and its arguments, which no shell interprets.
+        log: a file to append both output streams to. Without it, the caller reads `output`.
         env: variables that override the inherited ones.
-        errors: file for standard error if there is no `log`; dropped by default.
+        errors: a file for standard error if there is no `log`. By default, errors are dropped.
         pass_fds: file descriptors that the program inherits.
 
     Raises:
@@ -39,21 +40,29 @@ class ChildProcess:
         errors: Path | None = None,
         pass_fds: Sequence[int] = (),
     ) -> None:
+        stderr_path = log or errors or Path(os.devnull)
+        environment = {**os.environ, **(env or {})}
+
         try:
-            with (log or errors or Path(os.devnull)).open("ab") as sink:
-                out, env = sink if log else subprocess.PIPE, {**os.environ, **(env or {})}
+            with stderr_path.open("ab") as stderr:
                 self._child = subprocess.Popen(
-                    argv, stdin=subprocess.PIPE, stdout=out, stderr=sink, env=env, start_new_session=True, pass_fds=pass_fds
+                    argv,
+                    stdin=subprocess.PIPE,
+                    stdout=stderr if log else subprocess.PIPE,
+                    stderr=stderr,
+                    env=environment,
+                    start_new_session=True,
+                    pass_fds=pass_fds,
                 )
         except OSError as error:
             raise Unavailable(f"run {shlex.join(argv)}", str(error)) from error
+
         assert self._child.stdin is not None
         self._stdin = self._child.stdin
-        self._sending = threading.Lock()
+        self._stdin_lock = threading.Lock()
 
     @property
     def pid(self) -> int:
-        """Return the program's process id."""
         return self._child.pid
 
     @property
@@ -68,21 +77,21 @@ class ChildProcess:
         return self._child.stdout
 
     def send(self, message: bytes) -> None:
-        """Write to the program's standard input, unless that is closed. This method is thread-safe."""
-        with self._sending, contextlib.suppress(OSError, ValueError):
+        """Write to the program's standard input, unless that is closed. Any thread may call it."""
+        with self._stdin_lock, contextlib.suppress(OSError, ValueError):
             os.write(self._stdin.fileno(), message)
 
     def close_stdin_and_wait(self, within_s: float | None) -> None:
-        """Close the program's standard input and wait for it to exit. After `within_s`, the program is left running."""
+        """Ask the program to exit by closing its standard input, and then `wait`."""
         self._stdin.close()
         self.wait(within_s)
 
     def wait(self, within_s: float | None) -> None:
-        """Wait for the program to exit. After `within_s`, it is left running."""
+        """Wait for the program to exit. After `within_s`, the program is left running."""
         with contextlib.suppress(subprocess.TimeoutExpired):
             self._child.wait(within_s)
 
     def end(self, grace_s: float) -> None:
-        """Terminate the program, and kill it after `grace_s`. This method is idempotent."""
+        """Terminate the program, and kill it after `grace_s`. The call is idempotent."""
         shell.terminate(self._child, grace_s)
         self._stdin.close()

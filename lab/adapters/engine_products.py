@@ -1,4 +1,9 @@
-"""Recognizes the product that provides the container engine, so that advice can fit it."""
+"""Recognizes the product that provides the container engine, so that advice can fit it.
+
+A user of Docker Desktop, Colima, OrbStack or Rancher Desktop starts and sizes the engine in another
+way than a user of a plain dockerd. `find_product` tells them apart by the path of the engine's
+socket, then by what the engine says about itself, and last by what is installed.
+"""
 
 import os
 import shlex
@@ -10,9 +15,10 @@ from typing import Any
 
 from lab.adapters import engine_address, shell
 
+# macOS and Linux have their desktop applications in these folders.
 APPLICATIONS = Path("/Applications")
 OPT = Path("/opt")
-"""macOS and Linux have their desktop applications in these folders."""
+
 SYSTEMD_FOLDER = Path("/run/systemd/system")
 """This folder exists if systemd has booted the machine (sd_booted(3))."""
 
@@ -24,12 +30,12 @@ class EngineProduct:
     Args:
         name: can be the subject of a sentence.
         start: starts the engine.
-        restart: restarts it.
-        set_cores: gives it `{amount}` cores.
-        set_memory: gives it `{amount}` GB of memory.
-        proxy_settings: names the place where its proxy is set.
-        certificate_store: names the place from which it takes the authorities that it trusts.
-        has_own_cli: it comes with the docker command, so no package is needed for that.
+        restart: restarts the engine.
+        set_cores: gives the engine `{amount}` cores.
+        set_memory: gives the engine `{amount}` GB of memory.
+        proxy_settings: names the place where the engine's proxy is set.
+        certificate_store: names the place with the authorities that the engine trusts.
+        has_own_cli: says that the product includes the docker command, so no package is needed.
     """
 
     name: str
@@ -64,6 +70,7 @@ OTHER_ENGINE = EngineProduct(
 
 
 def _desktop_application(name: str, start: str, settings: str) -> EngineProduct:
+    """Return the advice for an application. `settings` says where its CPU and memory are set."""
     return EngineProduct(
         name=name,
         start=start,
@@ -117,13 +124,12 @@ def system_daemon() -> EngineProduct:
     if SYSTEMD_FOLDER.exists():
         return SYSTEM_DAEMON
     return replace(
-        SYSTEM_DAEMON,
-        start="sudo service docker start",
-        restart="sudo service docker restart",
+        SYSTEM_DAEMON, start="sudo service docker start", restart="sudo service docker restart"
     )
 
 
 def _product_of_socket(socket_path: Path) -> EngineProduct | None:
+    """Recognize a product by the folder of its socket, such as ~/.colima/default/docker.sock."""
     folders = set(socket_path.parent.parts)
     if folders & {".colima", "colima"}:
         return _colima(profile=socket_path.parent.name)
@@ -139,6 +145,7 @@ def _product_of_socket(socket_path: Path) -> EngineProduct | None:
 def _product_of_info(info: Mapping[str, Any]) -> EngineProduct | None:
     machine_name = str(info.get("Name", ""))
     operating_system = str(info.get("OperatingSystem", ""))
+
     if operating_system == "Docker Desktop":
         return _docker_desktop()
     if operating_system == "OrbStack":
@@ -151,6 +158,7 @@ def _product_of_info(info: Mapping[str, Any]) -> EngineProduct | None:
 
 
 def _installed_product() -> EngineProduct | None:
+    """Return the first desktop product that is installed, even if its engine is stopped."""
     if (APPLICATIONS / "Docker.app").exists() or (OPT / "docker-desktop").exists():
         return _docker_desktop()
     # In WSL, the PATH has the docker command of Docker Desktop for Windows.
@@ -181,6 +189,7 @@ def _colima(profile: str) -> EngineProduct:
     is_default = profile in ("default", "colima", ".colima")
     argument = "" if is_default else f" {shlex.quote(profile)}"
     stop_and_start = f"colima stop{argument} && colima start{argument}"
+
     return EngineProduct(
         name="Colima",
         start=f"colima start{argument}",

@@ -1,5 +1,10 @@
-"""Creates and deletes Kubernetes objects of any kind. The objects go straight to the API server, so no Secret is written to a file."""
+"""Creates and deletes Kubernetes objects of any kind, such as those of a user's log shipper.
 
+The API path of a kind is not known in advance, so it is looked up in the server's *discovery*
+documents. The objects go straight to the API server, so no Secret is written to a file.
+"""
+
+import contextlib
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -7,7 +12,7 @@ from lab.adapters.kube import Kube, NotFound, Object
 
 
 class ObjectName(NamedTuple):
-    """Identifies an object. A cluster-scoped object has an empty namespace, or one that is ignored."""
+    """Identifies an object. The namespace of a cluster-scoped object is empty, or is ignored."""
 
     api_version: str
     kind: str
@@ -17,18 +22,25 @@ class ObjectName(NamedTuple):
     @classmethod
     def of(cls, item: Object) -> "ObjectName":
         """Return the name of this object."""
-        return cls(item["apiVersion"], item["kind"], item["metadata"].get("namespace") or "", item["metadata"]["name"])
+        metadata = item["metadata"]
+        namespace = metadata.get("namespace") or ""
+        return cls(item["apiVersion"], item["kind"], namespace, metadata["name"])
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.namespace}/{self.name}" if self.namespace else f"{self.kind} {self.name}"
+        if self.namespace:
+            return f"{self.kind} {self.namespace}/{self.name}"
+        return f"{self.kind} {self.name}"
 
 
 class KubeObjects:
-    """Finds the API path of each kind by discovery. Every method raises `Unavailable` if the API server fails or rejects the request."""
+    """Handles objects by their kind and name, instead of their API path.
+
+    Every method raises `Unavailable` if the API server fails, or rejects the request.
+    """
 
     def __init__(self, kube: Kube) -> None:
         self._kube = kube
-        self._resources: dict[str, list[Object]] = {}
+        self._resources_by_api: dict[str, list[Object]] = {}
 
     def create(self, item: Object) -> Object:
         """Create the object, and return it as the server stored it."""
@@ -37,27 +49,39 @@ class KubeObjects:
     def exists(self, name: ObjectName) -> bool:
         """Return whether the object exists, even if it is being deleted."""
         try:
-            self._kube.get(self._path(name))
+            self._kube.get(self._object_path(name))
         except NotFound:
             return False
         return True
 
     def delete(self, name: ObjectName) -> None:
-        """Delete the object if it exists."""
-        try:
-            self._kube.delete(self._path(name))
-        except NotFound:  # The cluster does not know its kind.
-            return
+        """Delete the object, if it exists."""
+        with contextlib.suppress(NotFound):  # The cluster may not even know its kind.
+            self._kube.delete(self._object_path(name))
 
-    def _path(self, name: ObjectName) -> str:
-        return f"{self._collection_path(name)}/{quote(name.name, safe=':')}"
+    def _object_path(self, name: ObjectName) -> str:
+        return self._collection_path(name) + "/" + quote(name.name, safe=":")
 
     def _collection_path(self, name: ObjectName) -> str:
-        root = f"/apis/{name.api_version}" if "/" in name.api_version else f"/api/{name.api_version}"
-        if root not in self._resources:
-            self._resources[root] = self._kube.get(root)["resources"]
-        for resource in self._resources[root]:
+        """Return a path such as /apis/apps/v1/namespaces/logging/daemonsets."""
+        is_core_api = "/" not in name.api_version
+        api_path = f"/api/{name.api_version}" if is_core_api else f"/apis/{name.api_version}"
+
+        resource = self._find_resource(api_path, name)
+        if not resource["namespaced"]:
+            return f"{api_path}/{resource['name']}"
+        namespace = quote(name.namespace or "default", safe="")
+        return f"{api_path}/namespaces/{namespace}/{resource['name']}"
+
+    def _find_resource(self, api_path: str, name: ObjectName) -> Object:
+        """Return the entry of the object's kind in the API's discovery document."""
+        if api_path not in self._resources_by_api:
+            self._resources_by_api[api_path] = self._kube.get(api_path)["resources"]
+
+        for resource in self._resources_by_api[api_path]:
+            # A subresource, such as pods/status, can have the same kind.
             if resource["kind"] == name.kind and "/" not in resource["name"]:
-                scope = f"/namespaces/{quote(name.namespace or 'default', safe='')}" if resource["namespaced"] else ""
-                return f"{root}{scope}/{resource['name']}"
-        raise NotFound(f"find the kind {name.kind}", f"the cluster's API {name.api_version} does not have it")
+                return resource
+
+        cause = f"the cluster's API {name.api_version} does not have it"
+        raise NotFound(f"find the kind {name.kind}", cause)

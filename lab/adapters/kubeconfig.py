@@ -1,4 +1,8 @@
-"""Resolves a kubeconfig context by asking kubectl. The lab never falls back to the current context."""
+"""Finds kubectl, and asks it for the kubeconfig context of an existing cluster.
+
+The user must name the context, because the lab never falls back to the current one. A context may
+have a *login plugin*, which is a program that kubectl runs to get credentials.
+"""
 
 import hashlib
 import json
@@ -23,8 +27,8 @@ class Context:
 
     Args:
         name: the context's name.
-        files: absolute paths of the kubeconfig files, joined as in KUBECONFIG.
-        server: address of its API server.
+        files: the absolute paths of the kubeconfig files, joined as in KUBECONFIG.
+        server: the address of the context's API server.
     """
 
     name: str
@@ -33,14 +37,16 @@ class Context:
 
     @property
     def state(self) -> Path:
-        """Return the local folder that holds the ledger, the lock and the Vault keys for this cluster."""
-        return paths.contexts_dir() / hashlib.sha256(self.server.encode()).hexdigest()[:12]
+        """Return the local folder with the ledger, the lock and the Vault keys of this cluster."""
+        server_hash = hashlib.sha256(self.server.encode()).hexdigest()
+        return paths.contexts_dir() / server_hash[:12]
 
     @property
     def options(self) -> str:
-        """Return the command-line options that select this context in `lab` or kubectl, for use in messages."""
-        file = [] if self.files == _default_kubeconfig_files() else ["--kubeconfig", self.files]
-        return shlex.join([*file, "--context", self.name])
+        """Return the options that select this context in `lab` or kubectl, for use in messages."""
+        if self.files == _default_kubeconfig_files():
+            return shlex.join(["--context", self.name])
+        return shlex.join(["--kubeconfig", self.files, "--context", self.name])
 
     @property
     def env(self) -> dict[str, str]:
@@ -53,26 +59,33 @@ class Context:
 
 
 def kubectl() -> str:
-    """Return the path of kubectl. The lab prefers its own copy, whose kustomize version is known to build the manifests.
+    """Return the path of kubectl.
 
     Raises:
         Refused: kubectl is not installed.
     """
-    own = paths.cache() / "bin" / "kubectl"
-    if found := own if own.is_file() else installed_kubectl():
-        return str(found)
-    raise Refused("find kubectl", "it is not installed", "install it, or let the lab get one: lab images ensure")
+    # The kustomize version in the lab's own copy is known to build the manifests.
+    lab_copy = paths.cache() / "bin" / "kubectl"
+    program = lab_copy if lab_copy.is_file() else installed_kubectl()
+    if program is None:
+        advice = "install it, or let the lab get one: lab images ensure"
+        raise Refused("find kubectl", "it is not installed", advice)
+    return str(program)
 
 
 def installed_kubectl() -> Path | None:
     """Return the user's kubectl, or None.
 
-    The kubectl of the Google Cloud SDK is a dispatcher: it logs in, asks the server for its version, and runs the matching `kubectl.1.N`
-    in its folder. Even `config view` then contacts the current context, so this returns the newest of those programs instead.
+    The kubectl of the Google Cloud SDK is a dispatcher: it logs in, asks the server for its
+    version, and runs the matching `kubectl.1.N` in its folder. Even `config view` then contacts the
+    current context, so this function returns the newest of those programs instead.
     """
-    if not (program := shell.which("kubectl")):
+    program = shell.which("kubectl")
+    if program is None:
         return None
-    versions = [path for path in program.resolve().parent.glob("kubectl.1.[0-9][0-9]") if os.access(path, os.X_OK)]
+
+    candidates = program.resolve().parent.glob("kubectl.1.[0-9][0-9]")
+    versions = [path for path in candidates if os.access(path, os.X_OK)]
     return max(versions, default=program)
 
 
@@ -86,8 +99,9 @@ def resolve_context(name: str | None, kubeconfig: Path | None) -> Context:
     Raises:
         Refused: no name is given, the context does not exist, or its login plugin is not installed.
     """
-    files = str(paths.expand_user(kubeconfig).absolute()) if kubeconfig else _default_kubeconfig_files()
-    return _read_context(name, files)[0]
+    files = _absolute_path(kubeconfig) if kubeconfig else _default_kubeconfig_files()
+    context, _plugin = _read_context(name, files)
+    return context
 
 
 def login_plugin(context: Context) -> str | None:
@@ -98,37 +112,72 @@ def login_plugin(context: Context) -> str | None:
     """
     current, plugin = _read_context(context.name, context.files)
     if current.server != context.server:
-        raise Refused(f"use the context {context.name}", f"its server changed from {context.server} to {current.server}", "run it again")
+        cause = f"its server changed from {context.server} to {current.server}"
+        raise Refused(f"use the context {context.name}", cause, "run it again")
     return plugin
 
 
 def _read_context(name: str | None, files: str) -> tuple[Context, str | None]:
-    result = shell.run_unchecked([kubectl(), "config", "view", "--output=json"], timeout_s=KUBECTL_TIMEOUT_S, env={"KUBECONFIG": files})
-    if result.code or not any(Path(file).is_file() for file in files.split(os.pathsep)):
-        raise Refused(f"read the kubeconfig {files}", result.err.strip()[-300:] or "there is no such file", "--kubeconfig FILE")
-    config = json.loads(result.out)
-    contexts, clusters, users = (_entries_by_name(config, part) for part in ("context", "cluster", "user"))
-    available = f"{files} has {', '.join(list(contexts)[:LISTED_CONTEXTS_MAX]) or 'no context'}"
+    """Return a usable context, and the command of its login plugin, if any."""
+    config = _read_kubeconfig(files)
+    contexts = _entries_by_name(config, "context")
+    clusters = _entries_by_name(config, "cluster")
+    users = _entries_by_name(config, "user")
+
+    listed_names = ", ".join(list(contexts)[:LISTED_CONTEXTS_MAX]) or "no context"
+    choices = f"{files} has {listed_names}"
     if not name:
-        raise Refused(
-            "choose a cluster", f"no context is named, and the lab never takes the current one; {available}", "add --context NAME"
-        )
+        cause = f"no context is named, and the lab never takes the current one; {choices}"
+        raise Refused("choose a cluster", cause, "add --context NAME")
     if name not in contexts:
-        raise Refused(f"use the context {name}", f"there is none of this name; {available}", "kubectl config get-contexts")
-    if not (server := clusters.get(contexts[name].get("cluster", ""), {}).get("server")):
+        cause = f"there is none of this name; {choices}"
+        raise Refused(f"use the context {name}", cause, "kubectl config get-contexts")
+
+    cluster = clusters.get(contexts[name].get("cluster", ""), {})
+    server = cluster.get("server")
+    if not server:
         raise Refused(f"use the context {name}", "its cluster has no server", "kubectl config view")
-    plugin = users.get(contexts[name].get("user", ""), {}).get("exec") or {}
-    if plugin and os.sep not in plugin["command"] and not shell.which(plugin["command"]):
-        raise Refused(
-            f"log in to {server}", f"the login plugin {plugin['command']} is not installed", plugin.get("installHint", "install it")
-        )
-    return Context(name, files, server), plugin.get("command")
+
+    user = users.get(contexts[name].get("user", ""), {})
+    return Context(name, files, server), _installed_login_plugin(user, server)
+
+
+def _read_kubeconfig(files: str) -> dict[str, Any]:
+    """Return the content of these files, as kubectl merges them."""
+    argv = [kubectl(), "config", "view", "--output=json"]
+    result = shell.run_unchecked(argv, timeout_s=KUBECTL_TIMEOUT_S, env={"KUBECONFIG": files})
+
+    if result.code or not any(Path(file).is_file() for file in files.split(os.pathsep)):
+        cause = result.err.strip()[-300:] or "there is no such file"
+        raise Refused(f"read the kubeconfig {files}", cause, "--kubeconfig FILE")
+
+    config: dict[str, Any] = json.loads(result.out)
+    return config
+
+
+def _installed_login_plugin(user: dict[str, Any], server: str) -> str | None:
+    """Return the command of a user's login plugin, if any. Refuse one that is not installed."""
+    plugin = user.get("exec")
+    if not plugin:
+        return None
+
+    command: str = plugin["command"]
+    if os.sep not in command and not shell.which(command):
+        cause = f"the login plugin {command} is not installed"
+        raise Refused(f"log in to {server}", cause, plugin.get("installHint", "install it"))
+    return command
+
+
+def _entries_by_name(config: dict[str, Any], kind: str) -> dict[str, dict[str, Any]]:
+    """Index a list of the kubeconfig, such as `users: [{name: NAME, user: SETTINGS}]`."""
+    entries = config.get(f"{kind}s") or ()
+    return {entry["name"]: entry[kind] for entry in entries}
 
 
 def _default_kubeconfig_files() -> str:
-    named = filter(None, (os.environ.get("KUBECONFIG") or "~/.kube/config").split(os.pathsep))
-    return os.pathsep.join(str(paths.expand_user(file).absolute()) for file in named)
+    files = os.environ.get("KUBECONFIG") or "~/.kube/config"
+    return os.pathsep.join(_absolute_path(file) for file in files.split(os.pathsep) if file)
 
 
-def _entries_by_name(config: dict[str, Any], part: str) -> dict[str, dict[str, Any]]:
-    return {entry["name"]: entry[part] for entry in config.get(f"{part}s") or ()}
+def _absolute_path(file: str | Path) -> str:
+    return str(paths.expand_user(file).absolute())

@@ -1,4 +1,7 @@
-"""Finds and kills processes on the machine that runs `lab`. The node agent handles processes on the nodes' machine."""
+"""Finds, measures and kills processes on the machine that runs `lab`, which may be a Mac.
+
+The nodes may run on another machine. Their processes are the job of the node agent (`lab.agent`).
+"""
 
 import contextlib
 import os
@@ -10,19 +13,56 @@ import psutil
 from lab.agent import processes
 
 _INACCESSIBLE_PROCESS_ERRORS = (psutil.Error, OSError)
-"""These errors mean that a process has exited or belongs to another user."""
+"""These errors mean that a process has exited, or belongs to another user."""
 
 
 def process_tree(pid: int) -> dict[int, tuple[str, float]]:
-    """Return the command line and CPU seconds of a process and all its descendants, by pid."""
-    if sys.platform == "linux":  # psutil would read every process of the machine, including those of all nodes.
-        return {member: (argv, processes.cpu_used_s(member)) for member, argv in processes.process_tree(pid).items() if argv}
-    members: dict[int, tuple[str, float]] = {}
+    """Return the command line and the CPU seconds of a process and its descendants, by pid."""
+    # psutil would read every process of the machine, which on Linux includes those of all nodes.
+    if sys.platform == "linux":
+        return {
+            member_pid: (command_line, processes.cpu_used_s(member_pid))
+            for member_pid, command_line in processes.process_tree(pid).items()
+            if command_line  # A process that has exited has none.
+        }
+
+    tree: dict[int, tuple[str, float]] = {}
     for process in _process_and_descendants(pid):
         with contextlib.suppress(*_INACCESSIBLE_PROCESS_ERRORS):
-            used = process.cpu_times()
-            members[process.pid] = (" ".join(process.cmdline()), used.user + used.system)
-    return members
+            times = process.cpu_times()
+            tree[process.pid] = (" ".join(process.cmdline()), times.user + times.system)
+    return tree
+
+
+def find_by_command_line(predicate: Callable[[Sequence[str]], bool]) -> dict[int, list[str]]:
+    """Return the arguments of each process for which `predicate` accepts them, by pid."""
+    argv_by_pid = {}
+    for process in psutil.process_iter(["cmdline"]):
+        argv = process.info["cmdline"] or []  # psutil gives None if it may not read them.
+        if predicate(argv):
+            argv_by_pid[process.pid] = argv
+    return argv_by_pid
+
+
+def kill_process_tree(pid: int) -> None:
+    """Send SIGKILL to a process and all its descendants, as far as they still exist."""
+    for process in _process_and_descendants(pid):
+        with contextlib.suppress(*_INACCESSIBLE_PROCESS_ERRORS):
+            process.kill()
+
+
+def own_start_time_s() -> float:
+    """Return the Unix time at which this process started."""
+    return float(psutil.Process(os.getpid()).create_time())
+
+
+def count_tcp_connections(pid: int) -> int:
+    """Count the established TCP connections of a process. One that has exited has none."""
+    try:
+        connections = psutil.Process(pid).net_connections("tcp")
+    except psutil.NoSuchProcess:
+        return 0
+    return sum(connection.status == psutil.CONN_ESTABLISHED for connection in connections)
 
 
 def _process_and_descendants(pid: int) -> list[psutil.Process]:
@@ -31,29 +71,3 @@ def _process_and_descendants(pid: int) -> list[psutil.Process]:
         return [process, *process.children(recursive=True)]
     except _INACCESSIBLE_PROCESS_ERRORS:
         return []
-
-
-def find_by_command_line(predicate: Callable[[Sequence[str]], bool]) -> dict[int, list[str]]:
-    """Return the command line of each process that `predicate` accepts, by pid."""
-    lines = {process.pid: process.info["cmdline"] or [] for process in psutil.process_iter(["cmdline"])}
-    return {pid: argv for pid, argv in lines.items() if predicate(argv)}
-
-
-def kill_process_tree(pid: int) -> None:
-    """Kill a process and all its descendants."""
-    for member in _process_and_descendants(pid):
-        with contextlib.suppress(*_INACCESSIBLE_PROCESS_ERRORS):
-            member.kill()
-
-
-def own_start_time_s() -> float:
-    """Return the start time of this process in seconds since the epoch."""
-    return float(psutil.Process(os.getpid()).create_time())
-
-
-def count_tcp_connections(pid: int) -> int:
-    """Return the number of established TCP connections of a process, which is 0 if it has exited."""
-    try:
-        return sum(connection.status == psutil.CONN_ESTABLISHED for connection in psutil.Process(pid).net_connections("tcp"))
-    except psutil.NoSuchProcess:
-        return 0

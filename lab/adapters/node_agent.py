@@ -1,7 +1,11 @@
 """Connects to the node agent (`lab.agent`), which runs in a container next to kind's nodes.
 
-Each process of the lab has its own session in that container. When this process ends for any reason, the engine closes the session's input,
-and the agent undoes the faults that this process has injected.
+Each process of the lab has its own *session* in that container, which is a `docker exec` of the
+agent. When the process ends for any reason, the engine closes the session's input, and the agent
+undoes the faults that the process has injected.
+
+The container has only Python. A session gets the agent's code as its first line of input, so the
+agent always matches the version of its client.
 """
 
 import contextlib
@@ -16,7 +20,7 @@ from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
-from docker.utils.socket import frames_iter
+from docker.utils.socket import STDOUT, frames_iter
 
 from lab.adapters.docker import Docker
 from lab.adapters.rpc_client import RpcClient, timeout_error
@@ -36,27 +40,36 @@ if not os.path.isdir(folder):
 sys.path.insert(0, folder)
 runpy.run_module("agent", run_name="__main__")
 """
+"""This script unpacks the line of `packed_agent_code`, once per version, and runs the agent."""
+
 SESSION_COMMAND = ("python3", "-S", "-c", BOOTSTRAP_SCRIPT, uuid4().hex)
-"""This command unpacks and runs the program in its first line of input, so a session always matches the version of its client. The last
-argument identifies this process, whose sessions share the lock and the undo files."""
+"""The last argument identifies this process, whose sessions share the lock and the undo files."""
+
+ALIVE_CHECK_TIMEOUT_S = 0.5
+"""An idle Docker daemon reports within milliseconds whether the agent has exited."""
+_STDERR_TAIL_BYTES = 500
 
 
 @cache
 def packed_agent_code() -> bytes:
-    """Pack `lab.agent` into the line that `BOOTSTRAP_SCRIPT` reads: a hash and a zip file."""
-    zipped = io.BytesIO()
-    with zipfile.ZipFile(zipped, "w", zipfile.ZIP_DEFLATED) as archive:
-        for file in sorted((Path(__file__).parents[1] / "agent").glob("*.py")):
+    """Pack `lab.agent` into one line, which has a hash and a zip file in base64."""
+    agent_folder = Path(__file__).parents[1] / "agent"
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
+        for file in sorted(agent_folder.glob("*.py")):
+            # A bare ZipInfo has a fixed date, so the hash depends only on the code.
             archive.writestr(zipfile.ZipInfo(f"agent/{file.name}"), file.read_bytes())
-    return f"{sha256(zipped.getvalue()).hexdigest()[:16]} {b64encode(zipped.getvalue()).decode()}\n".encode()
 
-
-ALIVE_CHECK_TIMEOUT_S = 0.5
-"""An idle Docker daemon reports within milliseconds whether the agent has exited, so that the next command can start another."""
+    zipped = buffer.getvalue()
+    digest = sha256(zipped).hexdigest()[:16]
+    return digest.encode() + b" " + b64encode(zipped) + b"\n"
 
 
 class NodeAgent:
-    """Implements a thread-safe `Transport` to the agent of one Docker daemon. The first command starts the container and the session."""
+    """Implements a thread-safe `Transport` to the agent of one Docker daemon.
+
+    The first command starts the container and the session. A session that has ended is replaced.
+    """
 
     def __init__(self, docker: Docker) -> None:
         self._docker = docker
@@ -79,10 +92,13 @@ class NodeAgent:
 
 
 class _Session:
+    """Runs the agent in its container, and passes its output to `client` in a thread."""
+
     def __init__(self, docker: Docker) -> None:
-        self._socket, self._program = docker.exec_attached(docker.ensure_agent(), SESSION_COMMAND)
         self._docker = docker
+        self._socket, self._exec_id = docker.exec_attached(docker.ensure_agent(), SESSION_COMMAND)
         self._socket.sendall(packed_agent_code())
+
         self._write_lock = threading.Lock()
         self.client = RpcClient(self._send_line)
         threading.Thread(target=self._read_replies, name="node agent", daemon=True).start()
@@ -93,33 +109,44 @@ class _Session:
             return reply.result(within_s)
         except TimeoutError as error:
             reply.cancel()
-            checker = threading.Thread(target=self._check_alive, name="check the node agent", daemon=True)
-            checker.start()
-            checker.join(ALIVE_CHECK_TIMEOUT_S)
+
+            # If the agent has exited, the next command must start another. The engine may be slow
+            # too, so the check runs in a thread.
+            check = threading.Thread(
+                target=self._notice_exit, name="check the node agent", daemon=True
+            )
+            check.start()
+            check.join(ALIVE_CHECK_TIMEOUT_S)
             raise timeout_error(request[COMMAND_KEY], within_s) from error
 
     def close(self) -> None:
         self.client.closed = True
+        # Closing the socket would have no effect while another thread reads from it.
         with contextlib.suppress(OSError):  # The agent may have exited already.
-            self._socket.shutdown(socket.SHUT_RDWR)  # `close` has no effect while another thread reads.
+            self._socket.shutdown(socket.SHUT_RDWR)
 
     def _send_line(self, line: bytes) -> None:
         with self._write_lock:
             self._socket.sendall(line)
 
-    def _check_alive(self) -> None:
+    def _notice_exit(self) -> None:
+        """Mark the client as closed if the engine says that the agent is no longer running."""
         with contextlib.suppress(Unavailable):
-            self.client.closed = self.client.closed or not self._docker.exec_is_running(self._program)
+            if not self.client.closed and not self._docker.exec_is_running(self._exec_id):
+                self.client.closed = True
 
     def _read_replies(self) -> None:
-        stderr = b""
+        """Read until the agent exits, and then fail the pending requests with its last errors."""
+        errors = b""
         try:
-            for stream, received in frames_iter(self._socket, tty=False):  # type: ignore[no-untyped-call]
-                if stream == 1:
+            frames = frames_iter(self._socket, tty=False)  # type: ignore[no-untyped-call]
+            for stream, received in frames:
+                if stream == STDOUT:
                     self.client.feed(received)
                 else:
-                    stderr = (stderr + received)[-500:]
+                    errors = (errors + received)[-_STDERR_TAIL_BYTES:]
         except (OSError, ValueError) as error:
-            stderr += str(error).encode()
-        self.client.end(stderr.decode(errors="replace"))
+            errors += str(error).encode()
+
+        self.client.end(errors.decode(errors="replace"))
         self._socket.close()

@@ -128,6 +128,7 @@ def _read_toml(file: Path) -> dict[str, Any]:
 
 
 def _uv_section_settings(section: dict[str, Any]) -> dict[str, str]:
+    """Translate the top level of a uv.toml, or its section [pip], to the names of pip's options."""
     default_url = section.get("index-url", "")
     extra_urls = list(section.get("extra-index-url", []))
     for index in section.get("index", []):
@@ -158,6 +159,7 @@ def _with_login(index_name: str, url: str) -> str:
 
 
 def _missing_variables_of_uv(pip: dict[str, str], uv: dict[str, str]) -> dict[str, str]:
+    """Return the variables that give uv each setting that only pip has."""
     variables = {}
     if not os.environ.get("UV_DEFAULT_INDEX") and not os.environ.get("UV_INDEX_URL"):
         # uv's own index is repeated, because `uv sync` ignores the section [pip] of its files.
@@ -176,6 +178,7 @@ def _missing_variables_of_uv(pip: dict[str, str], uv: dict[str, str]) -> dict[st
 
 
 def _missing_variables_of_pip(pip: dict[str, str], uv: dict[str, str]) -> dict[str, str]:
+    """Return the variables that give pip each setting that only uv has."""
     borrowed = {
         "index-url": uv.get("index-url", ""),
         "extra-index-url": uv.get("extra-index-url", ""),
@@ -196,13 +199,14 @@ def _missing_variables_of_pip(pip: dict[str, str], uv: dict[str, str]) -> dict[s
 
 
 def _proxy_variables(pip: dict[str, str], uv: dict[str, str]) -> dict[str, str]:
+    """Return the standard proxy variables, which both programs read, unless they are set."""
     proxy = uv.get("proxy") or pip.get("proxy", "")
     wanted = {"HTTPS_PROXY": proxy, "HTTP_PROXY": proxy, "NO_PROXY": uv.get("no-proxy", "")}
 
     variables = {}
     for name, value in wanted.items():
-        present = os.environ.get(name) or os.environ.get(name.lower())
-        if not present:
+        is_set = os.environ.get(name) or os.environ.get(name.lower())
+        if not is_set:
             variables[name] = value
     return variables
 
@@ -232,13 +236,13 @@ def _certificate_variables(pip: dict[str, str], tools: Path) -> dict[str, str]:
 def _existing_bundles(paths: list[str | None]) -> list[Path]:
     """Return these files, and the certificates in these folders, if they are readable."""
     bundles = []
-    for path in filter(None, paths):
-        place = Path(path).expanduser()
-        if place.is_dir():
+    for text in filter(None, paths):
+        path = Path(text).expanduser()
+        if path.is_dir():
             # OpenSSL reads only the files that are named by a certificate's hash.
-            bundles += sorted(place.glob("????????.[0-9]"))
+            bundles += sorted(path.glob("????????.[0-9]"))
         else:
-            bundles.append(place)
+            bundles.append(path)
     return [bundle.resolve() for bundle in bundles if os.access(bundle, os.R_OK)]
 
 
@@ -250,6 +254,11 @@ def _join_bundles(bundles: list[Path], joined: Path) -> Path:
     return draft.replace(joined).resolve()
 
 
+def main(tools: str, *command: str) -> None:
+    """Replace this process by the command, with the variables of `network_variables` added."""
+    os.environ.update(network_variables(Path(tools)))
+    os.execvp(command[0], list(command))  # noqa: S606
+
+
 if __name__ == "__main__":
-    os.environ.update(network_variables(Path(sys.argv[1])))
-    os.execvp(sys.argv[2], sys.argv[2:])  # noqa: S606
+    main(*sys.argv[1:])

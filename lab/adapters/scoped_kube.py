@@ -1,18 +1,32 @@
-"""Provides the API client for an existing cluster. It reads only the lab's nodes and namespace, so a large cluster costs no more."""
+"""Provides the Kubernetes API client for an existing cluster.
 
-import contextlib
+Unlike a kind cluster, such a cluster may be large, and have other users. So the client reads only
+the nodes that are reserved for the lab, and the lab's namespace. It authenticates through
+`lab.adapters.kubectl_proxy`.
+"""
+
 import json
 from collections.abc import Mapping
 
 from kubernetes.utils import parse_quantity
 
-from lab.adapters.kube import LEASES, NAMESPACE, NAMESPACES, Kube, KubeCollection, NotFound, Object
+from lab.adapters.kube import (
+    DELETE_COLLECTION_TIMEOUT_S,
+    LEASES,
+    NAMESPACE,
+    NAMESPACES,
+    Kube,
+    KubeCollection,
+    NotFound,
+    Object,
+)
 from lab.adapters.kubeconfig import Context
 from lab.adapters.kubectl_proxy import KubectlProxy
 
 ROLE_LABEL = "lab.role"
-"""A label and a taint with this key reserve a node for the lab. The label's value is core or app."""
+"""A label and a taint with this key reserve a node for the lab. The value is core or app."""
 LAB_NODES_QUERY = {"labelSelector": f"{ROLE_LABEL} in (core,app)"}
+
 PATH_BY_KIND: Mapping[str, str] = {
     "Deployment": f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments",
     "StatefulSet": f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets",
@@ -23,7 +37,7 @@ PATH_BY_KIND: Mapping[str, str] = {
     "Secret": f"{NAMESPACES}/{NAMESPACE}/secrets",
     "NetworkPolicy": f"/apis/networking.k8s.io/v1/namespaces/{NAMESPACE}/networkpolicies",
 }
-"""This maps each kind of object that the lab creates in its namespace to the path of its collection."""
+"""These are the collections of all kinds of object that the lab creates in its namespace."""
 
 
 def quantity_to_float(text: str | float) -> float:
@@ -32,50 +46,60 @@ def quantity_to_float(text: str | float) -> float:
 
 
 class ScopedKube(Kube):
-    """Accesses the cluster of a kubeconfig context as the same user as kubectl.
+    """Accesses the cluster of a kubeconfig context, as the same user as kubectl.
 
     Raises:
-        Refused: kubectl rejects the context, the login fails, or the context now names another server.
+        Refused: kubectl rejects the context, the login fails, or the context has another server.
     """
 
     _node_query = LAB_NODES_QUERY
 
     def __init__(self, context: Context) -> None:
         super().__init__(KubectlProxy.shared(context))
-        self._closed = False
+        self._is_closed = False
 
     def close(self) -> None:
-        """Release the shared proxy. Calling it again does nothing."""
-        if not self._closed:
-            self._closed = True
+        """Release the shared proxy. The call is idempotent."""
+        if not self._is_closed:
+            self._is_closed = True
             super().close()
 
     def lease_collections(self) -> list[KubeCollection]:
-        """Return one collection per node lease, because leases have no labels and a field selector takes only one name."""
-        return [KubeCollection(self, LEASES, {"fieldSelector": f"metadata.name={node['metadata']['name']}"}) for node in self.nodes()]
+        """Return one collection for the lease of each of the lab's nodes."""
+        # Leases have no labels, and a field selector takes only one name.
+        names = [node["metadata"]["name"] for node in self.nodes()]
+        queries = [{"fieldSelector": f"metadata.name={name}"} for name in names]
+        return [KubeCollection(self, LEASES, query) for query in queries]
 
     def events_collection(self) -> KubeCollection:
-        """Return a watch source for the Kubernetes events that occur in the lab's namespace from now on."""
+        """Return the collection of new Kubernetes events in the lab's namespace."""
         return KubeCollection(self, f"{NAMESPACES}/{NAMESPACE}/events", from_now=True)
 
     def find(self, path: str) -> Object | None:
         """Return the object at `path`, or None if it does not exist."""
-        with contextlib.suppress(NotFound):
+        try:
             return self.get(path)
-        return None
+        except NotFound:
+            return None
 
     def create(self, path: str, item: Object, *, dry_run: bool = False) -> Object:
-        """Create an object in the collection at `path`, and return the server's version of it."""
-        return dict(json.loads(self._request_with_retry("POST", path, {"dryRun": "All"} if dry_run else {}, item)))
+        """Create an object in the collection at `path`, and return the server's version of it.
+
+        With `dry_run`, the server checks the object, but does not store it.
+        """
+        query = {"dryRun": "All"} if dry_run else {}
+        content = self._request("POST", path, query, item)
+        return dict(json.loads(content))
 
     def apply(self, item: Object) -> None:
         """Create or update an object with server-side apply. Its kind must be in `PATH_BY_KIND`."""
-        self._request_with_retry(
-            "PATCH", f"{PATH_BY_KIND[item['kind']]}/{item['metadata']['name']}", {"fieldManager": "cascade-lab", "force": "true"}, item
-        )
+        collection = PATH_BY_KIND[item["kind"]]
+        name = item["metadata"]["name"]
+        self._apply(f"{collection}/{name}", item)
 
     def delete_collection(self, kind: str, selector: str) -> None:
-        """Delete all objects of a kind that match a label selector. Kubernetes deletes their dependents in the background."""
-        self._request_with_retry(
-            "DELETE", PATH_BY_KIND[kind], {"labelSelector": selector}, {"propagationPolicy": "Background"}, timeout_s=60.0
-        )
+        """Delete the objects of a kind that match a label selector, and later their dependents."""
+        path = PATH_BY_KIND[kind]
+        query = {"labelSelector": selector}
+        options = {"propagationPolicy": "Background"}
+        self._request("DELETE", path, query, options, timeout_s=DELETE_COLLECTION_TIMEOUT_S)

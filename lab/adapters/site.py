@@ -1,6 +1,8 @@
 """Serves pages over HTTP on the loopback address, for `lab serve` and the live page of `lab run`.
 
-The standard library is enough for that, and saves a dependency. It is not hardened for use on a network.
+The standard library is enough for that, and saves a dependency. The server is not hardened for use
+on a network. Other web sites can still reach it through the user's browser, so it checks the Host
+header of every request, and the Origin header of a POST.
 """
 
 import ipaddress
@@ -8,7 +10,7 @@ import socket
 import sys
 import threading
 from collections.abc import Callable, Collection, Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Protocol
 from urllib.parse import urlsplit
@@ -19,13 +21,14 @@ HOST = "127.0.0.1"
 BODY_BYTES_MAX = 4096
 """A command from a button has less than 100 bytes."""
 _UNKNOWN_HOST_HELP = (
-    "This site only answers to localhost and loopback addresses, so that other web sites cannot read it through your browser. "
-    "To reach it by another name, as through a reverse proxy or from Prometheus in a container, use: lab serve --allow-host NAME"
+    "This site only answers to localhost and loopback addresses, so that other web sites cannot "
+    "read it through your browser. To reach it by another name, as through a reverse proxy or from "
+    "Prometheus in a container, use: lab serve --allow-host NAME"
 )
 
 
 class ServedPage(Protocol):
-    """Declares the parts of an HTTP reply that the server needs."""
+    """Declares the parts of an HTTP reply that the server needs. `kind` is the content type."""
 
     @property
     def status(self) -> int: ...
@@ -35,24 +38,25 @@ class ServedPage(Protocol):
     def body(self) -> bytes: ...
 
 
+Get = Callable[[str], ServedPage]
+"""Such a function answers a GET request, given its path with the query."""
 Post = Callable[[str, str, bytes], ServedPage]
-"""This function answers a POST request, given its path, its Authorization header and its body."""
+"""Such a function answers a POST request, given its path, its Authorization header and its body."""
 
 
 def host_name(text: str) -> str:
-    """Return the host in a Host header or an address, in lower case and without the port. It is empty if there is none."""
-    try:
-        return (urlsplit(text if "://" in text else f"//{text}").hostname or "") if "@" not in text else ""
-    except ValueError:
+    """Return the host in a Host header or a URL, or "" if there is none.
+
+    For example, "Lab.Example:8321" gives "lab.example".
+    """
+    if "@" in text:
         return ""
 
-
-def _is_loopback(name: str) -> bool:
+    url = text if "://" in text else f"//{text}"
     try:
-        address = ipaddress.ip_address(name)
+        return urlsplit(url).hostname or ""
     except ValueError:
-        return name in ("localhost", "localhost.")
-    return (getattr(address, "ipv4_mapped", None) or address).is_loopback
+        return ""
 
 
 def listen(port: int) -> socket.socket:
@@ -64,12 +68,14 @@ def listen(port: int) -> socket.socket:
     try:
         return socket.create_server((HOST, port))
     except OSError as error:
-        raise Refused(f"listen on {HOST}:{port}", error.strerror or str(error), "lab serve --port 8322") from error
+        cause = error.strerror or str(error)
+        raise Refused(f"listen on {HOST}:{port}", cause, "lab serve --port 8322") from error
 
 
 def listener_url(listener: socket.socket) -> str:
     """Return the URL of the site on this socket."""
-    return f"http://{HOST}:{listener.getsockname()[1]}/"
+    port = listener.getsockname()[1]
+    return f"http://{HOST}:{port}/"
 
 
 class LocalSite:
@@ -83,73 +89,107 @@ class LocalSite:
     """
 
     def __init__(
-        self, answer: Callable[[str], ServedPage], listener: socket.socket, hosts: Collection[str] = (), post: Post | None = None
+        self,
+        answer: Get,
+        listener: socket.socket,
+        hosts: Collection[str] = (),
+        post: Post | None = None,
     ) -> None:
-        self._replying: set[object] = set()
-        self._replied = threading.Condition()
-        members = {"answer": staticmethod(answer), "reply": self._track_reply, "hosts": set(hosts)}
-        handler = type("Handler", (_PostHandler if post else _Handler,), {**members, **({"post": staticmethod(post)} if post else {})})
-        self._server = _Server(listener.getsockname(), handler, bind_and_activate=False)
-        self._server.socket.close()
-        self._server.socket = listener
+        self._server = _Server(listener, answer, post, hosts)
         self.address = listener_url(listener)
 
     def serve(self, close_within_s: float | None = 0.2) -> None:
-        """Serve requests until `close` or Ctrl-C. With None the server never wakes up to check for `close`."""
+        """Serve requests until `close` or Ctrl-C.
+
+        The server wakes up every `close_within_s` to check for `close`, or for None once an hour.
+        """
         self._server.serve_forever(poll_interval=close_within_s or 3600)
 
     def finish_replies(self, within_s: float) -> None:
-        """Wait until the replies in progress have been sent, so that the process can exit without cutting one off."""
-        with self._replied:
-            self._replied.wait_for(lambda: not self._replying, within_s)
-
-    @contextmanager
-    def _track_reply(self) -> Iterator[None]:
-        self._replying.add(token := object())
-        try:
-            yield
-        finally:
-            with self._replied:
-                self._replying.remove(token)
-                self._replied.notify_all()
+        """Wait for the replies in progress, so that an exit of the process cuts none off."""
+        self._server.replies.wait_until_sent(within_s)
 
     def close(self) -> None:
-        """Stop the server and free the port."""
+        """Stop the server, and free the port."""
         self._server.shutdown()
         self._server.server_close()
 
 
+class _RepliesInProgress:
+    """Tracks the replies that the server's threads are computing or sending."""
+
+    def __init__(self) -> None:
+        self._tokens: set[object] = set()
+        self._reply_sent = threading.Condition()
+
+    @contextmanager
+    def track(self) -> Iterator[None]:
+        token = object()
+        self._tokens.add(token)
+        try:
+            yield
+        finally:
+            with self._reply_sent:
+                self._tokens.remove(token)
+                self._reply_sent.notify_all()
+
+    def wait_until_sent(self, within_s: float) -> None:
+        with self._reply_sent:
+            self._reply_sent.wait_for(lambda: not self._tokens, within_s)
+
+
 class _Server(ThreadingHTTPServer):
+    """Accepts connections on a given socket, and holds what their handlers share."""
+
+    def __init__(
+        self, listener: socket.socket, get: Get, post: Post | None, hosts: Collection[str]
+    ) -> None:
+        handler = _PostHandler if post else _ReadOnlyHandler
+        super().__init__(listener.getsockname(), handler, bind_and_activate=False)
+        self.socket.close()  # The base class has made a socket of its own.
+        self.socket = listener
+
+        self.get = get
+        self.post = post
+        self.hosts = set(hosts)
+        self.replies = _RepliesInProgress()
+
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Ignore clients that close the connection."""
+        """Print an error, unless a client has only closed its connection or fallen silent."""
         if not isinstance(sys.exception(), ConnectionError | TimeoutError):
             super().handle_error(request, client_address)
 
 
-class _Handler(BaseHTTPRequestHandler):
-    answer: Callable[[str], ServedPage]
-    reply: Callable[[], AbstractContextManager[None]]
-    hosts: Collection[str]
+class _ReadOnlyHandler(BaseHTTPRequestHandler):
+    """Answers the GET and HEAD requests of one connection."""
+
+    server: _Server
     protocol_version = "HTTP/1.1"
     wbufsize = -1
     """Buffering sends the headers and a short body in one packet."""
     timeout = 30
-    """An idle connection is closed after this many seconds, which is two scrape intervals of Prometheus."""
+    """An idle connection ends after this many seconds, or two scrape intervals of Prometheus."""
 
     def version_string(self) -> str:
-        """Return the name of the server."""
         return "cascade-lab"
 
-    def log_message(self, format: str, *args: Any) -> None:  # noqa: A002  # The base class names the parameter.
+    def log_message(self, format: str, *args: Any) -> None:  # noqa: A002  # The name is inherited.
         """Do not log requests on the terminal."""
 
     def do_GET(self) -> None:
-        """Answer with the page."""
         if not self._has_known_host():
             self.send_error(403, "only for this machine", _UNKNOWN_HOST_HELP)
             return
-        with self.reply():
-            self._send_page(self.answer(self.path))
+
+        with self.server.replies.track():
+            self._send_page(self.server.get(self.path))
+
+    do_HEAD = do_GET  # noqa: N815  # The base class calls this name.
+
+    def _has_known_host(self) -> bool:
+        """Check the Host header, to prevent DNS rebinding attacks through a browser."""
+        name = host_name(self.headers.get("Host", ""))
+        return name in self.server.hosts or _is_loopback(name)
 
     def _send_page(self, page: ServedPage) -> None:
         self.send_response_only(page.status)
@@ -158,29 +198,41 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Cache-Control", "no-store")
         self.send_header("X-Content-Type-Options", "nosniff")
         self.end_headers()
+
         if self.command != "HEAD":
             self.wfile.write(page.body)
         self.wfile.flush()
 
-    do_HEAD = do_GET  # noqa: N815  # The base class calls this name.
 
-    def _has_known_host(self) -> bool:
-        """Check the Host header, to prevent DNS rebinding attacks through a browser."""
-        name = host_name(self.headers.get("Host", ""))
-        return name in self.hosts or _is_loopback(name)
-
-
-class _PostHandler(_Handler):
-    post: Post
+class _PostHandler(_ReadOnlyHandler):
+    """Also answers POST requests, if they come from the site's own pages."""
 
     def do_POST(self) -> None:
-        """Answer a request of the site's own pages. A browser names the page that sends a request in the Origin header."""
-        length = self.headers.get("Content-Length", "")
-        if not self._has_known_host() or self.headers.get("Origin") != f"http://{self.headers['Host']}":
+        # In the Origin header, a browser names the site whose page sends the request.
+        own_origin = f"http://{self.headers['Host']}"
+        if not self._has_known_host() or self.headers.get("Origin") != own_origin:
             self.send_error(403, "only for this site's own pages")
-        elif not (length.isdecimal() and len(length) < 10 and int(length) <= BODY_BYTES_MAX):
+            return
+
+        length = self.headers.get("Content-Length", "")
+        is_number = length.isdecimal() and len(length) < 10
+        if not is_number or int(length) > BODY_BYTES_MAX:
             self.send_error(413, f"the body must have a Content-Length of at most {BODY_BYTES_MAX}")
-        else:
-            body = self.rfile.read(int(length))
-            with self.reply():
-                self._send_page(self.post(self.path, self.headers.get("Authorization", ""), body))
+            return
+
+        body = self.rfile.read(int(length))
+        authorization = self.headers.get("Authorization", "")
+        assert self.server.post is not None
+        with self.server.replies.track():
+            self._send_page(self.server.post(self.path, authorization, body))
+
+
+def _is_loopback(name: str) -> bool:
+    try:
+        address = ipaddress.ip_address(name)
+    except ValueError:
+        return name in ("localhost", "localhost.")
+
+    if isinstance(address, ipaddress.IPv6Address) and address.ipv4_mapped:
+        return address.ipv4_mapped.is_loopback
+    return address.is_loopback
