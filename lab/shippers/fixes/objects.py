@@ -15,7 +15,7 @@ from lab.logs.inputs.draft import Draft, identity, pod_spec, text_field, title
 from lab.shippers.fixes.config import ShipperConfig, copy_draft, read_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, Edit, PodEdit
 from lab.shippers.fixes.text.config_text import edit_config
-from lab.shippers.fixes.text.trees import Action, edit_tree, plain, same, value_at
+from lab.shippers.fixes.text.trees import Action, are_equal, edit_tree, plain_copy, value_at
 
 Change = tuple[Action, KeyPath, Any]
 _POD: KeyPath = ("spec", "template", "spec")
@@ -42,7 +42,7 @@ def apply_edits(draft: Draft, source: ShipperInput, edits: Sequence[Edit]) -> Dr
         spec = pod_spec(workload)["containers"][_index(config.container)]
         edited = config.container.workload | {"spec": workload["spec"]}
         config = replace(config, container=Container(config.container.draft, edited, spec))
-    if not same(result.objects, draft.objects):
+    if not are_equal(result.objects, draft.objects):
         result.content = [*draft.content, json.dumps(result.objects, sort_keys=True).encode()]
     return result
 
@@ -85,13 +85,13 @@ def pod_changes(config: ShipperConfig, edit: PodEdit) -> list[Change]:
     if isinstance(edit, AddArgument):
         return _add_argument(container, path, edit.argument)
     if isinstance(edit, AddVariable):
-        entry = plain(edit.entry)
+        entry = plain_copy(edit.entry)
         existing = [other for other in container.spec.get("env") or () if other["name"] == entry["name"]]
         if existing and not _includes(existing[-1], entry):
             raise _conflict(container, f"the variable {entry['name']}", "it already has another value", "rename or remove that variable")
         return [] if existing else [("append", (*path, "env"), entry)]
     field = ("securityContext", edit.field)
-    return [] if same(value_at(container.spec, field), edit.value) else [("set", (*path, *field), edit.value)]
+    return [] if are_equal(value_at(container.spec, field), edit.value) else [("set", (*path, *field), edit.value)]
 
 
 def _index(container: Container) -> int:
@@ -102,7 +102,7 @@ def _includes(found: Any, wanted: Any) -> bool:
     """Return whether a value has all wanted fields. The API server adds defaults, such as the `apiVersion` of a `fieldRef`."""
     if isinstance(found, dict) and isinstance(wanted, dict):
         return all(key in found and _includes(found[key], item) for key, item in wanted.items())
-    return same(found, wanted)
+    return are_equal(found, wanted)
 
 
 def _conflict(container: Container, addition: str, cause: str, advice: str) -> Refused:
@@ -110,7 +110,7 @@ def _conflict(container: Container, addition: str, cause: str, advice: str) -> R
 
 
 def _add_volume(container: Container, path: KeyPath, edit: AddVolume) -> list[Change]:
-    source, addition = plain(edit.source), f"the volume {edit.name}"
+    source, addition = plain_copy(edit.source), f"the volume {edit.name}"
     start, _, mounted = container.mount_of(posixpath.normpath(edit.mount_path))
     if start == posixpath.normpath(edit.mount_path):
         if _includes(mounted, source):

@@ -9,7 +9,8 @@ from lab.logs.formats.fluent_bit import FLUENT_BIT
 from lab.logs.formats.tree import ConfigEdit
 from lab.shippers.fixes.charts.layers import ValueChange, Values, Way
 from lab.shippers.fixes.charts.tree_search import as_texts
-from lab.shippers.fixes.text.classic_text import as_text, edit_classic, is_classic
+from lab.shippers.fixes.text.classic_sections import is_classic, scalar_text
+from lab.shippers.fixes.text.classic_text import edit_classic
 from lab.shippers.fixes.text.config_text import edit_config, parse_config
 from lab.shippers.fixes.text.trees import has_key, value_at
 
@@ -39,7 +40,7 @@ def printed_value_ways(program: str, edit: ConfigEdit, tree: Any, values: Values
 def _as_printed(program: str, value: str | int) -> str:
     if isinstance(value, bool) and program != FLUENT_BIT.name:
         return str(value).lower()
-    return as_text(value)
+    return scalar_text(value)
 
 
 def text_hook_ways(program: str, edit: ConfigEdit, config: str, values: Values) -> Iterator[Way]:

@@ -1,4 +1,10 @@
-"""Parses and edits the config file of a shipper, in the syntax that the file has."""
+"""Parses and edits the config file of a shipper, in the syntax that the file has.
+
+The Collector and Filebeat use plain YAML. Fluent Bit has its classic syntax, and a YAML form in
+which one setting has many spellings: `read_from_head: on` means the same as `readFromHead: true`.
+An edit of that form keeps the file's spelling. To do so, it looks at the file twice: as *texts*,
+where each scalar is a string as Fluent Bit sees it, and *typed*, as the YAML editor sees it.
+"""
 
 from collections.abc import Sequence
 from typing import Any
@@ -6,27 +12,38 @@ from typing import Any
 from lab.logs.formats.fluent_bit import FLUENT_BIT, snake_case
 from lab.logs.formats.text import TextFile, listed, yaml_tree
 from lab.logs.formats.tree import ConfigEdit, KeyPath
-from lab.shippers.fixes.text.classic_text import as_text, edit_classic, is_classic, parse_classic, says
+from lab.shippers.fixes.text.classic_sections import (
+    is_classic,
+    parse_classic,
+    reads_as,
+    scalar_text,
+)
+from lab.shippers.fixes.text.classic_text import edit_classic
 from lab.shippers.fixes.text.line_ends import to_unix
-from lab.shippers.fixes.text.trees import has_key, plain, value_at
+from lab.shippers.fixes.text.trees import has_key, plain_copy, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
 
 
 def parse_config(program: str, text: str) -> dict[str, Any]:
-    """Return the tree that the path of a `ConfigEdit` walks. All values of Fluent Bit are texts.
+    """Return the tree that the path of a `ConfigEdit` walks. All scalars of Fluent Bit are texts.
 
-    The tree is empty if the file is no mapping. `parse_yaml` reads the files of Filebeat that are a list of inputs.
+    The tree is empty if the file is not a mapping. Use `parse_yaml` for the files of Filebeat that
+    are a list of inputs.
 
     Raises:
         Refused: the text is not valid YAML.
     """
-    parse = parse_yaml if program != FLUENT_BIT.name else parse_classic if is_classic(text) else _texts
-    tree = parse(text)
+    if program != FLUENT_BIT.name:
+        tree = parse_yaml(text)
+    elif is_classic(text):
+        tree = parse_classic(text)
+    else:
+        tree = _parse_as_texts(text)
     return tree if isinstance(tree, dict) else {}
 
 
 def edit_config(program: str, text: str, edits: Sequence[ConfigEdit]) -> str:
-    """Return a file's text after these edits. The caller selects the edits that belong to this file.
+    """Return a file's text after the edits. The caller selects the edits that belong to the file.
 
     Raises:
         Refused: an edit does not fit the file, or would change another setting too.
@@ -34,61 +51,107 @@ def edit_config(program: str, text: str, edits: Sequence[ConfigEdit]) -> str:
     for edit in edits:
         if program != FLUENT_BIT.name:
             text = edit_yaml(text, edit.action, edit.path, edit.value)
-        elif is_classic(text) and (parse_classic(text) or not edit.file.endswith((".yaml", ".yml"))):
+        elif _needs_classic_editor(edit.file, text):
             text = edit_classic(text, edit.action, edit.path, edit.value)
         else:
             text = _edit_fluent_bit_yaml(text, edit)
     return text
 
 
-def _texts(text: str) -> Any:
-    return plain(yaml_tree(TextFile("", "the config", to_unix(text))))
+def _needs_classic_editor(file_name: str, text: str) -> bool:
+    if not is_classic(text):
+        return False
+    # An empty config does not show its syntax, so the file's name decides.
+    is_empty = not parse_classic(text)
+    return not (is_empty and file_name.endswith((".yaml", ".yml")))
+
+
+def _parse_as_texts(text: str) -> Any:
+    return plain_copy(yaml_tree(TextFile("", "the config", to_unix(text))))
 
 
 def _edit_fluent_bit_yaml(text: str, edit: ConfigEdit) -> str:
-    texts, value = _texts(text), plain(edit.value)
+    all_texts = _parse_as_texts(text)
     path: KeyPath = ()
     for key in edit.path:
-        path = (*path, _spelling(value_at(texts, path), key))
-    old_texts, old = value_at(texts, path), value_at(parse_yaml(text), path)
+        path = (*path, _key_as_written(value_at(all_texts, path), key))
+
+    value = plain_copy(edit.value)
+    old_texts = value_at(all_texts, path)
+    old_typed = value_at(parse_yaml(text), path)
     if edit.action in ("set", "remove"):
-        return edit_yaml(text, edit.action, path, _respelt(value, old_texts, old))
-    # A single value counts as a list with one item, like a key that appears once in the classic syntax.
-    others = [item for item, item_texts in zip(listed(old), listed(old_texts), strict=True) if not _means(item_texts, value)]
-    is_present = len(others) < len(listed(old))
-    if is_present == (edit.action == "append"):
-        return text
-    if edit.action == "append":
-        return edit_yaml(text, "set", path, [*listed(old if isinstance(old, list) else old_texts), _respelt(value, None, None)])
-    return edit_yaml(text, "set" if isinstance(old, list) else "remove", path, others)
+        return edit_yaml(text, edit.action, path, _value_as_written(value, old_texts, old_typed))
+
+    # A single value counts as a list of one item, like a key with one line in the classic syntax.
+    is_list = isinstance(old_typed, list)
+    old_items = zip(listed(old_typed), listed(old_texts), strict=True)
+    other_items = [typed for typed, texts in old_items if not _has_meaning(texts, value)]
+    is_listed = len(other_items) < len(listed(old_typed))
+
+    if edit.action == "append" and not is_listed:
+        items = old_typed if is_list else listed(old_texts)
+        return edit_yaml(text, "set", path, [*items, _value_as_written(value, None, None)])
+    if edit.action == "drop" and is_listed:
+        return edit_yaml(text, "set" if is_list else "remove", path, other_items)
+    return text
 
 
-def _spelling(tree: Any, key: str | int) -> str | int:
-    """Return a key as a mapping spells it. Fluent Bit accepts any letter case, and camel case in place of underscores."""
+def _key_as_written(tree: Any, key: str | int) -> str | int:
+    """Return a key as a mapping spells it. Fluent Bit accepts any letter case, and camel case."""
     if isinstance(key, int) or not isinstance(tree, dict) or key in tree:
         return key
-    return next((name for name in reversed(tree) if name.lower() == key.lower() or snake_case(name) == snake_case(key)), key)
+    for name in reversed(tree):
+        if name.lower() == key.lower() or snake_case(name) == snake_case(key):
+            return str(name)
+    return key
 
 
-def _means(texts: Any, value: Any) -> bool:
-    """Return whether Fluent Bit reads this value from the parsed texts."""
+def _with_keys_as_written(texts: Any, mapping: dict[str, Any]) -> dict[str | int, Any]:
+    return {_key_as_written(texts, key): item for key, item in mapping.items()}
+
+
+def _has_meaning(texts: Any, value: Any) -> bool:
+    """Return whether Fluent Bit reads a tree of texts as this value."""
     if isinstance(value, dict):
-        keys = {_spelling(texts, key): item for key, item in value.items()}
-        return isinstance(texts, dict) and texts.keys() == keys.keys() and all(_means(texts[key], item) for key, item in keys.items())
+        wanted = _with_keys_as_written(texts, value)
+        has_same_keys = isinstance(texts, dict) and texts.keys() == wanted.keys()
+        return has_same_keys and all(_has_meaning(texts[key], wanted[key]) for key in wanted)
     if isinstance(value, list):
-        return isinstance(texts, list) and len(texts) == len(value) and all(map(_means, texts, value))
-    return says(texts, value) if isinstance(texts, str) else texts is None and value is None
+        has_same_length = isinstance(texts, list) and len(texts) == len(value)
+        return has_same_length and all(map(_has_meaning, texts, value))
+    if isinstance(texts, str):
+        return reads_as(texts, value)
+    return texts is None and value is None
 
 
-def _respelt(value: Any, texts: Any, old: Any) -> Any:
-    """Return a value in which the parts that are already there are as in the file. `texts` and `old` are its two parsed forms."""
-    if _means(texts, value):
-        return old
+def _value_as_written(value: Any, old_texts: Any, old_typed: Any) -> Any:
+    """Return a new value in which the parts that the file already has keep their spelling."""
+    if _has_meaning(old_texts, value):
+        return old_typed
+
     if isinstance(value, dict):
-        keys = {_spelling(texts, key): item for key, item in value.items()}
-        return {key: _respelt(item, value_at(texts, (key,)), value_at(old, (key,))) for key, item in keys.items()}
+        return {
+            key: _value_as_written(item, value_at(old_texts, (key,)), value_at(old_typed, (key,)))
+            for key, item in _with_keys_as_written(old_texts, value).items()
+        }
     if isinstance(value, list):
-        places = [next((at for at, found in enumerate(listed(texts)) if _means(found, item)), index) for index, item in enumerate(value)]
-        pairs = [(texts[place], old[place]) if has_key(texts, place) else (None, None) for place in places]
-        return [_respelt(item, *pair) for item, pair in zip(value, pairs, strict=True)]
-    return as_text(value) if isinstance(value, bool) or (value is not None and value == old) else value
+        return _list_as_written(value, old_texts, old_typed)
+
+    # The YAML editor would see no change in an equal typed value, but Fluent Bit reads another.
+    differs_only_as_text = value is not None and value == old_typed
+    if isinstance(value, bool) or differs_only_as_text:
+        return scalar_text(value)
+    return value
+
+
+def _list_as_written(items: list[Any], old_texts: Any, old_typed: Any) -> list[Any]:
+    """Spell each item like the old item with its meaning, or else like the one at its index."""
+    written = []
+    for index, item in enumerate(items):
+        matches = [_has_meaning(texts, item) for texts in listed(old_texts)]
+        old_index = matches.index(True) if any(matches) else index
+        if has_key(old_texts, old_index):
+            written.append(_value_as_written(item, old_texts[old_index], old_typed[old_index]))
+        else:
+            written.append(_value_as_written(item, None, None))
+    return written

@@ -1,4 +1,10 @@
-"""Finds where each value of a YAML text starts and ends. A composer cannot tell this, because it replaces an alias by its target."""
+"""Finds where each value of a YAML text starts and ends.
+
+PyYAML's composer cannot tell that, because it replaces an alias by its target. This module
+therefore builds its own tree from the parser's events. A *position* is an index into the text. As
+in the YAML specification, a *flow* collection is one in brackets, a *block* collection is one
+without, and a value's *properties* are its anchor and its tag.
+"""
 
 import re
 from collections.abc import Iterator
@@ -7,12 +13,15 @@ from typing import Any, Literal
 
 import yaml
 
+BLOCK_HEADER = re.compile(r"[|>][-+1-9]*")
+"""A block scalar starts with a header such as `|` or `>2-`."""
+
 _Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_GAP = re.compile(r"(?:\s|#.*)*+")
-# Python 3.11.2 of Debian 12 keeps the text of a failed last repetition of `(?:...)*+`, so this pattern has an atomic group.
+_SPACE_AND_COMMENTS = re.compile(r"(?:\s|#.*)*+")
+# Debian 12's Python 3.11.2 keeps the text of a failed last repetition of `(?:...)*+`, so this
+# pattern uses an atomic group.
 _PROPERTIES = re.compile(r"(?>(?:(?:\s|#.*)*+[&!][^\s,\[\]{}]*+)*)")
 _COLON = re.compile(r"[ \t]*:")
-BLOCK_HEADER = re.compile(r"[|>][-+1-9]*")
 
 
 @dataclass(slots=True, repr=False)
@@ -21,11 +30,11 @@ class Node:
 
     Args:
         kind: the kind of value.
-        start: its first position, which is that of its anchor or tag if it has one.
+        start: the position of its first character, or of its properties if it has any.
         end: the position after its last character.
-        style: the quote or block indicator of a scalar, `flow` for a collection in brackets, or else empty.
+        style: a scalar's quote or block indicator, "flow" for a flow collection, or else empty.
         text: the value of a scalar.
-        anchor: the anchor that it defines, or that an alias refers to.
+        anchor: the anchor that the value defines, or that an alias refers to.
         entries: the entries of a collection.
         target: the value that an alias refers to.
     """
@@ -40,34 +49,44 @@ class Node:
     target: "Node | None" = None
 
     @property
+    def is_omitted(self) -> bool:
+        """Return whether the text has nothing for this value, as after a bare `key:`."""
+        return self.start >= self.end
+
+    @property
     def is_block_collection(self) -> bool:
-        """Return whether it is a mapping or a list without brackets."""
         return self.kind in ("mapping", "list") and not self.style
 
     @property
     def is_block_scalar(self) -> bool:
-        """Return whether it is a literal or a folded block."""
         return self.style in ("|", ">")
 
     def index_of(self, key: str | int) -> int | None:
-        """Return the index of the entry with this key or index. The last of several equal keys counts."""
+        """Return the index of the entry with this key or index. Of equal keys, the last counts."""
         if isinstance(key, int):
             return key if key < len(self.entries) else None
-        return {entry.key.text: index for index, entry in enumerate(self.entries) if entry.key}.get(key)
+        indexes = {entry.key.text: index for index, entry in enumerate(self.entries) if entry.key}
+        return indexes.get(key)
 
     def inherited(self, key: str | int) -> "Node | None":
-        """Return the value that a merge key gives to this key of a mapping."""
-        if (index := self.index_of("<<")) is None:
+        """Return the value that a mapping gets for this key through its merge key, `<<`."""
+        merge_index = self.index_of("<<")
+        if merge_index is None:
             return None
-        merged = self.entries[index].value
-        for source in [entry.value for entry in merged.entries] if merged.kind == "list" else [merged]:
+        merged = self.entries[merge_index].value
+        sources = [entry.value for entry in merged.entries] if merged.kind == "list" else [merged]
+
+        for source in sources:
             base = source.target or source
-            if found := base.inherited(key) if (own := base.index_of(key)) is None else base.entries[own].value:
-                return found
+            index = base.index_of(key)
+            if index is not None:
+                return base.entries[index].value
+            if value := base.inherited(key):
+                return value
         return None
 
     def walk(self) -> Iterator["Node"]:
-        """Yield it and all values in it, in the order of the text."""
+        """Yield this node and all values below it, in the order of the text."""
         yield self
         for entry in self.entries:
             yield from entry.value.walk()
@@ -75,47 +94,56 @@ class Node:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Entry:
-    """Holds an entry of a collection. It starts at its key or dash, and `lead` is the position after the colon or the dash."""
+    """Holds a key of a mapping with its value, or an item of a list.
+
+    Args:
+        start: the position of the key or the dash.
+        indicator_end: the position after the colon or the dash.
+        key: the key, or None in a list.
+        value: the value or the item.
+    """
 
     start: int
-    lead: int
+    indicator_end: int
     key: Node | None
     value: Node
 
 
 def line_start(text: str, position: int) -> int:
-    """Return the start of the line with this position."""
+    """Return the start of the line that contains a position."""
     return text.rfind("\n", 0, position) + 1
 
 
 def line_end(text: str, position: int) -> int:
     """Return the position of the next line break, or the end of the text."""
-    return found if (found := text.find("\n", position)) >= 0 else len(text)
+    line_break = text.find("\n", position)
+    return line_break if line_break >= 0 else len(text)
 
 
-def column(text: str, position: int) -> int:
+def column_of(text: str, position: int) -> int:
     """Return the number of characters before a position in its line."""
     return position - line_start(text, position)
 
 
-def after(pattern: re.Pattern[str], text: str, position: int) -> int:
-    """Return the position after a match that starts at this position, or the same position if there is none."""
-    return match.end() if (match := pattern.match(text, position)) else position
+def skip(pattern: re.Pattern[str], text: str, position: int) -> int:
+    """Return the position after a match that starts here, or the same position if there is none."""
+    match = pattern.match(text, position)
+    return match.end() if match else position
 
 
 def next_token(text: str, position: int) -> int:
     """Return the next position that is neither white space nor in a comment."""
-    return after(_GAP, text, position)
+    return skip(_SPACE_AND_COMMENTS, text, position)
 
 
-def after_properties(text: str, position: int) -> int:
-    """Return the position after the anchor and the tag that follow a position."""
-    return after(_PROPERTIES, text, position)
+def skip_properties(text: str, position: int) -> int:
+    """Return the position after the anchor and the tag that follow, if there are any."""
+    return skip(_PROPERTIES, text, position)
 
 
 def content_start(text: str, node: Node) -> int:
-    """Return the position of a value without its anchor and tag."""
-    return next_token(text, after_properties(text, node.start))
+    """Return the position at which a value starts, not counting its anchor and its tag."""
+    return next_token(text, skip_properties(text, node.start))
 
 
 def read_roots(text: str) -> list[Node]:
@@ -125,44 +153,77 @@ def read_roots(text: str) -> list[Node]:
         yaml.YAMLError: the text is not valid YAML.
     """
     events = iter(yaml.parse(text, _Loader))
-    return [_read(text, next(events), events, {}) for event in events if isinstance(event, yaml.DocumentStartEvent)]
+    roots = []
+    for event in events:
+        if isinstance(event, yaml.DocumentStartEvent):
+            reader = _DocumentReader(text, events)
+            roots.append(reader.read_node(next(events)))
+    return roots
 
 
-def _read(text: str, event: Any, events: Iterator[Any], anchors: dict[str, Node]) -> Node:
-    node = Node("scalar", event.start_mark.index, event.end_mark.index, anchor=event.anchor or "")
-    if isinstance(event, yaml.AliasEvent):
-        node.kind, node.target = "alias", anchors.get(node.anchor)
-        return node
-    anchors[node.anchor] = node
-    if isinstance(event, yaml.ScalarEvent):
-        node.style, node.text = event.style or "", event.value
-        node.end = _block_end(text, node) if node.is_block_scalar else node.end
-        return node
-    node.kind, node.style = "mapping" if isinstance(event, yaml.MappingStartEvent) else "list", "flow" if event.flow_style else ""
-    while not isinstance(event := next(events), yaml.CollectionEndEvent):
-        node.entries.append(_read_entry(text, node, _read(text, event, events, anchors), events, anchors))
-    node.end = event.end_mark.index if node.style else node.entries[-1].value.end
-    return node
+@dataclass(frozen=True, slots=True, repr=False)
+class _DocumentReader:
+    """Consumes the parser's events for one document, and remembers the anchors on the way."""
+
+    text: str
+    events: Iterator[Any]
+    anchors: dict[str, Node] = field(default_factory=dict)
+
+    def read_node(self, event: Any) -> Node:
+        """Read the value that starts with this event."""
+        start = event.start_mark.index
+        end = event.end_mark.index
+        anchor = event.anchor or ""
+        if isinstance(event, yaml.AliasEvent):
+            return Node("alias", start, end, anchor=anchor, target=self.anchors.get(anchor))
+
+        if isinstance(event, yaml.ScalarEvent):
+            scalar = Node("scalar", start, end, event.style or "", event.value, anchor)
+            self.anchors[anchor] = scalar
+            if scalar.is_block_scalar:
+                scalar.end = _block_scalar_end(self.text, scalar)
+            return scalar
+
+        is_mapping = isinstance(event, yaml.MappingStartEvent)
+        style = "flow" if event.flow_style else ""
+        collection = Node("mapping" if is_mapping else "list", start, end, style, anchor=anchor)
+        self.anchors[anchor] = collection
+
+        while not isinstance(event := next(self.events), yaml.CollectionEndEvent):
+            node = self.read_node(event)
+            entry = self._read_pair(node) if is_mapping else self._list_entry(collection, node)
+            collection.entries.append(entry)
+        collection.end = event.end_mark.index if style else collection.entries[-1].value.end
+        return collection
+
+    def _read_pair(self, key: Node) -> Entry:
+        colon_end = skip(_COLON, self.text, key.end)
+        value = self.read_node(next(self.events))
+        if value.is_omitted:  # In a flow mapping, the parser puts such a value at the next token.
+            value.start = value.end = colon_end
+        return Entry(key.start, colon_end, key, value)
+
+    def _list_entry(self, parent: Node, item: Node) -> Entry:
+        if parent.style == "flow":
+            return Entry(item.start, item.start, None, item)
+
+        if parent.entries:
+            dash = next_token(self.text, parent.entries[-1].value.end)
+        else:
+            dash = content_start(self.text, parent)
+        return Entry(dash, dash + 1, None, item)
 
 
-def _read_entry(text: str, parent: Node, first: Node, events: Iterator[Any], anchors: dict[str, Node]) -> Entry:
-    if parent.kind == "mapping":
-        lead, value = after(_COLON, text, first.end), _read(text, next(events), events, anchors)
-        if value.start == value.end:  # In brackets, the parser puts a missing value at the next token.
-            value.start = value.end = lead
-        return Entry(first.start, lead, first, value)
-    if parent.style:
-        return Entry(first.start, first.start, None, first)
-    dash = next_token(text, parent.entries[-1].value.end) if parent.entries else content_start(text, parent)
-    return Entry(dash, dash + 1, None, first)
+def _block_scalar_end(text: str, scalar: Node) -> int:
+    """Return the end of a block's last line. The parser's end includes the empty lines after it."""
+    start = content_start(text, scalar)
+    visible_length = len(text[start : scalar.end].rstrip(" \n"))
+    end = line_end(text, start + visible_length)
 
-
-def _block_end(text: str, node: Node) -> int:
-    """Return the end of a block's last line. The parser's end includes the empty lines that follow the value."""
-    start = content_start(text, node)
-    end = line_end(text, start + len(text[start : node.end].rstrip(" \n")))
-    tail = node.text[len(node.text.rstrip(" \n")) :]
-    keeps_empty_lines = "+" in text[start : after(BLOCK_HEADER, text, start)]
-    for _ in range((tail.removesuffix("\n") if keeps_empty_lines else tail.rstrip("\n")).count("\n")):
+    # Further lines belong to the value if they have spaces, or if a `+` keeps the empty ones.
+    header = text[start : skip(BLOCK_HEADER, text, start)]
+    blank_tail = scalar.text[len(scalar.text.rstrip(" \n")) :]
+    blank_tail = blank_tail.removesuffix("\n") if "+" in header else blank_tail.rstrip("\n")
+    for _ in range(blank_tail.count("\n")):
         end = line_end(text, end + 1)
     return end

@@ -1,4 +1,8 @@
-"""Writes new YAML values in the style of the document that gets them."""
+"""Writes new YAML values in the style of the document that gets them.
+
+`Style.detect` measures how a document indents and quotes. The other methods of `Style` then turn a
+value into text, which `yaml_splices` puts into the document.
+"""
 
 import math
 import re
@@ -8,11 +12,13 @@ from typing import Any, Self
 
 import yaml
 
-from lab.shippers.fixes.text.yaml_nodes import Node, column
+from lab.shippers.fixes.text.yaml_nodes import Entry, Node, column_of
 
-_PLAIN = re.compile(r"(?:--)?[A-Za-z_/](?:[\w./@=+*-]|[: ](?=[\w/]))*(?<! )", re.ASCII)
-"""Other texts get quotes, so that no version of YAML reads them as a number, a date or an alias."""
-_RESERVED = {"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
+_SAFE_WITHOUT_QUOTES = re.compile(
+    r"(?:--)?[A-Za-z_/](?:[\w./@=+*-]|[: ](?=[\w/]))*(?<! )", re.ASCII
+)
+"""Other texts get quotes, so that no version of YAML reads them as a number, date or alias."""
+_RESERVED_WORDS = {"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
 
 
 class Verbatim(str):
@@ -21,12 +27,13 @@ class Verbatim(str):
     __slots__ = ()
 
 
-def verbatim(node: Node) -> Any:
-    """Return a copy of a value for writing. Its unquoted scalars keep their spelling, such as `0644` or `on`."""
+def verbatim_copy(node: Node) -> Any:
+    """Return a node's value for writing. Unquoted scalars keep their spelling, such as `0644`."""
     if node.kind == "mapping":
-        return {verbatim(entry.key): verbatim(entry.value) for entry in node.entries if entry.key}
+        pairs = [(entry.key, entry.value) for entry in node.entries if entry.key]
+        return {verbatim_copy(key): verbatim_copy(value) for key, value in pairs}
     if node.kind == "list":
-        return [verbatim(entry.value) for entry in node.entries]
+        return [verbatim_copy(entry.value) for entry in node.entries]
     if node.kind == "alias":
         return Verbatim(f"*{node.anchor}")
     if node.style or "\n" in node.text:
@@ -34,23 +41,38 @@ def verbatim(node: Node) -> Any:
     return Verbatim(node.text) if node.text else None
 
 
+def has_entries(value: Any) -> bool:
+    """Return whether a value is a mapping or a list that is not empty."""
+    return isinstance(value, dict | list) and bool(value)
+
+
 def fits_block(value: Any) -> bool:
-    """Return whether a literal block can hold this value."""
-    return isinstance(value, str) and bool(value.strip()) and value.replace("\n", "").replace("\t", "").isprintable()
+    """Return whether a literal block, which starts with `|`, can hold this value."""
+    if not isinstance(value, str) or not value.strip():
+        return False
+    return value.replace("\n", "").replace("\t", "").isprintable()
 
 
-def final_breaks(value: str) -> int:
+def count_final_breaks(value: str) -> int:
     """Return the number of line breaks at the end of a text."""
     return len(value) - len(value.rstrip("\n"))
 
 
-def chomping(value: str) -> str:
-    """Return the indicator with which a block keeps exactly the final line breaks of this text."""
-    return ("-", "", "+")[min(final_breaks(value), 2)]
+def chomping_indicator(value: str) -> str:
+    """Return the sign with which a block keeps exactly the final line breaks of this text."""
+    final_breaks = count_final_breaks(value)
+    if final_breaks == 0:
+        return "-"
+    return "" if final_breaks == 1 else "+"
+
+
+def without_chomping(header: str) -> str:
+    """Return the header of a block without its chomping indicator: `|2` for `|2-`."""
+    return header.replace("+", "").replace("-", "")
 
 
 def needs_indent_indicator(value: str) -> bool:
-    """Return whether a parser cannot infer the indentation of a block from the first line of this text."""
+    """Return whether a parser cannot infer a block's indentation from this text's first line."""
     return value.lstrip("\n").startswith((" ", "\t"))
 
 
@@ -61,81 +83,129 @@ def block_lines(value: str, indent: int) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class Style:
-    """Describes how a document is written.
+    """Describes how a document is written, and writes values in the same way.
 
     Args:
         indent: the indentation of a mapping below its key.
         list_indent: the indentation of a list's dashes below its key, which may be 0.
         item_indent: the distance from a dash to its item.
         is_json: whether all texts have double quotes.
-        blocks: whether a text with several lines becomes a literal block.
+        uses_blocks: whether a text with several lines becomes a literal block.
     """
 
     indent: int = 2
     list_indent: int = 2
     item_indent: int = 2
     is_json: bool = False
-    blocks: bool = True
+    uses_blocks: bool = True
 
     @classmethod
-    def of(cls, text: str, root: Node, *, blocks: bool) -> Self:
+    def detect(cls, text: str, root: Node, *, uses_blocks: bool) -> Self:
         """Return the style that most of a document has."""
-        counts: dict[str, Counter[int]] = {"mapping": Counter(), "list": Counter(), "item": Counter()}
-        for entry in (entry for node in root.walk() if node.is_block_collection for entry in node.entries):
+        entries: list[Entry] = []
+        for node in root.walk():
+            if node.is_block_collection:
+                entries += node.entries
+
+        indents: dict[str, Counter[int]] = {"mapping": Counter(), "list": Counter()}
+        item_indents: Counter[int] = Counter()
+        for entry in entries:
             value = entry.value
             if entry.key and value.is_block_collection:
-                counts[value.kind][column(text, value.entries[0].start) - column(text, entry.start)] += 1
-            elif not entry.key and value.start < value.end and not text[entry.lead : value.start].strip(" "):
-                counts["item"][value.start - entry.start] += 1
-        usual = {kind: count.most_common(1)[0][0] for kind, count in counts.items() if count}
-        is_json = root.style == "flow" and any(entry.key and entry.key.style == '"' for entry in root.entries[:1])
-        indent = usual.get("mapping", 2)
-        return cls(indent, usual.get("list", indent), usual.get("item", 2), is_json, blocks)
+                step = column_of(text, value.entries[0].start) - column_of(text, entry.start)
+                indents[value.kind][step] += 1
+            elif not entry.key and _follows_its_dash(text, entry):
+                item_indents[value.start - entry.start] += 1
 
-    def inline(self, value: Any, *, in_brackets: bool = False, quote: str = "") -> str:
-        """Return a value on one line. `quote` is the style of the scalar that it replaces."""
+        indent = _most_common(indents["mapping"], default=2)
+        first_key = root.entries[0].key if root.entries else None
+        return cls(
+            indent=indent,
+            list_indent=_most_common(indents["list"], default=indent),
+            item_indent=_most_common(item_indents, default=2),
+            is_json=root.style == "flow" and first_key is not None and first_key.style == '"',
+            uses_blocks=uses_blocks,
+        )
+
+    def inline(self, value: Any, *, in_flow: bool = False, old_style: str = "") -> str:
+        """Return a value on one line. `old_style` is the style of the node that it replaces."""
         if isinstance(value, dict):
             return "{" + ", ".join(self.flow_entry(key, item) for key, item in value.items()) + "}"
         if isinstance(value, list):
             return "[" + ", ".join(self.flow_entry(None, item) for item in value) + "]"
         if isinstance(value, Verbatim):
             return value
-        if not isinstance(value, str):
-            return str(yaml.safe_dump(value)).partition("\n")[0]
-        return self._quoted_if_needed(value, quote, in_brackets=in_brackets)
+        if isinstance(value, str):
+            return self._quote_if_needed(value, old_style, in_flow=in_flow)
+        return str(yaml.safe_dump(value)).partition("\n")[0]
 
-    def _quoted_if_needed(self, value: str, quote: str, *, in_brackets: bool) -> str:
-        quote = '"' if self.is_json else quote if quote in ("'", '"') else ""
-        if not quote and _PLAIN.fullmatch(value) and value.lower() not in _RESERVED and not (in_brackets and ":" in value):
-            return value
-        # Single quotes need no backslashes, which would break a Go template such as {{ include "name" . }}.
-        if value.isprintable() and (quote == "'" or (not quote and ('"' in value or "\\" in value))):
+    def _quote_if_needed(self, value: str, old_style: str, *, in_flow: bool) -> str:
+        quote = '"' if self.is_json else old_style
+        if quote not in ("'", '"'):
+            is_safe = _SAFE_WITHOUT_QUOTES.fullmatch(value) and value.lower() not in _RESERVED_WORDS
+            if is_safe and not (in_flow and ":" in value):
+                return value
+            # Single quotes need no backslashes, which would break {{ include "name" . }}.
+            quote = "'" if '"' in value or "\\" in value else '"'
+
+        if quote == "'" and value.isprintable():
             return "'" + value.replace("'", "''") + "'"
-        return str(yaml.safe_dump(value, default_style='"', allow_unicode=True, width=math.inf)).rstrip("\n")
+        double_quoted = yaml.safe_dump(value, default_style='"', allow_unicode=True, width=math.inf)
+        return str(double_quoted).rstrip("\n")
 
     def flow_entry(self, key: str | None, value: Any) -> str:
-        """Return an entry of a collection in brackets. An item of a list has no key."""
-        return ("" if key is None else f"{self.inline(key, in_brackets=True)}: ") + self.inline(value, in_brackets=True)
+        """Return an entry of a collection in brackets. The key is None for an item of a list."""
+        value_text = self.inline(value, in_flow=True)
+        if key is None:
+            return value_text
+        return f"{self.inline(key, in_flow=True)}: {value_text}"
 
-    def block_entry(self, key: str | None, value: Any, at: int) -> list[str]:
-        """Return the lines of an entry whose key or dash is in the column `at`."""
-        first, *rest = self.after_lead(value, at, in_list=key is None)
-        return [" " * at + ("-" if key is None else f"{self.inline(key)}:") + first, *rest]
+    def block_entry(self, key: str | None, value: Any, column: int) -> list[str]:
+        """Return the lines of an entry that starts in a column. A list's item has no key."""
+        first_line, *further_lines = self.value_lines(value, column, in_list=key is None)
+        start = "-" if key is None else f"{self.inline(key)}:"
+        return [" " * column + start + first_line, *further_lines]
 
-    def block_collection(self, value: dict[str, Any] | list[Any], at: int) -> list[str]:
-        """Return the lines of a collection whose keys or dashes are in the column `at`."""
-        entries: list[tuple[str | None, Any]] = [*value.items()] if isinstance(value, dict) else [(None, item) for item in value]
-        return [line for key, item in entries for line in self.block_entry(key, item, at)]
+    def block_collection(self, collection: dict[str, Any] | list[Any], column: int) -> list[str]:
+        """Return the lines of a collection whose keys or dashes are in a column."""
+        lines = []
+        if isinstance(collection, dict):
+            for key, value in collection.items():
+                lines += self.block_entry(key, value, column)
+        else:
+            for item in collection:
+                lines += self.block_entry(None, item, column)
+        return lines
 
-    def after_lead(self, value: Any, at: int, *, in_list: bool, block_indent_min: int = 0) -> list[str]:
-        """Return the rest of the line after the colon or the dash of an entry in the column `at`, and the lines below it."""
-        if isinstance(value, dict | list) and value:
-            if not in_list:
-                return ["", *self.block_collection(value, at + (self.indent if isinstance(value, dict) else self.list_indent))]
-            first, *rest = self.block_collection(value, at + self.item_indent)
-            return [first[at + 1 :], *rest]
-        space = " " * (self.item_indent - 1 if in_list else 1)
-        if self.blocks and fits_block(value) and "\n" in value:
-            indent = max(at + self.indent, block_indent_min)
-            return [f"{space}|{indent - at if needs_indent_indicator(value) else ''}{chomping(value)}", *block_lines(value, indent)]
+    def value_lines(
+        self, value: Any, column: int, *, in_list: bool, block_indent_min: int = 0
+    ) -> list[str]:
+        """Return the rest of the line after an entry's colon or dash, and the lines below it.
+
+        For the mapping `{"a": 1}` in column 0, the result is `["", "  a: 1"]` after a colon, and
+        `[" a: 1"]` after a dash.
+        """
+        if has_entries(value):
+            if in_list:
+                first_line, *further_lines = self.block_collection(value, column + self.item_indent)
+                return [first_line[column + 1 :], *further_lines]
+            step = self.indent if isinstance(value, dict) else self.list_indent
+            return ["", *self.block_collection(value, column + step)]
+
+        space = " " * (self.item_indent - 1) if in_list else " "
+        if self.uses_blocks and fits_block(value) and "\n" in value:
+            indent = max(column + self.indent, block_indent_min)
+            indent_indicator = str(indent - column) if needs_indent_indicator(value) else ""
+            header = f"|{indent_indicator}{chomping_indicator(value)}"
+            return [space + header, *block_lines(value, indent)]
         return [space + self.inline(value)]
+
+
+def _follows_its_dash(text: str, entry: Entry) -> bool:
+    """Return whether an item of a list starts on the line of its dash."""
+    gap = text[entry.indicator_end : entry.value.start]
+    return not entry.value.is_omitted and not gap.strip(" ")
+
+
+def _most_common(counts: Counter[int], *, default: int) -> int:
+    return counts.most_common(1)[0][0] if counts else default

@@ -1,4 +1,10 @@
-"""Edits a YAML text in place, so that its comments, order, quotes and line ends stay."""
+"""Edits a YAML text in place, so that its comments, order, quotes and line ends stay.
+
+An edit is first made on the parsed tree. The difference between the old and the new tree is a list
+of small steps, and each step becomes one splice of the text. A splice can have side effects, for
+example through an anchor. The result is therefore parsed again, and accepted only if it is exactly
+the intended tree.
+"""
 
 from collections.abc import Iterator
 from contextlib import suppress
@@ -9,143 +15,227 @@ import yaml
 from lab.core.errors import Refused
 from lab.logs.formats.text import TextFile, yaml_documents
 from lab.logs.formats.tree import KeyPath
-from lab.shippers.fixes.text.line_ends import like_original, to_unix
-from lab.shippers.fixes.text.trees import Action, Step, cannot_change, edit_tree, same, steps_between
-from lab.shippers.fixes.text.yaml_nodes import BLOCK_HEADER, Node, after, content_start, line_end, read_roots
+from lab.shippers.fixes.text.line_ends import restore_line_ends, to_unix
+from lab.shippers.fixes.text.tree_diff import Step, steps_between
+from lab.shippers.fixes.text.trees import Action, are_equal, cannot_change, edit_tree
+from lab.shippers.fixes.text.yaml_nodes import (
+    BLOCK_HEADER,
+    Node,
+    content_start,
+    line_end,
+    read_roots,
+    skip,
+)
 from lab.shippers.fixes.text.yaml_splices import insert_entry, remove_entry, replace_value
-from lab.shippers.fixes.text.yaml_style import Style, verbatim
+from lab.shippers.fixes.text.yaml_style import Style, has_entries, verbatim_copy, without_chomping
 
-_NULLS = ("", "~", "null", "Null", "NULL")
+_NULL_SPELLINGS = ("", "~", "null", "Null", "NULL")
 
 
 def parse_yaml(text: str, document: int = 0) -> Any:
-    """Return a document as Kubernetes reads it, or None if there is none. Empty documents are not counted, as in `yaml_documents`.
+    """Return a document as Kubernetes reads it, or None if the text has no such document.
+
+    `document` counts from 0, and skips empty documents as `yaml_documents` does.
 
     Raises:
         Refused: the text is not valid YAML.
     """
-    documents = _documents(to_unix(text))
+    documents = _parse_documents(to_unix(text))
     return documents[document] if document < len(documents) else None
 
 
-def edit_yaml(text: str, action: Action, path: KeyPath, value: Any = None, *, document: int = 0) -> str:
+def edit_yaml(
+    text: str, action: Action, path: KeyPath, value: Any = None, *, document: int = 0
+) -> str:
     """Return the text after an edit, with only those lines changed that must change.
 
-    `ConfigEdit` describes the actions, and `document` counts as in `parse_yaml`. An edit below an alias or a merge key changes a copy
-    of the shared value.
+    `ConfigEdit` describes the actions, and `document` counts as in `parse_yaml`. An edit below an
+    alias or a merge key changes a copy of the shared value.
 
     Raises:
-        Refused: the text is not valid YAML, the path does not fit the document, or the edit would change another value too.
+        Refused: the text is not valid YAML, the path does not fit the document, or the edit would
+            change another value too.
     """
-    unix = to_unix(text)
-    documents = _documents(unix) or [None]
+    unix_text = to_unix(text)
+    documents = _parse_documents(unix_text) or [None]
     if not 0 <= document < len(documents):
         raise cannot_change(path, f"the file has no document number {document + 1}")
-    wanted = edit_tree(documents[document], action, path, value)
-    steps = list(steps_between(documents[document], wanted))
+
+    intended = documents.copy()
+    intended[document] = edit_tree(documents[document], action, path, value)
+    steps = list(steps_between(documents[document], intended[document]))
     if not steps:
         return text
-    documents[document] = wanted
-    for candidate in _candidates(unix, steps, document):
+
+    for candidate in _candidate_texts(unix_text, steps, document):
         with suppress(Refused):
-            if same(_documents(candidate), documents):
-                return like_original(text, candidate)
-    raise _why_not(unix, path, steps, document)
+            if are_equal(_parse_documents(candidate), intended):
+                return restore_line_ends(text, candidate)
+    raise _explain_failure(unix_text, path, steps, document)
 
 
-def _documents(text: str) -> list[Any]:
+def _parse_documents(text: str) -> list[Any]:
     return yaml_documents(TextFile("", "the YAML text", text))
 
 
-def _root(roots: list[Node], document: int) -> Node | None:
+def _read_root(text: str, document: int) -> Node | None:
     """Return the root of a document, or the last empty root if all documents are empty."""
-    filled = [root for root in roots if root.kind != "scalar" or root.style or root.text not in _NULLS]
-    return filled[document] if document < len(filled) else next(reversed(roots), None)
+    roots = read_roots(text)
+    filled_roots = [root for root in roots if not _is_null(root)]
+    if document < len(filled_roots):
+        return filled_roots[document]
+    return roots[-1] if roots else None
 
 
-def _candidates(text: str, steps: list[Step], document: int) -> Iterator[str]:
-    """Yield possible results, beginning with the neatest.
+def _is_null(node: Node) -> bool:
+    return node.kind == "scalar" and not node.style and node.text in _NULL_SPELLINGS
 
-    A literal block's value depends on what follows it. It can therefore need a final line break in the file, or quotes instead.
+
+def _candidate_texts(text: str, steps: list[Step], document: int) -> Iterator[str]:
+    """Yield the texts that may be the result of the steps, beginning with the neatest.
+
+    A literal block's value depends on what follows the block. It can therefore need a final line
+    break that the file lacks, or quotes in place of the block.
     """
-    is_open = bool(text) and not text.endswith("\n")
-    for blocks in (True, False):
-        for start in dict.fromkeys([text, _with_last_block_stripped(text)]) if is_open else [text]:
-            result = start
+    lacks_final_break = bool(text) and not text.endswith("\n")
+    starting_texts = [text]
+    if lacks_final_break and (stripped := _with_last_block_stripped(text)) != text:
+        starting_texts.append(stripped)
+
+    for uses_blocks in (True, False):
+        for starting_text in starting_texts:
+            result = starting_text
             try:
                 for step in steps:
-                    result = _apply(result, step, document, blocks=blocks)
+                    result = _apply_step(result, step, document, uses_blocks=uses_blocks)
             except yaml.YAMLError:
                 continue
-            yield from [result.removesuffix("\n"), result] if is_open else [result]
+
+            if lacks_final_break:
+                yield result.removesuffix("\n")
+            yield result
 
 
 def _with_last_block_stripped(text: str) -> str:
-    """Return a text without a final line break, in which a block at the very end keeps its value if more lines follow."""
-    nodes = [node for root in read_roots(text)[-1:] for node in root.walk()]
-    if not nodes or not nodes[-1].is_block_scalar or nodes[-1].text.endswith("\n"):
+    """Turn a `|` that ends the file into `|-`, so that its value stays when more lines follow."""
+    roots = read_roots(text)
+    if not roots:
         return text
-    start = content_start(text, nodes[-1])
-    end = after(BLOCK_HEADER, text, start)
-    return text[:start] + text[start:end].replace("+", "").replace("-", "") + "-" + text[end:]
+    *_, last_node = roots[-1].walk()
+    if not last_node.is_block_scalar or last_node.text.endswith("\n"):
+        return text
+
+    start = content_start(text, last_node)
+    end = skip(BLOCK_HEADER, text, start)
+    return text[:start] + without_chomping(text[start:end]) + "-" + text[end:]
 
 
-def _apply(text: str, step: Step, document: int, *, blocks: bool) -> str:
-    """Return the text after one step, with a final line break."""
-    (_, path, value), root = step, _root(read_roots(text), document)
-    text += "\n" if text and not text.endswith("\n") else ""
-    if root is None or not path:
-        return _replace_root(text, root, value, Style(blocks=blocks))
-    style, parent, lead = Style.of(text, root, blocks=blocks), root, None
-    for key in path[:-1]:
-        if (index := parent.index_of(key)) is None:
-            if (inherited := parent.inherited(key)) is None:
+def _apply_step(text: str, step: Step, document: int, *, uses_blocks: bool) -> str:
+    """Return the text after one step, with a final line break.
+
+    A step that does not fit changes nothing, so that the check in `edit_yaml` fails.
+    """
+    root = _read_root(text, document)
+    text = _with_final_break(text)
+    if root is None or not step.path:
+        return _replace_root(text, root, step.value, Style(uses_blocks=uses_blocks))
+    style = Style.detect(text, root, uses_blocks=uses_blocks)
+
+    # Walk down to the entry's parent. A value on the way that is shared, through a merge key or
+    # an alias, is first replaced by a copy. That moves all positions, so the step starts again.
+    parent = root
+    indicator_end = None
+    for key in step.path[:-1]:
+        index = parent.index_of(key)
+        if index is None:
+            inherited = parent.inherited(key)
+            if inherited is None:
                 return text
-            return _apply(insert_entry(text, parent, key, verbatim(inherited), style), step, document, blocks=blocks)
+            unshared = insert_entry(text, parent, key, verbatim_copy(inherited), style)
+            return _apply_step(unshared, step, document, uses_blocks=uses_blocks)
+
         entry = parent.entries[index]
         if entry.value.target:
-            return _apply(replace_value(text, parent, entry, verbatim(entry.value.target), style), step, document, blocks=blocks)
-        parent, lead = entry.value, entry.lead
-    return _apply_to_entry(text, parent, lead, step, style)
+            unshared = replace_value(text, parent, entry, verbatim_copy(entry.value.target), style)
+            return _apply_step(unshared, step, document, uses_blocks=uses_blocks)
+        parent = entry.value
+        indicator_end = entry.indicator_end
+
+    return _splice_entry(text, parent, indicator_end, step, style)
 
 
-def _apply_to_entry(text: str, parent: Node, lead: int | None, step: Step, style: Style) -> str:
-    """Return the text after a step on an entry of `parent`. A step that does not fit changes nothing, so the final check fails."""
-    action, path, value = step
-    index = parent.index_of(path[-1])
-    if action == "remove":
-        return text if index is None else remove_entry(text, parent, index, lead)
-    if action == "set" and index is not None:
-        return replace_value(text, parent, parent.entries[index], value, style)
-    return insert_entry(text, parent, path[-1], value, style) if parent.entries else text
+def _with_final_break(text: str) -> str:
+    return text + "\n" if text and not text.endswith("\n") else text
+
+
+def _splice_entry(
+    text: str, parent: Node, parent_indicator_end: int | None, step: Step, style: Style
+) -> str:
+    key = step.path[-1]
+    index = parent.index_of(key)
+    if step.action == "remove":
+        return text if index is None else remove_entry(text, parent, index, parent_indicator_end)
+    if step.action == "set" and index is not None:
+        return replace_value(text, parent, parent.entries[index], step.value, style)
+    if parent.entries:
+        return insert_entry(text, parent, key, step.value, style)
+    return text
 
 
 def _replace_root(text: str, root: Node | None, value: Any, style: Style) -> str:
-    lines = "\n".join(style.block_collection(value, 0)) if isinstance(value, dict | list) and value else style.inline(value)
-    if root is None or root.start == root.end:
-        return f"{text}{lines}\n"
+    if has_entries(value):
+        new_root = "\n".join(style.block_collection(value, column=0))
+    else:
+        new_root = style.inline(value)
+    if root is None or root.is_omitted:
+        return f"{text}{new_root}\n"
+
+    # A comment after the old root moves above the new one.
     end = line_end(text, root.end)
-    kept = (text[: root.start] + text[root.end : end].lstrip()).rstrip(" ")
-    return kept + ("\n" if kept and not kept.endswith("\n") else "") + lines + text[end:]
+    comment = text[root.end : end].lstrip()
+    head = (text[: root.start] + comment).rstrip(" ")
+    return _with_final_break(head) + new_root + text[end:]
 
 
-def _why_not(text: str, path: KeyPath, steps: list[Step], document: int) -> Refused:
-    root = _root(read_roots(text), document)
-    shared = {id(node.target) for node in root.walk() if node.target} if root else set()
-    for action, keys, _ in steps:
-        nodes = [root] if root else []
-        for key in keys if root else ():
-            parent = nodes[-1].target or nodes[-1]
-            if action == "remove" and len(nodes) == len(keys) and isinstance(key, str) and parent.inherited(key):
-                return cannot_change(path, f"`{key}` comes from a merge key (<<)", "write the merged keys out")
-            if sum(bool(entry.key and entry.key.text == key) for entry in parent.entries) > 1:
-                return cannot_change(path, f"the key `{key}` appears twice", "remove one of them")
-            if (index := parent.index_of(key)) is None:
-                break
-            nodes.append(parent.entries[index].value)
-        else:
-            nodes += [node for last in nodes[-1:] for node in last.walk()]
-        if anchor := next((node.anchor for node in nodes if id(node) in shared), ""):
-            cause = f"the anchor &{anchor} shares it with another place, which would change too"
-            return cannot_change(path, cause, f"replace each *{anchor} by a copy of the value")
-    return cannot_change(path, "the YAML around it has a form that the lab cannot edit without changing another value")
+def _explain_failure(text: str, path: KeyPath, steps: list[Step], document: int) -> Refused:
+    """Return the error for an edit at `path` whose steps gave no right text."""
+    root = _read_root(text, document)
+    if root:
+        shared_ids = {id(node.target) for node in root.walk() if node.target}
+        for step in steps:
+            if error := _find_obstacle(root, step, shared_ids, path):
+                return error
+
+    cause = "the YAML around it has a form that the lab cannot edit without changing another value"
+    return cannot_change(path, cause)
+
+
+def _find_obstacle(root: Node, step: Step, shared_ids: set[int], path: KeyPath) -> Refused | None:
+    """Follow a step's path, and look for a merge key, a repeated key or a shared value."""
+    touched = [root]
+    for depth, key in enumerate(step.path, start=1):
+        parent = touched[-1].target or touched[-1]
+        removes_this_key = step.action == "remove" and depth == len(step.path)
+        if removes_this_key and isinstance(key, str) and parent.inherited(key):
+            cause = f"`{key}` comes from a merge key (<<)"
+            return cannot_change(path, cause, "write the merged keys out")
+
+        written_keys = [entry.key.text for entry in parent.entries if entry.key]
+        if isinstance(key, str) and written_keys.count(key) > 1:
+            return cannot_change(path, f"the key `{key}` appears twice", "remove one of them")
+
+        index = parent.index_of(key)
+        if index is None:
+            break
+        touched.append(parent.entries[index].value)
+    else:
+        # The step replaces or removes a value, and with it everything inside.
+        touched += touched[-1].walk()
+
+    for node in touched:
+        if id(node) in shared_ids:
+            cause = (
+                f"the anchor &{node.anchor} shares it with another place, which would change too"
+            )
+            return cannot_change(path, cause, f"replace each *{node.anchor} by a copy of the value")
+    return None

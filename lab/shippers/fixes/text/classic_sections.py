@@ -1,0 +1,170 @@
+"""Parses Fluent Bit's classic syntax, and remembers the line and the spacing of each setting.
+
+The text may be only a part of a config, and may contain the Go templates of a Helm chart. It
+parses to the same tree as the config's YAML form, so that one edit fits both:
+
+    [INPUT]
+        Name tail    ->    {"pipeline": {"inputs": [{"Name": "tail"}]}}
+"""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.shippers.fixes.text.line_ends import to_unix
+
+PIPELINE_KINDS = ("input", "filter", "output")
+"""In the YAML form, the sections of these kinds are below the key `pipeline`."""
+
+_HEADER = re.compile(r"(?P<indent>\s*)\[(?P<kind>\w+)\]\s*(?:#.*)?")
+_SETTING = re.compile(
+    r"(?P<indent>\s*)(?P<key>(?:\{\{.*?\}\}|\S)+)(?P<gap>\s*)(?P<value>.*?)(?P<trailing>\s*)"
+)
+_TEMPLATE_BLOCK = re.compile(r"\{\{-?\s*(if|range|with|define|block|end)\b")
+_BOOLEAN_WORDS = {True: ("on", "true", "yes"), False: ("off", "false", "no")}
+"""Fluent Bit accepts all these words. The lab writes the first of each group."""
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class SettingLine:
+    """Holds the line of one setting, which reads `indent + key + gap + value + trailing`.
+
+    A setting is *conditional* if a template can leave it out of its section.
+    """
+
+    line_index: int
+    is_conditional: bool
+    indent: str
+    key: str
+    gap: str
+    value: str
+    trailing: str
+
+    @property
+    def prefix(self) -> str:
+        """Return the text to write before a value of this key."""
+        return self.indent + self.key + (self.gap or " ")
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Section:
+    """Holds a header such as `[INPUT]`, whose `kind` is "input", and the settings below it."""
+
+    line_index: int
+    template_depth: int
+    indent: str
+    kind: str
+    settings: list[SettingLine] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class _Statement:
+    """Holds a line that Fluent Bit will read, and the number of template blocks around it."""
+
+    line_index: int
+    template_depth: int
+    text: str
+
+
+def scalar_text(value: Any) -> str:
+    """Return a scalar as a config of Fluent Bit spells it, such as "on" for True."""
+    if isinstance(value, bool):
+        return _BOOLEAN_WORDS[value][0]
+    return str(value)
+
+
+def reads_as(text: str, value: Any) -> bool:
+    """Return whether Fluent Bit reads a setting's text as this scalar, such as "Yes" as True."""
+    if isinstance(value, bool):
+        return text.lower() in _BOOLEAN_WORDS[value]
+    return text == str(value)
+
+
+def is_classic(text: str) -> bool:
+    """Return whether a config of Fluent Bit is not YAML. An empty config counts as classic."""
+    first = next(_statements(to_unix(text).split("\n")), None)
+    return first is None or first.text.lstrip().startswith(("[", "@"))
+
+
+def parse_classic(text: str) -> dict[str, Any]:
+    """Return the tree that the config would have in YAML, with each key spelt as in the text."""
+    lines = to_unix(text).split("\n")
+    tree = _parse_commands(lines)
+    sections = read_sections(lines)
+
+    services = [section for section in sections if section.kind == "service"]
+    if services:
+        tree["service"] = merged_settings(services)
+
+    for section in sections:
+        if section.kind == "service":
+            continue
+        parent = tree.setdefault("pipeline", {}) if section.kind in PIPELINE_KINDS else tree
+        parent.setdefault(f"{section.kind}s", []).append(merged_settings([section]))
+    return tree
+
+
+def _parse_commands(lines: list[str]) -> dict[str, Any]:
+    """Return the `@INCLUDE` and `@SET` lines, under the keys that they have in YAML."""
+    tree: dict[str, Any] = {}
+    for statement in _statements(lines):
+        command, *rest = statement.text.strip().split(maxsplit=1)
+        argument = rest[0] if rest else ""
+        if command.upper() == "@INCLUDE":
+            tree.setdefault("includes", []).append(argument)
+        elif command.upper() == "@SET":
+            name, _, value = argument.partition("=")
+            tree.setdefault("env", {})[name.strip()] = value.strip()
+    return tree
+
+
+def read_sections(lines: list[str]) -> list[Section]:
+    """Return the sections in the order of the text."""
+    sections: list[Section] = []
+    for statement in _statements(lines):
+        depth = statement.template_depth
+        if header := _HEADER.fullmatch(statement.text):
+            kind = header["kind"].lower()
+            sections.append(Section(statement.line_index, depth, header["indent"], kind))
+            continue
+        if not sections or statement.text.lstrip().startswith("@"):
+            continue
+
+        if parts := _SETTING.fullmatch(statement.text):
+            is_conditional = depth > sections[-1].template_depth
+            setting = SettingLine(statement.line_index, is_conditional, **parts.groupdict())
+            sections[-1].settings.append(setting)
+    return sections
+
+
+def merged_settings(sections: list[Section]) -> dict[str, Any]:
+    """Return the text of each key. A key that is repeated, in any letter case, has a list."""
+    settings_by_key: dict[str, list[SettingLine]] = {}
+    for section in sections:
+        for setting in section.settings:
+            settings_by_key.setdefault(setting.key.lower(), []).append(setting)
+
+    merged: dict[str, Any] = {}
+    for settings in settings_by_key.values():
+        texts = [setting.value for setting in settings]
+        merged[settings[0].key] = texts[0] if len(texts) == 1 else texts
+    return merged
+
+
+def _statements(lines: list[str]) -> Iterator[_Statement]:
+    """Yield each line that is not empty, not a comment, and not a template's own `{{ ... }}`."""
+    depth = 0
+    is_inside_action = False
+    for index, line in enumerate(lines):
+        content = line.lstrip()
+        belongs_to_template = is_inside_action or content.startswith("{{")
+        if content and not belongs_to_template and not content.startswith("#"):
+            yield _Statement(index, depth, line)
+
+        depth += sum(-1 if word == "end" else 1 for word in _TEMPLATE_BLOCK.findall(line))
+
+        # An action may span several lines.
+        if belongs_to_template:
+            opens_action = line.rfind("{{") > line.rfind("}}")
+            is_inside_action = opens_action or (is_inside_action and "}}" not in line)
