@@ -1,7 +1,7 @@
 """Defines a fix: the edits of a shipper's config and pod that remove one cause of lost lines."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from lab.core.formatting import number
@@ -116,6 +116,16 @@ class Fix:
     version_min: str = ""
     untested: tuple[str, ...] = ()
     is_manual: bool = False
+
+
+def merge_fixes(fixes: Sequence[Fix]) -> Fix:
+    """Return the first fix with the edits, notes and choices of all of them."""
+    return replace(
+        fixes[0],
+        edits=tuple(edit for fix in fixes for edit in fix.edits),
+        note=" ".join(fix.note for fix in fixes if fix.note),
+        choices=tuple(choice for fix in fixes for choice in fix.choices),
+    )
 
 
 def describe_choices(choices: Iterable[str]) -> list[str]:

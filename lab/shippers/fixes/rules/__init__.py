@@ -1,1 +1,5 @@
-"""Finds the fixes that a deployment lacks, with one file for each program."""
+"""Finds the fixes that a deployment lacks. Start at `table`, which lists each program's rules.
+
+A *rule* is a function that looks for one cause of lost lines, and yields a `Fix` if the config
+has that cause. Rules read the config as a tree of `Setting`, whose methods return lists of edits.
+"""

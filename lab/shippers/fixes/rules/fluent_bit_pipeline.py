@@ -1,10 +1,16 @@
-"""Follows the tags of the pods' lines to Fluent Bit's outputs."""
+"""Follows the pods' lines from Fluent Bit's inputs to its outputs.
+
+Fluent Bit routes by *tag*: an input tags each line, and a filter or an output gets the lines whose
+tag fits its `match`. Parts of a tag are known only at run time, so the lab treats tags as patterns
+too, and counts a section as reached if its pattern can overlap with one of them.
+"""
 
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.logs.formats.fluent_bit import LOCAL_OUTPUTS
+from lab.logs.formats.settings import LogPath
 from lab.logs.formats.tree import Setting
 from lab.logs.inputs.globs import matches
 from lab.logs.inputs.logs import writer_files
@@ -12,71 +18,126 @@ from lab.logs.topics import patterns_overlap
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.scope import Scope, log_paths
 
+_LITERAL_START = re.compile(r"\^?((?:(?:[\w-]|\\\.)(?![*?{]))*)")
+"""This finds the characters with which every match of a regular expression starts."""
+
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Pipeline:
-    """Holds the sections from all files of a config."""
+    """Holds the sections from all files of a config, or those on the route of some lines."""
 
     service: Setting
     inputs: list[Setting]
     filters: list[Setting]
     outputs: list[Setting]
 
+    def outputs_of(self, *plugins: str) -> list[Setting]:
+        """Return the outputs that use one of these plugins."""
+        return [output for output in self.outputs if plugin_of(output) in plugins]
+
+    def remote_outputs(self) -> list[Setting]:
+        """Return the outputs that send to a server, and so can be down."""
+        return [output for output in self.outputs if plugin_of(output) not in LOCAL_OUTPUTS]
+
 
 def read_pipeline(config: ShipperConfig) -> Pipeline:
-    """Return all sections."""
-    return Pipeline(config.root["service"], *(list(config.root[kind]) for kind in ("inputs", "filters", "outputs")))
+    """Return all sections of a config."""
+    root = config.root
+    return Pipeline(
+        root["service"], list(root["inputs"]), list(root["filters"]), list(root["outputs"])
+    )
 
 
-def plugin(settings: Setting) -> str:
-    """Return the name of a section's plugin."""
-    return settings["name"].text().lower()
+def plugin_of(section: Setting) -> str:
+    """Return the name of a section's plugin, such as "tail"."""
+    return section["name"].text().lower()
 
 
-def entries(setting: Setting) -> list[str]:
+def entries_of(setting: Setting) -> list[str]:
     """Return the entries of a list, or of a text with commas."""
-    return [entry.strip() for text in setting.texts() for entry in text.split(",") if entry.strip()]
+    entries = ",".join(setting.texts()).split(",")
+    return [entry.strip() for entry in entries if entry.strip()]
 
 
-def remote(outputs: list[Setting]) -> list[Setting]:
-    """Return the outputs that send to a server, and so can be down."""
-    return [output for output in outputs if plugin(output) not in LOCAL_OUTPUTS]
+def tested_pipeline(scope: Scope, whole: Pipeline) -> Pipeline:
+    """Return the inputs that get the test's lines, and the sections that those can reach."""
+    tails = [source for source in whole.inputs if plugin_of(source) == "tail"]
+    inputs = scope.tested_inputs(tails, _paths_of)
+    files = writer_files(scope.namespace) if scope.namespace else []
+    return downstream_of(inputs, whole, files)
 
 
-def pod_log_pipeline(scope: Scope, whole: Pipeline) -> Pipeline:
-    """Return the inputs that get the test's lines, and the filters and outputs that can get them."""
-    tails = [one for one in whole.inputs if plugin(one) == "tail"]
-    inputs = scope.inputs(tails, lambda one: log_paths(entries(one["path"]), entries(one["exclude_path"])))
-    return downstream_of(inputs, whole, writer_files(scope.namespace) if scope.namespace else [])
+def _paths_of(source: Setting) -> list[LogPath]:
+    return log_paths(entries_of(source["path"]), entries_of(source["exclude_path"]))
 
 
 def downstream_of(inputs: list[Setting], whole: Pipeline, files: Sequence[str] = ()) -> Pipeline:
-    """Return these inputs with the filters and outputs that can get their lines, or those of `files`, also under a rewritten tag."""
-    tags = {tag for one in inputs for tag in _tags(one, files)}
-    rewriters = [one for one in whole.filters if plugin(one) == "rewrite_tag"]
-    for _ in rewriters:  # A new tag may match another of these filters.
-        rules = [rule.split() for one in rewriters if _takes(one, tags) for rule in one["rule"].texts()]
-        tags |= {re.sub(r"\$.*", "*", rule[-2]) for rule in rules if len(rule) >= 4}
-    filters, outputs = ([one for one in sections if _takes(one, tags)] for sections in (whole.filters, whole.outputs))
+    """Return some inputs with the filters and outputs that can get their lines.
+
+    If an input reads some of the log `files`, only the lines of those files count.
+    """
+    tags = set()
+    for source in inputs:
+        tags.update(_tags_of(source, files))
+
+    # A rewritten tag may match another of these filters, so each filter gets one round.
+    rewriters = [step for step in whole.filters if plugin_of(step) == "rewrite_tag"]
+    for _ in rewriters:
+        reached = [step for step in rewriters if _can_match(step, tags)]
+        for step in reached:
+            tags.update(_rewritten_tags(step))
+
+    filters = [step for step in whole.filters if _can_match(step, tags)]
+    outputs = [output for output in whole.outputs if _can_match(output, tags)]
     return Pipeline(whole.service, inputs, filters, outputs)
 
 
-def _tags(source: Setting, files: Sequence[str]) -> list[str]:
-    """Return an input's tags, with a star for each part that is known only at run time. `tail` puts the file's path at its own star."""
+def _tags_of(source: Setting, files: Sequence[str]) -> list[str]:
+    """Return an input's tags, with a star for each part that is known only at run time."""
     tag = source["tag"].text()
     if not tag:
-        return [f"{plugin(source)}.*"]
-    patterns = entries(source["path"])
-    read = [file for file in files if any(matches(pattern, file) for pattern in patterns)] or patterns
-    paths = [re.sub(r"\?|\[.*?\]", "*", path).strip("/").replace("/", ".") for path in read]
-    return [re.sub(r"<\w+>", "*", tag.replace("*", path)) for path in (paths if plugin(source) == "tail" else ["*"])]
+        return [f"{plugin_of(source)}.*"]
+
+    tags = [tag]
+    if plugin_of(source) == "tail":
+        # This plugin replaces the tag's star by the file's path, with dots for slashes.
+        patterns = entries_of(source["path"])
+        read_files = [file for file in files if _matches_any(patterns, file)]
+        tags = [tag.replace("*", _path_in_tag(path)) for path in read_files or patterns]
+    return [re.sub(r"<\w+>", "*", tag) for tag in tags]
 
 
-def _takes(settings: Setting, tags: set[str]) -> bool:
-    """Return whether a filter or an output can match one of these tags. Of a regular expression, only the fixed start counts."""
-    patterns = [settings["match"].text()]
-    if expression := settings["match_regex"].text():
-        start = re.match(r"\^?((?:(?:[\w-]|\\\.)(?![*?{]))*)", expression)
-        patterns.append((start[1].replace("\\", "") if start and "|" not in expression else "") + "*")
+def _matches_any(patterns: list[str], file: str) -> bool:
+    return any(matches(pattern, file) for pattern in patterns)
+
+
+def _path_in_tag(path: str) -> str:
+    with_only_stars = re.sub(r"\?|\[.*?\]", "*", path)
+    return with_only_stars.strip("/").replace("/", ".")
+
+
+def _rewritten_tags(rewriter: Setting) -> list[str]:
+    """Return the new tag of each rule `KEY REGEX NEW_TAG KEEP`, up to its first variable."""
+    rules = [rule.split() for rule in rewriter["rule"].texts()]
+    return [re.sub(r"\$.*", "*", words[-2]) for words in rules if len(words) >= 4]
+
+
+def _can_match(section: Setting, tags: set[str]) -> bool:
+    """Return whether a filter or an output can get lines with one of these tags."""
+    patterns = []
+    if pattern := section["match"].text():
+        patterns.append(pattern)
+    if expression := section["match_regex"].text():
+        patterns.append(_literal_start(expression) + "*")
+
     # An output without a pattern gets its lines by an input's `routes`, or as the only output.
-    return not any(patterns) or any(patterns_overlap(pattern, tag) for pattern in filter(None, patterns) for tag in tags)
+    if not patterns:
+        return True
+    return any(patterns_overlap(pattern, tag) for pattern in patterns for tag in tags)
+
+
+def _literal_start(expression: str) -> str:
+    start = _LITERAL_START.match(expression)
+    if not start or "|" in expression:
+        return ""
+    return start[1].replace("\\", "")

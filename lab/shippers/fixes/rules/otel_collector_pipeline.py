@@ -1,4 +1,8 @@
-"""Follows the pods' lines through the Collector's pipelines and connectors."""
+"""Follows the pods' lines through the pipelines of the OpenTelemetry Collector.
+
+A pipeline carries one *signal*, such as logs or metrics, from receivers to exporters. A *connector*
+is an exporter of one pipeline and a receiver of another, so lines can pass several pipelines.
+"""
 
 from dataclasses import dataclass
 
@@ -8,8 +12,16 @@ from lab.shippers.fixes.rules.scope import Scope, log_paths
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class PodLogs:
-    """Holds the whole config, the receivers that read the pods' logs, and the pipelines and exporters that get their lines."""
+class CollectorRoute:
+    """Holds the components that the test's lines pass.
+
+    Args:
+        scope: the user's terms.
+        root: the whole config.
+        receivers: the file receivers that read the lines.
+        pipelines: the pipelines that get the lines.
+        exporters: the exporters that get the lines, by name.
+    """
 
     scope: Scope
     root: Setting
@@ -17,47 +29,81 @@ class PodLogs:
     pipelines: list[Setting]
     exporters: dict[str, Setting]
 
+    def container_operators(self) -> list[Setting]:
+        """Return the receivers' `container` operators, which join the pieces of a long line."""
+        operators = [operator for receiver in self.receivers for operator in receiver["operators"]]
+        return [operator for operator in operators if operator["type"].text() == "container"]
 
-def kind(name: str | int) -> str:
-    """Return the type in the name of a component or a pipeline."""
+
+def type_of(name: str | int) -> str:
+    """Return the type in the name of a component or a pipeline: "kafka" for "kafka/audit"."""
     return str(name).partition("/")[0]
 
 
-def read_pod_logs(scope: Scope) -> PodLogs:
-    """Return the components that handle the pods' lines."""
+def storage_folder(extension: Setting) -> str:
+    """Return the folder of a `file_storage` extension."""
+    return extension["directory"].state_path() or "/var/lib/otelcol/file_storage"
+
+
+def find_route(scope: Scope) -> CollectorRoute:
+    """Follow the test's lines through a config."""
     root = scope.config.root
-    logs = [pipeline for name, pipeline in root["service"]["pipelines"].children.items() if kind(name) == "logs"]
-    used = list(dict.fromkeys(name for pipeline in logs for name in pipeline["receivers"].texts()))
-    creators = [name for name in used if kind(name) == "receiver_creator"]
-    files = [name for name in used if kind(name) in ("filelog", "file_log")]
+    used_names = dict.fromkeys(_component_names(_log_pipelines(root), "receivers"))
+    creators = [name for name in used_names if type_of(name) == "receiver_creator"]
+    file_receivers = [name for name in used_names if type_of(name) in ("filelog", "file_log")]
+
+    def paths_of(name: str) -> list[LogPath]:
+        receiver = root["receivers"][name]
+        return log_paths(receiver["include"].texts("logs"), receiver["exclude"].texts())
+
     # A receiver_creator comes first, so that an unrelated receiver does not stand in for it.
-    names = scope.inputs([*creators, *files], lambda name: _paths(root["receivers"][name]))
-    pipelines = _pipelines_from({*names, *creators}, logs, root)
-    receivers = [root["receivers"][name] for name in names if name in files]
-    return PodLogs(scope, root, receivers, pipelines, exporters_of(pipelines, root))
-
-
-def _paths(receiver: Setting) -> list[LogPath]:
-    return log_paths(receiver["include"].texts("logs"), receiver["exclude"].texts())
+    tested_names = scope.tested_inputs([*creators, *file_receivers], paths_of)
+    receivers = [root["receivers"][name] for name in tested_names if name in file_receivers]
+    pipelines = _pipelines_fed_by({*tested_names, *creators}, root)
+    return CollectorRoute(scope, root, receivers, pipelines, exporters_of(pipelines, root))
 
 
 def signals_of(root: Setting, exporter: str) -> list[str]:
     """Return the signals that an exporter sends. It has a queue for each."""
-    pipelines = root["service"]["pipelines"].children
-    return list(dict.fromkeys(kind(name) for name, pipeline in pipelines.items() if exporter in pipeline["exporters"].texts()))
+    signals = [
+        type_of(name)
+        for name, pipeline in root["service"]["pipelines"].children.items()
+        if exporter in pipeline["exporters"].texts()
+    ]
+    return list(dict.fromkeys(signals))
 
 
 def exporters_of(pipelines: list[Setting], root: Setting) -> dict[str, Setting]:
     """Return the exporters that get the lines of these pipelines, also through connectors."""
-    logs = [pipeline for name, pipeline in root["service"]["pipelines"].children.items() if kind(name) == "logs"]
-    connectors = {name for pipeline in pipelines for name in pipeline["exporters"].texts() if name in root["connectors"].children}
-    names = [name for pipeline in (*pipelines, *_pipelines_from(connectors, logs, root)) for name in pipeline["exporters"].texts()]
-    return {key: one for key, one in root["exporters"].children.items() if isinstance(key, str) and key in names}
+    later_pipelines = _pipelines_fed_by(_connectors_of(pipelines, root), root)
+    names = _component_names(pipelines + later_pipelines, "exporters")
+
+    entries = root["exporters"].children.items()
+    defined = {name: exporter for name, exporter in entries if isinstance(name, str)}
+    return {name: exporter for name, exporter in defined.items() if name in names}
 
 
-def _pipelines_from(sources: set[str], logs: list[Setting], root: Setting) -> list[Setting]:
+def _log_pipelines(root: Setting) -> list[Setting]:
+    pipelines = root["service"]["pipelines"].children
+    return [pipeline for name, pipeline in pipelines.items() if type_of(name) == "logs"]
+
+
+def _component_names(pipelines: list[Setting], role: str) -> list[str]:
+    return [name for pipeline in pipelines for name in pipeline[role].texts()]
+
+
+def _connectors_of(pipelines: list[Setting], root: Setting) -> set[str]:
+    names = _component_names(pipelines, "exporters")
+    return {name for name in names if name in root["connectors"].children}
+
+
+def _pipelines_fed_by(sources: set[str], root: Setting) -> list[Setting]:
+    """Return the log pipelines that get the lines of these receivers or connectors."""
+    pipelines = _log_pipelines(root)
     reached: list[Setting] = []
-    for _ in logs:  # Each round follows one more connector.
-        reached = [pipeline for pipeline in logs if sources & set(pipeline["receivers"].texts())]
-        sources = sources | {name for one in reached for name in one["exporters"].texts() if name in root["connectors"].children}
+    for _ in pipelines:  # Each round follows one more connector.
+        reached = [
+            pipeline for pipeline in pipelines if sources & set(pipeline["receivers"].texts())
+        ]
+        sources = sources | _connectors_of(reached, root)
     return reached

@@ -1,28 +1,60 @@
-"""Edits the queue and the batches of one exporter of the Collector, in the form that its version has."""
+"""Edits the queue and the batches of the Collector's exporters, in the form that a version has.
 
+An exporter's `sending_queue` holds the lines that wait for the server. Its size counts requests,
+items or bytes, as its `sizer` says. The lab prefers bytes, which only newer versions can count on
+disk, and which tell how long an outage the queue can hold.
+"""
+
+from collections.abc import Collection
 from dataclasses import dataclass
 
+from lab.core.formatting import join_with_and
 from lab.logs.formats.tree import ConfigEdit, Setting
-from lab.shippers.fixes.rules.otel_collector_pipeline import kind
+from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, signals_of, type_of
 from lab.shippers.fixes.rules.scope import Scope
 from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN
 
 MEMORY_QUEUE_BYTES = 64_000_000
-"""This was chosen because the lines take three to four times as much memory, and 512 MiB is a usual limit."""
+"""Chosen: the lines take three to four times as much memory, and 512 MiB is a usual limit."""
 REQUEST_BYTES = 3_000_000
-"""gRPC servers and Loki accept 4 MiB by default."""
+"""A batch has at most this size, because gRPC servers and Loki accept 4 MiB by default."""
 DISK_QUEUE_REQUESTS = 10_000
-"""A version without limits in bytes gets this many. With 100 lines of 1 KB in each request, they take 1 GB."""
-BLOCKING, BYTE_LIMITS = "0.123.0", "0.130.0"
-"""Since these versions a full queue can stop the reading, and a queue on disk can count bytes and form batches."""
+"""A version without limits in bytes gets this size. With 100 lines of 1 KB each, that is 1 GB."""
+_DEFAULT_QUEUE_SIZE = 1000
+
+BLOCKING = "0.123.0"
+"""Since this version, a full queue can stop the reading."""
+BYTE_LIMITS = "0.130.0"
+"""Since this version, a queue on disk can count bytes and form batches."""
 ELASTICSEARCH_RETRIES = "0.148.0"
-"""Before this version, the exporter `elasticsearch` ignores `max_retries`, stops pausing between retries, or sends past its queue."""
-WITHOUT_DEFAULT_QUEUE = ("elasticsearch", "opensearch")
+"""Before this version, the exporter `elasticsearch` ignores `max_retries`, stops pausing between
+retries, or sends past its queue."""
+
+GRPC_EXPORTERS = ("otlp", "otlp_grpc")
+OTLP_EXPORTERS = (*GRPC_EXPORTERS, "otlphttp", "otlp_http")
+LOCAL_EXPORTERS = ("debug", "logging", "nop", "file")
+_WITHOUT_DEFAULT_QUEUE = ("elasticsearch", "opensearch")
+_KNOWN_EXPORTERS = ("kafka", *OTLP_EXPORTERS, *_WITHOUT_DEFAULT_QUEUE, "splunk_hec", "loki")
+
+
+@dataclass(frozen=True, slots=True)
+class Capacity:
+    """Holds the size of a queue, in "requests", "items" or "bytes"."""
+
+    unit: str
+    size: float
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Queue:
-    """Gives access to an exporter's `sending_queue`. `may_block` is false if another exporter gets the same lines, and must go on."""
+    """Reads and edits the `sending_queue` of one exporter.
+
+    Args:
+        scope: the user's terms.
+        name: the exporter's name.
+        exporter: the exporter's settings.
+        may_block: false if another exporter gets the same lines, and must go on.
+    """
 
     scope: Scope
     name: str
@@ -30,97 +62,183 @@ class Queue:
     may_block: bool
 
     @property
+    def exporter_type(self) -> str:
+        return type_of(self.name)
+
+    @property
     def settings(self) -> Setting:
-        """Return its group of settings."""
         return self.exporter["sending_queue"]
 
     @property
     def is_enabled(self) -> bool:
-        """Return whether the exporter has a queue today."""
-        return self.settings["enabled"].flag(default=kind(self.name) not in WITHOUT_DEFAULT_QUEUE)
+        is_on_by_default = self.exporter_type not in _WITHOUT_DEFAULT_QUEUE
+        return self.settings["enabled"].flag(default=is_on_by_default)
 
     @property
-    def blocks(self) -> bool:
-        """Return whether it stops the reading when it is full, after its edits."""
-        return self.settings["block_on_overflow"].flag() or (self.may_block and self.scope.has_version(BLOCKING))
+    def will_block(self) -> bool:
+        """Return whether the full queue stops the reading, once it has its edits."""
+        blocks_today = self.settings["block_on_overflow"].flag()
+        return blocks_today or (self.may_block and self.scope.has_version(BLOCKING))
 
     @property
     def unit(self) -> str:
-        """Return what its size counts today."""
+        """Return what the queue's size counts today."""
         return self.settings["sizer"].text() or "requests"
 
     @property
     def has_default_size(self) -> bool:
-        """Return whether its size is the Collector's default for most exporters."""
-        return (self.unit, self.settings["queue_size"].number(0)) == ("requests", 1000) and kind(self.name) != "elasticsearch"
+        """Return whether the config only repeats the size that most exporters have by default."""
+        if self.unit != "requests" or self.exporter_type == "elasticsearch":
+            return False
+        return self.settings["queue_size"].number(0) == _DEFAULT_QUEUE_SIZE
 
     @property
     def keeps_request_limit(self) -> bool:
-        """Return whether the user limits it by requests, so that smaller requests would shrink it."""
-        return self.unit == "requests" and self.scope.must_keep(self.settings["queue_size"], is_default=self.has_default_size)
+        """Return whether the user limits the requests, so that smaller ones shrink the queue."""
+        if self.unit != "requests":
+            return False
+        return self.scope.must_keep(self.settings["queue_size"], is_default=self.has_default_size)
 
     def version_min(self, *, on_disk: bool = False) -> str:
-        """Return the oldest version in which edits of this exporter work together with the settings that it keeps."""
-        if kind(self.name) == "elasticsearch":
+        """Return the oldest version in which the edits work with the settings that stay."""
+        if self.exporter_type == "elasticsearch":
             return ELASTICSEARCH_RETRIES
         return BYTE_LIMITS if on_disk and self.unit != "requests" else ""
 
-    def turned_on(self) -> list[ConfigEdit]:
-        """Return the edits that turn it on, and let it stop the reading when it is full."""
+    def enable(self) -> list[ConfigEdit]:
+        """Return the edits that turn the queue on, and let it stop the reading when it is full."""
+        edits = self.settings["enabled"].set(True, unless=self.is_enabled)
         blocking = self.settings["block_on_overflow"]
-        return self.settings["enabled"].set(True, unless=self.is_enabled) + blocking.set(True, unless=blocking.flag() or not self.blocks)
+        if self.will_block and not blocking.flag():
+            edits += blocking.set(True)
+        return edits
 
-    def limited(self, *, on_disk: bool) -> list[ConfigEdit]:
-        """Return the edits that turn it on, and give it a limit that fits its place."""
-        return self.turned_on() + self._size(on_disk=on_disk)
+    def enable_with_limit(self, *, on_disk: bool) -> list[ConfigEdit]:
+        """Return the edits of `enable`, and those for a size that fits the memory or the disk."""
+        return self.enable() + self._resize(on_disk=on_disk)
 
-    def _size(self, *, on_disk: bool) -> list[ConfigEdit]:
-        queue, size, is_default = self.settings, self.settings["queue_size"], self.has_default_size
+    def _resize(self, *, on_disk: bool) -> list[ConfigEdit]:
+        size = self.settings["queue_size"]
+        if self.scope.must_keep(size, is_default=self.has_default_size):
+            return []
+
         if not self.scope.has_version(BYTE_LIMITS):
             is_enough = not on_disk or size.number(0) >= DISK_QUEUE_REQUESTS
-            return self.scope.limit(size, DISK_QUEUE_REQUESTS, unless=is_enough, is_default=is_default)
-        in_bytes = self.unit == "bytes"
-        is_enough = in_bytes and size.number(0) >= (DISK_BUFFER_BYTES_MIN if on_disk else REQUEST_BYTES)
-        edits = self.scope.limit(size, DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES, unless=is_enough, is_default=is_default)
-        if not edits or in_bytes:
-            return edits
-        unit = queue["batch"]["sizer"].add("items") if queue["batch"].exists else []  # The batch would take the queue's new unit.
-        return [*queue["sizer"].set("bytes"), *edits, *unit]
+            return size.set(DISK_QUEUE_REQUESTS, unless=is_enough)
 
-    def on_disk(self) -> tuple[str, float]:
-        """Return the unit and the size of its limit, once it is on disk."""
-        if not self._size(on_disk=True):
-            return self.unit, self.settings["queue_size"].number(1000)
-        return ("bytes", DISK_BUFFER_BYTES) if self.scope.has_version(BYTE_LIMITS) else ("requests", DISK_QUEUE_REQUESTS)
+        new_bytes = DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES
+        if self.unit == "bytes":
+            bytes_min = DISK_BUFFER_BYTES_MIN if on_disk else REQUEST_BYTES
+            return size.set(new_bytes, unless=size.number(0) >= bytes_min)
+
+        edits = self.settings["sizer"].set("bytes") + size.set(new_bytes)
+        if self.settings["batch"].exists:  # The batch would take over the queue's new unit.
+            edits += self.settings["batch"]["sizer"].add("items")
+        return edits
+
+    def capacity_on_disk(self) -> Capacity:
+        """Return the size that the queue has once it is on disk."""
+        if not self._resize(on_disk=True):
+            return Capacity(self.unit, self.settings["queue_size"].number(_DEFAULT_QUEUE_SIZE))
+        if self.scope.has_version(BYTE_LIMITS):
+            return Capacity("bytes", DISK_BUFFER_BYTES)
+        return Capacity("requests", DISK_QUEUE_REQUESTS)
 
     def disk_bytes(self) -> float:
-        """Return the size of its content when it is full. A request counts as 100 lines of 1 KB."""
-        unit, size = self.on_disk()
-        return size * {"bytes": 1, "items": 1000}.get(unit, 100_000)
+        """Return the content of the full queue on disk. A request counts as 100 lines of 1 KB."""
+        capacity = self.capacity_on_disk()
+        bytes_per_unit = {"bytes": 1, "items": 1000}.get(capacity.unit, 100_000)
+        return capacity.size * bytes_per_unit
 
-    def batch_bytes(self) -> int:
-        """Return the largest batch that the destination takes. The Collector measures it as protobuf, and JSON is larger."""
-        is_json = "json" in (self.exporter["logs"]["encoding"].text() or self.exporter["encoding"].text())
-        if kind(self.name) == "kafka":
-            return int(self.exporter["producer"]["max_message_bytes"].number(1_000_000) * (0.6 if is_json else 0.9))
+    def batch_bytes_max(self) -> int:
+        """Return the largest batch that the destination takes.
+
+        The Collector measures a batch as protobuf, so one that is sent as JSON must be smaller.
+        """
+        encoding = self.exporter["logs"]["encoding"].text() or self.exporter["encoding"].text()
+        is_json = "json" in encoding
+        if self.exporter_type == "kafka":
+            message_bytes = self.exporter["producer"]["max_message_bytes"].number(1_000_000)
+            return int(message_bytes * (0.6 if is_json else 0.9))
         return REQUEST_BYTES // 2 if is_json else REQUEST_BYTES
 
-    def batching(self, processor: Setting | None) -> list[ConfigEdit]:
-        """Return the edits that let it form batches, in place of a batch processor whose limit and time-out it takes over."""
-        batch, size = self.settings["batch"], self.batch_bytes()
-        limit, in_bytes = batch["max_size"].number(0), (batch["sizer"].text() or self.unit) == "bytes"
-        if limit and (self.scope.must_keep(batch["max_size"]) or (in_bytes and limit <= size)):
-            return []
-        unit, least = "bytes", 1 if kind(self.name) == "kafka" else size // 3  # Kafka's client joins small messages by itself.
-        lines = int(processor["send_batch_max_size"].number(0)) if processor else 0
-        if processor and lines and self.scope.must_keep(processor["send_batch_max_size"]):
-            unit, least, size = "items", min(int(processor["send_batch_size"].number(8192)), lines), lines
-        if unit == self.unit:  # The Collector does not start if the queue cannot hold the smallest batch.
-            least = min(least, int(self.settings["queue_size"].number(1000)))
-        timeout = (processor and processor["timeout"].value) or "200ms"  # Only versions since 0.138 have this as the default.
+    def form_batches(self, processor: Setting | None) -> list[ConfigEdit]:
+        """Return the edits that let the queue form the batches.
+
+        If it replaces a batch `processor`, it takes over the user's limit and time-out from there.
+        """
+        batch = self.settings["batch"]
+        size_max = self.batch_bytes_max()
+        if old_size_max := batch["max_size"].number(0):
+            counts_bytes = (batch["sizer"].text() or self.unit) == "bytes"
+            is_small_enough = counts_bytes and old_size_max <= size_max
+            if is_small_enough or self.scope.must_keep(batch["max_size"]):
+                return []
+
+        unit = "bytes"
+        # Kafka's client joins small messages by itself.
+        size_min = 1 if self.exporter_type == "kafka" else size_max // 3
+        timeout = "200ms"  # Only versions since 0.138 have this as the default.
+        if processor:
+            timeout = processor["timeout"].value or timeout
+            lines_max = int(processor["send_batch_max_size"].number(0))
+            if lines_max and self.scope.must_keep(processor["send_batch_max_size"]):
+                unit = "items"
+                size_min = min(int(processor["send_batch_size"].number(8192)), lines_max)
+                size_max = lines_max
+
+        # The Collector does not start if the queue cannot hold the smallest batch.
+        if unit == self.unit:
+            size_min = min(size_min, int(self.settings["queue_size"].number(_DEFAULT_QUEUE_SIZE)))
+
         return [
             *batch["sizer"].set(unit),
-            *batch["min_size"].set(least),
-            *batch["max_size"].set(size),
+            *batch["min_size"].set(size_min),
+            *batch["max_size"].set(size_max),
             *batch["flush_timeout"].add(timeout),
         ]
+
+
+def has_several_servers(route: CollectorRoute) -> bool:
+    """Return whether several servers get the lines. To stop reading for one would stop them all."""
+    return sum(type_of(name) not in LOCAL_EXPORTERS for name in route.exporters) > 1
+
+
+def editable_queues(
+    route: CollectorRoute, types: Collection[str] = _KNOWN_EXPORTERS
+) -> list[Queue]:
+    """Return the queues of the exporters of these types for which the lab runs a server."""
+    may_block = not has_several_servers(route)
+    queues = []
+    for name, exporter in route.exporters.items():
+        if type_of(name) in types and route.scope.is_tested_output(name):
+            queues.append(Queue(route.scope, name, exporter, may_block))
+    return queues
+
+
+def total_disk_bytes(route: CollectorRoute) -> float:
+    """Return the size of all queues on disk, of which an exporter has one for each signal."""
+    queues = editable_queues(route)
+    return sum(queue.disk_bytes() * len(signals_of(route.root, queue.name)) for queue in queues)
+
+
+def full_queue_note(route: CollectorRoute) -> str:
+    """Return the sentences that tell the user what happens when a queue is full."""
+    blocking_queues = [queue for queue in editable_queues(route) if queue.will_block]
+    if not blocking_queues:
+        if has_several_servers(route):
+            return "A full queue refuses new lines, so that the other exporters go on."
+        return (
+            "A full queue refuses new lines, "
+            f"because only versions since {BLOCKING} can stop reading."
+        )
+
+    note = (
+        "With a full queue the Collector stops reading, "
+        "and the lines wait until the kubelet removes their files."
+    )
+    signals = {signal for queue in blocking_queues for signal in signals_of(route.root, queue.name)}
+    if other_signals := sorted(signals - {"logs"}):
+        names = join_with_and(other_signals)
+        note += f" The same exporter sends {names}, whose senders then wait too."
+    return note

@@ -1,9 +1,38 @@
-"""Groups the scenarios in which the same cause loses lines."""
+"""Groups the scenarios of a shipper test in which the same cause loses lines.
+
+A fix names the scenarios in which it can help, and most fixes name one of these groups.
+"""
 
 UPDATES = ("rolling-update", "update-full-log")
-UPDATES_IN_OUTAGE = ("update-in-outage", "backlog-then-update", "deleted-pods-then-update")
+UPDATES_AFTER_FILE_IS_GONE = ("backlog-then-update", "deleted-pods-then-update")
+UPDATES_IN_OUTAGE = ("update-in-outage", *UPDATES_AFTER_FILE_IS_GONE)
+
 RESTARTS = (*UPDATES, "kill-in-outage", *UPDATES_IN_OUTAGE)
+"""The shipper's process ends, and with it whatever it held in memory."""
+
 FULL_BUFFER = ("backlog", "deleted-pods")
-OUTAGES = ("outage", "refused", "flapping", "dead-output", *FULL_BUFFER, "kill-in-outage", *UPDATES_IN_OUTAGE)
+"""In an outage, more lines wait than a default buffer holds, or their files are deleted."""
+
+OUTAGES = (
+    "outage",
+    "refused",
+    "flapping",
+    "dead-output",
+    *FULL_BUFFER,
+    "kill-in-outage",
+    *UPDATES_IN_OUTAGE,
+)
+"""The destination cannot be reached for a while."""
+
 REJECTIONS = ("status-429", "status-500", "status-503", "login-refused", "bulk-fails-in-part")
-NEW_FILES = ("short-lived-pods", "fast-rotation", "container-crash", "pod-replaced", *FULL_BUFFER, *UPDATES_IN_OUTAGE[1:])
+"""The destination answers, but with an error."""
+
+NEW_FILES = (
+    "short-lived-pods",
+    "fast-rotation",
+    "container-crash",
+    "pod-replaced",
+    *FULL_BUFFER,
+    *UPDATES_AFTER_FILE_IS_GONE,
+)
+"""A log file may be gone before the shipper has noticed it."""

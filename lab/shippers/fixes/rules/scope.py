@@ -1,4 +1,9 @@
-"""Says which parts of a config the rules may edit."""
+"""Says which parts of a config the rules may edit.
+
+A patch must be proven, so it edits only the inputs and outputs that the lines of the *writers*
+pass, which are the pods that log during a test. It also keeps each limit that the user chose, such
+as `Retry_Limit 5`, unless the user allows `change-limits`.
+"""
 
 import posixpath
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -16,7 +21,10 @@ from lab.shippers.fixes.edits import Choice
 from lab.shippers.fixes.user_files import sets_limit
 
 _Input = TypeVar("_Input")
-_EXAMPLES = (f"{PODS_FOLDER}/default_app_1/app/0.log", f"{LINKS_FOLDER}/app_default_app-1.log")
+_EXAMPLE_POD_LOGS = (
+    f"{PODS_FOLDER}/default_app_1/app/0.log",
+    f"{LINKS_FOLDER}/app_default_app-1.log",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,9 +34,9 @@ class Scope:
     Args:
         config: the deployment.
         allowed: the costs that the user accepts.
-        namespace: the namespace of the pods that write the test's lines. If it is empty, the rules edit the paths of all pods' lines.
+        namespace: the writers' namespace. If it is empty, the lines of all pods count.
         empty_dir: whether new state must not be in a folder of the node.
-        user_lines: the result of `read_user_lines`. If it is None, the user has written the whole config.
+        user_lines: the result of `read_user_lines`. None means that the user wrote everything.
     """
 
     config: ShipperConfig
@@ -38,38 +46,72 @@ class Scope:
     user_lines: Sequence[str] | None = field(default=None, repr=False)
 
     def has_version(self, version: str) -> bool:
-        """Return whether the image has at least this version. An unknown one counts as new, and the result names what it must be."""
-        own = image_version(self.config.program, self.config.image)
-        return not own or own >= parse_version(version)
+        """Return whether the image has at least this version.
+
+        An unknown version counts as new. The result then tells the user which one the patch needs.
+        """
+        deployed = image_version(self.config.program, self.config.image)
+        return not deployed or deployed >= parse_version(version)
 
     def must_keep(self, limit: Setting, *, is_default: bool = False) -> bool:
-        """Return whether the user has chosen a limit, and allows no change. The program's default and a chart's are no choice."""
-        is_chosen = limit.exists and not is_default and (self.user_lines is None or sets_limit(self.user_lines, limit))
+        """Return whether the user has chosen a limit, and allows no change.
+
+        `is_default` says that the config only repeats the program's default, which is no choice.
+        Neither is the default of a vendor's chart.
+        """
+        if not limit.exists or is_default:
+            return False
+        is_chosen = self.user_lines is None or sets_limit(self.user_lines, limit)
         return is_chosen and "change-limits" not in self.allowed
 
-    def limit(self, setting: Setting, value: Any, *, unless: bool = False, is_default: bool = False) -> list[ConfigEdit]:
-        """Return the edit of a limit, unless it must stay. `is_default` says that the config only repeats the program's default."""
-        return setting.set(value, unless=unless or self.must_keep(setting, is_default=is_default))
+    def set_limit(
+        self, limit: Setting, value: Any, *, unless: bool = False, is_default: bool = False
+    ) -> list[ConfigEdit]:
+        """Return the edits of `Setting.set`, or none if the user's limit must stay."""
+        return limit.set(value, unless=unless or self.must_keep(limit, is_default=is_default))
 
-    def is_served(self, name: object) -> bool:
-        """Return whether the output with this name, which is a `Text` of the config, may be edited because the lab has a server for it."""
-        return not self.namespace or all(other.title.where != where(name) for other in self.config.settings.other_outputs)
-
-    def inputs(self, inputs: Sequence[_Input], paths: Callable[[_Input], Iterable[LogPath]]) -> list[_Input]:
-        """Return the file inputs that get the test's lines. If none matches the writers, the lab adapts the first one for pods' logs."""
-        container = self.config.container
-        of_pods = [one for one in inputs if any(self._finds_pod_logs(path.pattern) for path in paths(one))] or list(inputs[:1])
+    def is_tested_output(self, name: object) -> bool:
+        """Return whether the lab runs a server for an output, given the `Text` of its name."""
         if not self.namespace:
-            return of_pods
-        return [one for one in of_pods if any(reads_writers(container, path, self.namespace) for path in paths(one))] or of_pods[:1]
+            return True
+        untested = self.config.settings.other_outputs
+        return all(output.title.where != where(name) for output in untested)
 
-    def _finds_pod_logs(self, pattern: str) -> bool:
-        start = fixed_folder(pattern)
-        if pattern.startswith("/") and (on_node := self.config.container.node_path(start)):
-            pattern = posixpath.join(on_node, posixpath.relpath(pattern, start))
-        return any(is_within(pattern, folder) for folder in NODE_LOG_FOLDERS) or any(matches(pattern, example) for example in _EXAMPLES)
+    def tested_inputs(
+        self, inputs: Sequence[_Input], paths_of: Callable[[_Input], Iterable[LogPath]]
+    ) -> list[_Input]:
+        """Return those of a program's file inputs that get the writers' lines.
+
+        If none matches the writers, the lab adapts the first input for pods' logs, so that counts.
+        """
+        pod_inputs = [source for source in inputs if self._reads_pod_logs(paths_of(source))]
+        pod_inputs = pod_inputs or list(inputs[:1])
+        if not self.namespace:
+            return pod_inputs
+
+        writer_inputs = [source for source in pod_inputs if self._reads_writers(paths_of(source))]
+        return writer_inputs or pod_inputs[:1]
+
+    def _reads_writers(self, paths: Iterable[LogPath]) -> bool:
+        return any(reads_writers(self.config.container, path, self.namespace) for path in paths)
+
+    def _reads_pod_logs(self, paths: Iterable[LogPath]) -> bool:
+        for path in paths:
+            pattern = self._pattern_on_node(path.pattern)
+            if any(is_within(pattern, folder) for folder in NODE_LOG_FOLDERS):
+                return True
+            if any(matches(pattern, example) for example in _EXAMPLE_POD_LOGS):
+                return True
+        return False
+
+    def _pattern_on_node(self, pattern: str) -> str:
+        """Translate a glob pattern of the container, which may mount the node's logs anywhere."""
+        folder = fixed_folder(pattern)
+        if pattern.startswith("/") and (node_folder := self.config.container.node_path(folder)):
+            return posixpath.join(node_folder, posixpath.relpath(pattern, folder))
+        return pattern
 
 
 def log_paths(patterns: Iterable[str], excluded: Sequence[str] = ()) -> list[LogPath]:
-    """Return the paths of one input."""
+    """Return the paths of one input, each with the patterns that the input excludes."""
     return [LogPath(Text(pattern), tuple(map(Text, excluded))) for pattern in patterns]

@@ -1,4 +1,9 @@
-"""Renames the state that a config keeps in a shared folder of the node, so that copies of a shipper do not use the same files."""
+"""Renames the state that a config keeps in a shared folder of the node, such as /var/log.
+
+The proof of a patch runs several copies of a shipper on the same nodes, and they must not use each
+other's offsets and buffers. State in a hostPath of its own needs no edit here, because
+`lab.shippers.fixes.copies` renames that volume.
+"""
 
 import posixpath
 from collections.abc import Iterator
@@ -10,57 +15,86 @@ from lab.logs.inputs.globs import is_within
 from lab.logs.inputs.pod import state_on_node
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.fluent_bit_pipeline import read_pipeline
-from lab.shippers.fixes.rules.otel_collector import storage_folder
-from lab.shippers.fixes.rules.otel_collector_pipeline import kind
+from lab.shippers.fixes.rules.otel_collector_pipeline import storage_folder, type_of
 
 
 def separate_state(config: ShipperConfig, suffix: str) -> list[ConfigEdit]:
-    """Return the edits that add the suffix to each file, and a subfolder of that name to each folder, in a shared folder such as /var/log.
-
-    State in a hostPath volume of its own stays as it is.
+    """Return the edits that add a suffix to each shared file, and a subfolder to each folder.
 
     Raises:
         Refused: the command line names such a folder.
     """
-    programs = {"fluent-bit": _fluent_bit, "otel-collector": _otel_collector, "filebeat": _filebeat}
-    return list(programs[config.program](config, suffix)) if config.program in programs else []
+    match config.program:
+        case "fluent-bit":
+            return list(_fluent_bit_edits(config, suffix))
+        case "otel-collector":
+            return list(_collector_edits(config, suffix))
+        case "filebeat":
+            return list(_filebeat_edits(config, suffix))
+    return []
 
 
 def _is_shared(config: ShipperConfig, path: str) -> bool:
+    """Return whether a path of the container is in a hostPath that is not the shipper's own."""
     container = config.container
-    on_node = container.node_path(container.mount_of(path)[0]) if path and container.node_path(path) else None
-    return on_node is not None and not any(is_within(on_node, own) for own in state_on_node(container, config.settings))
+    if not path or not container.node_path(path):
+        return False
+
+    mount_path, _, _ = container.mount_of(path)
+    mounted_folder = container.node_path(mount_path)
+    if mounted_folder is None:
+        return False
+    private_folders = state_on_node(container, config.settings)
+    return not any(is_within(mounted_folder, folder) for folder in private_folders)
 
 
-def _subfolder(config: ShipperConfig, folder: Setting, suffix: str, default: str = "") -> list[ConfigEdit]:
-    """Return the edit for a shared folder. The old folder is still created, so other files in it keep their place."""
-    return folder.set(posixpath.join(str(folder.value or default), suffix), unless=not _is_shared(config, folder.state_path() or default))
+def _move_to_subfolder(
+    config: ShipperConfig, folder: Setting, suffix: str, default: str = ""
+) -> list[ConfigEdit]:
+    if not _is_shared(config, folder.state_path() or default):
+        return []
+    # With a subfolder, the old folder is still created, so other files in it keep their place.
+    return folder.set(posixpath.join(str(folder.value or default), suffix))
 
 
-def _fluent_bit(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
+def _fluent_bit_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
     pipeline = read_pipeline(config)
-    yield from _subfolder(config, pipeline.service["storage.path"], suffix)
-    for database in (source["db"] for source in pipeline.inputs if _is_shared(config, source["db"].state_path())):
-        name = str(database.value)
-        yield from database.set(f"{name.removesuffix('.db')}-{suffix}.db")
+    yield from _move_to_subfolder(config, pipeline.service["storage.path"], suffix)
+
+    for source in pipeline.inputs:
+        database = source["db"]
+        if _is_shared(config, database.state_path()):
+            stem = str(database.value).removesuffix(".db")
+            yield from database.set(f"{stem}-{suffix}.db")
 
 
-def _otel_collector(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
+def _collector_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
     for name, extension in config.root["extensions"].children.items():
-        if kind(name) == "file_storage":
-            edits = _subfolder(config, extension["directory"], suffix, storage_folder(extension))
-            edits += _subfolder(config, extension["compaction"]["directory"], suffix)
-            yield from edits + extension["create_directory"].set(True, unless=not edits or extension["create_directory"].flag())
+        if type_of(name) != "file_storage":
+            continue
+        default = storage_folder(extension)
+        edits = _move_to_subfolder(config, extension["directory"], suffix, default)
+        edits += _move_to_subfolder(config, extension["compaction"]["directory"], suffix)
+        if edits and not extension["create_directory"].flag():
+            edits += extension["create_directory"].set(True)
+        yield from edits
 
 
-def _filebeat(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
+def _filebeat_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
     root = config.root
-    folder = config.settings.state_folders[0]
-    if _is_shared(config, folder):
+    data_folder = config.settings.state_folders[0]
+    if _is_shared(config, data_folder):
         if root.syntax.reader.options(*DATA_OPTIONS):
-            cause = f"the option --path.data names {folder}, which is in a shared folder of the node"
-            raise Refused(f"give each copy of {config.container.draft.label} its own state", cause, "set `path.data` in the config file")
-        yield from root["path"]["data"].set(posixpath.join(folder, suffix))
+            raise Refused(
+                f"give each copy of {config.container.draft.label} its own state",
+                f"the option --path.data names {data_folder}, "
+                "which is in a shared folder of the node",
+                "set `path.data` in the config file",
+            )
+        yield from root["path"]["data"].set(posixpath.join(data_folder, suffix))
+
     queues = [root["queue"], *(output["queue"] for output in root["output"])]
-    for path in (root["filebeat"]["registry"]["path"], *(queue["disk"]["path"] for queue in queues)):
-        yield from _subfolder(config, path, suffix) if path.text().startswith("/") else []
+    folders = [root["filebeat"]["registry"]["path"], *(queue["disk"]["path"] for queue in queues)]
+    for folder in folders:
+        if folder.text().startswith("/"):
+            yield from _move_to_subfolder(config, folder, suffix)

@@ -1,4 +1,11 @@
-"""Lists the programs that have rules. To add one, write its `find_fixes`, add a line here, and list its versions in `versions`."""
+"""Lists the programs that have rules, and runs their rules on a deployment.
+
+The rules run three times: with the user's limits kept, with those limits free, and for the lines
+of all pods. The first difference shows which edits need `--allow change-limits`, and the second
+which edits no test can prove.
+
+To add a program, write its `find_fixes`, add it to `RULES`, and list its versions in `versions`.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -28,50 +35,69 @@ def find_fixes(
     empty_dir: bool = False,
     user_lines: Sequence[str] | None = None,
 ) -> list[Fix]:
-    """Return the fixes that a deployment lacks on the path of the writers' lines.
+    """Return the fixes that a deployment lacks. `Scope` describes the arguments.
 
-    Any subset of the allowed ones is a valid config if it is applied in this order, because a later fix may raise an earlier one's limit.
-    The list also has the fixes that need a choice which is not allowed, and fixes without edits for losses that no setting prevents.
-    `Scope` describes the other arguments.
+    Any subset of the allowed fixes gives a valid config, but they must be applied in this order,
+    because a later fix may raise an earlier one's limit. The list also has the fixes that need a
+    choice which is not allowed, and fixes without edits for losses that no setting prevents.
     """
     if config.program not in RULES:
         return []
     scope = Scope(config, allowed, writers.namespace, empty_dir, user_lines)
-    fixes = list(_with_limits(scope))
-    everywhere = {fix.name: fix for fix in RULES[config.program](replace(scope, namespace=""))}
-    edited = {(edit.file, edit.path) for edit in edits_of(fixes) if isinstance(edit, ConfigEdit)}
+    fixes = list(_fixes_with_marked_limits(scope))
 
-    def untested(fix: Fix) -> tuple[str, ...]:
-        edits = [edit for edit in everywhere.get(fix.name, fix).edits if isinstance(edit, ConfigEdit)]
-        return (*fix.untested, *(line for edit in edits if (edit.file, edit.path) not in edited for line in edit_lines(config, edit)))
+    rules = RULES[config.program]
+    for_all_pods = {fix.name: fix for fix in rules(replace(scope, namespace=""))}
+    tested = {(edit.file, edit.path) for edit in edits_of(fixes) if isinstance(edit, ConfigEdit)}
 
-    return [_for_version(scope, replace(fix, untested=untested(fix))) for fix in fixes]
+    results = []
+    for fix in fixes:
+        untested = list(fix.untested)
+        for edit in for_all_pods.get(fix.name, fix).edits:
+            if isinstance(edit, ConfigEdit) and (edit.file, edit.path) not in tested:
+                untested += edit_lines(config, edit)
+        results.append(_fit_to_version(scope, replace(fix, untested=tuple(untested))))
+    return results
 
 
-def _with_limits(scope: Scope) -> Iterator[Fix]:
-    """Yield the fixes, and mark those that change a limit of the user's. If that is not allowed, such edits form a fix of their own."""
-    rules, others = RULES[scope.config.program], [choice for choice in scope.allowed if choice != "change-limits"]
-    keeping = {fix.name: fix for fix in rules(replace(scope, allowed=others))}
-    is_allowed = "change-limits" in scope.allowed
-    if not is_allowed:
-        yield from keeping.values()
-    for fix in rules(replace(scope, allowed=[*others, "change-limits"])):
-        kept = keeping.get(fix.name)
-        further = tuple(edit for edit in fix.edits if not kept or edit not in kept.edits)
-        marked = replace(fix, choices=(*fix.choices, "change-limits")) if further else fix
-        if is_allowed:
+def _fixes_with_marked_limits(scope: Scope) -> Iterator[Fix]:
+    """Yield the fixes, and give the choice `change-limits` to those that change a user's limit.
+
+    If that choice is not allowed, such edits form a fix of their own, such as "disk-buffer-limits".
+    """
+    rules = RULES[scope.config.program]
+    other_choices = [choice for choice in scope.allowed if choice != "change-limits"]
+    within_limits = {fix.name: fix for fix in rules(replace(scope, allowed=other_choices))}
+    may_change_limits = "change-limits" in scope.allowed
+    if not may_change_limits:
+        yield from within_limits.values()
+
+    for fix in rules(replace(scope, allowed=[*other_choices, "change-limits"])):
+        smaller_fix = within_limits.get(fix.name)
+        free_edits = smaller_fix.edits if smaller_fix else ()
+        limit_edits = tuple(edit for edit in fix.edits if edit not in free_edits)
+        if not limit_edits:
+            if may_change_limits:
+                yield fix
+            continue
+
+        marked = replace(fix, choices=(*fix.choices, "change-limits"))
+        if smaller_fix and not may_change_limits:
+            yield replace(marked, name=f"{fix.name}-limits", edits=limit_edits, note="")
+        else:
             yield marked
-        elif further:
-            yield replace(marked, name=f"{fix.name}-limits", edits=further, note="") if kept else marked
 
 
-def _for_version(scope: Scope, fix: Fix) -> Fix:
-    """Return the fix with the version that it needs, and without its edits if the image is older."""
+def _fit_to_version(scope: Scope, fix: Fix) -> Fix:
+    """Return the fix with the version that it needs, and without edits if the image is older."""
     if not fix.edits and not fix.version_min:
         return fix
     needed = version_needed(scope.config.program, fix.edits, fix.version_min)
     if scope.has_version(needed):
         return replace(fix, version_min=needed)
-    title, own = FORMATS[scope.config.program].title, describe_version(scope.config)
-    note = f"The settings against this need {title} {needed} or later, and your image has {own}. Update the image first."
+
+    note = (
+        f"The settings against this need {FORMATS[scope.config.program].title} {needed} or later, "
+        f"and your image has {describe_version(scope.config)}. Update the image first."
+    )
     return Fix(fix.name, fix.scenarios, fix.cause, note=note, version_min=needed)
