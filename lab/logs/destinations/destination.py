@@ -1,4 +1,8 @@
-"""Defines what a shipper test needs from the server to which the shippers write."""
+"""Defines what a shipper test needs from a server to which the shippers write.
+
+Every server is a `Destination`. Some scenarios need more, and apply only to a destination that is
+also `Recreatable` or `Rejecting`.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Literal, Protocol, runtime_checkable
@@ -7,33 +11,37 @@ from lab.faults.fault import Fault
 from lab.logs.arrivals import LineArrivals
 from lab.logs.deployment import Output
 
-Rejection = Literal["429", "500", "503", "login", "bulk-items", "field-type", "batch-size", "rejected-line"]
-"""These are the reasons for which a server turns lines away. The last three depend on the lines, and the others are injected."""
+Rejection = Literal[
+    "429", "500", "503", "login", "bulk-items", "field-type", "batch-size", "rejected-line"
+]
+"""A server turns lines away for these reasons. The last three depend on the lines themselves, and
+the others are injected."""
 
 
 class Destination(Protocol):
-    """Counts the lines that have reached one server, or several that fail together. It serves some outputs of the shippers."""
+    """Counts the lines that have reached one server, or several servers that fail together."""
 
     @property
     def title(self) -> str:
-        """Return its name at the start of a sentence, such as `Kafka`."""
+        """Return the destination's name at the start of a sentence, such as `Kafka`."""
 
     @property
     def arrivals(self) -> Mapping[str, Mapping[Output, LineArrivals]]:
-        """Return the lines that it has acknowledged to each of its outputs, by the name of the shipper."""
+        """Return the acknowledged lines, by the shipper's name and by the output that sent them."""
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
-        """Count all lines that have arrived by now. `written` has the number of lines that each pod has written.
+        """Count all lines that have arrived. `written` says how many lines each pod has written.
 
         Raises:
-            Unavailable: the server does not answer, or the time is up. The next call continues where this one stopped.
+            Unavailable: the server does not answer, or the time is up. The next call continues
+                where this one stopped.
         """
 
     def freeze(self) -> Fault:
-        """Return the fault with which it keeps its connections and answers no node."""
+        """Return the fault with which the server keeps its connections, but answers no node."""
 
     def answers(self) -> bool:
-        """Return whether it answers within a few seconds."""
+        """Return whether the server answers within a few seconds."""
 
 
 @runtime_checkable
@@ -41,7 +49,7 @@ class Recreatable(Protocol):
     """Represents a destination whose topics can be deleted and created again."""
 
     def topic_ids(self) -> dict[str, str]:
-        """Return the id of each of the shippers' topics that exists."""
+        """Return the id of each of the shippers' topics that exists, by the topic's name."""
 
     def delete_topics(self, names: Sequence[str]) -> None:
         """Delete these topics."""
@@ -52,13 +60,13 @@ class Recreatable(Protocol):
 
 @runtime_checkable
 class Rejecting(Protocol):
-    """Represents a destination that answers with errors."""
+    """Represents a destination that can answer with errors."""
 
     def reject(self, node: str, reason: Rejection) -> Fault:
-        """Return the fault with which it rejects what one node sends. Other nodes are served as before."""
+        """Return the fault that rejects what one node sends. Other nodes are served as before."""
 
     def ports(self, shipper: str, output: Output) -> list[int]:
-        """Return the ports of its pod that only this output of a shipper uses."""
+        """Return the ports of the server's pod that only this output of a shipper uses."""
 
     def rejections(self, node: str, reason: Rejection) -> Mapping[str, int]:
-        """Return how many requests or items from a node it has rejected for this reason so far, by the name of the shipper."""
+        """Return how many of a node's requests or items were rejected so far, by shipper."""

@@ -1,4 +1,8 @@
-"""Defines what an installation needs from the server to which the shippers write."""
+"""Defines how the installation of a shipper starts the servers to which the shipper writes.
+
+Kafka and the HTTP servers each have an `Installer`. Starting and waiting are separate steps, so
+that the caller can do other work while a server starts.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -24,14 +28,17 @@ class Target(Cluster, Protocol):
 
     @property
     def pod_cidrs(self) -> Mapping[str, str]:
-        """Return the pod range of each node."""
+        """Return the range of the pods' addresses on each node, by the node's name."""
 
     def kube(self) -> Kube:
         """Open a client of the Kubernetes API. The caller closes it."""
 
 
 class Installer(Protocol):
-    """Starts a server for some outputs of the shippers. Creating an installer needs no cluster, and refuses what cannot be served."""
+    """Starts a server for some outputs of the shippers.
+
+    Creating an installer needs no cluster, and already refuses outputs that cannot be served.
+    """
 
     @property
     def routes(self) -> Sequence[Route]:
@@ -39,21 +46,24 @@ class Installer(Protocol):
 
     @property
     def object_names(self) -> Sequence[ObjectName]:
-        """Return the objects that `start` creates. They are recorded before that, and deleted with the installation."""
+        """Return the objects that `start` creates. The lab records them first, for the clean-up."""
 
     def start(self, cluster: Target, kube: Kube) -> None:
-        """Begin to start the server, without any line in it. This does not wait."""
+        """Begin to start an empty server, and return without waiting."""
 
     def wait_until_ready(self, progress: Progress, cluster: Target, kube: Kube) -> None:
         """Wait until the shippers can write to the server.
 
         Raises:
-            LabError: it did not start.
+            LabError: the server did not start.
         """
 
 
 def poll_cluster(cluster: Cluster, check: Callable[[], str | None], timeout_s: float) -> str | None:
-    """Repeat a check like `poll`, also while the API server is too busy to answer."""
+    """Repeat a check until it finds no problem. After the time-out, return the last problem.
+
+    An API server that is too busy to answer counts as a problem, and does not end the wait.
+    """
 
     def tolerant_check() -> str | None:
         try:
@@ -66,5 +76,6 @@ def poll_cluster(cluster: Cluster, check: Callable[[], str | None], timeout_s: f
 
 def is_ready(pod: Object) -> bool:
     """Return whether a pod is ready and is not being deleted."""
-    conditions = {(entry["type"], entry["status"]) for entry in pod.get("status", {}).get("conditions", ())}
-    return ("Ready", "True") in conditions and "deletionTimestamp" not in pod["metadata"]
+    conditions = pod.get("status", {}).get("conditions", ())
+    statuses = {(condition["type"], condition["status"]) for condition in conditions}
+    return ("Ready", "True") in statuses and "deletionTimestamp" not in pod["metadata"]

@@ -1,12 +1,17 @@
-"""Leads the hosts in a shipper's config to the lab's servers.
+"""Leads the hosts in a shipper's config to the lab's servers, so that the config stays unchanged.
 
-name in the config --hostAliases--> Service for that name --port--> port of the server's pod
-IP address in the config --externalIPs--^
+Each host gets a *route*, which becomes a Service:
+
+    name in the config --hostAliases--> Service --port--> port of the server's pod
+    IP address in the config --externalIPs--^
+
+A name is resolved in each deployment's own pods, but an IP address leads to the same Service for
+all deployments.
 """
 
 import ipaddress
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from lab.adapters.kube import NAME_LABEL, NAMESPACE
@@ -19,7 +24,12 @@ _HOST_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """Leads one host of one deployment to the pod with the name label `pod`. `ports` maps each port that the shipper dials to the pod's."""
+    """Leads one host of one deployment to a server's pod.
+
+    Args:
+        ports: maps each port that the shipper dials to a port of the pod.
+        pod: the value of the pod's name label.
+    """
 
     deployment: str
     host: str
@@ -32,24 +42,40 @@ class Route:
         return parse_ip_address(self.host) is not None
 
 
+def routes_to(pod: str, ports_by_host: Mapping[tuple[str, str], dict[int, int]]) -> list[Route]:
+    """Return the routes to a pod, given the ports of each deployment's name and host."""
+    return [Route(name, host, ports, pod) for (name, host), ports in ports_by_host.items()]
+
+
 def service_of(route: Route, number: int) -> Object:
-    """Return the Service of a route. Like the lab's own, it keeps the address of a server that is frozen."""
+    """Return the Service of a route. `number` makes its name unique."""
+    ports = [
+        {"name": f"port-{port}", "port": port, "targetPort": target}
+        for port, target in route.ports.items()
+    ]
     spec: Object = {
         "selector": {NAME_LABEL: route.pod},
+        # Like the lab's own Services, this one keeps the address of a server that is frozen.
         "publishNotReadyAddresses": True,
-        "ports": [{"name": f"port-{port}", "port": port, "targetPort": target} for port, target in route.ports.items()],
-        **({"externalIPs": [route.host]} if route.is_ip_address else {}),
+        "ports": ports,
     }
-    name = f"shipper-{'broker' if route.pod == 'kafka' else 'server'}-{number}"
-    metadata = {"name": name, "namespace": NAMESPACE, "labels": {"app.kubernetes.io/part-of": "cascade-lab"}}
+    if route.is_ip_address:
+        spec["externalIPs"] = [route.host]
+
+    role = "broker" if route.pod == "kafka" else "server"
+    metadata = {
+        "name": f"shipper-{role}-{number}",
+        "namespace": NAMESPACE,
+        "labels": {"app.kubernetes.io/part-of": "cascade-lab"},
+    }
     return {"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}
 
 
 def require_distinct(routes: Iterable[Route]) -> None:
-    """Check that the routes do not contradict each other. A name is resolved for each deployment, but an IP address is not.
+    """Check that the routes do not contradict each other.
 
     Raises:
-        Refused: a name would lead to two pods, or an IP address and port to two targets.
+        Refused: a deployment's name would lead to two pods, or an IP address and port to two ports.
     """
     pods: dict[tuple[str, str], str] = {}
     targets: dict[tuple[str, int], int] = {}
@@ -57,32 +83,52 @@ def require_distinct(routes: Iterable[Route]) -> None:
         if route.is_ip_address:
             for port, target in route.ports.items():
                 if targets.setdefault((route.host, port), target) != target:
-                    cause = "two outputs write to this IP address, so their lines could not be counted apart"
-                    raise Refused(f"lead {route.host}:{port} to the lab", cause, "use a host name, or compare two tests with lab diff")
+                    raise Refused(
+                        f"lead {route.host}:{port} to the lab",
+                        "two outputs write to this IP address, "
+                        "so their lines could not be counted apart",
+                        "use a host name, or compare two tests with lab diff",
+                    )
         elif pods.setdefault((route.deployment, route.host), route.pod) != route.pod:
-            cause = f"{route.deployment} uses this name both for Kafka and for another server"
-            raise Refused(f"lead {route.host} to the lab", cause, "give one of the two outputs another host name")
+            raise Refused(
+                f"lead {route.host} to the lab",
+                f"{route.deployment} uses this name both for Kafka and for another server",
+                "give one of the two outputs another host name",
+            )
 
 
 def routable_host(deployment: Deployment, host: str, port: int, *, is_broker: bool) -> str:
-    """Return a host as Kubernetes writes it.
+    """Return a host as Kubernetes writes it: in lower case, and without a final dot.
 
     Raises:
         Refused: connections to this host cannot be led to the lab.
     """
     name = host.lower().removesuffix(".")
-    ip = parse_ip_address(name)
-    if ip is None and not _HOST_NAME.fullmatch(name):
-        cause = "Kubernetes allows only letters, digits, hyphens and dots in the name of a host"
-    elif ip is not None and ip.version != 4:
-        cause = "the lab's network has only IPv4"
-    elif ip is not None and (ip.is_loopback or ip.is_link_local or ip.is_unspecified or ip.is_multicast):
-        cause = "connections to this address do not leave the pod or its node"
-    else:
+    cause = _why_unroutable(name)
+    if cause is None:
         return name
-    noun, target, example = ("broker", "the lab's Kafka", "kafka.example") if is_broker else ("server", "the lab", "logs.example")
-    tried = deployment.redact(f"lead the {noun} {host}:{port} of {deployment.name} to {target}")
-    raise Refused(tried, cause, f"give the {noun} any host name, such as {example}")
+
+    if is_broker:
+        failure = f"lead the broker {host}:{port} of {deployment.name} to the lab's Kafka"
+        advice = "give the broker any host name, such as kafka.example"
+    else:
+        failure = f"lead the server {host}:{port} of {deployment.name} to the lab"
+        advice = "give the server any host name, such as logs.example"
+    raise Refused(deployment.redact(failure), cause, advice)
+
+
+def _why_unroutable(host: str) -> str | None:
+    ip = parse_ip_address(host)
+    if ip is None:
+        if _HOST_NAME.fullmatch(host):
+            return None
+        return "Kubernetes allows only letters, digits, hyphens and dots in the name of a host"
+
+    if ip.version != 4:
+        return "the lab's network has only IPv4"
+    if any((ip.is_loopback, ip.is_link_local, ip.is_unspecified, ip.is_multicast)):
+        return "connections to this address do not leave the pod or its node"
+    return None
 
 
 def parse_ip_address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:

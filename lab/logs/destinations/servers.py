@@ -1,4 +1,8 @@
-"""Describes the server that the lab runs for each kind of output. Plans need this before there is a cluster."""
+"""Describes the server that the lab runs for each kind of output.
+
+A test's plan needs these descriptions before there is a cluster: it tells the user which server is
+real and which is a stand-in, and leaves out the steps that a server cannot support.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -8,24 +12,26 @@ from lab.logs.deployment import Deployment, OutputKind
 from lab.logs.destinations.receiver import loki
 
 Feature = Literal["topics", "HTTP statuses", "bulk requests", "typed fields", "a limit on batches"]
-"""A step that needs one of these applies only to the servers that have it."""
+"""A step that needs a feature applies only to the servers that have it."""
 PORTS = ("9092", "9100:9299")
 """The pods of all servers listen on these ports, which are written as iptables takes them."""
 LINE_BYTES_MAX = 2**20
-"""This is Kafka's limit. No shipper is expected to deliver a longer line, whatever its server takes."""
-OPENSEARCH_VERSION, COLLECTOR_VERSION = "2.19.6", "0.165.0"
-"""`lab.images.table` has images of these versions."""
+"""This is Kafka's limit. No shipper has to deliver a longer line, whatever its server takes."""
+
+# `lab.images.table` has images of these versions.
+OPENSEARCH_VERSION = "2.19.6"
+COLLECTOR_VERSION = "0.165.0"
 
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """Describes a server.
+    """Describes one of the lab's servers.
 
     Args:
-        title: its name in sentences.
+        title: the server's name in sentences.
         description: says what runs, and whether that is a stand-in.
-        features: what it has beyond taking lines.
-        line_bytes_max: the longest line that a shipper must deliver to it.
+        features: what the server offers beyond taking lines.
+        line_bytes_max: the longest line that a shipper must deliver to the server.
     """
 
     title: str
@@ -34,31 +40,43 @@ class Server:
     line_bytes_max: int = LINE_BYTES_MAX
 
 
-_COLLECTOR = f"the OpenTelemetry Collector {COLLECTOR_VERSION}"
 SERVERS: Mapping[OutputKind, Server] = {
     "kafka": Server("Kafka", "Apache Kafka with one broker", frozenset({"topics"})),
     "opensearch": Server(
         "OpenSearch",
-        f"OpenSearch {OPENSEARCH_VERSION} with one node, which is a stand-in if you run Elasticsearch",
+        f"OpenSearch {OPENSEARCH_VERSION} with one node, "
+        "which is a stand-in if you run Elasticsearch",
         frozenset({"HTTP statuses", "bulk requests", "typed fields"}),
     ),
-    "otlp-grpc": Server("the Collector", f"{_COLLECTOR}, for OTLP over gRPC", frozenset({"HTTP statuses", "a limit on batches"})),
-    "otlp-http": Server("the Collector", f"{_COLLECTOR}, for OTLP over HTTP", frozenset({"HTTP statuses"})),
+    "otlp-grpc": Server(
+        "the Collector",
+        f"the OpenTelemetry Collector {COLLECTOR_VERSION}, for OTLP over gRPC",
+        frozenset({"HTTP statuses", "a limit on batches"}),
+    ),
+    "otlp-http": Server(
+        "the Collector",
+        f"the OpenTelemetry Collector {COLLECTOR_VERSION}, for OTLP over HTTP",
+        frozenset({"HTTP statuses"}),
+    ),
     "loki": Server(
         "the Loki stand-in",
         "the lab's own receiver, a stand-in for Loki with its documented default limits",
         frozenset({"HTTP statuses", "a limit on batches"}),
-        loki.LINE_BYTES_MAX,
+        line_bytes_max=loki.LINE_BYTES_MAX,
     ),
     "splunk": Server(
-        "the Splunk stand-in", "the lab's own receiver, a stand-in for Splunk's HTTP Event Collector", frozenset({"HTTP statuses"})
+        "the Splunk stand-in",
+        "the lab's own receiver, a stand-in for Splunk's HTTP Event Collector",
+        frozenset({"HTTP statuses"}),
     ),
     "json": Server(
-        "the HTTP stand-in", "the lab's own receiver, a stand-in for a server that takes JSON over HTTP", frozenset({"HTTP statuses"})
+        "the HTTP stand-in",
+        "the lab's own receiver, a stand-in for a server that takes JSON over HTTP",
+        frozenset({"HTTP statuses"}),
     ),
 }
 
 
 def servers_of(deployment: Deployment) -> list[Server]:
-    """Return the servers to which a shipper writes in the lab."""
+    """Return the distinct servers to which a shipper writes in the lab."""
     return list(dict.fromkeys(SERVERS[output.kind] for output in deployment.outputs))

@@ -14,10 +14,12 @@ from hypothesis import strategies as st
 from lab.adapters.kafka_topic import Batch
 from lab.core.paths import project
 from lab.logs.arrivals import LineArrivals
-from lab.logs.destinations.receiver import loki, messages, spool
-from lab.logs.destinations.receiver.messages import BadRequest, Request, read_body
+from lab.logs.destinations.receiver import decoding, loki, spool
+from lab.logs.destinations.receiver.decoding import read_body
+from lab.logs.destinations.receiver.messages import BadRequest, Request
 from lab.logs.destinations.receiver.opensearch import OpenSearch
-from lab.logs.destinations.receiver.server import Receiver, Settings
+from lab.logs.destinations.receiver.server import Receiver
+from lab.logs.destinations.receiver.settings import Settings
 from lab.shippers.scenarios.writer import format_line
 from tests.support import loki_pushes
 from tests.support.loki_pushes import field
@@ -132,7 +134,7 @@ def test_the_request_of_a_real_shipper_is_counted(file):
 )
 def test_a_compressed_body_is_counted_only_if_it_is_whole_and_within_the_limit(monkeypatch, encoding, compress):
     output = Output("json")
-    monkeypatch.setattr(messages, "BODY_BYTES_MAX", 1000)
+    monkeypatch.setattr(decoding, "BODY_BYTES_MAX", 1000)
     bodies = compress(line(1).encode()), bytes(compress(line(2).encode()))[:-3], compress(line(3, 1000).encode())
     assert [output.send(bytes(body), encoding=encoding) for body in bodies] == [200, 400, 413]
     assert output.numbers() == [1]

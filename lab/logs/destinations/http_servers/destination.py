@@ -1,7 +1,12 @@
-"""Counts the lines that the HTTP and gRPC servers have stored, each output by itself."""
+"""Counts the lines that the HTTP and gRPC servers have stored, each output by itself.
+
+The receiver in the servers' pod keeps the lines in numbered batches. The lab reads them page by
+page through the Kubernetes API, and each request confirms the batches that it has already counted.
+"""
 
 import base64
 from collections.abc import Mapping, Sequence
+from typing import Any
 
 import cramjam
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
@@ -22,48 +27,72 @@ from lab.logs.destinations.http_servers.plan import POD_NAME, Layout, plan_serve
 from lab.logs.destinations.servers import SERVERS
 
 REQUEST_TIMEOUT_S = 15.0
-"""An idle receiver answers within 0.1 s, but OpenSearch needs much longer for a refresh on a saturated machine."""
+"""An idle receiver answers within 0.1 s, but a refresh of OpenSearch is slow on a busy machine."""
 
 
 def proxy_path(layout: Layout, port: str, path: str) -> str:
-    """Return the path at which the API server forwards to a named port of the servers' pod. This works wherever Docker runs."""
+    """Return the path at which the API server forwards to a named port of the servers' pod.
+
+    The way through the API server works wherever Docker runs.
+    """
     return f"{PODS}/{POD_NAME}:{layout.ports[port]}/proxy{path}"
 
 
 class HttpDestination:
-    """Implements `Destination` and `Rejecting` for all outputs of these deployments that do not write to Kafka."""
+    """Implements `Destination` and `Rejecting` for all outputs that do not write to Kafka."""
 
-    def __init__(self, kube: Kube, clock: Clock, deployments: Sequence[Deployment], layout: Layout | None = None) -> None:
+    def __init__(
+        self,
+        kube: Kube,
+        clock: Clock,
+        deployments: Sequence[Deployment],
+        layout: Layout | None = None,
+    ) -> None:
         self._kube = kube
         self._clock = clock
         self._plan = plan_servers(deployments, layout)
-        self._lines = [LineArrivals(clock.now_s(), sized=True) for _ in self._plan.outputs]
         self._last_batch = 0
-        title = join_with_and(list(dict.fromkeys(SERVERS[output.kind].title for _, output in self._plan.outputs)))
-        self.title = title[:1].upper() + title[1:]
+
+        self._lines_by_output: list[LineArrivals] = []
         self.arrivals: dict[str, dict[Output, LineArrivals]] = {}
-        for (deployment, output), lines in zip(self._plan.outputs, self._lines, strict=True):
+        for deployment, output in self._plan.outputs:
+            lines = LineArrivals(clock.now_s(), sized=True)
+            self._lines_by_output.append(lines)
             self.arrivals.setdefault(deployment.name, {})[output] = lines
+
+        servers = dict.fromkeys(SERVERS[output.kind].title for _, output in self._plan.outputs)
+        title = join_with_and(list(servers))
+        self.title = title[:1].upper() + title[1:]
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
         """Read pages from the receiver until it has no more."""
         deadline_s = self._clock.now_s() + timeout_s
-        for lines in self._lines:
+        for lines in self._lines_by_output:
             lines.expect(written, self._clock.now_s())
+
         while True:
-            page = self._kube.get(proxy_path(self._plan.layout, "lab", f"/batches/{self._last_batch}"), timeout_s=REQUEST_TIMEOUT_S)
-            for batch in page["batches"]:
-                payload = bytes(cramjam.snappy.decompress_raw(base64.b64decode(batch["snappy"])))
-                self._lines[batch["output"]].add([Batch(payload, batch["records"], batch["number"] + 1)], self._clock.now_s())
-                self._last_batch = batch["number"]
-            for lines, observed in zip(self._lines, page["outputs"], strict=True):
-                lines.first_rejection, lines.senders = observed["first_rejection"], observed["senders"]
+            path = proxy_path(self._plan.layout, "lab", f"/batches/{self._last_batch}")
+            page = self._kube.get(path, timeout_s=REQUEST_TIMEOUT_S)
+            self._count_page(page)
             if not page["more"]:
                 return
             if self._clock.now_s() > deadline_s:
                 raise Unavailable(
-                    "read the servers' lines", f"more remain after {timeout_s:g} s", "run it again when the machine is less busy"
+                    "read the servers' lines",
+                    f"more remain after {timeout_s:g} s",
+                    "run it again when the machine is less busy",
                 )
+
+    def _count_page(self, page: Mapping[str, Any]) -> None:
+        for entry in page["batches"]:
+            payload = bytes(cramjam.snappy.decompress_raw(base64.b64decode(entry["snappy"])))
+            batch = Batch(payload, entry["records"], entry["number"] + 1)
+            self._lines_by_output[entry["output"]].add([batch], self._clock.now_s())
+            self._last_batch = entry["number"]
+
+        for lines, observed in zip(self._lines_by_output, page["outputs"], strict=True):
+            lines.first_rejection = observed["first_rejection"]
+            lines.senders = observed["senders"]
 
     def freeze(self) -> Fault:
         """Return the fault that freezes the proxy in front of all servers."""
@@ -71,8 +100,9 @@ class HttpDestination:
 
     def answers(self) -> bool:
         """Return whether the proxy answers."""
+        path = proxy_path(self._plan.layout, "health", "/")
         try:
-            self._kube.get(proxy_path(self._plan.layout, "health", "/"), timeout_s=WITNESS_TIMEOUT_S)
+            self._kube.get(path, timeout_s=WITNESS_TIMEOUT_S)
         except Unavailable:
             return False
         return True
@@ -83,18 +113,25 @@ class HttpDestination:
         Raises:
             ValueError: this reason depends on the lines, and cannot be injected.
         """
-        return RejectRequests.model_validate({"fault": "reject-requests", "node": node, "reason": reason})
+        fields = {"fault": "reject-requests", "node": node, "reason": reason}
+        return RejectRequests.model_validate(fields)
 
     def ports(self, shipper: str, output: Output) -> list[int]:
         """Return the proxy's port for each address of an output."""
-        owners = [(deployment.name, own) for deployment, own in self._plan.outputs]
-        return [frontend.port for frontend in self._plan.frontends if owners[frontend.output] == (shipper, output)]
+        ports = []
+        for frontend in self._plan.frontends:
+            served = self._plan.outputs[frontend.output]
+            if served.deployment.name == shipper and served.output == output:
+                ports.append(frontend.port)
+        return ports
 
     @retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True)
     def rejections(self, node: str, reason: Rejection) -> dict[str, int]:
-        """Return the rejected items for a reason that concerns single items, and else the rejected requests, for each of its shippers."""
+        """Count each shipper's rejected requests, or its items if the reason concerns items."""
+        answer = self._kube.get(proxy_path(self._plan.layout, "lab", "/rejections"))
+
         counts = dict.fromkeys(self.arrivals, 0)
-        for output, source, why, count in self._kube.get(proxy_path(self._plan.layout, "lab", "/rejections"))["rejections"]:
-            if (source, why) == (node, reason):
-                counts[self._plan.outputs[output][0].name] += count
+        for number, sender, rejected_for, count in answer["rejections"]:
+            if sender == node and rejected_for == reason:
+                counts[self._plan.outputs[number].deployment.name] += count
         return counts

@@ -1,4 +1,8 @@
-"""Starts the servers' pod."""
+"""Starts the pod with the HTTP and gRPC servers.
+
+The pod comes with a Secret, which has the programs' configs and keys, and with a ConfigMap, which
+has the receiver's code. `pod.py` defines their content.
+"""
 
 from collections.abc import Sequence
 
@@ -21,9 +25,14 @@ START_TIMEOUT_S = 180.0
 
 
 class HttpInstaller:
-    """Implements `Installer` for the HTTP and gRPC outputs of these deployments. The core node must have the images of `programs`."""
+    """Implements `Installer` for the HTTP and gRPC outputs of some deployments.
 
-    object_names = tuple(ObjectName("v1", kind, NAMESPACE, POD_NAME) for kind in ("Secret", "ConfigMap", "Pod"))
+    The core node must already have the images of `programs`.
+    """
+
+    object_names = tuple(
+        ObjectName("v1", kind, NAMESPACE, POD_NAME) for kind in ("Secret", "ConfigMap", "Pod")
+    )
 
     def __init__(self, deployments: Sequence[Deployment]) -> None:
         self._plan = plan_servers(deployments)
@@ -31,30 +40,53 @@ class HttpInstaller:
         self.programs = self._plan.programs
 
     def start(self, cluster: Target, kube: Kube) -> None:
-        """Create the pod. A node's requests come from its pod range, or from its own address if they are masqueraded or use hostNetwork."""
-        sources = {node: [cidr] for node, cidr in cluster.pod_cidrs.items()}
-        for node in kube.nodes():
-            addresses = (entry["address"] for entry in node["status"]["addresses"] if entry["type"] == "InternalIP")
-            sources.setdefault(node["metadata"]["name"], []).extend(addresses)
-        kube.apply_secret(POD_NAME, {name: SecretStr(text) for name, text in pod.config_files(self._plan, sources).items()})
-        api = KubeObjects(kube)
-        api.create({"apiVersion": "v1", "kind": "ConfigMap", "metadata": pod.metadata(), "data": pod.code_files()})
-        api.create(pod.pod_of(self._plan))
+        files = pod.config_files(self._plan, _source_addresses(cluster, kube))
+        kube.apply_secret(POD_NAME, {name: SecretStr(text) for name, text in files.items()})
+
+        objects = KubeObjects(kube)
+        objects.create(pod.code_config_map())
+        objects.create(pod.pod_of(self._plan))
 
     def wait_until_ready(self, progress: Progress, cluster: Target, kube: Kube) -> None:
         """Wait until the receiver reaches all other programs."""
+        programs = join_with_and(self.programs)
+        title = "Starting the servers for the shipper's outputs"
+        with progress.step(title, START_TIMEOUT_S) as step:
+            step.set_detail(programs)
+            if problem := poll_cluster(cluster, lambda: self._problem(kube), START_TIMEOUT_S):
+                failure = f"after {START_TIMEOUT_S:.0f} s waiting for {programs}"
+                raise TimedOut(failure, problem, "lab status; then run again")
 
-        def check() -> str | None:
-            for status in kube.get(f"{PODS}/{POD_NAME}").get("status", {}).get("containerStatuses", ()):
-                if ended := status["state"].get("terminated"):
-                    cause = f"it exited with {ended['exitCode']} ({ended.get('reason')}); its log ends with:\n"
-                    raise Aborted(f"start the lab's {status['name']}", cause + indented(ended.get("message", "")), "lab doctor")
-                if waiting := status["state"].get("waiting"):
-                    return f"{status['name']} is waiting: {waiting.get('reason')} {waiting.get('message', '')}".strip()
-            kube.get(proxy_path(self._plan.layout, "lab", "/ready"))
-            return None
+    def _problem(self, kube: Kube) -> str | None:
+        """Say which container has not started yet, or return None if all servers work.
 
-        with progress.step("Starting the servers for the shipper's outputs", START_TIMEOUT_S) as step:
-            step.set_detail(names := join_with_and(self.programs))
-            if problem := poll_cluster(cluster, check, START_TIMEOUT_S):
-                raise TimedOut(f"after {START_TIMEOUT_S:.0f} s waiting for {names}", problem, "lab status; then run again")
+        Raises:
+            Aborted: a container has exited, and the pod restarts none.
+            Unavailable: the receiver does not reach all programs yet.
+        """
+        status = kube.get(f"{PODS}/{POD_NAME}").get("status", {})
+        for container in status.get("containerStatuses", ()):
+            name = container["name"]
+            if ended := container["state"].get("terminated"):
+                exit_status = f"{ended['exitCode']} ({ended.get('reason')})"
+                log = indented(ended.get("message", ""))
+                cause = f"it exited with {exit_status}; its log ends with:\n{log}"
+                raise Aborted(f"start the lab's {name}", cause, "lab doctor")
+            if waiting := container["state"].get("waiting"):
+                message = waiting.get("message", "")
+                return f"{name} is waiting: {waiting.get('reason')} {message}".strip()
+
+        kube.get(proxy_path(self._plan.layout, "lab", "/ready"))
+        return None
+
+
+def _source_addresses(cluster: Target, kube: Kube) -> dict[str, list[str]]:
+    """Return the addresses and ranges from which each node's requests can come."""
+    sources = {node: [cidr] for node, cidr in cluster.pod_cidrs.items()}
+
+    # A request has the node's own address if it is masqueraded, or if the pod uses hostNetwork.
+    for node in kube.nodes():
+        entries = node["status"]["addresses"]
+        addresses = [entry["address"] for entry in entries if entry["type"] == "InternalIP"]
+        sources.setdefault(node["metadata"]["name"], []).extend(addresses)
+    return sources

@@ -1,16 +1,22 @@
-"""Numbers the HTTP and gRPC outputs of deployments, and gives each of their addresses a port of the proxy."""
+"""Numbers the HTTP and gRPC outputs of deployments, and assigns the ports of the servers' pod.
+
+Each address of an output gets a *frontend*, which is a port of the proxy. So the port alone tells
+which output has sent a request. The frontends' ports come first, then the inner ports, which no
+shipper dials, and then those of the Collector.
+"""
 
 import itertools
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from lab.core.errors import Refused
 from lab.faults.reject_requests import FAULTS_FOLDER
 from lab.logs.deployment import Deployment, HttpAddress, Output
-from lab.logs.destinations.receiver.observations import UNKNOWN_NODE
-from lab.logs.destinations.routes import Route, routable_host
+from lab.logs.destinations.receiver.settings import UNKNOWN_NODE
+from lab.logs.destinations.routes import Route, routable_host, routes_to
 
 POD_NAME = "shipper-servers"
 FRONTENDS_MAX = 100
@@ -24,7 +30,7 @@ class Layout:
 
     Args:
         address: the address on which the shippers and the lab are served.
-        first_port: the port of the first frontend. The ports that no shipper dials follow those of the frontends.
+        first_port: the port of the first frontend.
         config: the folder with the files of `pod.config_files`.
         scratch: a folder to which the programs may write.
         faults: the folder with the injected rejections.
@@ -40,13 +46,26 @@ class Layout:
 
     @property
     def ports(self) -> dict[str, int]:
-        """Return the ports that no shipper dials, by name."""
-        return {name: self.first_port + FRONTENDS_MAX + place for place, name in enumerate(_INNER_PORTS)}
+        """Return the inner ports by name, such as {"receiver": 9300, "lab": 9301, ...}."""
+        first = self.first_port + FRONTENDS_MAX
+        return {name: port for port, name in enumerate(_INNER_PORTS, first)}
+
+
+class ServedOutput(NamedTuple):
+    """Holds an output together with the deployment that has it."""
+
+    deployment: Deployment
+    output: Output
 
 
 @dataclass(frozen=True, slots=True)
 class Frontend:
-    """Describes the port of the proxy for one address of an output. `host` is the address's host as Kubernetes writes it."""
+    """Describes the proxy's port for one address of an output.
+
+    Args:
+        output: the output's number.
+        host: the address's host as Kubernetes writes it.
+    """
 
     port: int
     output: int
@@ -56,41 +75,51 @@ class Frontend:
 
 @dataclass(frozen=True, slots=True)
 class ServerPlan:
-    """Holds the outputs with their deployments, and the frontends. An output's number is its position."""
+    """Holds the outputs and their frontends. An output's number is its position in `outputs`."""
 
-    outputs: tuple[tuple[Deployment, Output], ...]
+    outputs: tuple[ServedOutput, ...]
     frontends: tuple[Frontend, ...]
     layout: Layout
 
     @property
     def routes(self) -> list[Route]:
         """Return a route for each host of each deployment."""
-        ports: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
+        ports_by_host: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
         for frontend in self.frontends:
-            ports[self.outputs[frontend.output][0].name, frontend.host][frontend.address.port] = frontend.port
-        return [Route(*key, to, POD_NAME) for key, to in ports.items()]
+            deployment = self.outputs[frontend.output].deployment
+            ports_by_host[deployment.name, frontend.host][frontend.address.port] = frontend.port
+        return routes_to(POD_NAME, ports_by_host)
 
     @property
     def otlp_outputs(self) -> dict[int, str]:
-        """Return the protocol, `grpc` or `http`, of each output that the Collector serves, by its number."""
-        kinds = enumerate(output.kind for _, output in self.outputs)
-        return {number: kind.removeprefix("otlp-") for number, kind in kinds if kind.startswith("otlp-")}
+        """Return the protocol of each output that the Collector serves, such as {0: "grpc"}."""
+        return {
+            number: output.kind.removeprefix("otlp-")
+            for number, (_, output) in enumerate(self.outputs)
+            if output.kind.startswith("otlp-")
+        }
 
     def collector_ports(self, nodes: Iterable[str]) -> dict[tuple[int, str], int]:
-        """Return the Collector's port for each of its outputs and each node. It passes no header on, so the port must tell the sender."""
+        """Return the Collector's port for each output's number and each node.
+
+        The Collector passes no header on, so the port must tell the sender.
+        """
         first = self.layout.first_port + FRONTENDS_MAX + len(_INNER_PORTS)
-        return {pair: first + place for place, pair in enumerate(itertools.product(self.otlp_outputs, [*nodes, UNKNOWN_NODE]))}
+        senders = itertools.product(self.otlp_outputs, [*nodes, UNKNOWN_NODE])
+        return {sender: port for port, sender in enumerate(senders, first)}
 
     @property
     def programs(self) -> list[str]:
-        """Return the programs that these outputs need. Each has the name of its image's part (`lab.images.table`)."""
-        needed = {
-            "haproxy": bool(self.outputs),
-            "receiver": bool(self.outputs),
-            "opensearch": any(output.kind == "opensearch" for _, output in self.outputs),
-            "otel-collector": bool(self.otlp_outputs),
-        }
-        return [program for program in needed if needed[program]]
+        """Return the programs that the outputs need, by their names in `lab.images.table`."""
+        if not self.outputs:
+            return []
+
+        programs = ["haproxy", "receiver"]
+        if any(output.kind == "opensearch" for _, output in self.outputs):
+            programs.append("opensearch")
+        if self.otlp_outputs:
+            programs.append("otel-collector")
+        return programs
 
 
 def plan_servers(deployments: Sequence[Deployment], layout: Layout | None = None) -> ServerPlan:
@@ -100,18 +129,32 @@ def plan_servers(deployments: Sequence[Deployment], layout: Layout | None = None
         Refused: an address cannot be served.
     """
     layout = layout or Layout()
-    outputs = tuple((deployment, output) for deployment in deployments for output in deployment.outputs if output.kind != "kafka")
+    outputs = []
+    for deployment in deployments:
+        http_outputs = [output for output in deployment.outputs if output.kind != "kafka"]
+        outputs += [ServedOutput(deployment, output) for output in http_outputs]
+
+    frontends = _assign_frontends(outputs, layout.first_port)
+    if len(frontends) > FRONTENDS_MAX:
+        cause = f"the outputs have {len(frontends)} addresses, but at most {FRONTENDS_MAX} fit"
+        raise Refused("start the servers", cause, "test fewer shippers")
+    return ServerPlan(tuple(outputs), frontends, layout)
+
+
+def _assign_frontends(outputs: Sequence[ServedOutput], first_port: int) -> tuple[Frontend, ...]:
     frontends: dict[tuple[str, str, int], Frontend] = {}
     for number, (deployment, output) in enumerate(outputs):
         for address in output.addresses:
             host = routable_host(deployment, address.host, address.port, is_broker=False)
-            tried = deployment.redact(f"serve {host}:{address.port} for {deployment.name}")
+            failure = deployment.redact(f"serve {host}:{address.port} for {deployment.name}")
             if address.login and not _HEADER_NAME.fullmatch(address.login[0]):
-                raise Refused(tried, "the header of its login has an invalid name", "use only letters, digits and hyphens in that name")
-            new = Frontend(layout.first_port + len(frontends), number, host, address)
-            if frontends.setdefault((deployment.name, host, address.port), new).output != number:
-                raise Refused(tried, "two outputs write to it, so their lines could not be counted apart", "test one of them at a time")
-    if len(frontends) > FRONTENDS_MAX:
-        cause = f"the outputs have {len(frontends)} addresses, but at most {FRONTENDS_MAX} fit"
-        raise Refused("start the servers", cause, "test fewer shippers")
-    return ServerPlan(outputs, tuple(frontends.values()), layout)
+                advice = "use only letters, digits and hyphens in that name"
+                raise Refused(failure, "the header of its login has an invalid name", advice)
+
+            key = (deployment.name, host, address.port)
+            if key not in frontends:
+                frontends[key] = Frontend(first_port + len(frontends), number, host, address)
+            elif frontends[key].output != number:
+                cause = "two outputs write to it, so their lines could not be counted apart"
+                raise Refused(failure, cause, "test one of them at a time")
+    return tuple(frontends.values())

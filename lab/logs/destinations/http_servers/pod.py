@@ -1,4 +1,8 @@
-"""Defines the servers' pod, with the commands and the config of its programs."""
+"""Defines the servers' pod, with the commands and the configs of its programs.
+
+The pod has one container for each program of the plan. All containers mount the same folders, whose
+paths come from the plan's `Layout`, so the tests can run the same commands without a cluster.
+"""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -11,7 +15,7 @@ from lab.logs.destinations import receiver
 from lab.logs.destinations.http_servers import proxy
 from lab.logs.destinations.http_servers.plan import POD_NAME, Layout, ServerPlan
 from lab.logs.destinations.receiver import server
-from lab.logs.destinations.receiver.server import LOOPBACK, NODE_HEADER, OUTPUT_HEADER, Settings
+from lab.logs.destinations.receiver.settings import LOOPBACK, NODE_HEADER, OUTPUT_HEADER, Settings
 from lab.logs.destinations.servers import COLLECTOR_VERSION, OPENSEARCH_VERSION
 
 IMAGES = {
@@ -21,21 +25,25 @@ IMAGES = {
     "otel-collector": f"cascade-lab/otel-collector:{COLLECTOR_VERSION}",
 }
 _CODE_FOLDER = "/opt/receiver"
-_USER = 1000
+_USER_ID = 1000
 """The makers' image of OpenSearch lets only this user read its files."""
 
-# OpenSearch gets a home without the plugins of the makers' image, so that both images run the same server. Java runs under another name,
-# because the fault pause-broker freezes every `java` on the node. JNA is off, because it does not load with Alpine's C library.
+# OpenSearch gets a home without the plugins of the makers' image, so that both that image and the
+# lab's own run the same server. Java runs under another name, because the fault pause-broker
+# freezes every `java` on the node. JNA is off, because it does not load with Alpine's C library.
 _OPENSEARCH_SCRIPT = """\
 home={scratch}/opensearch
 mkdir -p $home/config $home/modules $home/plugins $home/logs $home/tmp
 cp -r {opensearch}/modules/transport-netty4 $home/modules/
 cp {config}/opensearch.yml {config}/log4j2.properties $home/config/
 ln -s "$(command -v java)" $home/opensearch
-exec $home/opensearch -Xms256m -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -XX:+ExitOnOutOfMemoryError \
-  -Djava.security.manager=allow -Djna.nounpack=true -Djava.io.tmpdir=$home/tmp -Dfile.encoding=UTF-8 -Dlog4j2.disable.jmx=true \
+exec $home/opensearch -Xms256m -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 \
+  -XX:-UsePerfData -XX:+ExitOnOutOfMemoryError \
+  -Djava.security.manager=allow -Djna.nounpack=true -Djava.io.tmpdir=$home/tmp \
+  -Dfile.encoding=UTF-8 -Dlog4j2.disable.jmx=true \
   -Djava.locale.providers=SPI,COMPAT -Dio.netty.noUnsafe=true -Dio.netty.noKeySetOptimization=true \
-  -Dopensearch.path.home=$home -Dopensearch.path.conf=$home/config -Dopensearch.distribution.type=zip \
+  -Dopensearch.path.home=$home -Dopensearch.path.conf=$home/config \
+  -Dopensearch.distribution.type=zip \
   -cp '{opensearch}/lib/*' org.opensearch.bootstrap.OpenSearch
 """
 _OPENSEARCH_LOGGING = """\
@@ -48,77 +56,111 @@ rootLogger.appenderRef.console.ref = console
 """
 
 
+def pod_of(plan: ServerPlan) -> Object:
+    """Return the pod. It mounts the Secret and the ConfigMap that have its own name."""
+    spec = {
+        "nodeSelector": {"lab.role": "core"},
+        "restartPolicy": "Never",  # A restart would lose lines.
+        "automountServiceAccountToken": False,
+        "enableServiceLinks": False,
+        "terminationGracePeriodSeconds": 1,
+        "securityContext": {"runAsUser": _USER_ID, "runAsGroup": _USER_ID},
+        "containers": [_container(program, plan.layout) for program in plan.programs],
+        "volumes": [
+            {"name": "config", "secret": {"secretName": POD_NAME}},
+            {"name": "code", "configMap": {"name": POD_NAME}},
+            {"name": "scratch", "emptyDir": {}},
+            {
+                "name": "faults",
+                "hostPath": {"path": plan.layout.faults, "type": "DirectoryOrCreate"},
+            },
+        ],
+    }
+    return {"apiVersion": "v1", "kind": "Pod", "metadata": _metadata(), "spec": spec}
+
+
+def _container(program: str, layout: Layout) -> Object:
+    # The code is mounted at its package's path, so that its imports work as they do in the lab.
+    package_path = receiver.__name__.replace(".", "/")
+    mounts = {
+        "config": layout.config,
+        "code": f"{_CODE_FOLDER}/{package_path}",
+        "scratch": layout.scratch,
+        "faults": layout.faults,
+    }
+    memory = "384Mi" if program == "opensearch" else "32Mi"
+    working_folder = _CODE_FOLDER if program == "receiver" else layout.scratch
+    return {
+        "name": program,
+        "image": IMAGES[program],
+        "imagePullPolicy": "Never",
+        "command": commands(layout)[program],
+        "workingDir": working_folder,
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+        "resources": {"requests": {"cpu": "100m", "memory": memory}},
+        "volumeMounts": [{"name": name, "mountPath": path} for name, path in mounts.items()],
+    }
+
+
+def _metadata() -> Object:
+    labels = {NAME_LABEL: POD_NAME, "app.kubernetes.io/part-of": "cascade-lab"}
+    return {"name": POD_NAME, "namespace": NAMESPACE, "labels": labels}
+
+
 def commands(layout: Layout) -> dict[str, list[str]]:
     """Return the command of each program."""
+    # HAProxy runs under the name by which the fault pause-proxy finds it.
     renamed = f"{layout.scratch}/{PROXY}"
+    proxy_config = f"{layout.config}/{proxy.CONFIG_FILE}"
+    proxy_script = f'ln -s "$(command -v haproxy)" {renamed}; exec {renamed} -db -f {proxy_config}'
     return {
-        "haproxy": ["sh", "-ec", f'ln -s "$(command -v haproxy)" {renamed}; exec {renamed} -db -f {layout.config}/{proxy.CONFIG_FILE}'],
+        "haproxy": ["sh", "-ec", proxy_script],
         "receiver": ["python3", "-m", server.__name__, f"{layout.config}/receiver.json"],
         "opensearch": ["sh", "-ec", _OPENSEARCH_SCRIPT.format(**asdict(layout))],
         "otel-collector": ["/otelcol-contrib", "--config", f"{layout.config}/collector.yaml"],
     }
 
 
-def config_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict[str, str]:
-    """Return the files of all programs by name; some have keys. `sources` has the addresses and ranges of each node."""
-    layout, ports = plan.layout, plan.layout.ports
-    servers = {"HAProxy": ports["health"]}
-    files = proxy.proxy_files(plan, sources)
-    if "opensearch" in plan.programs:
-        servers["OpenSearch"] = ports["opensearch"]
-        files |= {"opensearch.yml": json.dumps(_opensearch_config(layout)), "log4j2.properties": _OPENSEARCH_LOGGING}
-    if plan.otlp_outputs:
-        servers["the Collector"] = max(plan.collector_ports(sources).values())
-        files["collector.yaml"] = json.dumps(_collector_config(plan, list(sources)))
-    kinds: list[str] = [output.kind for _, output in plan.outputs]
-    settings = Settings(kinds, list(sources), layout.address, ports, servers, layout.faults, f"{layout.config}/{proxy.FAULTS_MAP}")
-    return files | {"receiver.json": json.dumps(asdict(settings))}
+def code_config_map() -> Object:
+    """Return the ConfigMap that brings the receiver's code, so that it has the lab's version."""
+    return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": _metadata(), "data": code_files()}
 
 
 def code_files() -> dict[str, str]:
-    """Return the receiver's source by file name. It comes with the pod, so that it always has the lab's version."""
-    return {file.name: file.read_text(encoding="utf-8") for file in resources.files(receiver).iterdir() if file.name.endswith(".py")}
+    """Return the receiver's source by file name."""
+    files = [file for file in resources.files(receiver).iterdir() if file.name.endswith(".py")]
+    return {file.name: file.read_text(encoding="utf-8") for file in files}
 
 
-def pod_of(plan: ServerPlan) -> Object:
-    """Return the pod. It mounts the Secret and the ConfigMap with its own name. A restart would lose lines, so there is none."""
+def config_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict[str, str]:
+    """Return the files of all programs by name. Some files hold private keys.
+
+    `sources` has the addresses and ranges from which each node's requests come.
+    """
     layout = plan.layout
-    code = f"{_CODE_FOLDER}/{receiver.__name__.replace('.', '/')}"
-    mounts = {"config": layout.config, "code": code, "scratch": layout.scratch, "faults": layout.faults}
-    containers = [
-        {
-            "name": program,
-            "image": IMAGES[program],
-            "imagePullPolicy": "Never",
-            "command": commands(layout)[program],
-            "workingDir": _CODE_FOLDER if program == "receiver" else layout.scratch,
-            "terminationMessagePolicy": "FallbackToLogsOnError",
-            "resources": {"requests": {"cpu": "100m", "memory": "384Mi" if program == "opensearch" else "32Mi"}},
-            "volumeMounts": [{"name": name, "mountPath": path} for name, path in mounts.items()],
-        }
-        for program in plan.programs
-    ]
-    spec = {
-        "nodeSelector": {"lab.role": "core"},
-        "restartPolicy": "Never",
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
-        "terminationGracePeriodSeconds": 1,
-        "securityContext": {"runAsUser": _USER, "runAsGroup": _USER},
-        "containers": containers,
-        "volumes": [
-            {"name": "config", "secret": {"secretName": POD_NAME}},
-            {"name": "code", "configMap": {"name": POD_NAME}},
-            {"name": "scratch", "emptyDir": {}},
-            {"name": "faults", "hostPath": {"path": layout.faults, "type": "DirectoryOrCreate"}},
-        ],
-    }
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata(), "spec": spec}
+    nodes = list(sources)
+    files = proxy.proxy_files(plan, sources)
+    server_ports = {"HAProxy": layout.ports["health"]}
 
+    if "opensearch" in plan.programs:
+        server_ports["OpenSearch"] = layout.ports["opensearch"]
+        files["opensearch.yml"] = json.dumps(_opensearch_config(layout))
+        files["log4j2.properties"] = _OPENSEARCH_LOGGING
+    if plan.otlp_outputs:
+        server_ports["the Collector"] = max(plan.collector_ports(nodes).values())
+        files["collector.yaml"] = json.dumps(_collector_config(plan, nodes))
 
-def metadata() -> Object:
-    """Return the metadata of the pod and of its ConfigMap."""
-    return {"name": POD_NAME, "namespace": NAMESPACE, "labels": {NAME_LABEL: POD_NAME, "app.kubernetes.io/part-of": "cascade-lab"}}
+    settings = Settings(
+        kinds=[output.kind for _, output in plan.outputs],
+        nodes=nodes,
+        address=layout.address,
+        ports=layout.ports,
+        servers=server_ports,
+        faults_folder=layout.faults,
+        faults_map=f"{layout.config}/{proxy.FAULTS_MAP}",
+    )
+    files["receiver.json"] = json.dumps(asdict(settings))
+    return files
 
 
 def _opensearch_config(layout: Layout) -> Object:
@@ -135,22 +177,29 @@ def _opensearch_config(layout: Layout) -> Object:
 
 
 def _collector_config(plan: ServerPlan, nodes: Sequence[str]) -> Object:
-    """Return a pipeline for each output and node, with the default limits. Without a queue, it acknowledges only what the receiver has."""
+    """Return a config with the default limits, and with pipelines for each output and node."""
     receivers: Object = {}
     exporters: Object = {"nop": {}}
     pipelines: Object = {}
     for (number, node), port in plan.collector_ports(nodes).items():
-        source, sink = f"otlp/{port}", f"otlp_http/{port}"
-        receivers[source] = {"protocols": {plan.otlp_outputs[number]: {"endpoint": f"{LOOPBACK}:{port}"}}}
+        source = f"otlp/{port}"
+        protocol = plan.otlp_outputs[number]
+        receivers[source] = {"protocols": {protocol: {"endpoint": f"{LOOPBACK}:{port}"}}}
+
+        sink = f"otlp_http/{port}"
         exporters[sink] = {
             "endpoint": f"http://{LOOPBACK}:{plan.layout.ports['receiver']}",
             "headers": {OUTPUT_HEADER: str(number), NODE_HEADER: node},
             "compression": "none",
             "timeout": "5m",
+            # Without a queue, the Collector acknowledges only what the lab's receiver has.
             "sending_queue": {"enabled": False},
             "retry_on_failure": {"enabled": False},
         }
+
         for signal, exporter in {"logs": sink, "metrics": "nop", "traces": "nop"}.items():
             pipelines[f"{signal}/{port}"] = {"receivers": [source], "exporters": [exporter]}
+
     telemetry = {"metrics": {"level": "none"}, "logs": {"level": "error"}}
-    return {"receivers": receivers, "exporters": exporters, "service": {"telemetry": telemetry, "pipelines": pipelines}}
+    service = {"telemetry": telemetry, "pipelines": pipelines}
+    return {"receivers": receivers, "exporters": exporters, "service": service}

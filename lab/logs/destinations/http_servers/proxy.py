@@ -1,27 +1,35 @@
-"""Writes HAProxy's config. It has a frontend for each address, so the port tells which output has sent a request."""
+"""Writes the config of HAProxy, which stands in front of all HTTP and gRPC servers.
+
+Each address of an output has its own frontend. For each request, the frontend looks up the sending
+node and that node's injected fault in two maps, checks the login, and passes the results on in
+headers. HAProxy rejects no valid request itself: the receiver does that, and so can count it.
+"""
 
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence
 
-from lab.logs.destinations.http_servers.plan import Frontend, ServerPlan
+from lab.logs.destinations.http_servers.plan import Frontend, Layout, ServerPlan
 from lab.logs.destinations.receiver.apis import GRPC_MESSAGE_BYTES_MAX
-from lab.logs.destinations.receiver.observations import UNKNOWN_NODE
-from lab.logs.destinations.receiver.server import (
+from lab.logs.destinations.receiver.settings import (
     FAULT_HEADER,
     LOOPBACK,
     NO_FAULT,
     NODE_HEADER,
     OUTPUT_HEADER,
-    STATUSES,
+    STATUS_BY_FAULT,
     TOO_LARGE,
+    UNKNOWN_NODE,
     WRONG_LOGIN,
 )
 
-CONFIG_FILE, FAULTS_MAP = "haproxy.cfg", "faults.map"
+CONFIG_FILE = "haproxy.cfg"
+FAULTS_MAP = "faults.map"
+_NODES_MAP = "nodes.map"
 
-# The proxy never repeats a request and outwaits every scenario, so that all retries and time-outs are the shipper's own.
-# Each Fluent Bit can keep over 100 idle connections, and one that the proxy has not accepted hangs. Requests therefore queue instead.
-_COMMON = """\
+# The proxy never repeats a request and outwaits every scenario, so that all retries and time-outs
+# are the shipper's own. Each Fluent Bit can keep over 100 idle connections, and one that the proxy
+# has not accepted hangs. So the proxy accepts many connections, and requests queue instead.
+_COMMON_SECTIONS = """\
 global
   maxconn 8000
   no strict-limits
@@ -40,65 +48,134 @@ frontend health
 backend receiver
   server receiver {loopback}:{receiver} maxconn 64
 """
+_IS_REJECTED = f"{{ var(txn.fault) -m str {' '.join([*STATUS_BY_FAULT, TOO_LARGE])} }}"
+"""This condition of HAProxy holds if the receiver will reject the whole request."""
 
 
 def proxy_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict[str, str]:
-    """Return the config with its maps and certificates, by file name. `sources` has the addresses and ranges of each node."""
-    layout = plan.layout
-    lines = [_COMMON.format(loopback=LOOPBACK, address=layout.address, **layout.ports)]
-    for (number, node), port in plan.collector_ports(sources).items():
-        server = f"server collector {LOOPBACK}:{port}{' proto h2' if plan.otlp_outputs[number] == 'grpc' else ''}"
-        lines.append(f"backend collector{number}-{node}\n  {server}\n")
-    lines += ("\n  ".join(_frontend(plan, frontend)) + "\n" for frontend in plan.frontends)
+    """Return the config with its maps and certificates, by file name.
+
+    `sources` has the addresses and ranges from which each node's requests come.
+    """
+    node_lines = []
+    for node, addresses in sources.items():
+        node_lines += [f"{address} {node}\n" for address in addresses]
     files = {
-        CONFIG_FILE: "".join(lines),
-        "nodes.map": "".join(f"{source} {node}\n" for node, own in sources.items() for source in own),
+        CONFIG_FILE: "".join(_config_sections(plan, list(sources))),
+        _NODES_MAP: "".join(node_lines),
         FAULTS_MAP: "".join(f"{node} {NO_FAULT}\n" for node in sources),
     }
+
     for number, (deployment, _) in enumerate(plan.outputs):
         if pem := deployment.certificate:
-            files |= {f"server{number}.pem": f"{pem.certificate.strip()}\n{pem.key.strip()}\n", f"ca{number}.pem": pem.ca}
+            files[f"server{number}.pem"] = f"{pem.certificate.strip()}\n{pem.key.strip()}\n"
+            files[f"ca{number}.pem"] = pem.ca
     return files
 
 
-def _frontend(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
-    layout, number, address = plan.layout, frontend.output, frontend.address
-    kind, otlp = plan.outputs[number][1].kind, plan.otlp_outputs.get(number)
-    tls = f" ssl crt {layout.config}/server{number}.pem alpn {'h2,' if otlp else ''}http/1.1" if address.tls else ""
-    verify = f" ca-file {layout.config}/ca{number}.pem verify required" if address.tls and address.client_certificate else ""
+def _config_sections(plan: ServerPlan, nodes: Sequence[str]) -> Iterator[str]:
+    layout = plan.layout
+    yield _COMMON_SECTIONS.format(loopback=LOOPBACK, address=layout.address, **layout.ports)
+
+    for (number, node), port in plan.collector_ports(nodes).items():
+        server = f"server collector {LOOPBACK}:{port}"
+        if plan.otlp_outputs[number] == "grpc":
+            server += " proto h2"
+        yield f"backend collector{number}-{node}\n  {server}\n"
+
+    for frontend in plan.frontends:
+        yield "\n  ".join(_frontend_lines(plan, frontend)) + "\n"
+
+
+def _frontend_lines(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
+    number = frontend.output
+    kind = plan.outputs[number].output.kind
+    is_otlp = number in plan.otlp_outputs
+
     yield f"frontend port{frontend.port}"
-    yield f"bind {layout.address}:{frontend.port}{tls}{verify}"
-    # The log has only the rejections that the receiver does not see: failed handshakes, invalid requests, and those of the Collector.
-    yield f"log {LOOPBACK}:{layout.ports['log']} format raw local0 info"
-    yield "option dontlognull"
-    hint = "TLS reports: %[fc_err_str] %[ssl_fc_err_str]" if address.tls else "the lab serves this address without TLS"
-    yield f'error-log-format "{number} - - a connection brought no valid HTTP request; {hint}"'
-    yield f'log-format "{number} %[var(txn.node)] %[var(txn.grpc)] %HM %HP got the status %ST %[var(txn.message)]"'
-    yield "http-request set-log-level silent"
-    yield f"http-request set-var(txn.node) src,map_ip({layout.config}/nodes.map,{UNKNOWN_NODE})"
-    yield f"http-request set-var(txn.fault) var(txn.node),map({layout.config}/{FAULTS_MAP},{NO_FAULT})"
-    if address.login:
-        # A hash needs no quoting, whatever characters the password has. Splunk's health check needs no token.
-        name, digest = address.login[0], hashlib.sha256(address.login[1].strip().encode()).hexdigest().upper()
-        exempt = " || METH_GET" if kind == "splunk" else ""
-        yield f"http-request set-var(txn.fault) str({WRONG_LOGIN}) unless {{ req.fhdr({name}),sha2(256),hex -m str {digest} }}{exempt}"
-    is_rejected = f"{{ var(txn.fault) -m str {' '.join([*STATUSES, TOO_LARGE])} }}"
-    if otlp == "grpc":
-        # The Collector resets the stream of a message whose stated length is too large, and HAProxy then often loses its answer.
-        # The receiver gives the same answer after the upload. The Collector still rejects what is too large after decompression.
-        yield "http-request wait-for-body time 1h at-least 5"
-        is_too_large = f"{{ req.body,bytes(1,4),hex,hex2i gt {GRPC_MESSAGE_BYTES_MAX} }}"
-        yield f"http-request set-var(txn.fault) str({TOO_LARGE}) if {is_too_large} !{is_rejected}"
+    yield _bind_line(plan.layout, frontend, offers_http2=is_otlp)
+    yield from _log_lines(plan.layout, frontend)
+
+    nodes_map = f"{plan.layout.config}/{_NODES_MAP}"
+    faults_map = f"{plan.layout.config}/{FAULTS_MAP}"
+    yield f"http-request set-var(txn.node) src,map_ip({nodes_map},{UNKNOWN_NODE})"
+    yield f"http-request set-var(txn.fault) var(txn.node),map({faults_map},{NO_FAULT})"
+    if frontend.address.login:
+        # Splunk's health check needs no token.
+        yield _login_check(*frontend.address.login, exempts_get=kind == "splunk")
+    if kind == "otlp-grpc":
+        yield from _grpc_size_check()
+
     yield f"http-request set-header {OUTPUT_HEADER} {number}"
     yield f"http-request set-header {NODE_HEADER} %[var(txn.node)]"
     yield f"http-request set-header {FAULT_HEADER} %[var(txn.fault)]"
-    if otlp == "http":  # The team's server may have any path.
+
+    if kind == "otlp-http":
+        # The team's server may have any path, but the Collector has only the standard ones.
         for signal in ("metrics", "traces"):
             yield f"http-request set-path /v1/{signal} if {{ path_end /v1/{signal} }}"
         yield "http-request set-path /v1/logs unless { path /v1/metrics /v1/traces }"
-    if otlp:
-        yield "http-response set-var(txn.grpc) res.hdr(grpc-status)"
-        yield "http-response set-var(txn.message) res.fhdr(grpc-message)"
-        yield f"http-response set-log-level info if !{is_rejected} {{ status ge 400 }} || !{is_rejected} {{ var(txn.grpc) -m int gt 0 }}"
-        yield f"use_backend collector{number}-%[var(txn.node)] unless {is_rejected}"
+    if is_otlp:
+        yield from _collector_lines(number)
     yield "default_backend receiver"
+
+
+def _bind_line(layout: Layout, frontend: Frontend, *, offers_http2: bool) -> str:
+    line = f"bind {layout.address}:{frontend.port}"
+    if frontend.address.tls:
+        protocols = "h2,http/1.1" if offers_http2 else "http/1.1"
+        line += f" ssl crt {layout.config}/server{frontend.output}.pem alpn {protocols}"
+        if frontend.address.client_certificate:
+            line += f" ca-file {layout.config}/ca{frontend.output}.pem verify required"
+    return line
+
+
+def _log_lines(layout: Layout, frontend: Frontend) -> Iterator[str]:
+    """Log only the rejections that the receiver does not see, in the format that it parses.
+
+    These are failed handshakes, invalid requests, and the rejections of the Collector.
+    """
+    number = frontend.output
+    if frontend.address.tls:
+        hint = "TLS reports: %[fc_err_str] %[ssl_fc_err_str]"
+    else:
+        hint = "the lab serves this address without TLS"
+    description = "%HM %HP got the status %ST %[var(txn.message)]"
+
+    yield f"log {LOOPBACK}:{layout.ports['log']} format raw local0 info"
+    yield "option dontlognull"
+    yield f'error-log-format "{number} - - a connection brought no valid HTTP request; {hint}"'
+    yield f'log-format "{number} %[var(txn.node)] %[var(txn.grpc)] {description}"'
+    yield "http-request set-log-level silent"
+
+
+def _login_check(header: str, value: str, *, exempts_get: bool) -> str:
+    # A hash needs no quoting, whatever characters the password has.
+    digest = hashlib.sha256(value.strip().encode()).hexdigest().upper()
+    is_allowed = f"{{ req.fhdr({header}),sha2(256),hex -m str {digest} }}"
+    if exempts_get:
+        is_allowed += " || METH_GET"
+    return f"http-request set-var(txn.fault) str({WRONG_LOGIN}) unless {is_allowed}"
+
+
+def _grpc_size_check() -> Iterator[str]:
+    """Send a gRPC message whose stated length is too large to the receiver.
+
+    The Collector would reset the stream, and HAProxy then often loses its answer. The receiver
+    gives the same answer after the upload. The Collector still rejects what is too large after
+    decompression.
+    """
+    # A message starts with one byte of flags and four bytes of length.
+    is_too_large = f"{{ req.body,bytes(1,4),hex,hex2i gt {GRPC_MESSAGE_BYTES_MAX} }}"
+    yield "http-request wait-for-body time 1h at-least 5"
+    yield f"http-request set-var(txn.fault) str({TOO_LARGE}) if {is_too_large} !{_IS_REJECTED}"
+
+
+def _collector_lines(number: int) -> Iterator[str]:
+    """Send the requests without a fault to the Collector, and log those that it rejects."""
+    http_failed = f"!{_IS_REJECTED} {{ status ge 400 }}"
+    grpc_failed = f"!{_IS_REJECTED} {{ var(txn.grpc) -m int gt 0 }}"
+    yield "http-response set-var(txn.grpc) res.hdr(grpc-status)"
+    yield "http-response set-var(txn.message) res.fhdr(grpc-message)"
+    yield f"http-response set-log-level info if {http_failed} || {grpc_failed}"
+    yield f"use_backend collector{number}-%[var(txn.node)] unless {_IS_REJECTED}"

@@ -1,4 +1,8 @@
-"""Counts the lines in the shippers' topics, each output by itself."""
+"""Counts the lines in the shippers' topics.
+
+Each output is counted by itself, because a second output could otherwise hide the loss of the
+first. One `TopicFollower` reads all topics, and treats each output as a shipper of its own.
+"""
 
 from collections.abc import Mapping, Sequence
 
@@ -9,26 +13,39 @@ from lab.core.cluster import Cluster
 from lab.core.errors import Unavailable
 from lab.faults.fault import Fault
 from lab.faults.pause_broker import WITNESS_TIMEOUT_S, PauseBroker
-from lab.logs.arrivals import TopicFollower
-from lab.logs.deployment import Deployment
+from lab.logs.arrivals import LineArrivals, TopicFollower
+from lab.logs.deployment import Deployment, Output
 from lab.logs.table import Shipper
 from lab.logs.topics import topic_pattern
 
-_retried = retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True)
+_retried = retry(
+    retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True
+)
 
 
 class KafkaDestination:
-    """Implements `Destination` and `Recreatable` for the Kafka outputs of these deployments."""
+    """Implements `Destination` and `Recreatable` for the Kafka outputs of some deployments."""
 
     title = "Kafka"
 
-    def __init__(self, cluster: Cluster, reader: TopicReader, deployments: Sequence[Deployment]) -> None:
-        keys = {one.name: {output: f"{one.name}/{output.title}" for output in one.outputs if output.kind == "kafka"} for one in deployments}
-        patterns = {key: list(map(topic_pattern, output.topics)) for own in keys.values() for output, key in own.items()}
+    def __init__(
+        self, cluster: Cluster, reader: TopicReader, deployments: Sequence[Deployment]
+    ) -> None:
         self._cluster = cluster
         self._reader = reader
-        self._follower = TopicFollower([Shipper(key) for key in patterns], reader, cluster.clock, patterns, sized=True)
-        self.arrivals = {name: {output: self._follower.arrivals[key] for output, key in own.items()} for name, own in keys.items() if own}
+
+        patterns = {}
+        for deployment in deployments:
+            for output in _kafka_outputs(deployment):
+                patterns[_key(deployment, output)] = list(map(topic_pattern, output.topics))
+        shippers = [Shipper(key) for key in patterns]
+        self._follower = TopicFollower(shippers, reader, cluster.clock, patterns, sized=True)
+
+        self.arrivals: dict[str, dict[Output, LineArrivals]] = {}
+        for deployment in deployments:
+            for output in _kafka_outputs(deployment):
+                lines = self._follower.arrivals[_key(deployment, output)]
+                self.arrivals.setdefault(deployment.name, {})[output] = lines
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
         """Read all topics to their ends."""
@@ -36,23 +53,27 @@ class KafkaDestination:
         self._follower.poll(timeout_s)
 
     def freeze(self) -> Fault:
-        """Return the fault that freezes the broker."""
         return PauseBroker(fault="pause-broker")
 
     def answers(self) -> bool:
-        """Return whether the broker answers."""
         return self._cluster.broker_answers(WITNESS_TIMEOUT_S)
 
     @_retried
     def topic_ids(self) -> dict[str, str]:
-        """Return the id of each of the shippers' topics that exists."""
         return {partition.topic: partition.topic_id for _, partition in self._follower.partitions()}
 
     def delete_topics(self, names: Sequence[str]) -> None:
-        """Delete these topics."""
         self._reader.delete_topics(names)
 
     @_retried
     def create_topics(self, names: Sequence[str]) -> None:
-        """Create these topics, unless a shipper has already made Kafka do so."""
         self._reader.create_topics(names, FETCH_TIMEOUT_S)
+
+
+def _kafka_outputs(deployment: Deployment) -> list[Output]:
+    return [output for output in deployment.outputs if output.kind == "kafka"]
+
+
+def _key(deployment: Deployment, output: Output) -> str:
+    """Return the name by which the follower knows an output, such as "fluent-bit/logs"."""
+    return f"{deployment.name}/{output.title}"

@@ -1,4 +1,8 @@
-"""Restarts the lab's Kafka with the listeners, users and topics that the shippers expect."""
+"""Restarts the lab's Kafka with the listeners, users and topics that the shippers expect.
+
+Kafka reads its listeners from a Secret, but only when it starts. So the installer writes that
+Secret and deletes Kafka's pod, which the StatefulSet then replaces.
+"""
 
 from collections.abc import Sequence
 from contextlib import closing
@@ -23,49 +27,72 @@ _KAFKA_PODS = label_selector("kafka")
 
 
 def uses_kafka(deployments: Sequence[Deployment]) -> bool:
-    """Return whether any of the shippers writes to Kafka."""
-    return any(one.brokers or any(output.kind == "kafka" for output in one.outputs) for one in deployments)
+    """Return whether any of the shippers connects to Kafka."""
+    for deployment in deployments:
+        if deployment.brokers or any(output.kind == "kafka" for output in deployment.outputs):
+            return True
+    return False
 
 
 class KafkaInstaller:
-    """Implements `Installer` for the Kafka outputs of these deployments."""
+    """Implements `Installer` for the Kafka outputs of some deployments."""
 
     object_names = (_LISTENERS_SECRET,)
 
     def __init__(self, deployments: Sequence[Deployment]) -> None:
         self._plan = listeners.plan_brokers(deployments)
-        self._topics = sorted({topic for deployment in deployments for topic in deployment.topic_names})
-        self._outdated_uids: set[str] = set()
         self.routes = self._plan.routes
+        self._outdated_uids: set[str] = set()
 
-    def start(self, cluster: Target, kube: Kube) -> None:  # noqa: ARG002  # `Installer` requires it.
+        self._topics: set[str] = set()
+        for deployment in deployments:
+            self._topics.update(deployment.topic_names)
+
+    def start(self, cluster: Target, kube: Kube) -> None:  # noqa: ARG002  # `Installer` has it.
         """Store the listeners, and delete Kafka's pod."""
-        kube.apply_secret(listeners.SECRET_NAME, {name: SecretStr(text) for name, text in listeners.secret_files(self._plan).items()})
+        files = listeners.secret_files(self._plan)
+        secrets = {name: SecretStr(text) for name, text in files.items()}
+        kube.apply_secret(listeners.SECRET_NAME, secrets)
+
         self._outdated_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS)}
         kube.delete_pods(_KAFKA_PODS)
 
     def wait_until_ready(self, progress: Progress, cluster: Target, kube: Kube) -> None:
         """Wait until a new pod of Kafka answers, and add the users and topics."""
-        spec = kube.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/kafka")["spec"]
-        secrets = [volume.get("secret", {}).get("secretName") for volume in spec["template"]["spec"]["volumes"]]
-        if not spec["replicas"] or listeners.SECRET_NAME not in secrets:
-            raise Refused("add listeners to Kafka", "the cluster runs no Kafka, or that of an earlier version", "lab down && lab up")
-
-        def check() -> str | None:
-            if not any(is_ready(pod) and pod["metadata"]["uid"] not in self._outdated_uids for pod in kube.pods(_KAFKA_PODS)):
-                return "its pod is not ready"
-            return None if cluster.broker_answers(2.0) else "no answer yet"
+        _require_current_kafka(kube)
 
         with progress.step("Starting Kafka with the shipper's listeners", KAFKA_TIMEOUT_S):
-            if problem := poll_cluster(cluster, check, KAFKA_TIMEOUT_S):
-                raise TimedOut(f"after {KAFKA_TIMEOUT_S:.0f} s waiting for Kafka", problem, "lab status; to start over: lab down && lab up")
+            problem = poll_cluster(cluster, lambda: self._problem(cluster, kube), KAFKA_TIMEOUT_S)
+            if problem:
+                advice = "lab status; to start over: lab down && lab up"
+                raise TimedOut(f"after {KAFKA_TIMEOUT_S:.0f} s waiting for Kafka", problem, advice)
+
         with closing(Broker(cluster.clock, port=cluster.endpoints.kafka)) as broker:
             for login in self._plan.scram_logins:
-                broker.add_scram_user(login.mechanism, login.user, login.password, REQUEST_TIMEOUT_S)
-            broker.create_topics(self._topics, REQUEST_TIMEOUT_S)
+                broker.add_scram_user(
+                    login.mechanism, login.user, login.password, REQUEST_TIMEOUT_S
+                )
+            broker.create_topics(sorted(self._topics), REQUEST_TIMEOUT_S)
+
+    def _problem(self, cluster: Target, kube: Kube) -> str | None:
+        """Say why the new Kafka cannot be used yet, or return None."""
+        ready_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS) if is_ready(pod)}
+        if not ready_uids - self._outdated_uids:
+            return "its pod is not ready"
+        return None if cluster.broker_answers(2.0) else "no answer yet"
+
+
+def _require_current_kafka(kube: Kube) -> None:
+    """Refuse a cluster whose Kafka is turned off, or does not mount the listeners' Secret."""
+    spec = kube.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/kafka")["spec"]
+    volumes = spec["template"]["spec"]["volumes"]
+    mounted_secrets = [volume.get("secret", {}).get("secretName") for volume in volumes]
+    if not spec["replicas"] or listeners.SECRET_NAME not in mounted_secrets:
+        cause = "the cluster runs no Kafka, or that of an earlier version"
+        raise Refused("add listeners to Kafka", cause, "lab down && lab up")
 
 
 def restart_if_changed(kube: Kube, removed: Sequence[ObjectName]) -> None:
-    """Give Kafka a new pod without listeners, users and topics, if the removed installation has used it."""
+    """Give Kafka a new pod without listeners, users and topics, if an installation has used it."""
     if _LISTENERS_SECRET in removed:
         kube.delete_pods(_KAFKA_PODS)

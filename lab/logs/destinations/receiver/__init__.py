@@ -1,4 +1,5 @@
-"""Runs in the servers' pod, where it takes or forwards the shippers' requests and keeps their lines until the lab reads them.
+"""Takes the shippers' requests in the servers' pod, and keeps their lines for the lab.
 
-Its image has only Python and cramjam, so it imports nothing else from the lab. `server.py` is the program.
+`server.py` is the program. Its image has only Python and cramjam, and the pod gets only the files
+of this folder, without subfolders. So this package imports nothing else from the lab.
 """

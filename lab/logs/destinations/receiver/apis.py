@@ -1,14 +1,25 @@
-"""Takes the requests of the APIs that need no state: Splunk's HTTP Event Collector, JSON over HTTP, and the Collector's exporter."""
+"""Answers the requests of the APIs that need no state.
 
-from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, json_values, protobuf_children, to_json
+These are JSON over HTTP, Splunk's HTTP Event Collector, and OTLP as the lab's Collector forwards
+it. Each function splits a request into its records.
+"""
+
+from lab.logs.destinations.receiver import protobuf
+from lab.logs.destinations.receiver.decoding import json_values
+from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
 
 GRPC_MESSAGE_BYTES_MAX = 4 * 2**20
 """This is the default of gRPC, and so of the Collector."""
 GRPC_RESOURCE_EXHAUSTED = 8
 
+# These are the numbers of the nested protobuf fields in an OTLP request.
+_RESOURCE_LOGS = 1
+_SCOPE_LOGS = 2
+_LOG_RECORDS = 2
 
-def take_json(request: Request) -> Answer:
-    """Take JSON values, or else lines of text, at any path. The team's server is unknown, so no format is rejected."""
+
+def answer_json(request: Request) -> Answer:
+    """Take JSON values, or else lines of text. The team's server is unknown, so nothing fails."""
     try:
         records = [to_json(value) for value in json_values(request.body)]
     except BadRequest:
@@ -16,46 +27,61 @@ def take_json(request: Request) -> Answer:
     return Answer(200, b"{}", records)
 
 
-def take_splunk(request: Request) -> Answer:
-    """Take events or raw lines. As in Splunk, the events before an invalid one are kept, and the answer has its position."""
+def answer_splunk(request: Request) -> Answer:
+    """Take events or raw lines, and answer with Splunk's own texts and codes."""
     if request.method in ("GET", "HEAD", "OPTIONS"):
-        return _splunk_answer(200, "HEC is healthy", 17, [])
+        return Answer(200, to_json({"text": "HEC is healthy", "code": 17}))
     if request.path.rstrip("/").endswith("/ack"):
-        return _splunk_answer(400, "ACK is disabled", 14, [])
+        return Answer(400, to_json({"text": "ACK is disabled", "code": 14}))
     if not request.body.strip():
-        return _splunk_answer(400, "No data", 5, [])
+        return Answer(400, to_json({"text": "No data", "code": 5}))
     if "/raw" in request.path:
-        return _splunk_answer(200, "Success", 0, request.body.splitlines())
-    return _take_events(request.body)
+        return _splunk_success(request.body.splitlines())
+    return _answer_splunk_events(request.body)
 
 
-def _take_events(body: bytes) -> Answer:
+def _answer_splunk_events(body: bytes) -> Answer:
     records: list[bytes] = []
     try:
         for event in json_values(body):
-            if not isinstance(event, dict) or not event.keys() & {"event", "fields"}:  # A metric has only fields.
-                return _splunk_answer(400, "Event field is required", 12, records)
+            # A metric has only fields.
+            if not isinstance(event, dict) or not event.keys() & {"event", "fields"}:
+                return _invalid_event("Event field is required", 12, records)
             if event.get("event") == "":
-                return _splunk_answer(400, "Event field cannot be blank", 13, records)
+                return _invalid_event("Event field cannot be blank", 13, records)
             records.append(to_json(event))
     except BadRequest:
-        return _splunk_answer(400, "Invalid data format", 6, records)
-    return _splunk_answer(200, "Success", 0, records)
+        return _invalid_event("Invalid data format", 6, records)
+    return _splunk_success(records)
 
 
-def _splunk_answer(status: int, text: str, code: int, records: list[bytes]) -> Answer:
-    position = {"invalid-event-number": len(records)} if code in (6, 12, 13) else {}
-    return Answer(status, to_json({"text": text, "code": code, **position}), records)
+def _splunk_success(records: list[bytes]) -> Answer:
+    return Answer(200, to_json({"text": "Success", "code": 0}), records)
+
+
+def _invalid_event(text: str, code: int, earlier_records: list[bytes]) -> Answer:
+    """Keep the events before an invalid one, and name its position, as Splunk does."""
+    body = {"text": text, "code": code, "invalid-event-number": len(earlier_records)}
+    return Answer(400, to_json(body), earlier_records)
+
+
+def answer_otlp(request: Request) -> Answer:
+    """Take the records that the lab's Collector forwards before it answers the shipper."""
+    records = []
+    for resource in protobuf.children(request.body, _RESOURCE_LOGS):
+        for scope in protobuf.children(resource, _SCOPE_LOGS):
+            records += protobuf.children(scope, _LOG_RECORDS)
+    return Answer(200, b"", records, content_type="application/x-protobuf")
 
 
 def reject_grpc_message(request: Request) -> Answer:
     """Answer as the Collector does to a message that is too large as it was sent."""
-    message = f"grpc: received message larger than max ({int.from_bytes(request.body[1:5])} vs. {GRPC_MESSAGE_BYTES_MAX})"
-    headers = {"grpc-status": str(GRPC_RESOURCE_EXHAUSTED), "grpc-message": message}
-    return Answer(200, rejected={"batch-size": 1}, content_type="application/grpc", headers=headers, error=message)
-
-
-def take_otlp(request: Request) -> Answer:
-    """Take the log records that the lab's Collector has accepted. It answers the shipper only after this answer."""
-    scopes = (scope for resource in protobuf_children(request.body, 1) for scope in protobuf_children(resource, 2))
-    return Answer(200, b"", [record for scope in scopes for record in protobuf_children(scope, 2)], content_type="application/x-protobuf")
+    stated_bytes = int.from_bytes(request.body[1:5])
+    error = f"grpc: received message larger than max ({stated_bytes} vs. {GRPC_MESSAGE_BYTES_MAX})"
+    return Answer(
+        200,  # gRPC reports its errors in headers.
+        rejected={"batch-size": 1},
+        content_type="application/grpc",
+        headers={"grpc-status": str(GRPC_RESOURCE_EXHAUSTED), "grpc-message": error},
+        error=error,
+    )

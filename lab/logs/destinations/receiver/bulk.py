@@ -1,4 +1,9 @@
-"""Serves an Elasticsearch or OpenSearch output. Documents go to the real OpenSearch, and setup requests get mock answers."""
+"""Serves an Elasticsearch or OpenSearch output.
+
+Documents go to the real OpenSearch, and a client's setup requests get mock answers. A bulk request
+has many *items*, each of which succeeds or fails by itself. This module lets some items fail on
+purpose, and puts their errors between OpenSearch's results for the others.
+"""
 
 import itertools
 import json
@@ -7,73 +12,125 @@ from collections.abc import Iterator
 from typing import Any
 from urllib.parse import unquote
 
-from lab.logs.destinations.receiver.bulk_writer import Item
+from lab.logs.destinations.receiver.bulk_writer import Item, Results
 from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
 from lab.logs.destinations.receiver.observations import LINE_ID
 from lab.logs.destinations.receiver.opensearch import OpenSearch
 
-_VERSION = {"number": "9.5.0", "distribution": "opensearch", "build_flavor": "default"}
+REJECTED_TEXT = "the server rejects this line every time."
+"""A document with this text fails like one with a mapping conflict, whatever its fields are."""
+_REJECTED_BYTES = REJECTED_TEXT.encode()
+
+_MAPPING_CONFLICT = {
+    "status": 400,
+    "error": {
+        "type": "mapper_parsing_exception",
+        "reason": "failed to parse a field of the document",
+    },
+}
+_QUEUE_FULL = {
+    "status": 429,
+    "error": {
+        "type": "es_rejected_execution_exception",
+        "reason": "rejected execution: the write queue is full",
+    },
+}
 _SETUP_ANSWERS: dict[str, Any] = {
-    # Elastic's clients check the number and the tagline, and OpenSearch's clients check the distribution.
-    "": {"name": "lab", "cluster_name": "lab", "cluster_uuid": "lab", "version": _VERSION, "tagline": "You Know, for Search"},
+    # Elastic's clients check the number and the tagline, and OpenSearch's check the distribution.
+    "": {
+        "name": "lab",
+        "cluster_name": "lab",
+        "cluster_uuid": "lab",
+        "version": {"number": "9.5.0", "distribution": "opensearch", "build_flavor": "default"},
+        "tagline": "You Know, for Search",
+    },
     "_cluster": {"cluster_name": "lab", "status": "green"},
     "_license": {"license": {"uid": "lab", "type": "basic", "status": "active"}},
     "_xpack": {"features": {"ilm": {"available": True, "enabled": True}}},
 }
-_WITHHELD = {"status": 429, "error": {"type": "es_rejected_execution_exception", "reason": "rejected execution: the write queue is full"}}
-REJECTED_TEXT = "the server rejects this line every time."
-"""A document with this text fails like one with a mapping conflict, whichever fields the shipper makes of a line."""
-_REJECTED = {"status": 400, "error": {"type": "mapper_parsing_exception", "reason": "failed to parse a field of the document"}}
+"""This has the mock answers by the first part of the path."""
 _ACTIONS = ("index", "create", "update", "delete")
 _KEPT_PARAMETERS = ("_index", "_id")
-"""The others name things that only the team's server has, such as a pipeline, or that only some versions take, such as a mapping type."""
+"""An item's other parameters name things that only the team's server has, such as a pipeline, or
+that only some versions take, such as a mapping type."""
 
 
 class BulkApi:
-    """Serves the output with this number."""
+    """Serves the output with a given number."""
 
     def __init__(self, opensearch: OpenSearch, output: int) -> None:
         self._opensearch = opensearch
         self._output = output
-        self._turns: defaultdict[str, Iterator[bool]] = defaultdict(lambda: itertools.cycle((True, False)))
+        self._rejection_turns: defaultdict[str, Iterator[bool]] = defaultdict(
+            lambda: itertools.cycle((True, False))
+        )
 
     def answer(self, request: Request, *, reject_every_second: bool = False) -> Answer:
-        """Answer a request. With `reject_every_second`, every second item from the node fails with 429 and is not stored."""
+        """Answer a request. With `reject_every_second`, half of the node's items fail with 429."""
         parts = [unquote(part) for part in request.path.split("/") if part]
-        if request.method in ("POST", "PUT") and parts[-1:] == ["_bulk"]:
-            items = list(_parse_bulk(request.body, parts[0] if parts[1:] else ""))
-            results, rejected = self._write(items, request.node, reject_every_second=reject_every_second)
-            errors = any("error" in result for item in results for result in item.values())
-            body = to_json({"took": 1, "errors": errors, "items": results})
-            return Answer(200, body, rejected=rejected, error=_first_error(items, results) if errors else "")
-        if request.method in ("POST", "PUT") and _is_document_path(parts):
-            parameters = dict(zip(_KEPT_PARAMETERS, parts[::2], strict=False))
-            item = Item("create" if parts[1] == "_create" else "index", parameters, request.body.replace(b"\n", b" "))
-            results, rejected = self._write([item], request.node, reject_every_second=reject_every_second)
-            return Answer(results[0][item.action]["status"], to_json(results[0][item.action]), rejected=rejected)
-        return Answer(200, to_json(_SETUP_ANSWERS.get("".join(parts[:1]), {"acknowledged": True})))
+        is_write = request.method in ("POST", "PUT")
 
-    def _write(self, items: list[Item], node: str, *, reject_every_second: bool) -> tuple[list[dict[str, Any]], Counter[str]]:
+        if is_write and parts[-1:] == ["_bulk"]:
+            default_index = parts[0] if len(parts) > 1 else ""
+            items = list(_parse_bulk(request.body, default_index))
+            results, rejected = self._write(items, request.node, reject_every_second)
+            has_errors = any(_errors(results))
+            body = to_json({"took": 1, "errors": has_errors, "items": results})
+            error = _first_error(items, results) if has_errors else ""
+            return Answer(200, body, rejected=rejected, error=error)
+
+        if is_write and _is_document_path(parts):
+            item = _single_item(parts, request.body)
+            results, rejected = self._write([item], request.node, reject_every_second)
+            result = results[0][item.action]
+            return Answer(result["status"], to_json(result), rejected=rejected)
+
+        endpoint = parts[0] if parts else ""
+        return Answer(200, to_json(_SETUP_ANSWERS.get(endpoint, {"acknowledged": True})))
+
+    def _write(
+        self, items: list[Item], node: str, reject_every_second: bool
+    ) -> tuple[Results, Counter[str]]:
         """Return the result of each item, and the number of rejected items by reason."""
         if not items:
             raise BadRequest("the request has no items")
-        marker = REJECTED_TEXT.encode()
-        failures = [
-            _WITHHELD if reject_every_second and next(self._turns[node]) else _REJECTED if marker in item.source else None for item in items
+
+        failures: list[dict[str, Any] | None] = []
+        accepted = []
+        for item in items:
+            if reject_every_second and next(self._rejection_turns[node]):
+                failures.append(_QUEUE_FULL)
+            elif _REJECTED_BYTES in item.source:
+                failures.append(_MAPPING_CONFLICT)
+            else:
+                failures.append(None)
+                accepted.append(item)
+        real_results = self._opensearch.write(self._output, accepted)
+
+        rejected: Counter[str] = Counter()
+        rejected["bulk-items"] = failures.count(_QUEUE_FULL)
+        rejected["rejected-line"] = failures.count(_MAPPING_CONFLICT)
+        rejected["field-type"] = sum("mapper" in error for error in _errors(real_results))
+
+        remaining = iter(real_results)
+        results = [
+            {item.action: item.parameters | failure} if failure else next(remaining)
+            for item, failure in zip(items, failures, strict=True)
         ]
-        stored = self._opensearch.write(self._output, [item for item, failure in zip(items, failures, strict=True) if not failure])
-        errors = (str(result["error"]) for item in stored for result in item.values() if "error" in result)
-        rejected = Counter({"bulk-items": failures.count(_WITHHELD), "rejected-line": failures.count(_REJECTED)})
-        rejected["field-type"] = sum("mapper" in error for error in errors)
-        rest = iter(stored)
-        pairs = zip(items, failures, strict=True)
-        return [{item.action: item.parameters | failure} if failure else next(rest) for item, failure in pairs], rejected
+        return results, rejected
 
 
-def _first_error(items: list[Item], results: list[dict[str, Any]]) -> str:
-    """Return the error of the first rejected item with a writer's line. The errors of other pods' logs do not explain a missing line."""
-    for item, answered in zip(items, results, strict=True):
-        result = answered[item.action]
+def _errors(results: Results) -> Iterator[str]:
+    for result_by_action in results:
+        for result in result_by_action.values():
+            if "error" in result:
+                yield str(result["error"])
+
+
+def _first_error(items: list[Item], results: Results) -> str:
+    """Describe the first rejected item with a writer's line. Other logs explain no missing line."""
+    for item, result_by_action in zip(items, results, strict=True):
+        result = result_by_action[item.action]
         if "error" in result and LINE_ID.search(item.source):
             return f"an item has the status {result['status']}: {json.dumps(result['error'])}"
     return ""
@@ -81,20 +138,39 @@ def _first_error(items: list[Item], results: list[dict[str, Any]]) -> str:
 
 def _is_document_path(parts: list[str]) -> bool:
     """Return whether a path is INDEX/TYPE or INDEX/TYPE/ID."""
-    return len(parts) in (2, 3) and not parts[0].startswith("_") and (parts[1] in ("_doc", "_create") or not parts[1].startswith("_"))
+    if len(parts) not in (2, 3) or parts[0].startswith("_"):
+        return False
+    return parts[1] in ("_doc", "_create") or not parts[1].startswith("_")
+
+
+def _single_item(parts: list[str], document: bytes) -> Item:
+    """Turn a request to a document's path into an item, whose source must be one line."""
+    parameters = {"_index": parts[0]}
+    if len(parts) == 3:
+        parameters["_id"] = parts[2]
+    action = "create" if parts[1] == "_create" else "index"
+    return Item(action, parameters, document.replace(b"\n", b" "))
 
 
 def _parse_bulk(body: bytes, default_index: str) -> Iterator[Item]:
+    """Yield the items. Each has a line with its action, and all but `delete` a second line."""
     if not body.endswith(b"\n"):
         raise BadRequest("The bulk request must be terminated by a newline [\\n]")
+
     lines = iter(body[:-1].split(b"\n"))
     for line in filter(bytes.strip, lines):
+        parameters = {"_index": default_index}
         try:
-            ((action, given),) = json.loads(line).items()
-            parameters = {"_index": default_index} | {name: str(given[name]) for name in _KEPT_PARAMETERS if given.get(name) is not None}
+            [(action, metadata)] = json.loads(line).items()
+            for name in _KEPT_PARAMETERS:
+                if metadata.get(name) is not None:
+                    parameters[name] = str(metadata[name])
         except (ValueError, AttributeError, RecursionError) as error:
             raise BadRequest(f"Malformed action/metadata line: {error}") from error
+
         source = b"" if action == "delete" else next(lines, None)
         if action not in _ACTIONS or source is None or not parameters["_index"]:
-            raise BadRequest("Malformed action/metadata line: it needs a known action, an index and a document")
+            raise BadRequest(
+                "Malformed action/metadata line: it needs a known action, an index and a document"
+            )
         yield Item(action, parameters, source)

@@ -1,6 +1,8 @@
 """Splits the large bulk requests of one output, and joins its small ones.
 
-After an outage, a shipper can send thousands of requests with a few lines each. A request costs OpenSearch as much as dozens of lines.
+After an outage, a shipper can send thousands of requests with a few lines each, and a request costs
+OpenSearch as much as dozens of lines. So each caller cuts its items into *pages*, queues them, and
+waits. One thread sends as many queued pages as fit in one request, and hands out the results.
 """
 
 import itertools
@@ -12,13 +14,17 @@ from typing import Any, NamedTuple
 
 from lab.logs.destinations.receiver.messages import BadRequest
 
-PAGE_ITEMS, PAGE_BYTES = 5000, 4 * 2**20
-"""A heap of 256 MB takes writes and searches of this size. Larger requests are split, so that the lab's small heap costs no line."""
+# A heap of 256 MB takes writes and searches of this size. Larger requests are split, so that the
+# lab's small heap costs no line.
+PAGE_ITEMS = 5000
+PAGE_BYTES = 4 * 2**20
+
 Results = list[dict[str, Any]]
+"""These are the results of items, each by its action: [{"index": {"status": 201, ...}}]."""
 
 
 class Item(NamedTuple):
-    """Holds an item of a bulk request."""
+    """Holds an item of a bulk request, such as `index`, {"_index": "logs"} and the document."""
 
     action: str
     parameters: dict[str, str]
@@ -32,59 +38,73 @@ class _Page(NamedTuple):
 
 
 class BulkWriter:
-    """Calls `send` from one thread, while it holds one of the `slots`. Any thread may call `write`."""
+    """Calls `send` from one thread, while holding one of the `slots`. Any thread may `write`."""
 
     def __init__(self, send: Callable[[list[Item]], Results], slots: threading.Semaphore) -> None:
         self._send = send
         self._slots = slots
         self._waiting: deque[_Page] = deque()
-        self._thread = ThreadPoolExecutor(1)
+        self._sender = ThreadPoolExecutor(1)
 
     def write(self, items: list[Item]) -> Results:
-        """Return the result of each item, or raise the error of `send`."""
+        """Wait until the items are sent. Return their results, or raise the error of `send`."""
         results = []
-        for page in _pages(items):
+        for page in _split_into_pages(items):
             self._waiting.append(page)
-            self._thread.submit(self._send_waiting)
+            self._sender.submit(self._send_waiting)
             results += page.results.result()
         return results
 
     def _send_waiting(self) -> None:
-        """Send the oldest page together with the next ones that fit."""
-        if not self._waiting:
+        if not self._waiting:  # An earlier call has taken this call's page along.
             return
         with self._slots:
-            pages = [self._waiting.popleft()]
-            items, size_bytes = len(pages[0].items), pages[0].size_bytes
-            while self._waiting:
-                items, size_bytes = items + len(self._waiting[0].items), size_bytes + self._waiting[0].size_bytes
-                if items > PAGE_ITEMS or size_bytes > PAGE_BYTES:
-                    break
-                pages.append(self._waiting.popleft())
-            self._send_pages(pages)
+            self._send_pages(self._pop_pages_that_fit())
+
+    def _pop_pages_that_fit(self) -> list[_Page]:
+        """Take the oldest page from the queue, with the next ones that fit in the same request."""
+        oldest = self._waiting.popleft()
+        pages = [oldest]
+        item_count = len(oldest.items)
+        size_bytes = oldest.size_bytes
+
+        while self._waiting:
+            item_count += len(self._waiting[0].items)
+            size_bytes += self._waiting[0].size_bytes
+            if item_count > PAGE_ITEMS or size_bytes > PAGE_BYTES:
+                break
+            pages.append(self._waiting.popleft())
+        return pages
 
     def _send_pages(self, pages: list[_Page]) -> None:
+        items = list(itertools.chain.from_iterable(page.items for page in pages))
         try:
-            results = iter(self._send([item for page in pages for item in page.items]))
+            results = iter(self._send(items))
         except Exception as error:  # noqa: BLE001  # The threads that wait raise it.
+            # A bad request stores nothing. Only the invalid page may fail, so each is sent alone.
+            retry_singly = isinstance(error, BadRequest) and len(pages) > 1
             for page in pages:
-                if isinstance(error, BadRequest) and len(pages) > 1:  # Nothing is stored, and only the invalid request may fail.
+                if retry_singly:
                     self._send_pages([page])
                 else:
                     page.results.set_exception(error)
             return
+
         for page in pages:
             page.results.set_result(list(itertools.islice(results, len(page.items))))
 
 
-def _pages(items: list[Item]) -> Iterator[_Page]:
+def _split_into_pages(items: list[Item]) -> Iterator[_Page]:
     page: list[Item] = []
     size_bytes = 0
     for item in items:
-        if page and (len(page) == PAGE_ITEMS or size_bytes + len(item.source) > PAGE_BYTES):
+        is_full = len(page) == PAGE_ITEMS or size_bytes + len(item.source) > PAGE_BYTES
+        if page and is_full:
             yield _Page(page, size_bytes, Future())
-            page, size_bytes = [], 0
+            page = []
+            size_bytes = 0
         page.append(item)
         size_bytes += len(item.source)
+
     if page:
         yield _Page(page, size_bytes, Future())

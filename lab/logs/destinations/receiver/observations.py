@@ -1,53 +1,65 @@
-"""Keeps what the receiver has observed besides the records: which node sent whose lines, and what was rejected."""
+"""Keeps what the receiver has observed besides the records.
+
+The lab needs to know which node sent a pod's lines, because a shipper that reads other nodes' pods
+can hide a loss. It needs the rejections to see that a fault took effect, and to explain why no line
+has arrived.
+"""
 
 import re
 import threading
 from collections import Counter, defaultdict
 from typing import Any
 
+from lab.logs.destinations.receiver.settings import UNKNOWN_NODE
+
 REJECTION_CHARACTERS_MAX = 600
-UNKNOWN_NODE = "unknown"
-"""The proxy gives this name to an address that belongs to no node."""
 LINE_ID = re.compile(rb"line:([a-z0-9.-]{1,253}):[0-9]")
+"""Each line of the lab's writers has an id, line:POD:NUMBER. The group is the pod's name."""
 
 
 class Observations:
-    """Holds the observations of all outputs, by their numbers. Any thread may call it."""
+    """Holds the observations of all outputs, by their numbers. Any thread may call its methods."""
 
-    def __init__(self, outputs: int) -> None:
-        self._rejected: Counter[tuple[int, str, str]] = Counter()
-        self._first_rejections = [""] * outputs
-        self._senders: list[defaultdict[str, set[str]]] = [defaultdict(set) for _ in range(outputs)]
+    def __init__(self, output_count: int) -> None:
+        self._rejection_counts: Counter[tuple[int, str, str]] = Counter()
+        self._first_rejections = [""] * output_count
+        self._nodes_by_pod: list[dict[str, set[str]]] = [
+            defaultdict(set) for _ in range(output_count)
+        ]
         self._lock = threading.Lock()
 
     def note_sender(self, output: int, node: str, body: bytes) -> None:
-        """Note that a node has sent the lines in this body. It does not matter whether the server keeps them, since it may drop copies."""
+        """Note that a node has sent the lines in a body, even if the server drops the copies."""
         if node in ("", UNKNOWN_NODE):
             return
+
         pods = set(LINE_ID.findall(body))
         with self._lock:
             for pod in pods:
-                self._senders[output][pod.decode()].add(node)
+                self._nodes_by_pod[output][pod.decode()].add(node)
 
-    def note_rejection(self, output: int, text: str) -> None:
+    def note_rejection(self, output: int, description: str) -> None:
         """Keep the description of a rejection, if it is the output's first."""
         with self._lock:
-            self._first_rejections[output] = self._first_rejections[output] or text.strip()[:REJECTION_CHARACTERS_MAX]
+            if not self._first_rejections[output]:
+                self._first_rejections[output] = description.strip()[:REJECTION_CHARACTERS_MAX]
 
     def count_rejection(self, output: int, node: str, reason: str, count: int = 1) -> None:
-        """Count rejected requests or items."""
+        """Add to the number of requests or items that were rejected for a reason."""
         with self._lock:
-            self._rejected[output, node, reason] += count
+            self._rejection_counts[output, node, reason] += count
 
     def rejections(self) -> list[list[int | str]]:
-        """Return rows of output, node, reason and count."""
+        """Return rows of output, node, reason and count, such as [0, "worker2", "429", 17]."""
         with self._lock:
-            return [[*key, count] for key, count in self._rejected.items() if count]
+            return [[*key, count] for key, count in self._rejection_counts.items() if count]
 
     def outputs(self) -> list[dict[str, Any]]:
-        """Return the first rejection of each output, and the nodes that have sent each pod's lines."""
+        """Return each output's first rejection, and the nodes that have sent each pod's lines."""
+        summaries = []
         with self._lock:
-            return [
-                {"first_rejection": rejection, "senders": {pod: sorted(nodes) for pod, nodes in senders.items()}}
-                for rejection, senders in zip(self._first_rejections, self._senders, strict=True)
-            ]
+            for output, nodes_by_pod in enumerate(self._nodes_by_pod):
+                rejection = self._first_rejections[output]
+                senders = {pod: sorted(nodes) for pod, nodes in nodes_by_pod.items()}
+                summaries.append({"first_rejection": rejection, "senders": senders})
+        return summaries

@@ -1,4 +1,9 @@
-"""Serves the proxy and the Collector on one port, and the lab on another. Its argument is a file with the `Settings`."""
+"""Runs the receiver. The only argument is the path of a JSON file with the `Settings`.
+
+One port serves the shippers' requests, which come through the proxy or the Collector, and another
+serves the lab. Two more threads talk to the proxy: one reads its log of rejections, and one tells
+it the faults that the lab has injected.
+"""
 
 # The pod has no Clock.
 # ruff: noqa: TID251
@@ -11,7 +16,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import replace
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -19,43 +24,26 @@ from typing import Any, NoReturn
 
 from lab.logs.destinations.receiver import apis
 from lab.logs.destinations.receiver.bulk import BulkApi
+from lab.logs.destinations.receiver.decoding import decompress, read_body
 from lab.logs.destinations.receiver.loki import Loki
-from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, decompress, read_body, to_json
+from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
 from lab.logs.destinations.receiver.observations import Observations
 from lab.logs.destinations.receiver.opensearch import OpenSearch, OpenSearchFailed
+from lab.logs.destinations.receiver.settings import (
+    FAULT_HEADER,
+    LOOPBACK,
+    NO_FAULT,
+    NODE_HEADER,
+    OUTPUT_HEADER,
+    STATUS_BY_FAULT,
+    TOO_LARGE,
+    Settings,
+)
 from lab.logs.destinations.receiver.spool import Spool
 
-LOOPBACK = "127.0.0.1"
-OUTPUT_HEADER, NODE_HEADER, FAULT_HEADER = "X-Lab-Output", "X-Lab-Node", "X-Lab-Fault"
-"""The proxy sets these headers. The Collector sets the first two."""
-NO_FAULT, WRONG_LOGIN, TOO_LARGE = "none", "wrong-login", "too-large"
-STATUSES = {"429": 429, "500": 500, "503": 503, "login": 401, WRONG_LOGIN: 401}
-"""These values of the fault's header reject a whole request."""
 FAULT_POLL_S = 0.05
 _LOG_ENTRY = re.compile(r"([0-9]+) (\S+) (\S+) (.*)")
-
-
-@dataclass(frozen=True, slots=True)
-class Settings:
-    """Holds the receiver's settings.
-
-    Args:
-        kinds: the kind of each output, by its number.
-        nodes: the names of the nodes.
-        address: the address at which the lab connects.
-        ports: the ports of the `receiver`, the `lab`, `opensearch`, and the proxy's `admin` socket and `log`.
-        servers: a port of each other program in the pod, by its name.
-        faults_folder: has a file NODE.REASON for each injected rejection.
-        faults_map: the name of the proxy's map from nodes to reasons.
-    """
-
-    kinds: list[str]
-    nodes: list[str]
-    address: str
-    ports: dict[str, int]
-    servers: dict[str, int]
-    faults_folder: str
-    faults_map: str
+"""The proxy logs a rejection as OUTPUT NODE GRPC_STATUS DESCRIPTION."""
 
 
 class Receiver:
@@ -65,79 +53,138 @@ class Receiver:
         self._settings = settings
         self._spool = Spool()
         self._opensearch = OpenSearch(settings.ports["opensearch"])
-        self._loki = {number: Loki(now_s) for number, kind in enumerate(settings.kinds) if kind == "loki"}
-        self._bulk = {number: BulkApi(self._opensearch, number) for number, kind in enumerate(settings.kinds) if kind == "opensearch"}
+        self._opensearch_failure = ""
         self.observations = Observations(len(settings.kinds))
-        self._failure = ""
 
-    def answer_shipper(self, output: int, request: Request, encoding: str = "", fault: str = NO_FAULT) -> Answer:
-        """Answer a request of an output, whose body still has its Content-Encoding."""
-        try:
-            if status := STATUSES.get(fault):
-                message = "the login is not accepted" if status == 401 else "the lab rejects this request for a while"
-                answer = Answer(status, to_json({"error": message}), rejected={fault: int(request.method in ("POST", "PUT"))})
-            else:
-                # Loki's protobuf is always in Snappy, whether a shipper says so or not.
-                body = request.body if output in self._loki and encoding == "snappy" else decompress(request.body, encoding)
-                plain = Request(request.method, request.path, body, request.content_type, len(request.body), request.node)
-                answer = self._take(output, plain, fault)
-                self.observations.note_sender(output, request.node, b"\0".join(answer.offered) or body)
-        except BadRequest as error:
-            answer = Answer(error.status, to_json({"error": str(error)}), rejected={"batch-size": int(error.status == 413)})
-        except OpenSearchFailed as error:
-            self._failure = str(error)
-            answer = Answer(503, to_json({"error": str(error)}))
+        self._loki_apis: dict[int, Loki] = {}
+        self._bulk_apis: dict[int, BulkApi] = {}
+        for output, kind in enumerate(settings.kinds):
+            if kind == "loki":
+                self._loki_apis[output] = Loki(now_s)
+            elif kind == "opensearch":
+                self._bulk_apis[output] = BulkApi(self._opensearch, output)
+
+    def answer_shipper(
+        self, output: int, request: Request, encoding: str = "", fault: str = NO_FAULT
+    ) -> Answer:
+        """Answer an output's request, whose body is still encoded, and keep its records."""
+        if fault in STATUS_BY_FAULT:
+            answer = _fault_answer(request, fault)
+        else:
+            answer = self._decode_and_answer(output, request, encoding, fault)
+
         self._spool.add(output, answer.records)
         for reason, count in answer.rejected.items():
             self.observations.count_rejection(output, request.node, reason, count)
         if answer.error or answer.status >= 400:
             text = answer.error or answer.body.decode(errors="replace")
-            self.observations.note_rejection(output, f"{request.method} {request.path} got the status {answer.status}; {text}")
+            description = f"{request.method} {request.path} got the status {answer.status}; {text}"
+            self.observations.note_rejection(output, description)
         return answer
 
-    def _take(self, output: int, request: Request, fault: str) -> Answer:
+    def _decode_and_answer(
+        self, output: int, request: Request, encoding: str, fault: str
+    ) -> Answer:
+        # The Loki API always decompresses protobuf as Snappy, whether a shipper says so or not.
+        if output in self._loki_apis and encoding == "snappy":
+            encoding = ""
+
+        try:
+            body = decompress(request.body, encoding)
+            decoded = replace(request, body=body, sent_bytes=len(request.body))
+            answer = self._ask_api(output, decoded, fault)
+        except BadRequest as error:
+            return _bad_request_answer(error)
+        except OpenSearchFailed as error:
+            self._opensearch_failure = str(error)
+            return Answer(503, to_json({"error": str(error)}))
+
+        self.observations.note_sender(output, request.node, b"\0".join(answer.offered) or body)
+        return answer
+
+    def _ask_api(self, output: int, request: Request, fault: str) -> Answer:
         if fault == TOO_LARGE:
             return apis.reject_grpc_message(request)
-        if output in self._bulk:
-            return self._bulk[output].answer(request, reject_every_second=fault == "bulk-items")
-        if output in self._loki:
-            return self._loki[output].answer(request)
-        return {"splunk": apis.take_splunk, "json": apis.take_json}.get(self._settings.kinds[output], apis.take_otlp)(request)
+
+        match self._settings.kinds[output]:
+            case "opensearch":
+                api = self._bulk_apis[output]
+                return api.answer(request, reject_every_second=fault == "bulk-items")
+            case "loki":
+                return self._loki_apis[output].answer(request)
+            case "splunk":
+                return apis.answer_splunk(request)
+            case "json":
+                return apis.answer_json(request)
+            case _:
+                return apis.answer_otlp(request)
 
     def answer_lab(self, path: str) -> Answer:
-        """Answer /ready, /rejections or /batches/AFTER. If a server has failed, the count would blame the shipper, so there is none."""
+        """Answer /rejections, /ready or /batches/AFTER."""
         if path == "/rejections":
             return Answer(200, to_json({"rejections": self.observations.rejections()}))
-        if problem := self._stopped_server() or self._failure:
+
+        # After a server has failed, a count would blame the shipper, so the lab gets none.
+        if problem := self._stopped_server() or self._opensearch_failure:
             return Answer(503, to_json({"message": problem}))
+
         try:
-            if path == "/ready":
-                if self._bulk:
-                    self._opensearch.prepare()
-                return Answer(200, b"{}")
-            has_documents = self._opensearch.read_page(self._spool)
+            if path != "/ready":
+                return self._answer_batches(path)
+            if self._bulk_apis:
+                self._opensearch.prepare()
         except OpenSearchFailed as error:
             return Answer(503, to_json({"message": str(error)}))
-        batches, has_batches = self._spool.read(int(path.removeprefix("/batches/")))
-        return Answer(200, to_json({"batches": batches, "more": has_documents or has_batches, "outputs": self.observations.outputs()}))
+        return Answer(200, b"{}")
+
+    def _answer_batches(self, path: str) -> Answer:
+        has_more_documents = self._opensearch.read_page(self._spool)
+        batches, has_more_batches = self._spool.read(after=int(path.removeprefix("/batches/")))
+        page = {
+            "batches": batches,
+            "more": has_more_documents or has_more_batches,
+            "outputs": self.observations.outputs(),
+        }
+        return Answer(200, to_json(page))
 
     def _stopped_server(self) -> str | None:
+        """Say which other program of the pod is not running, or return None."""
         for name, port in self._settings.servers.items():
             try:
                 socket.create_connection((LOOPBACK, port), timeout=0.2).close()
             except ConnectionRefusedError:
                 return f"{name} is not running"
-            except OSError:  # It is busy or frozen.
+            except OSError:  # The program is busy or frozen.
                 continue
         return None
 
 
+def _fault_answer(request: Request, fault: str) -> Answer:
+    status = STATUS_BY_FAULT[fault]
+    if status == 401:
+        message = "the login is not accepted"
+    else:
+        message = "the lab rejects this request for a while"
+
+    # Only a request that can carry lines counts as rejected.
+    rejected = {fault: int(request.method in ("POST", "PUT"))}
+    return Answer(status, to_json({"error": message}), rejected=rejected)
+
+
+def _bad_request_answer(error: BadRequest) -> Answer:
+    rejected = {"batch-size": int(error.status == 413)}
+    return Answer(error.status, to_json({"error": str(error)}), rejected=rejected)
+
+
 class _Handler(BaseHTTPRequestHandler):
+    """Passes the requests of one connection to the receiver, and sends its answers."""
+
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
 
     def __init__(self, receiver: Receiver, for_lab: bool, *arguments: Any) -> None:
-        self._receiver, self._for_lab = receiver, for_lab
+        self._receiver = receiver
+        self._for_lab = for_lab
         super().__init__(*arguments)
 
     def handle(self) -> None:
@@ -146,9 +193,11 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _serve(self) -> None:
         answer = self._receiver.answer_lab(self.path) if self._for_lab else self._answer_shipper()
+
         self.send_response(answer.status)
         self.send_header("Content-Type", answer.content_type)
-        self.send_header("X-Elastic-Product", "Elasticsearch")  # Elastic's clients refuse a server without it.
+        # Elastic's clients refuse a server without this header.
+        self.send_header("X-Elastic-Product", "Elasticsearch")
         for name, value in answer.headers.items():
             self.send_header(name, value)
         if answer.status == 401:
@@ -158,6 +207,7 @@ class _Handler(BaseHTTPRequestHandler):
         if self.close_connection:
             self.send_header("Connection", "close")
         self.end_headers()
+
         if self.command != "HEAD":
             self.wfile.write(answer.body)
 
@@ -165,16 +215,29 @@ class _Handler(BaseHTTPRequestHandler):
 
     def _answer_shipper(self) -> Answer:
         header = self.headers.get
-        output, node = int(header(OUTPUT_HEADER, "0")), header(NODE_HEADER, "")
+        output = int(header(OUTPUT_HEADER, "0"))
+        node = header(NODE_HEADER, "")
         try:
-            body = read_body(self.rfile, header("Content-Length", ""), header("Transfer-Encoding", ""))
+            body = read_body(
+                self.rfile, header("Content-Length", ""), header("Transfer-Encoding", "")
+            )
         except BadRequest as error:
-            self.close_connection = True
-            self._receiver.observations.count_rejection(output, node, "batch-size", int(error.status == 413))
-            self._receiver.observations.note_rejection(output, f"a request got the status {error.status}; {error}")
-            return Answer(error.status, to_json({"error": str(error)}))
-        request = Request(self.command, self.path.partition("?")[0], body, header("Content-Type", "").lower(), node=node)
-        return self._receiver.answer_shipper(output, request, header("Content-Encoding", "").lower(), header(FAULT_HEADER, NO_FAULT))
+            return self._reject_unread_body(output, node, error)
+
+        path = self.path.partition("?")[0]
+        request = Request(self.command, path, body, header("Content-Type", "").lower(), node=node)
+        encoding = header("Content-Encoding", "").lower()
+        fault = header(FAULT_HEADER, NO_FAULT)
+        return self._receiver.answer_shipper(output, request, encoding, fault)
+
+    def _reject_unread_body(self, output: int, node: str, error: BadRequest) -> Answer:
+        self.close_connection = True
+        answer = _bad_request_answer(error)
+
+        observations = self._receiver.observations
+        observations.count_rejection(output, node, "batch-size", answer.rejected["batch-size"])
+        observations.note_rejection(output, f"a request got the status {error.status}; {error}")
+        return answer
 
     def log_message(self, *_: Any) -> None:
         """Log nothing, because a shipper on the core node would ship these lines and cause more."""
@@ -183,16 +246,15 @@ class _Handler(BaseHTTPRequestHandler):
 class _Server(ThreadingHTTPServer):
     request_queue_size = 1024
 
-
-def http_server(receiver: Receiver, address: tuple[str, int], *, for_lab: bool) -> ThreadingHTTPServer:
-    """Return a server that listens for the lab, or for the shippers' requests."""
-    return _Server(address, partial(_Handler, receiver, for_lab))
+    def __init__(self, receiver: Receiver, address: tuple[str, int], *, for_lab: bool) -> None:
+        super().__init__(address, partial(_Handler, receiver, for_lab))
 
 
 def _follow_proxy_log(observations: Observations, log: socket.socket) -> NoReturn:
-    """Note the rejections that the receiver does not see. The proxy logs each as OUTPUT NODE GRPC_STATUS DESCRIPTION."""
+    """Note the rejections that the receiver does not see, and that the proxy therefore logs."""
     while True:
-        if entry := _LOG_ENTRY.match(log.recv(2048).decode(errors="replace")):
+        line = log.recv(2048).decode(errors="replace")
+        if entry := _LOG_ENTRY.match(line):
             output, node, grpc_status, description = entry.groups()
             observations.note_rejection(int(output), description)
             if grpc_status == str(apis.GRPC_RESOURCE_EXHAUSTED):
@@ -200,32 +262,47 @@ def _follow_proxy_log(observations: Observations, log: socket.socket) -> NoRetur
 
 
 def _follow_faults(settings: Settings) -> NoReturn:
-    """Copy the injected rejections from their folder to the proxy's map. A fault is a file, so it can be healed in any state."""
+    """Copy the injected rejections from their folder to the proxy's map.
+
+    A fault is a file, so that the lab can heal it whatever state the pod is in.
+    """
     applied = dict.fromkeys(settings.nodes, NO_FAULT)
     while True:
         with contextlib.suppress(OSError):  # The proxy has not started, or is frozen.
-            injected = dict(file.name.rsplit(".", 1) for file in sorted(Path(settings.faults_folder).glob("*.*")))
+            files = sorted(Path(settings.faults_folder).glob("*.*"))
+            injected = dict(file.name.rsplit(".", 1) for file in files)
             for node in settings.nodes:
-                if (reason := injected.get(node, NO_FAULT)) != applied[node]:
-                    with socket.create_connection((LOOPBACK, settings.ports["admin"])) as admin:
-                        admin.sendall(f"set map {settings.faults_map} {node} {reason}\n".encode())
-                        admin.recv(1024)
-                    applied[node] = reason
+                fault = injected.get(node, NO_FAULT)
+                if fault != applied[node]:
+                    _set_proxy_fault(settings, node, fault)
+                    applied[node] = fault
         time.sleep(FAULT_POLL_S)
+
+
+def _set_proxy_fault(settings: Settings, node: str, fault: str) -> None:
+    with socket.create_connection((LOOPBACK, settings.ports["admin"])) as admin:
+        admin.sendall(f"set map {settings.faults_map} {node} {fault}\n".encode())
+        admin.recv(1024)
 
 
 def main(settings_file: str) -> None:
     """Serve until the process is killed."""
     settings = Settings(**json.loads(Path(settings_file).read_text(encoding="utf-8")))
-    receiver, log = Receiver(settings), socket.socket(type=socket.SOCK_DGRAM)
-    log.bind((LOOPBACK, settings.ports["log"]))
-    for work in (
-        http_server(receiver, (LOOPBACK, settings.ports["receiver"]), for_lab=False).serve_forever,
-        partial(_follow_proxy_log, receiver.observations, log),
+    receiver = Receiver(settings)
+
+    proxy_log = socket.socket(type=socket.SOCK_DGRAM)
+    proxy_log.bind((LOOPBACK, settings.ports["log"]))
+    shipper_server = _Server(receiver, (LOOPBACK, settings.ports["receiver"]), for_lab=False)
+    background_jobs = (
+        shipper_server.serve_forever,
+        partial(_follow_proxy_log, receiver.observations, proxy_log),
         partial(_follow_faults, settings),
-    ):
-        threading.Thread(target=work, daemon=True).start()
-    http_server(receiver, (settings.address, settings.ports["lab"]), for_lab=True).serve_forever()
+    )
+    for job in background_jobs:
+        threading.Thread(target=job, daemon=True).start()
+
+    lab_server = _Server(receiver, (settings.address, settings.ports["lab"]), for_lab=True)
+    lab_server.serve_forever()
 
 
 if __name__ == "__main__":

@@ -1,4 +1,9 @@
-"""Keeps the records that the servers have stored until the lab has read them."""
+"""Keeps the records that the servers have stored until the lab has read them.
+
+The records of one request form a numbered *batch*. The lab asks for the batches after the last
+number that it has counted. Only that question deletes the earlier batches, so a lost answer loses
+no line.
+"""
 
 import base64
 import itertools
@@ -13,18 +18,27 @@ from lab.logs.destinations.receiver.observations import LINE_ID
 PAGE_BYTES = 8 * 2**20
 """The lab counts this much in about 0.1 s, so it notices its time-out soon enough."""
 SAMPLE_BYTES = 400
+"""If no record of a batch has a line's id, this much of the first is kept for the error message."""
 
 
 class _Batch(NamedTuple):
     number: int
     output: int
-    records: int
-    size: int
+    record_count: int
+    uncompressed_bytes: int
     compressed: bytes
+
+    def as_json(self) -> dict[str, Any]:
+        return {
+            "number": self.number,
+            "output": self.output,
+            "records": self.record_count,
+            "snappy": base64.b64encode(self.compressed).decode(),
+        }
 
 
 class Spool:
-    """Numbers batches of records. A batch is deleted only when a later read confirms it, so a lost answer loses nothing."""
+    """Holds the unread batches of all outputs, compressed. Any thread may call its methods."""
 
     def __init__(self) -> None:
         self._batches: deque[_Batch] = deque()
@@ -32,31 +46,33 @@ class Spool:
         self._lock = threading.Lock()
 
     def add(self, output: int, records: list[bytes]) -> None:
-        """Keep the records that have a line's id, or else a sample for the error message.
-
-        Other records must not be counted: the lab compares the numbers of ids and records to recognise a line that a record has twice.
-        """
+        """Keep the records that have the id of a writer's line, or else a sample."""
         if not records:
             return
+
+        # Other records must not count: the lab compares the numbers of ids and of records to
+        # recognise a line that one record has twice.
         kept = list(filter(LINE_ID.search, records)) or [records[0][:SAMPLE_BYTES]]
-        payload = b"\0".join(kept)  # With a line break between them, two records would look like lines that a shipper has joined.
+        # With a line break between them, two records would look like lines that a shipper joined.
+        payload = b"\0".join(kept)
         compressed = bytes(cramjam.snappy.compress_raw(payload))
+
         with self._lock:
-            self._batches.append(_Batch(next(self._numbers), output, len(kept), len(payload), compressed))
+            number = next(self._numbers)
+            self._batches.append(_Batch(number, output, len(kept), len(payload), compressed))
 
     def read(self, after: int) -> tuple[list[dict[str, Any]], bool]:
-        """Delete the batches up to the number `after`. Return a page of the next ones, and whether more follow."""
+        """Delete the batches up to `after`. Return a page of the next, and whether more follow."""
         with self._lock:
             while self._batches and self._batches[0].number <= after:
                 self._batches.popleft()
-            page, size = [], 0
+
+            page = []
+            page_bytes = 0
             for batch in self._batches:
-                if size >= PAGE_BYTES:
+                if page_bytes >= PAGE_BYTES:
                     break
                 page.append(batch)
-                size += batch.size
+                page_bytes += batch.uncompressed_bytes
             has_more = len(page) < len(self._batches)
-        return [
-            {"number": one.number, "output": one.output, "records": one.records, "snappy": base64.b64encode(one.compressed).decode()}
-            for one in page
-        ], has_more
+        return [batch.as_json() for batch in page], has_more

@@ -1,0 +1,116 @@
+"""Parses a request to Loki's push API, in JSON or in protobuf.
+
+A push has *streams*. A stream is a set of labels with its *entries*, each of which is a line with
+its time and its structured metadata. Labels with an empty value are dropped.
+"""
+
+import json
+import re
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from lab.logs.destinations.receiver import protobuf
+from lab.logs.destinations.receiver.decoding import decompress
+from lab.logs.destinations.receiver.messages import BadRequest, Request
+
+NS_PER_S = 10**9
+_LABEL = re.compile(r'\s*([^\s=,"]+)\s*=\s*"((?:[^"\\]|\\.)*)"\s*(?:,|$)')
+
+Labels = frozenset[tuple[str, str]]
+
+
+class Entry(NamedTuple):
+    """Holds an entry. Loki drops it as a duplicate only if all three parts are equal."""
+
+    time_ns: int
+    line: bytes
+    metadata: frozenset[tuple[bytes, bytes]]
+
+    @property
+    def metadata_bytes(self) -> int:
+        """Return the size of the metadata that counts against Loki's limits."""
+        return sum(
+            len(name) + len(value) for name, value in self.metadata if name != b"detected_level"
+        )
+
+
+class Stream(NamedTuple):
+    """Holds the entries that a push has for one set of labels."""
+
+    labels: Labels
+    entries: list[Entry]
+
+
+def parse_push(request: Request) -> list[Stream]:
+    """Return the streams of a push.
+
+    Raises:
+        BadRequest: the body is not a push.
+    """
+    if request.content_type.startswith("application/json"):
+        return list(_json_streams(request.body))
+    return list(_protobuf_streams(decompress(request.body, "snappy")))
+
+
+def _json_streams(body: bytes) -> Iterator[Stream]:
+    try:
+        push = json.loads(body.decode(errors="replace"), strict=False)
+        for stream in push["streams"]:
+            pairs = stream.get("stream", {}).items()
+            labels = frozenset((name, _as_text(value)) for name, value in pairs if value != "")
+            yield Stream(labels, [_json_entry(*value[:3]) for value in stream.get("values") or ()])
+    except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
+        raise BadRequest(f"the body is not a push request: {error!r}") from error
+
+
+def _json_entry(time_ns: Any, line: Any, metadata: Any = None) -> Entry:
+    pairs = (
+        (name.encode(errors="replace"), _as_text(value).encode(errors="replace"))
+        for name, value in (metadata or {}).items()
+    )
+    return Entry(int(_as_text(time_ns)), _as_text(line).encode(errors="replace"), frozenset(pairs))
+
+
+def _as_text(value: Any) -> str:
+    if not isinstance(value, str):
+        raise TypeError("labels, times, lines and metadata must be strings")
+    return value
+
+
+def _protobuf_streams(push: bytes) -> Iterator[Stream]:
+    """Read the streams, which are field 1 of a push. Each has labels (1) and entries (2)."""
+    for stream in protobuf.children(push, 1):
+        labels = _parse_labels(_bytes_field(stream, 1).decode(errors="replace").strip())
+        yield Stream(labels, [_protobuf_entry(entry) for entry in protobuf.children(stream, 2)])
+
+
+def _parse_labels(text: str) -> Labels:
+    """Parse labels such as {app="shop", pod="shop-1"}."""
+    content = text[1:-1]
+    has_braces = text.startswith("{") and text.endswith("}")
+    if not has_braces or _LABEL.sub("", content).strip():
+        raise BadRequest(f"error parsing labels: {text[:100]}")
+    return frozenset((name, value) for name, value in _LABEL.findall(content) if value)
+
+
+def _protobuf_entry(entry: bytes) -> Entry:
+    """Read an entry, which has a timestamp (1), a line (2) and pairs of metadata (3)."""
+    fields = dict(protobuf.fields(entry))
+    timestamp = fields.get(1, b"")
+    line = fields.get(2, b"")
+    if not isinstance(timestamp, bytes) or not isinstance(line, bytes):
+        raise BadRequest("an entry has a field of the wrong type")
+
+    time_fields = dict(protobuf.fields(timestamp))
+    seconds = time_fields.get(1, 0)
+    nanoseconds = time_fields.get(2, 0)
+    if not isinstance(seconds, int) or not isinstance(nanoseconds, int):
+        raise BadRequest("an entry has a field of the wrong type")
+
+    pairs = protobuf.children(entry, 3)
+    metadata = frozenset((_bytes_field(pair, 1), _bytes_field(pair, 2)) for pair in pairs)
+    return Entry(seconds * NS_PER_S + nanoseconds, line, metadata)
+
+
+def _bytes_field(message: bytes, number: int) -> bytes:
+    return b"".join(protobuf.children(message, number))
