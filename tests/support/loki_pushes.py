@@ -32,8 +32,8 @@ def numbered(count):
     return {f"name{number}": "x" for number in range(count)}
 
 
-def cases(now_s):
-    """Return the pushes of each case, as pairs of content type and body. An entry has its age in seconds, its line and its metadata."""
+def push_builders(now_s):
+    """Return the functions that build pushes. An entry has its age in seconds, its line and its metadata."""
 
     def stream(*entries, **labels):
         return {"stream": labels or {"job": "a"}, "values": [[str((now_s - age_s) * 10**9), *rest] for age_s, *rest in entries]}
@@ -51,6 +51,16 @@ def cases(now_s):
     def large(count, first=0):
         return protobuf(*((1, f"{number:0{100 * KIB}}") for number in range(first, first + count)))
 
+    return stream, together, push, protobuf, large
+
+
+def cases(now_s):
+    """Return the pushes of each case, as pairs of content type and body."""
+    return cases_of_order_and_time(now_s) | cases_of_size_and_form(now_s)
+
+
+def cases_of_order_and_time(now_s):
+    _, _, push, protobuf, _ = push_builders(now_s)
     one, two, three = (3, "one"), (2, "two"), (1, "three")
     return {
         "three lines as JSON": [push(one, two, three)],
@@ -75,6 +85,13 @@ def cases(now_s):
         "a line again with other labels": [push(one), push(one, job="b")],
         "a line again with other metadata": [push((*one, {"id": "1"})), push((*one, {"id": "2"}))],
         "a line again 61 minutes behind its stream": [push((HOUR_S + 60, "late")), push(one), push((HOUR_S + 60, "late"))],
+    }
+
+
+def cases_of_size_and_form(now_s):
+    stream, together, push, protobuf, large = push_builders(now_s)
+    one, two, three = (3, "one"), (2, "two"), (1, "three")
+    return {
         "a line of 256 KiB": [push(one, (2, "x" * 256 * KIB), three)],
         "a line of 256 KiB and one byte": [push(one, (2, "x" * (256 * KIB + 1)), three)],
         "a line of 1 MiB as protobuf": [protobuf(one, (2, "x" * KIB * KIB), three)],
