@@ -168,17 +168,22 @@ def edge(  # noqa: PLR0913  # Typer needs one parameter per option.
         _print_plan(spec, study, runner, console)
         return
 
-    publish = partial(_write_result_files, name, spec, folder)
-    if runner:
-        with runner:
-            results = search.search_on_containers(spec, study, runner, console, publish)
-    else:
-        results = search.search_in_simulator(spec, study, folder, console, publish)
-
+    results = _run_search(name, spec, study, runner, console)
     _print_results(spec, results, folder, console)
     if as_json:
         typer.echo((folder / "edge.json").read_text(encoding="utf-8"), nl=False)
     _exit_unless_passed(spec, results)
+
+
+def _run_search(
+    name: str, spec: SearchSpec, study: Study, runner: "ContainerRunner | None", console: LabConsole
+) -> Sequence[SearchResult]:
+    """Search on containers, or in the simulator if there is no runner."""
+    publish = partial(_write_result_files, name, spec, study.folder)
+    if not runner:
+        return search.search_in_simulator(spec, study, study.folder, console, publish)
+    with runner:
+        return search.search_on_containers(spec, study, runner, console, publish)
 
 
 def _default_folder(
