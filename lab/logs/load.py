@@ -14,6 +14,7 @@ from lab.logs.http_outputs import check_addresses, separate_http_outputs, shared
 from lab.logs.inputs import pod, selection
 from lab.logs.inputs.certificates import supply_certificates
 from lab.logs.inputs.chart import without_login
+from lab.logs.inputs.config_checks import NoOutput
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.coverage import judge_inputs
 from lab.logs.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
@@ -24,7 +25,7 @@ from lab.logs.inputs.logs import connect_pod_logs
 from lab.logs.inputs.permissions import grant_permissions
 from lab.logs.inputs.services import leave_out_stores
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
-from lab.logs.inputs.shipper import FoundShipper, NoOutput, find_shipper
+from lab.logs.inputs.shipper import FoundShipper, find_shipper
 from lab.logs.inputs.variables import LAB_BROKER_HOST, lab_password
 from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.logs.inputs.writer_selection import select_writers

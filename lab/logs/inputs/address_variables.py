@@ -1,4 +1,9 @@
-"""Finds the unset variables that hold a server's address in a config that the lab does not read, and gives them one that works."""
+"""Finds the unset variables that hold a server's address, in a config that the lab cannot parse.
+
+Such a config often has `url: ${LOKI_URL}`, with a value that is not a part of the input. The text
+around the variable tells which part of a URL it is, and sometimes the kind of server. With that,
+`other_program.py` can give it a value that leads to a server of the lab.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -12,18 +17,30 @@ from lab.logs.formats.text import Text, mistake
 from lab.logs.formats.urls import Url
 from lab.logs.inputs.variables import ContainerVariables
 
-VARIABLE = re.compile(r"\$\{(?:env:)?(\w+)(?::-?([^}]*))?\}|`(\w+)`|\$\((\w+)\)|%\{(\w+)\}")
-"""The second group is a default, and one of the others is the name."""
+VARIABLE = re.compile(
+    r"\$\{(?:env:)?(?P<braces>\w+)(?::-?(?P<default>[^}]*))?\}"
+    r"|`(?P<backticks>\w+)`|\$\((?P<parentheses>\w+)\)|%\{(?P<percent>\w+)\}"
+)
+"""This matches a variable in any of the usual notations. `variable_name` returns its name."""
 _ADDRESS_NAME = re.compile(r"(?i)(?:URL|URI|ENDPOINT)$")
 _ADDRESS_KEY = re.compile(r"(?i)(?<!proxy_)(?:url|uri|endpoint|address)s?[\"']?\s*[:=]\s*[\"'\[]*$")
+_END_OF_HOST = re.compile(r":[0-9]|[/\"'\s]|$")
+_PORT_AND_PATH = re.compile(r"(?::[0-9]+)?(?P<path>/[^\s\"']*)?")
 _LOKI_CLIENT = re.compile(r"loki\.write\s|clients?:|--?client\.url")
 """Alloy and Promtail send to Loki in these blocks, or with this option."""
-_PATH_BY_KIND: dict[OutputKind, str] = {"loki": "/loki/api/v1/push"}
+_DEFAULT_PATH_BY_KIND: dict[OutputKind, str] = {"loki": "/loki/api/v1/push"}
 
 
 @dataclass(frozen=True, slots=True)
 class AddressVariable:
-    """Describes an unset variable. `part` says whether it is a whole URL, the URL before its path, or the host with or without a port."""
+    """Describes an unset variable in a server's address.
+
+    Args:
+        name: the variable's name, and where it is used.
+        part: what it stands for. In the `url` https://loki:3100/push, the `base` is
+            https://loki:3100, the `authority` is loki:3100, and the `host` is loki.
+        kind: the kind of server, if the config shows it.
+    """
 
     name: Text
     part: Literal["url", "base", "authority", "host"]
@@ -31,60 +48,97 @@ class AddressVariable:
 
     @property
     def role(self) -> Role:
-        """Return the role for which the lab has a value, if the kind is known."""
-        return "loki_url" if self.part == "url" else "url" if self.part == "base" else "host"
+        """Return the role by which the lab makes up a value, if the kind of server is known."""
+        if self.part == "url":
+            return "loki_url"
+        return "url" if self.part == "base" else "host"
 
     def value_for(self, url: Url, kind: OutputKind) -> str:
         """Return the value with which the config reaches this server."""
+        scheme = "https" if url.tls else "http"
         authority = f"{url.host}:{url.port}" if url.port else url.host
-        base = f"{'https' if url.tls else 'http'}://{authority}"
-        path = url.path.partition("?")[0].rstrip("/") or _PATH_BY_KIND.get(kind, "")
-        return {"url": base + path, "base": base, "authority": authority, "host": url.host}[self.part]
+        base = f"{scheme}://{authority}"
+        path = url.path.partition("?")[0].rstrip("/") or _DEFAULT_PATH_BY_KIND.get(kind, "")
+
+        parts = {"url": base + path, "base": base, "authority": authority, "host": url.host}
+        return parts[self.part]
 
 
-def name_of(match: re.Match[str]) -> str:
+def variable_name(match: re.Match[str]) -> str:
     """Return the name in a match of `VARIABLE`."""
-    return match[1] or match[3] or match[4] or match[5]
+    return match["braces"] or match["backticks"] or match["parentheses"] or match["percent"]
 
 
 def unset_addresses(lines: Sequence[Text], variables: ContainerVariables) -> list[AddressVariable]:
-    """Return the unset variables that the lines use in an address, and those from a missing Secret that are named like one."""
-    found = {name: AddressVariable(Text(name, f"the variable {name}"), "url") for name in variables.missing() if _ADDRESS_NAME.search(name)}
-    return list((found | {one.name: one for one in _used_in_addresses(lines, variables)}).values())
+    """Return the unset variables that the lines use in an address.
+
+    A variable from a missing Secret also counts if it is only named like an address.
+    """
+    by_name = {}
+    for name in variables.missing():
+        if _ADDRESS_NAME.search(name):
+            by_name[name] = AddressVariable(Text(name, f"the variable {name}"), "url")
+
+    for line, kind_of_block in with_kind_of_block(lines):
+        for match in VARIABLE.finditer(line):
+            name = Text(variable_name(match), line.where)
+            is_unset = match["default"] is None and variables.is_unset(name)
+            if is_unset and (address := _as_address(name, match, kind_of_block)):
+                by_name[name] = address
+    return list(by_name.values())
 
 
-def lead_to_server(unset: list[AddressVariable], variables: ContainerVariables, url: Url, kind: OutputKind) -> bool:
-    """Give this server's address to the variable that is meant for it, and take that off the list. Return whether there is one.
+def _as_address(
+    name: Text, match: re.Match[str], kind_of_block: OutputKind | None
+) -> AddressVariable | None:
+    """Describe a variable by the text around it. Return None if it is not in an address."""
+    before = match.string[: match.start()][-60:]
+    after = match.string[match.end() :]
+
+    kind = kind_of_block
+    rest = _PORT_AND_PATH.match(after)
+    if rest and rest["path"]:
+        kind = Url("", path=rest["path"]).kind_by_path or kind_of_block
+
+    if before.endswith(("://", "@")) and _END_OF_HOST.match(after):
+        return AddressVariable(name, "host" if after.startswith(":") else "authority", kind)
+    if _ADDRESS_KEY.search(before):
+        return AddressVariable(name, "base" if after.startswith("/") else "url", kind)
+    return None
+
+
+def variable_for_server(
+    unset: Sequence[AddressVariable], variables: ContainerVariables, kind: OutputKind
+) -> AddressVariable | None:
+    """Return the unset variable that is meant for a server of this kind, if there is one.
 
     Raises:
         Refused: several variables could be meant.
     """
-    unknown = [one for one in unset if one.kind is None]
-    fitting = [one for one in unset if one.kind == kind][:1] or [one for one in unknown if re.search("(?i)log|loki", one.name)] or unknown
+    for variable in unset:
+        if variable.kind == kind:
+            return variable
+
+    of_any_kind = [variable for variable in unset if variable.kind is None]
+    for_logs = [variable for variable in of_any_kind if re.search("(?i)log|loki", variable.name)]
+    fitting = for_logs or of_any_kind
     if len(fitting) > 1:
-        cause = f"the variables {join_with_and([one.name for one in fitting])} are not set, and each could be the server of the logs"
-        raise mistake(fitting[0].name, cause, f"give that one its URL: {variables.how_to_set(fitting[0].name)}")
-    for one in fitting:
-        variables.give(one.name, one.value_for(url, kind))
-        unset.remove(one)
-    return bool(fitting)
+        names = [variable.name for variable in fitting]
+        cause = (
+            f"the variables {join_with_and(names)} are not set, "
+            "and each could be the server of the logs"
+        )
+        raise mistake(names[0], cause, f"give that one its URL: {variables.how_to_set(names[0])}")
+    return fitting[0] if fitting else None
 
 
 def with_kind_of_block(lines: Sequence[Text]) -> Iterator[tuple[Text, OutputKind | None]]:
-    """Yield each line with the kind of server that it names, if its key and the block around it tell that."""
-    block = ""
+    """Yield each line with the kind of server that it names, if its key and its block tell that."""
+    block_header = ""
     for line in lines:
-        block = block if line[:1].isspace() or line.startswith("- ") else line
-        yield line, "loki" if _LOKI_CLIENT.match(block) and re.search(r"\burl[\"']?\s*[:=]", line) else None
+        is_nested = line[:1].isspace() or line.startswith("- ")
+        if not is_nested:
+            block_header = line
 
-
-def _used_in_addresses(lines: Sequence[Text], variables: ContainerVariables) -> Iterator[AddressVariable]:
-    for line, kind_of_block in with_kind_of_block(lines):
-        for match in (match for match in VARIABLE.finditer(line) if match[2] is None and variables.is_unset(name_of(match))):
-            name, before, after = Text(name_of(match), line.where), line[: match.start()][-60:], line[match.end() :]
-            path = re.match(r"(?::[0-9]+)?(/[^\s\"']*)?", after)
-            kind = (Url("", path=path[1]).kind_by_path if path and path[1] else None) or kind_of_block
-            if before.endswith(("://", "@")) and re.match(r":[0-9]|[/\"'\s]|$", after):
-                yield AddressVariable(name, "host" if after.startswith(":") else "authority", kind)
-            elif _ADDRESS_KEY.search(before):
-                yield AddressVariable(name, "base" if after.startswith("/") else "url", kind)
+        is_loki_url = _LOKI_CLIENT.match(block_header) and re.search(r"\burl[\"']?\s*[:=]", line)
+        yield line, "loki" if is_loki_url else None

@@ -1,4 +1,9 @@
-"""Issues the certificates for a shipper that uses TLS, and puts them where its config expects them."""
+"""Issues the certificates for a shipper that uses TLS, and puts them where its config expects them.
+
+The lab's servers answer under the names of production's, but do not have their keys. So the lab
+has a CA of its own, which signs one certificate for its servers and one for the shipper, and which
+replaces the CA that the shipper trusts. All keys last for one process.
+"""
 
 import datetime
 import functools
@@ -6,7 +11,7 @@ import ipaddress
 import posixpath
 import re
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Literal
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -16,13 +21,16 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from lab.core.formatting import join_with_and
 from lab.logs.deployment import BrokerCertificate
 from lab.logs.formats.settings import Settings, TlsFile, TlsRole
-from lab.logs.inputs.container import Container
+from lab.logs.inputs.container import SERVICE_ACCOUNT_FILES, Container
 from lab.logs.inputs.variables import LAB_BROKER_HOST
 
 TRUST_STORE = "/etc/ssl/certs/ca-certificates.crt"
 """Go, OpenSSL and librdkafka look here on Debian and Alpine, and wherever SSL_CERT_FILE points."""
 FLUENT_BIT_TRUST_STORE = "/etc/ssl/certs/ca-bundle.crt"
-"""Fluent Bit's own TLS client reads this file instead, and ignores SSL_CERT_FILE (include/fluent-bit/tls/flb_tls_info.h)."""
+"""Fluent Bit's own TLS client reads this file instead, and ignores SSL_CERT_FILE
+(include/fluent-bit/tls/flb_tls_info.h)."""
+
+_Owner = Literal["ca", "broker", "client"]
 _CA_NAME = "Cascade Lab CA"
 _LAB_BROKER_NAMES = ("kafka", "kafka.lab", "kafka.lab.svc", LAB_BROKER_HOST)
 _DESCRIPTIONS = {
@@ -30,115 +38,189 @@ _DESCRIPTIONS = {
     "certificate": "a client certificate from the lab's CA",
     "key": "a client key of the lab",
 }
+_ORDER_IN_FILE = ("certificate", "ca", "key")
+_PEM_LINE_BREAK = r"(?:\s|\\[nr])+"
+"""In a config, the lines of PEM text may be indented or be separated by an escaped line break."""
 
 
 def supply_certificates(container: Container, settings: Settings) -> BrokerCertificate | None:
-    """Give the container the lab's certificates, and return the one for the brokers and servers if any of them uses TLS."""
+    """Give the container the lab's certificates. Return the servers' own if an output uses TLS."""
+    _replace_tls_files(container, settings)
+    if settings.public_ca:
+        _replace_trust_store(container, settings)
+    return _server_certificate(settings)
+
+
+def _replace_tls_files(container: Container, settings: Settings) -> None:
+    """Replace the certificates and keys that the config names or has inline."""
     draft = container.draft
-    files = list(dict.fromkeys([*settings.tls_files, *_files_of_other_plugins(container, settings)]))
-    roles: dict[str, list[TlsRole]] = {}
-    owner = "an output" if settings.http_outputs else "the Kafka output"
-    for file in files:
+    files = [*settings.tls_files, *_files_of_other_plugins(container, settings)]
+    output = "an output" if settings.http_outputs else "the Kafka output"
+
+    roles_by_path: dict[str, list[TlsRole]] = {}
+    for file in dict.fromkeys(files):
         if file.inline:
             _replace_inline(draft.objects, file)
-            draft.substitutions.append(f"The inline PEM text of {owner} is replaced by {_DESCRIPTIONS[file.role]}.")
+            draft.substitutions.append(
+                f"The inline PEM text of {output} is replaced by {_DESCRIPTIONS[file.role]}."
+            )
         else:
-            roles.setdefault(file.value, []).append(file.role)
-    for path, wanted in roles.items():
-        container.provide_file(path, "".join(_client_pem(role) for role in sorted(wanted, key=["certificate", "ca", "key"].index)))
-        draft.substitutions.append(f"The file {path} gets {join_with_and([_DESCRIPTIONS[role] for role in wanted])}.")
-    if settings.public_ca:
-        container.provide_file(TRUST_STORE, _client_pem("ca"))
-        if settings.http_outputs:
-            container.provide_file(FLUENT_BIT_TRUST_STORE, _client_pem("ca"))
-        others = [entry for entry in container.spec.get("env", ()) if entry["name"] != "SSL_CERT_FILE"]
-        container.spec["env"] = [*others, {"name": "SSL_CERT_FILE", "value": TRUST_STORE}]
-        draft.substitutions.append(f"The lab's CA certificate replaces the image's trust store, as {TRUST_STORE} and SSL_CERT_FILE.")
-    hosts = [address.host for output in settings.http_outputs for address in output.addresses if address.tls]
-    if not hosts and not any(broker.protocol.endswith("SSL") for broker in settings.brokers):
+            roles_by_path.setdefault(file.value, []).append(file.role)
+
+    for path, roles in roles_by_path.items():
+        pems = [_client_pem(role) for role in sorted(roles, key=_ORDER_IN_FILE.index)]
+        container.provide_file(path, "".join(pems))
+
+        contents = join_with_and([_DESCRIPTIONS[role] for role in roles])
+        draft.substitutions.append(f"The file {path} gets {contents}.")
+
+
+def _replace_trust_store(container: Container, settings: Settings) -> None:
+    """Make a shipper that relies on the public CAs of its image trust the lab's CA."""
+    container.provide_file(TRUST_STORE, _client_pem("ca"))
+    if settings.http_outputs:
+        container.provide_file(FLUENT_BIT_TRUST_STORE, _client_pem("ca"))
+
+    variable = {"name": "SSL_CERT_FILE", "value": TRUST_STORE}
+    container.spec["env"] = [*container.env_without("SSL_CERT_FILE"), variable]
+    container.draft.substitutions.append(
+        "The lab's CA certificate replaces the image's trust store, "
+        f"as {TRUST_STORE} and SSL_CERT_FILE."
+    )
+
+
+def _server_certificate(settings: Settings) -> BrokerCertificate | None:
+    """Issue one certificate for all names under which the shipper reaches the lab's servers."""
+    tls_hosts = []
+    for output in settings.http_outputs:
+        tls_hosts += [address.host for address in output.addresses if address.tls]
+    has_tls_broker = any(broker.protocol.endswith("SSL") for broker in settings.brokers)
+    if not tls_hosts and not has_tls_broker:
         return None
-    names = tuple(dict.fromkeys([*(broker.host for broker in settings.brokers), *hosts, *settings.server_names, *_LAB_BROKER_NAMES]))
-    return BrokerCertificate(_client_pem("ca"), _issue("broker", names), _private_key_pem("broker"))
+
+    broker_hosts = [broker.host for broker in settings.brokers]
+    names = dict.fromkeys([*broker_hosts, *tls_hosts, *settings.server_names, *_LAB_BROKER_NAMES])
+    certificate = _issue("broker", tuple(names))
+    return BrokerCertificate(_client_pem("ca"), certificate, _private_key_pem("broker"))
 
 
 def _files_of_other_plugins(container: Container, settings: Settings) -> list[TlsFile]:
-    """Return the certificates that other plugins need in order to start, and that are missing or come from a Secret."""
+    """Return the files that other plugins need to start, if they are missing or from a Secret."""
+    paths_of_outputs = {file.value for file in settings.tls_files}
+
     files = []
-    for path in sorted({*settings.other_tls_paths} - {file.value for file in settings.tls_files}):
-        certainly_missing = container.draft.kind == "config" or not container.may_be_in_image(path)
-        found, key = container.find(path), container.keys().get(path)
-        if (
-            (bool(key and key.kind == "Secret") if found else certainly_missing)
-            and "/secrets/kubernetes.io/" not in path
-            and path != TRUST_STORE
-        ):
-            name = "key" if found and "PRIVATE KEY" in found[0].text else posixpath.basename(path).lower()
-            files.append(TlsFile("key" if "key" in name else "ca" if re.search(r"\bca\b|root|ca_|cacert", name) else "certificate", path))
+    for path in sorted(set(settings.other_tls_paths) - paths_of_outputs):
+        if SERVICE_ACCOUNT_FILES in path or path == TRUST_STORE:
+            continue
+
+        if mounted := container.find(path):
+            key = container.keys().get(path)
+            if key and key.kind == "Secret":
+                files.append(TlsFile(_guess_role(path, mounted[0].text), path))
+        elif container.draft.kind == "config" or not container.may_be_in_image(path):
+            files.append(TlsFile(_guess_role(path), path))
     return files
 
 
+def _guess_role(path: str, content: str = "") -> TlsRole:
+    name = posixpath.basename(path).lower()
+    if "PRIVATE KEY" in content or "key" in name:
+        return "key"
+    return "ca" if re.search(r"\bca\b|root|ca_|cacert", name) else "certificate"
+
+
 def _replace_inline(tree: Any, file: TlsFile) -> Any:
-    """Replace PEM text in all objects. Its lines may be indented or be separated by an escaped line break, which is kept."""
-    if isinstance(tree, dict | list):
-        for key in list(tree) if isinstance(tree, dict) else range(len(tree)):
-            tree[key] = _replace_inline(tree[key], file)
-    if not isinstance(tree, str) or "-----BEGIN" not in tree:
-        return tree
-    old = re.compile(r"(?:\s|\\[nr])+".join(map(re.escape, file.value.replace("\\n", "\n").split())))
+    """Replace the file's PEM text wherever a tree has it, in place, and return the tree."""
+    if isinstance(tree, dict):
+        tree.update({key: _replace_inline(value, file) for key, value in tree.items()})
+    elif isinstance(tree, list):
+        tree[:] = [_replace_inline(item, file) for item in tree]
+    elif isinstance(tree, str) and "-----BEGIN" in tree:
+        return _with_lab_pem(tree, file)
+    return tree
 
-    def replacement(match: re.Match[str]) -> str:
-        separator = re.search(r"-----((?:\s|\\[nr])+)", match[0])
-        return (separator[1] if separator else "\n").join(_client_pem(file.role).splitlines())
 
-    return old.sub(replacement, tree)
+def _with_lab_pem(text: str, file: TlsFile) -> str:
+    """Return a text with the lab's PEM in place of the file's, with the same kind of line break."""
+
+    def replacement(old_pem: re.Match[str]) -> str:
+        first_break = re.search(f"-----({_PEM_LINE_BREAK})", old_pem[0])
+        line_break = first_break[1] if first_break else "\n"
+        return line_break.join(_client_pem(file.role).splitlines())
+
+    words = file.value.replace("\\n", "\n").split()
+    return re.sub(_PEM_LINE_BREAK.join(map(re.escape, words)), replacement, text)
 
 
 def _client_pem(role: TlsRole) -> str:
-    return _private_key_pem("client") if role == "key" else _issue("ca" if role == "ca" else "client", ())
+    """Return the PEM text that the shipper gets for a file with this role."""
+    if role == "key":
+        return _private_key_pem("client")
+    return _issue("ca" if role == "ca" else "client", ())
 
 
 @functools.cache
-def _private_key(owner: str) -> rsa.RSAPrivateKey:  # noqa: ARG001 - The argument selects the cached key.
-    """Return a key that lasts for this process. It is an RSA key because Fluentd's Kafka client reads no other kind."""
-    return rsa.generate_private_key(65537, 2048)
+def _private_key(owner: _Owner) -> rsa.RSAPrivateKey:  # noqa: ARG001 - It selects the cached key.
+    """Return an owner's key. It is an RSA key, because Fluentd's Kafka client reads no other."""
+    return rsa.generate_private_key(public_exponent=65537, key_size=2048)
 
 
-def _private_key_pem(owner: str) -> str:
-    return (
-        _private_key(owner)
-        .private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
-        .decode()
+def _private_key_pem(owner: _Owner) -> str:
+    pem = _private_key(owner).private_bytes(
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
+    return pem.decode()
 
 
 @functools.cache
-def _issue(owner: str, names: Sequence[str]) -> str:
-    """Return a certificate for `ca`, `broker` or `client`. It is valid from yesterday, because a node's clock may differ."""
-    now, is_ca = datetime.datetime.now(datetime.UTC), owner == "ca"
-    key, ca_key = _private_key(owner).public_key(), _private_key("ca")
-    subject, issuer = (x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)]) for name in (_CA_NAME if is_ca else owner, _CA_NAME))
+def _issue(owner: _Owner, hosts: Sequence[str]) -> str:
+    """Return an owner's certificate for these hosts, signed by the lab's CA, as PEM text."""
+    now = datetime.datetime.now(datetime.UTC)
+    is_ca = owner == "ca"
+    public_key = _private_key(owner).public_key()
+    ca_key = _private_key("ca")
+
+    usage = x509.KeyUsage(
+        digital_signature=True,
+        content_commitment=False,
+        key_encipherment=not is_ca,
+        data_encipherment=False,
+        key_agreement=False,
+        key_cert_sign=is_ca,
+        crl_sign=is_ca,
+        encipher_only=False,
+        decipher_only=False,
+    )
+    subject = _common_name(_CA_NAME if is_ca else owner)
+    issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key())
     builder = (
-        x509.CertificateBuilder(issuer, subject, key, x509.random_serial_number())
-        .not_valid_before(now - datetime.timedelta(days=1))
+        x509.CertificateBuilder(_common_name(_CA_NAME), subject, public_key)
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(now - datetime.timedelta(days=1))  # A node's clock may differ.
         .not_valid_after(now + datetime.timedelta(days=30))
         .add_extension(x509.BasicConstraints(ca=is_ca, path_length=None), critical=True)
-        .add_extension(x509.KeyUsage(True, False, not is_ca, False, False, is_ca, is_ca, False, False), critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
-        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key()), critical=False)
+        .add_extension(usage, critical=True)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
+        .add_extension(issuer_id, critical=False)
     )
+
     if not is_ca:
-        builder = builder.add_extension(
-            x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]), critical=False
-        )
-    if names:
-        builder = builder.add_extension(
-            x509.SubjectAlternativeName([_general_name(name) for name in names if name.isascii()]), critical=False
-        )
-    return builder.sign(ca_key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM).decode()
+        purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+        builder = builder.add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
+    if hosts:
+        names = [_alternative_name(host) for host in hosts if host.isascii()]
+        builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
+
+    certificate = builder.sign(ca_key, hashes.SHA256())
+    return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
-def _general_name(name: str) -> x509.GeneralName:
+def _common_name(name: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
+
+
+def _alternative_name(host: str) -> x509.GeneralName:
     try:
-        return x509.IPAddress(ipaddress.ip_address(name))
+        return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:
-        return x509.DNSName(str(name))
+        return x509.DNSName(str(host))

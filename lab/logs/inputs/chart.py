@@ -1,6 +1,9 @@
-"""Renders a Helm chart with its values. Helm never sees a cluster."""
+"""Renders a Helm chart with its values, and reads single files of a chart.
 
-import difflib
+The lab runs `helm template` without a kubeconfig, so Helm never sees a cluster. Helm's errors can
+quote the values, so everything that may be a secret is removed from them.
+"""
+
 import json
 import os
 import posixpath
@@ -16,28 +19,41 @@ from typing import Any
 from lab.adapters import shell
 from lab.core.errors import Refused, Unavailable
 from lab.logs.deployment import redact
-from lab.logs.formats.text import TextFile, decode, section, strings, where, yaml_config, yaml_documents
+from lab.logs.formats.text import TextFile, decode, section, strings, yaml_config, yaml_documents
 from lab.logs.inputs import overlay
 from lab.logs.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree
 from lab.logs.inputs.draft import dns_label
-from lab.logs.inputs.manifests import INPUT_BYTES_MAX, RENDER_TIMEOUT_S, read_text_file, shown_path, without_pull_messages
-from lab.logs.inputs.overlay import exists
+from lab.logs.inputs.manifests import (
+    INPUT_BYTES_MAX,
+    RENDER_TIMEOUT_S,
+    read_text_file,
+    shown_path,
+    without_pull_messages,
+)
 from lab.logs.inputs.release import Origin, Release, WrappedValues
 from lab.logs.inputs.selection import SERVED_KINDS
 
 KUBERNETES_VERSION = "1.34.3"
 """Charts choose API versions by this. A test keeps it equal to the version of the lab's nodes."""
+
 _ADVICE_BY_ERROR = {
     "missing in charts/": "download the chart's dependencies: helm dependency update {chart}",
     "Error: repo ": "correct the path, or add the chart's repository: helm repo add NAME URL",
-    "invalid release name": "give the release a valid name; the lab does not fill in the placeholders of other tools",
+    "invalid release name": (
+        "give the release a valid name; the lab does not fill in the placeholders of other tools"
+    ),
     "schema": "correct these values; the chart lists its own: helm show values {chart}",
 }
-_DOWNLOAD_ERROR = re.compile(r"chart repository|failed to (?:perform|fetch|download|do request)|not found in|dial tcp|Get \"|Error: repo ")
+_DOWNLOAD_ERROR = re.compile(
+    r"chart repository|failed to (?:perform|fetch|download|do request)|not found in|dial tcp"
+    r"|Get \"|Error: repo "
+)
+_NOISE_IN_ERROR = re.compile(r"Use --debug|WARNING|level=(?:WARN|ERROR)")
+_VERSION_OR_SUFFIX = re.compile(r"(-v?[0-9]+\.[0-9].*|[:@].*|\.tgz|\.tar\.gz)$")
 
 
 class _InlineValues(WrappedValues):
-    """Holds values that the lab has copied out of another file, so their line numbers mean nothing to the user."""
+    """Holds values that were copied out of another file, so their line numbers mean nothing."""
 
     __slots__ = ()
 
@@ -51,131 +67,100 @@ def inline_values(tree: dict[str, Any], label: str, origin: Origin) -> TextFile:
 
 
 def render(release: Release, helm: str) -> TextFile:
-    """Return the objects of a release."""
+    """Return the manifests of a release. `helm` is the path of the program."""
     for file in release.values:
         if "mac" in section(yaml_config(file), "sops"):
             advice = "give the chart, and the decrypted values with: -f <(sops --decrypt FILE)"
             raise Refused(f"use {file.label} as values", "SOPS has encrypted it", advice)
-    options = [f"--namespace={release.namespace}", f"--kube-version={KUBERNETES_VERSION}", f"--api-versions={','.join(SERVED_KINDS)}"]
+
+    command = [
+        "template",
+        f"--namespace={release.namespace}",
+        f"--kube-version={KUBERNETES_VERSION}",
+        f"--api-versions={','.join(SERVED_KINDS)}",
+    ]
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
-        chart = str(overlay.folder_for_program(Path(release.chart), Path(folder, "chart"))) if release.is_local else release.chart
-        result = _helm(helm, replace(release, chart=chart), ["template", *options, *_values_options(release, Path(folder))], [release.name])
+        chart = release.chart
+        if release.is_local:
+            chart = str(overlay.folder_for_program(Path(chart), Path(folder, "chart")))
+        command += _write_values(release, Path(folder))
+        result = _run_helm(helm, replace(release, chart=chart), command, [release.name])
+
     if result.code:
-        raise _failure(release, result.err)
+        raise _helm_error(release, result.err)
     return TextFile("", f"the output of {release.label}", without_pull_messages(result.out))
 
 
 def read_from_chart(release: Release, name: str, helm: str) -> TextFile | None:
-    """Return a file that is a part of the release's chart, or None if the chart has no such file."""
+    """Return a file of the release's chart, or None if the chart has no such file."""
     label = f"{name} in the chart of {release.label}"
     if release.is_local and Path(release.chart).is_dir():
-        return read_text_file(Path(release.chart, name), label) if exists(Path(release.chart, name)) else None
+        path = Path(release.chart, name)
+        return read_text_file(path, label) if overlay.exists(path) else None
+
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder:
         try:
-            with tarfile.open(local_chart(release, Path(folder), helm)) as archive:
-                member = next((each for each in archive if each.name.partition("/")[2] == posixpath.normpath(name)), None)
-                content = member and archive.extractfile(member)
-                return TextFile("", label, decode(content.read(INPUT_BYTES_MAX), label)) if content else None
+            content = _read_from_archive(local_chart(release, Path(folder), helm), name)
         except (tarfile.TarError, OSError, EOFError):
-            raise Refused(f"read {label}", "the chart is not a valid archive", "give the chart's folder") from None
+            cause = "the chart is not a valid archive"
+            raise Refused(f"read {label}", cause, "give the chart's folder") from None
+    return None if content is None else TextFile("", label, decode(content, label))
+
+
+def _read_from_archive(path: Path, name: str) -> bytes | None:
+    with tarfile.open(path) as archive:
+        for member in archive:
+            # All files of a packaged chart are in a folder with the chart's name.
+            if member.name.partition("/")[2] == posixpath.normpath(name):
+                opened = archive.extractfile(member)
+                return opened.read(INPUT_BYTES_MAX) if opened else None
+    return None
 
 
 def local_chart(release: Release, folder: Path, helm: str) -> Path:
-    """Return the folder or the archive of a chart. A chart from a repository is downloaded into `folder`, which must be empty."""
-    if not release.is_local and (result := _helm(helm, release, ["pull", f"--destination={folder}"], [])).code:
-        raise _failure(release, result.err)
+    """Return a chart's folder or archive. A remote chart is downloaded into the empty `folder`."""
+    if not release.is_local:
+        result = _run_helm(helm, release, ["pull", f"--destination={folder}"])
+        if result.code:
+            raise _helm_error(release, result.err)
     return next(folder.iterdir(), Path(release.chart))
 
 
-def unknown_keys(release: Release, helm: str) -> list[str]:
-    """Return a clause for each key of the values that the chart's own values lack, and that is therefore probably a mistake."""
-    defaults = _default_values(release, helm)
-    trees = [yaml_config(file) for file in release.values]
-    for _, entry in release.settings:
-        tree: dict[str, Any] = {}
-        for key in reversed(entry.partition("=")[0].split(".")[:10]):
-            tree = {key.partition("[")[0]: tree}
-        trees.append(tree)
-    return [clause for tree in trees if defaults for clause in _unknown_keys(tree, defaults, "")]
-
-
-def ineffective_values(release: Release, files: Sequence[TextFile], rendered: TextFile, helm: str) -> list[str]:
-    """Return a warning for each of these values files that is empty, or has no key of the chart or of one of its subcharts."""
-    keys_by_label = {file.label: list(yaml_config(file)) for file in files}
-    defaults = _default_values(release, helm) if any(keys_by_label.values()) else {}
-    warnings = []
-    for label, keys in keys_by_label.items():
-        if not keys:
-            warnings.append(f"The values file {label} is empty, so the lab tests the chart without it.")
-        elif defaults and not any(key in (*defaults, "global") or f"/charts/{key}/" in rendered.text for key in keys):
-            warnings.append(f"The chart's own values have no key of {label}, such as {keys[0]}, so that file may have no effect.")
-    return warnings
-
-
-def _default_values(release: Release, helm: str) -> dict[str, Any]:
+def default_values(release: Release, helm: str) -> dict[str, Any]:
     """Return the chart's own values, or none if they cannot be read."""
     with suppress(Refused):
         if release.is_local:
-            return yaml_config(read_from_chart(release, "values.yaml", helm) or TextFile("", "", ""))
-        if (result := _helm(helm, release, ["show", "values"], [])).code == 0:
-            return yaml_config(TextFile("", "the chart's values", without_pull_messages(result.out)))
+            file = read_from_chart(release, "values.yaml", helm)
+            return yaml_config(file) if file else {}
+
+        result = _run_helm(helm, release, ["show", "values"])
+        if result.code == 0:
+            text = without_pull_messages(result.out)
+            return yaml_config(TextFile("", "the chart's values", text))
     return {}
 
 
-def _unknown_keys(values: dict[str, Any], defaults: dict[str, Any], prefix: str) -> Iterator[str]:
-    for key, value in values.items():
-        if key in defaults:
-            yield from _unknown_keys(section(value), section(defaults, key), f"{prefix}{key}.")
-            continue
-        similar = [prefix + name for name in difflib.get_close_matches(key, list(defaults), 1, 0.75)]
-        similar += [f"{prefix}{name}.{key}" for name in defaults if key in section(defaults, name)]
-        if similar or not prefix:
-            yield f"the chart has no value {prefix}{key} ({where(key) or '--set'})" + (f", but it has {similar[0]}" if similar else "")
+def chart_name(chart: str) -> str:
+    """Return a chart's name, such as `vector` for `./vector-0.46.0.tgz`.
+
+    As the release's name, it gives the objects the names that they have in most clusters.
+    """
+    description = Path(chart) / "Chart.yaml"
+    if description.is_file():
+        name = yaml_config(read_text_file(description, str(description))).get("name")
+        if name:
+            return dns_label(str(name))
+
+    last_part = chart.rstrip("/").rpartition("/")[2]
+    return dns_label(_VERSION_OR_SUFFIX.sub("", last_part))
 
 
-def _values_options(release: Release, folder: Path) -> Iterator[str]:
-    """Yield Helm's options for the values. Files are copied into the folder, because a pipe can be read only once."""
-    for number, file in enumerate(release.values, 1):
-        (copy := folder / f"values-{number}.yaml").write_text(file.text, encoding="utf-8")
-        yield f"--values={copy}"
-    for number, (option, entry) in enumerate(release.settings, 1):
-        if option == "--set-file":
-            key, _, text = entry.partition("=")
-            (copy := folder / f"file-{number}").write_text(text, encoding="utf-8")
-            yield f"{option}={key}={copy}"
-        else:
-            yield f"{option}={entry}"
-
-
-def _helm(helm: str, release: Release, options: Sequence[str], arguments: Sequence[str]) -> shell.ExitResult:
-    location = [f"--{name}={value}" for name, value in (("repo", release.repository), ("version", release.version)) if value]
-    argv = [helm, *options, *location, "--", *arguments, release.chart]
-    if any("\0" in word for word in argv):
-        raise Refused(f"render {release.label}", "one of its settings has a null character", "remove it")
-    try:
-        # With --repo, Helm still prefers a folder of the chart's name in its working folder.
-        with tempfile.TemporaryDirectory(prefix="cascade-lab-") as empty:
-            env = {"KUBECONFIG": os.devnull, "HELM_DEBUG": "false"}
-            return shell.run_unchecked(argv, timeout_s=RENDER_TIMEOUT_S, env=env, cwd=Path(empty) if release.repository else None)
-    except Unavailable as error:  # Its message has the command line, with the values of --set.
-        cause = f"it did not end within {RENDER_TIMEOUT_S:.0f} s" if error.cause.startswith("timed out") else error.cause
-        raise Unavailable(f"run helm for {release.label}", cause, "check that helm runs, and can reach the chart") from None
-
-
-def _failure(release: Release, output: str) -> Refused:
-    entries = [entry for _, entry in release.settings]
-    secrets = {secret for file in release.values for secret in credentials_in_tree(yaml_documents(file))} | release.secrets
-    secrets |= set(credentials_in_tree([dict([entry.partition("=")[::2]]) for entry in entries]))
-    pieces = [piece.rpartition("=")[2] for entry in entries for piece in entry.split(",")]
-    secrets |= possible_secrets([*map(yaml_config, release.values), *pieces, *(entry.partition("=")[2] for entry in entries)])
-    secrets |= {piece for entry in entries for piece in entry.split(",")[1:] if "=" not in piece}
-    chart = shown_path(Path(release.chart)) if release.is_local else release.chart
-    advice = next(
-        (text.format(chart=chart) for part, text in _ADVICE_BY_ERROR.items() if part in output), "correct the values or the chart"
-    )
-    if release.advice and not release.is_local and _DOWNLOAD_ERROR.search(output):
-        advice = release.advice
-    return Refused(f"render {release.label}", f"helm: {without_login(redact(_error_text(output), secrets))}", without_login(advice))
+def chart_content(chart: Path) -> Iterator[bytes]:
+    """Yield the files that define a chart. Its folder may also hold the results of runs."""
+    nested = sorted([*chart.glob("templates/**/*"), *chart.glob("charts/**/*")])
+    for path in [chart, chart / "Chart.yaml", chart / "values.yaml", *nested]:
+        if path.is_file():
+            yield overlay.read_bytes(path)
 
 
 def without_login(text: str) -> str:
@@ -183,27 +168,106 @@ def without_login(text: str) -> str:
     return re.sub(r"://[^/\s]*@", "://", text)
 
 
-def chart_name(chart: str) -> str:
-    """Return a chart's name. As the release's name, it gives the objects the names that they have in most clusters."""
-    description = Path(chart) / "Chart.yaml"
-    if description.is_file() and (name := yaml_config(read_text_file(description, str(description))).get("name")):
-        return dns_label(str(name))
-    return dns_label(re.sub(r"(-v?[0-9]+\.[0-9].*|[:@].*|\.tgz|\.tar\.gz)$", "", chart.rstrip("/").rpartition("/")[2]))
-
-
-def chart_content(chart: Path) -> Iterator[bytes]:
-    """Yield the files that define a chart. Its folder may also hold other things, such as the results of runs."""
-    files = [chart, chart / "Chart.yaml", chart / "values.yaml", *sorted([*chart.glob("templates/**/*"), *chart.glob("charts/**/*")])]
-    return (overlay.read_bytes(file) for file in files if file.is_file())
-
-
-def _error_text(output: str) -> str:
-    lines = [line for line in output.splitlines() if line.strip() and not re.match(r"Use --debug|WARNING|level=(?:WARN|ERROR)", line)]
-    # Go prints a value of the wrong type as `map[key:value]`, and quotes the start of one that it cannot convert.
-    return re.sub(r"map\[.*|`[^`]*`", "...", "\n         ".join(lines[:12]).removeprefix("Error: "))[:1500]
-
-
 def possible_secrets(values: Any) -> set[str]:
-    """Return the texts among the values that are more than a plain word. A chart may put any of them into a Secret."""
+    """Return the values that are more than a plain word. A chart may put any into a Secret."""
     texts = {text.strip() for text in strings(values)}
-    return {text for text in texts if len(text) >= SECRET_LENGTH_MIN and not re.fullmatch(r"[a-z]{1,11}", text)}
+    long_texts = {text for text in texts if len(text) >= SECRET_LENGTH_MIN}
+    return {text for text in long_texts if not re.fullmatch(r"[a-z]{1,11}", text)}
+
+
+def _write_values(release: Release, folder: Path) -> list[str]:
+    """Write the release's values into a folder, and return Helm's options for them."""
+    options = []
+    # Helm gets copies, because the user's file may be a pipe, which can be read only once.
+    for number, file in enumerate(release.values, 1):
+        copy = folder / f"values-{number}.yaml"
+        copy.write_text(file.text, encoding="utf-8")
+        options.append(f"--values={copy}")
+
+    for number, (option, assignment) in enumerate(release.settings, 1):
+        if option == "--set-file":
+            key, _, text = assignment.partition("=")
+            copy = folder / f"file-{number}"
+            copy.write_text(text, encoding="utf-8")
+            options.append(f"{option}={key}={copy}")
+        else:
+            options.append(f"{option}={assignment}")
+    return options
+
+
+def _run_helm(
+    helm: str, release: Release, command: Sequence[str], arguments: Sequence[str] = ()
+) -> shell.ExitResult:
+    """Run a command of Helm on the release's chart. The `arguments` come before the chart."""
+    argv = [helm, *command]
+    if release.repository:
+        argv.append(f"--repo={release.repository}")
+    if release.version:
+        argv.append(f"--version={release.version}")
+    argv += ["--", *arguments, release.chart]
+
+    if any("\0" in word for word in argv):
+        cause = "one of its settings has a null character"
+        raise Refused(f"render {release.label}", cause, "remove it")
+
+    env = {"KUBECONFIG": os.devnull, "HELM_DEBUG": "false"}
+    try:
+        with tempfile.TemporaryDirectory(prefix="cascade-lab-") as empty_folder:
+            # With --repo, Helm still prefers a folder of the chart's name in its working folder.
+            cwd = Path(empty_folder) if release.repository else None
+            return shell.run_unchecked(argv, timeout_s=RENDER_TIMEOUT_S, env=env, cwd=cwd)
+    except Unavailable as error:
+        # The original message has the command line, with the values of --set.
+        cause = error.cause
+        if cause.startswith("timed out"):
+            cause = f"it did not end within {RENDER_TIMEOUT_S:.0f} s"
+        advice = "check that helm runs, and can reach the chart"
+        raise Unavailable(f"run helm for {release.label}", cause, advice) from None
+
+
+def _helm_error(release: Release, stderr: str) -> Refused:
+    """Return the error for a failed command of Helm, without any secret."""
+    message = redact(_short_message(stderr), _secrets_of(release))
+    advice = _advice_for(release, stderr)
+    cause = f"helm: {without_login(message)}"
+    return Refused(f"render {release.label}", cause, without_login(advice))
+
+
+def _short_message(stderr: str) -> str:
+    lines = [line for line in stderr.splitlines() if line.strip()]
+    lines = [line for line in lines if not _NOISE_IN_ERROR.match(line)]
+    message = "\n         ".join(lines[:12]).removeprefix("Error: ")
+
+    # Go prints a value of the wrong type as `map[key:value]`, and quotes the start of a value
+    # that it cannot convert.
+    return re.sub(r"map\[.*|`[^`]*`", "...", message)[:1500]
+
+
+def _secrets_of(release: Release) -> set[str]:
+    """Return everything in a release's values that may be a secret."""
+    secrets = set(release.secrets)
+    for file in release.values:
+        secrets.update(credentials_in_tree(yaml_documents(file)))
+    secrets |= possible_secrets([yaml_config(file) for file in release.values])
+
+    for _, assignment in release.settings:
+        key, _, value = assignment.partition("=")
+        secrets.update(credentials_in_tree({key: value}))
+
+        # Helm splits an assignment at its commas, and quotes a piece that has no equals sign.
+        pieces = assignment.split(",")
+        values_of_pieces = [piece.rpartition("=")[2] for piece in pieces]
+        secrets |= possible_secrets([value, *values_of_pieces])
+        secrets.update(piece for piece in pieces[1:] if "=" not in piece)
+    return secrets
+
+
+def _advice_for(release: Release, stderr: str) -> str:
+    if release.advice and not release.is_local and _DOWNLOAD_ERROR.search(stderr):
+        return release.advice
+
+    chart = shown_path(Path(release.chart)) if release.is_local else release.chart
+    for phrase, advice in _ADVICE_BY_ERROR.items():
+        if phrase in stderr:
+            return advice.format(chart=chart)
+    return "correct the values or the chart"

@@ -1,9 +1,14 @@
-"""Reads a config file with the files that it refers to, and wraps it in a DaemonSet as a chart would."""
+"""Reads a config file that comes without manifests, and wraps it in a DaemonSet as a chart would.
+
+`inspect_config` only reads and checks the config, which is enough for an experiment.
+`wrap_config` also builds the objects that run it. A config that is written for the lab can use
+the lab's variables, such as `KAFKA` and `LOG_FILE`.
+"""
 
 import difflib
 import posixpath
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.errors import Refused
@@ -14,66 +19,40 @@ from lab.logs.formats.reader import Reader, Surroundings
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.table import FORMATS, format_named, formats_of_config
 from lab.logs.formats.text import TextFile, mistake
-from lab.logs.inputs.container import Container
-from lab.logs.inputs.draft import METADATA_RULES, NODE_STATE_FOLDER, Draft, cluster_role, dns_label, new_object
+from lab.logs.inputs.config_checks import read_checked
+from lab.logs.inputs.container import Container, node_folder_volume
+from lab.logs.inputs.draft import (
+    METADATA_RULES,
+    NODE_STATE_FOLDER,
+    Draft,
+    cluster_role,
+    dns_label,
+    new_object,
+)
 from lab.logs.inputs.globs import fixed_folder, is_within
+from lab.logs.inputs.local_files import CONFIG_BYTES_MAX, LocalFiles
 from lab.logs.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.logs.inputs.manifests import read_text_file
 from lab.logs.inputs.programs import is_other_program, other_program_title
-from lab.logs.inputs.shipper import read_checked
-from lab.logs.inputs.variables import LAB_BROKER, POD_LOG_LINKS, POD_LOGS, STATE_FOLDER, ContainerVariables
+from lab.logs.inputs.variables import (
+    KNOWN_AT_RUN_TIME,
+    LAB_BROKER,
+    POD_LOG_LINKS,
+    POD_LOGS,
+    STATE_FOLDER,
+    ContainerVariables,
+)
 from lab.logs.pod_specs import DAEMON_SET_RESOURCES, container_env, daemon_set_spec
 from lab.logs.table import SHIPPERS
 
-CONFIG_BYTES_MAX = 900_000
-"""All files of a config go into one ConfigMap, which holds at most 1 MiB."""
 _LAB_ONLY_VARIABLES = {"LOG_FILE", "LOG_PATTERN", "STATE_DIR"}
-"""A config that uses one of these was written for the lab, so a broker from an unknown variable is a spelling mistake."""
-_IMAGE_FOLDERS = ("/bin", "/etc", "/lib", "/usr/bin", "/usr/lib", "/usr/share/filebeat", "/var/run", "/fluent-bit/bin", "/fluentd/vendor")
+"""A config that uses one of these was written for the lab, so a similar name is a misspelling."""
+_LAB_VARIABLE_BY_ROLE = {"brokers": "KAFKA", "topic": "KAFKA_TOPIC", "logs": "LOG_FILE"}
+_IMAGE_FOLDERS = (
+    *("/bin", "/etc", "/lib", "/usr/bin", "/usr/lib", "/var/run"),
+    *("/usr/share/filebeat", "/fluent-bit/bin", "/fluentd/vendor"),
+)
 """A volume at or above one of these folders would hide the program's own files."""
-
-
-@dataclass(slots=True, repr=False)
-class _LocalFiles:
-    """Finds the files that a config refers to in its own folder. `found` has them by their paths in the container."""
-
-    folder: Path
-    main: TextFile
-    found: dict[str, TextFile] = field(default_factory=dict)
-
-    def find(self, pattern: str) -> list[TextFile]:
-        if pattern == self.main.path:
-            return [self.found.setdefault(pattern, self.main)]
-        parts = pattern.strip("/").split("/")
-        relative = posixpath.relpath(pattern, posixpath.dirname(self.main.path))
-        starts = {relative: posixpath.dirname(self.main.path)}
-        if relative.startswith(".."):  # The config may name the place of a file in production, which lies next to it in git.
-            tails = range(len(parts) - (len(parts) > 1 and "*" in parts[-1]))
-            starts |= {"/".join(parts[index:]): "/" + "/".join(parts[:index]) for index in tails}
-        for local, start in starts.items():
-            if files := self._read(local, start):
-                return files
-        return []
-
-    def may_be_in_image(self, path: str) -> bool:  # noqa: ARG002 - The stock images have only the files that their formats list.
-        return False
-
-    def missing_object(self, path: str) -> str:  # noqa: ARG002 - A config that comes alone has no mounts.
-        return ""
-
-    def _read(self, pattern: str, start: str) -> list[TextFile]:
-        files = []
-        try:
-            matching = sorted(path for path in self.folder.glob(pattern) if path.is_file()) if pattern.strip(".") else []
-        except (OSError, ValueError):
-            return []
-        for local in matching:
-            path = posixpath.normpath(posixpath.join(start, local.relative_to(self.folder).as_posix()))
-            text = read_text_file(local, str(local), CONFIG_BYTES_MAX).text
-            files.append(self.found.setdefault(path, TextFile(path, str(local), text)))
-        if sum(len(file.text.encode()) for file in self.found.values()) > CONFIG_BYTES_MAX:
-            raise Refused(f"read {self.main.label}", f"its files have more than {CONFIG_BYTES_MAX:,} bytes", "include fewer files")
-        return files
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -81,10 +60,10 @@ class InspectedConfig:
     """Holds what a config file says.
 
     Args:
-        settings: its brokers, topics, inputs and state paths.
-        files: the config and the files that it refers to, with the paths that they get in the container.
-        used_variables: the variables that it reads.
-        unknown_variables: those that are neither given nor have a default.
+        settings: the brokers, topics, inputs and state paths.
+        files: the config and the files that it refers to, with their paths in the container.
+        used_variables: the variables that the config reads.
+        unknown_variables: the used variables that are neither given nor have a default.
     """
 
     settings: Settings
@@ -93,124 +72,238 @@ class InspectedConfig:
     unknown_variables: tuple[str, ...]
 
 
-def recognise(file: TextFile, program: str) -> Format:
-    """Return the format that the user names, or else the one that the text has."""
-    if program and not is_other_program(program):
-        return format_named(program)
-    found, other = formats_of_config(file.text), other_program_title("", [file.text])
-    if program or (other and not found):
-        cause = f"it is only a config, and the lab does not know how to start {other or 'another program'}"
-        raise Refused(f"use {file.label}", cause, "give the chart or the manifests with its DaemonSet")
-    if len(found) == 1:
-        return found[0]
-    if found:
-        cause = f"it could be a config of {' or '.join(each.title for each in found)}"
-        raise Refused(f"use {file.label}", cause, f"name its program: --program {found[0].name}")
-    cause = f"it is neither manifests nor a config of {', '.join(each.title for each in FORMATS.values())}"
-    raise Refused(f"use {file.label}", cause if file.text.strip() else "it is empty", "give the shipper's chart, manifests or config")
-
-
 def inspect_config(path: Path, program: str, variables: Mapping[str, str]) -> InspectedConfig:
-    """Read and check a config file as a container with these variables would see it. An empty `program` is recognised.
+    """Read and check a config file as a container with these variables would see it.
+
+    If `program` is empty, it is recognised from the text.
 
     Raises:
-        Refused: the config is invalid, refers to a missing file, reads no files, or has no Kafka output.
+        Refused: the config is invalid, refers to a missing file, reads no files, or has no
+            Kafka output.
     """
     file = read_text_file(path, str(path), CONFIG_BYTES_MAX)
-    return _inspect(file, path.parent, recognise(file, program), variables, kafka_only=True)
+    return _inspect(file, path.parent, _recognise_format(file, program), variables, kafka_only=True)
 
 
 def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -> Draft:
-    """Return a DaemonSet that runs a config, with its RBAC objects and a ConfigMap. `folder` has the files that it refers to."""
-    config_format, name = recognise(file, source.program), dns_label(name)
-    namespace, main_path = source.namespace or f"shipper-{name}", _main_path(file, config_format)
-    variables = {"KAFKA": LAB_BROKER, "KAFKA_TOPIC": f"logs-{name}", "STATE_DIR": STATE_FOLDER}
-    variables |= {"LOG_FILE": POD_LOGS, "LOG_DIR": LINKS_FOLDER, "LOG_PATTERN": POD_LOG_LINKS}
-    given = dict(entry.partition("=")[::2] for entry in source.set_values)
-    inspected = _inspect(file, folder, config_format, {"POD_NAME": "*", "NODE_NAME": "*"} | variables | given, kafka_only=False)
-    draft = Draft(file.label, name, "config", [], [each.text.encode() for each in inspected.files], config_format.name)
-    draft.file_labels = {each.path: each.label for each in inspected.files}
-    own = {"CONFIG_FILE": main_path} | ({"FLUENTD_CONF": posixpath.basename(main_path)} if config_format.name == "fluentd" else {})
-    spec = _container_spec(config_format, variables | own) | {"workingDir": posixpath.dirname(main_path)}
-    if (variant := SHIPPERS.get(name)) and variant.config == file.label:  # A stock config may need its own options.
-        spec["command"] = list(variant.command)
-    daemon_set = _daemon_set(namespace, name, spec)
-    keys = {each.path: f"{index}-{dns_label(posixpath.basename(each.path))}" for index, each in enumerate(inspected.files)}
-    config_map = new_object("ConfigMap", namespace, name) | {"data": {keys[each.path]: each.text for each in inspected.files}}
-    role = cluster_role(f"shipper-{name}", METADATA_RULES, namespace, name)
-    draft.objects = [new_object("ServiceAccount", namespace, name), *role, config_map, daemon_set]
-    container = Container(draft, daemon_set, spec)
-    container.pod["volumes"] = [{"name": "config", "configMap": {"name": name}}]
-    spec["volumeMounts"] = [{"name": "config", "mountPath": path, "subPath": key, "readOnly": True} for path, key in keys.items()]
-    for path in NODE_LOG_FOLDERS:
-        container.add_mount(path, {"hostPath": {"path": path, "type": "DirectoryOrCreate"}}, readOnly=True)
-    draft.substitutions.append(
-        f"The config runs in a DaemonSet of the lab, as root, with a memory limit of {DAEMON_SET_RESOURCES['limits']['memory']}, "
-        "the node's log folders, and permission to read pods."
-    )
-    used = {name: value for name, value in variables.items() if name in inspected.used_variables and name not in given}
-    draft.substitutions += [f"The variable {name} gets the value {value}." for name, value in used.items()]
+    """Return a DaemonSet that runs a config, with its RBAC objects and a ConfigMap.
+
+    `folder` has the files that the config refers to, and `name` becomes the deployment's name.
+    """
+    config_format = _recognise_format(file, source.program)
+    name = dns_label(name)
+    lab_variables = {
+        "KAFKA": LAB_BROKER,
+        "KAFKA_TOPIC": f"logs-{name}",
+        "STATE_DIR": STATE_FOLDER,
+        "LOG_FILE": POD_LOGS,
+        "LOG_DIR": LINKS_FOLDER,
+        "LOG_PATTERN": POD_LOG_LINKS,
+    }
+    pod_variables = {"POD_NAME": KNOWN_AT_RUN_TIME, "NODE_NAME": KNOWN_AT_RUN_TIME}
+    assignments = [assignment.partition("=") for assignment in source.set_values]
+    user_variables = {variable: value for variable, _, value in assignments}
+    all_variables = pod_variables | lab_variables | user_variables
+    inspected = _inspect(file, folder, config_format, all_variables, kafka_only=False)
+
+    content = [part.text.encode() for part in inspected.files]
+    draft = Draft(file.label, name, "config", [], content, config_format.name)
+    draft.file_labels = {part.path: part.label for part in inspected.files}
+    spec = _shipper_container_spec(file, config_format, name, lab_variables)
+    container = _add_objects(draft, source.namespace or f"shipper-{name}", spec, inspected.files)
+
+    for variable, value in lab_variables.items():
+        if variable in inspected.used_variables and variable not in user_variables:
+            draft.substitutions.append(f"The variable {variable} gets the value {value}.")
     _mount_state(container, inspected.settings)
     return draft
 
 
+def _recognise_format(file: TextFile, program: str) -> Format:
+    """Return the format that the user names with --program, or else the one that the text has."""
+    if program and not is_other_program(program):
+        return format_named(program)
+
+    tried = f"use {file.label}"
+    formats = formats_of_config(file.text)
+    other_program = other_program_title("", [file.text])
+    if program or (other_program and not formats):
+        program_title = other_program or "another program"
+        cause = f"it is only a config, and the lab does not know how to start {program_title}"
+        raise Refused(tried, cause, "give the chart or the manifests with its DaemonSet")
+
+    if len(formats) == 1:
+        return formats[0]
+    if formats:
+        titles = " or ".join(candidate.title for candidate in formats)
+        advice = f"name its program: --program {formats[0].name}"
+        raise Refused(tried, f"it could be a config of {titles}", advice)
+
+    advice = "give the shipper's chart, manifests or config"
+    if not file.text.strip():
+        raise Refused(tried, "it is empty", advice)
+    titles = ", ".join(known.title for known in FORMATS.values())
+    raise Refused(tried, f"it is neither manifests nor a config of {titles}", advice)
+
+
+def _inspect(
+    file: TextFile,
+    folder: Path,
+    config_format: Format,
+    environment: Mapping[str, str],
+    *,
+    kafka_only: bool,
+) -> InspectedConfig:
+    main = TextFile(_main_path(file, config_format), file.label, file.text)
+    files = LocalFiles(folder, main)
+
+    # Variables are looked up in a container, so the config gets a temporary one.
+    spec = _container_spec(config_format, {"CONFIG_FILE": main.path, **environment})
+    draft = Draft(file.label, "config", "config", [], [])
+    variables = ContainerVariables(Container(draft, _daemon_set("config", "config", spec), spec))
+    arguments = [variables.expand(word) for word in spec.get("command", ())]
+    variables.used.clear()  # Only the variables of the config count, not those of the command.
+
+    reader = Reader(
+        config_format.variable_pattern,
+        config_format.image_files,
+        files,
+        variables,
+        arguments,
+        working_folder=posixpath.dirname(main.path),
+        image=spec["image"],
+        surroundings=Surroundings(kafka_only),
+    )
+    read_checked(config_format, [main.path], reader, variables, file.label)
+    if variables.used & _LAB_ONLY_VARIABLES:
+        _refuse_misspelt_variables(variables, environment)
+
+    return InspectedConfig(
+        reader.settings,
+        tuple(files.files_by_path.values()),
+        used_variables=frozenset(map(str, variables.used)),
+        unknown_variables=tuple(map(str, variables.chosen)),
+    )
+
+
+def _refuse_misspelt_variables(
+    variables: ContainerVariables, environment: Mapping[str, str]
+) -> None:
+    """Refuse an unset variable that resembles one of the lab's, as KAFKA_BROKERS does."""
+    for name, choice in variables.chosen.items():
+        meant = _LAB_VARIABLE_BY_ROLE.get(choice.role)
+        if meant and (name.startswith(meant) or difflib.get_close_matches(name, [meant], 1)):
+            used = join_with_and(sorted(variables.used & set(environment)))
+            raise mistake(
+                choice.name,
+                f"the config uses the lab's variables ({used}), but the lab has no variable {name}",
+                f"write {meant}, or give it a value: --set {name}=VALUE",
+            )
+
+
 def _main_path(file: TextFile, config_format: Format) -> str:
-    """Return the config's path in the container. Fluent Bit and Vector choose the syntax by the file's extension."""
+    """Return the config's path in the container."""
     stem, suffix = posixpath.splitext(config_format.default_config)
-    starts = tuple(line.lstrip() for line in file.lines())
+    lines = [line.lstrip() for line in file.lines()]
+
+    # Fluent Bit and Vector choose the syntax by the file's extension.
     if config_format.name == "fluent-bit":
-        suffix = ".conf" if not starts or starts[0].startswith(("[", "@")) else ".yaml"
+        is_classic = not lines or lines[0].startswith(("[", "@"))
+        suffix = ".conf" if is_classic else ".yaml"
     elif config_format.name == "vector":
-        suffix = (
-            ".toml" if file.label.lower().endswith(".toml") or any(line.startswith(("[sources", "[sinks")) for line in starts) else suffix
-        )
+        has_toml_table = any(line.startswith(("[sources", "[sinks")) for line in lines)
+        if has_toml_table or file.label.lower().endswith(".toml"):
+            suffix = ".toml"
     return stem + suffix
 
 
 def _container_spec(config_format: Format, variables: Mapping[str, str]) -> Object:
-    stock = SHIPPERS.get(config_format.name)
-    env = container_env(variables)
-    start = {"command": list(stock.command)} if stock else {"args": list(config_format.arguments)}
-    resources = {kind: dict(amounts) for kind, amounts in DAEMON_SET_RESOURCES.items()}
-    return {"name": config_format.name, "image": stock.image if stock else config_format.image, **start, "env": env, "resources": resources}
+    """Return a container of a program. It starts like the lab's stock shipper, if there is one."""
+    spec: Object = {"name": config_format.name}
+    if stock := SHIPPERS.get(config_format.name):
+        spec.update(image=stock.image, command=list(stock.command))
+    else:
+        spec.update(image=config_format.image, args=list(config_format.arguments))
+
+    spec["env"] = container_env(variables)
+    spec["resources"] = {kind: dict(amounts) for kind, amounts in DAEMON_SET_RESOURCES.items()}
+    return spec
 
 
-def _daemon_set(namespace: str, name: str, container: Object) -> Object:
-    spec = daemon_set_spec(name, {}, {"serviceAccountName": name, "containers": [container]})
+def _shipper_container_spec(
+    file: TextFile, config_format: Format, name: str, lab_variables: Mapping[str, str]
+) -> Object:
+    """Return the container that runs this config, still without mounts."""
+    main_path = _main_path(file, config_format)
+    variables = {**lab_variables, "CONFIG_FILE": main_path}
+    if config_format.name == "fluentd":
+        variables["FLUENTD_CONF"] = posixpath.basename(main_path)
+
+    spec = _container_spec(config_format, variables)
+    spec["workingDir"] = posixpath.dirname(main_path)
+
+    # A stock config may need its own options.
+    stock = SHIPPERS.get(name)
+    if stock and stock.config == file.label:
+        spec["command"] = list(stock.command)
+    return spec
+
+
+def _daemon_set(namespace: str, name: str, container_spec: Object) -> Object:
+    spec = daemon_set_spec(name, {}, {"serviceAccountName": name, "containers": [container_spec]})
     return new_object("DaemonSet", namespace, name, "apps/v1") | {"spec": spec}
 
 
-def _inspect(file: TextFile, folder: Path, config_format: Format, variables: Mapping[str, str], *, kafka_only: bool) -> InspectedConfig:
-    main = TextFile(_main_path(file, config_format), file.label, file.text)
-    spec = _container_spec(config_format, {"CONFIG_FILE": main.path, **variables})
-    lookup = ContainerVariables(Container(Draft(file.label, "config", "config", [], []), _daemon_set("config", "config", spec), spec))
-    files = _LocalFiles(folder, main)
-    arguments = [lookup.expand(word) for word in spec.get("command", ())]
-    lookup.used.clear()
-    reader = Reader(config_format.variable_pattern, config_format.image_files, files, lookup, arguments, posixpath.dirname(main.path))
-    reader.image, reader.surroundings, settings = spec["image"], Surroundings(kafka_only), reader.settings
-    read_checked(config_format, [main.path], reader, lookup, file.label)
-    for name, choice in lookup.chosen.items():
-        if choice.role in ("brokers", "topic", "logs") and lookup.used & _LAB_ONLY_VARIABLES:
-            meant = {"brokers": "KAFKA", "topic": "KAFKA_TOPIC", "logs": "LOG_FILE"}[choice.role]
-            if name.startswith(meant) or difflib.get_close_matches(name, [meant], 1):
-                others = join_with_and(sorted(lookup.used & set(variables)))
-                cause = f"the config uses the lab's variables ({others}), but the lab has no variable {name}"
-                raise mistake(choice.name, cause, f"write {meant}, or give it a value: --set {name}=VALUE")
-    return InspectedConfig(settings, tuple(files.found.values()), frozenset(map(str, lookup.used)), tuple(map(str, lookup.chosen)))
+def _add_objects(
+    draft: Draft, namespace: str, spec: Object, files: Sequence[TextFile]
+) -> Container:
+    """Fill an empty draft with a DaemonSet of this container, which gets the files and the logs."""
+    name = draft.name
+    config_map = new_object("ConfigMap", namespace, name) | {"data": {}}
+    spec["volumeMounts"] = []
+    for index, file in enumerate(files):
+        key = f"{index}-{dns_label(posixpath.basename(file.path))}"
+        config_map["data"][key] = file.text
+        mount = {"name": "config", "mountPath": file.path, "subPath": key, "readOnly": True}
+        spec["volumeMounts"].append(mount)
+
+    account = new_object("ServiceAccount", namespace, name)
+    role_and_binding = cluster_role(f"shipper-{name}", METADATA_RULES, namespace, name)
+    daemon_set = _daemon_set(namespace, name, spec)
+    draft.objects = [account, *role_and_binding, config_map, daemon_set]
+
+    container = Container(draft, daemon_set, spec)
+    container.pod["volumes"] = [{"name": "config", "configMap": {"name": name}}]
+    for path in NODE_LOG_FOLDERS:
+        container.add_mount(path, node_folder_volume(path), readOnly=True)
+
+    memory_limit = DAEMON_SET_RESOURCES["limits"]["memory"]
+    draft.substitutions.append(
+        "The config runs in a DaemonSet of the lab, as root, with a memory limit of "
+        f"{memory_limit}, the node's log folders, and permission to read pods."
+    )
+    return container
 
 
 def _mount_state(container: Container, settings: Settings) -> None:
     """Keep the folders for offsets and buffers on the node, so that they outlast the pod."""
     draft = container.draft
-    folders = {*map(fixed_folder, [*settings.state_files, *(f"{folder}/" for folder in settings.state_folders)])}
-    kept = []
-    for folder in sorted({STATE_FOLDER, *folders}):
-        if any(is_within(needed, folder) for needed in _IMAGE_FOLDERS) or folder in NODE_LOG_FOLDERS:
-            cause = f"it keeps offsets or buffers directly in {folder}, where the lab cannot mount a volume"
-            raise Refused(f"use {draft.label}", cause, "keep them in a folder of their own, or give the manifests that deploy it")
-        on_node = f"{NODE_STATE_FOLDER}/{draft.name}{folder}"
-        container.add_mount(folder, {"hostPath": {"path": on_node, "type": "DirectoryOrCreate"}})
-        kept += [folder] if folder != STATE_FOLDER or STATE_FOLDER in folders else []
-    if kept:
-        draft.substitutions.append(f"The state in {join_with_and(kept)} is kept on the node, so it outlasts a pod.")
+    used_folders = {fixed_folder(file) for file in settings.state_files}
+    used_folders |= {fixed_folder(f"{folder}/") for folder in settings.state_folders}
+
+    for folder in sorted({STATE_FOLDER, *used_folders}):
+        hides_image = any(is_within(needed, folder) for needed in _IMAGE_FOLDERS)
+        if hides_image or folder in NODE_LOG_FOLDERS:
+            raise Refused(
+                f"use {draft.label}",
+                f"it keeps offsets or buffers directly in {folder}, "
+                "where the lab cannot mount a volume",
+                "keep them in a folder of their own, or give the manifests that deploy it",
+            )
+        container.add_mount(folder, node_folder_volume(f"{NODE_STATE_FOLDER}/{draft.name}{folder}"))
+
+    if used_folders:
+        folders = join_with_and(sorted(used_folders))
+        draft.substitutions.append(
+            f"The state in {folders} is kept on the node, so it outlasts a pod."
+        )

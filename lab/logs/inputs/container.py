@@ -1,23 +1,51 @@
-"""Shows the files that a container gets from ConfigMaps and Secrets, and adds the files that the lab supplies."""
+"""Shows a container's files as its program would see them, and adds the files of the lab.
+
+No container runs while an input is read. The files are worked out from the pod's mounts and
+volumes, and from the ConfigMaps and Secrets in the draft. The files of the image are unknown.
+"""
 
 import posixpath
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile
 from lab.logs.inputs.draft import Draft, pod_spec, text_field
 from lab.logs.inputs.globs import is_within, matches
 
+SERVICE_ACCOUNT_FILES = "/secrets/kubernetes.io/"
+"""This is a part of each path at which Kubernetes mounts its own token and CA certificate."""
+
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """Names one value of a Secret or a ConfigMap."""
+    """Names one value of a Secret or a ConfigMap: the object's kind and name, and the key in it."""
 
     kind: str
     name: str
     key: str
+
+
+class Mount(NamedTuple):
+    """Holds a mount's path in the container, its entry in `volumeMounts`, and its volume."""
+
+    path: str
+    entry: Object
+    volume: Object
+
+    @property
+    def sub_path(self) -> str:
+        """Return the part of the volume that is mounted, or an empty text for all of it."""
+        return str(self.entry.get("subPath", ""))
+
+
+class Projection(NamedTuple):
+    """Names a Secret or a ConfigMap in a volume. `keys_by_file` is empty if all keys are files."""
+
+    kind: str
+    name: str
+    keys_by_file: dict[str, str]
 
 
 @dataclass(slots=True, repr=False)
@@ -30,110 +58,199 @@ class Container:
 
     @property
     def namespace(self) -> str:
-        """Return the namespace of its pod."""
         return str(self.workload["metadata"]["namespace"])
 
     @property
     def pod(self) -> Object:
-        """Return the spec of its pod."""
+        """Return the spec of the container's pod."""
         return pod_spec(self.workload)
 
+    @property
+    def is_in_daemon_set(self) -> bool:
+        return bool(self.workload["kind"] == "DaemonSet")
+
+    @property
+    def command_line(self) -> list[str]:
+        """Return the command and the arguments as they are written."""
+        return [*self.spec.get("command", ()), *self.spec.get("args", ())]
+
+    def env_without(self, *names: str) -> list[Object]:
+        """Return the entries of `env`, except those for these variables."""
+        return [entry for entry in self.spec.get("env", ()) if entry["name"] not in names]
+
     def entries(self, kind: str, name: str) -> dict[str, str]:
-        """Return the text values of a Secret or a ConfigMap, or none if it is missing."""
-        return dict((self.draft.find(kind, self.namespace, name) or {}).get(text_field(kind), {}))
+        """Return a copy of the text values of a Secret or a ConfigMap. A missing one has none."""
+        item = self.draft.find(kind, self.namespace, name) or {}
+        return dict(item.get(text_field(kind), {}))
 
     def store(self, key: Key, value: str) -> None:
-        """Set a value of a Secret or a ConfigMap."""
-        self.draft.entries(key.kind, self.namespace, key.name)[key.key] = value
+        """Set a value of a Secret or a ConfigMap, and note that the lab has supplied it."""
+        self.draft.editable_entries(key.kind, self.namespace, key.name)[key.key] = value
         self.draft.supplied.add((key.kind, key.name, key.key))
 
-    def mounts(self) -> Iterator[tuple[str, Object, Object]]:
-        """Yield the path, the entry and the volume of each mount, beginning with the deepest path."""
+    def mounts(self) -> list[Mount]:
+        """Return the mounts, beginning with the deepest path."""
         volumes = {volume["name"]: volume for volume in self.pod.get("volumes", ())}
-        found = [(posixpath.normpath(mount["mountPath"]), mount) for mount in self.spec.get("volumeMounts", ())]
-        for path, mount in sorted(found, key=lambda entry: -len(entry[0])):
-            yield path, mount, volumes.get(mount["name"], {})
+        mounts = [
+            Mount(posixpath.normpath(entry["mountPath"]), entry, volumes.get(entry["name"], {}))
+            for entry in self.spec.get("volumeMounts", ())
+        ]
+        return sorted(mounts, key=lambda mount: -len(mount.path))
 
-    def mount_of(self, path: str) -> tuple[str, Object, Object]:
-        """Return the mount that holds a path, or empty values."""
-        return next((entry for entry in self.mounts() if is_within(path, entry[0])), ("", {}, {}))
+    def mount_of(self, path: str) -> Mount:
+        """Return the deepest mount that holds a path. If there is none, its fields are empty."""
+        for mount in self.mounts():
+            if is_within(path, mount.path):
+                return mount
+        return Mount("", {}, {})
 
     def node_path(self, path: str) -> str | None:
         """Return the path on the node that a path in the container leads to, if there is one."""
-        start, mount, volume = self.mount_of(path)
-        if "hostPath" not in volume:
+        mount = self.mount_of(path)
+        if "hostPath" not in mount.volume:
             return None
-        return posixpath.normpath(posixpath.join(volume["hostPath"]["path"], mount.get("subPath", ""), posixpath.relpath(path, start)))
+
+        node_folder = mount.volume["hostPath"]["path"]
+        below_mount = posixpath.relpath(path, mount.path)
+        return posixpath.normpath(posixpath.join(node_folder, mount.sub_path, below_mount))
 
     def add_mount(self, path: str, source: Object, **options: str | bool) -> None:
-        """Mount a new volume, in place of any mount at the same path."""
+        """Mount a new volume, such as `{"emptyDir": {}}`, in place of any mount at this path."""
         volumes = self.pod.setdefault("volumes", [])
-        volumes.append({"name": f"lab-{len(volumes)}", **source})
-        others = [mount for start, mount, _ in reversed([*self.mounts()]) if start != path]
-        self.spec["volumeMounts"] = [*others, {"name": volumes[-1]["name"], "mountPath": path, **options}]
+        name = f"lab-{len(volumes)}"
+        volumes.append({"name": name, **source})
+
+        kept = [mount.entry for mount in reversed(self.mounts()) if mount.path != path]
+        self.spec["volumeMounts"] = [*kept, {"name": name, "mountPath": path, **options}]
 
     def keys(self) -> dict[str, Key]:
-        """Return the value behind each file that comes from a Secret or a ConfigMap, by the file's path."""
-        found = {}
-        for start, mount, volume in reversed([*self.mounts()]):
-            for kind, name, items in projections(volume):
-                for relative, key in (items or {key: key for key in self.entries(kind, name)}).items():
-                    if is_within(f"/{relative}", f"/{mount.get('subPath', '')}"):
-                        found[posixpath.normpath(f"{start}/{relative.removeprefix(mount.get('subPath', ''))}")] = Key(kind, name, key)
-        return found
+        """Return the key behind each file from a Secret or a ConfigMap, by the file's path."""
+        keys_by_path = {}
+        # The deepest mount comes last, because its files hide those of the mounts above it.
+        for mount in reversed(self.mounts()):
+            for kind, name, selected in projections(mount.volume):
+                keys_by_file = selected or {key: key for key in self.entries(kind, name)}
+                for file, key in keys_by_file.items():
+                    if is_within(f"/{file}", f"/{mount.sub_path}"):
+                        path = f"{mount.path}/{file.removeprefix(mount.sub_path)}"
+                        keys_by_path[posixpath.normpath(path)] = Key(kind, name, key)
+        return keys_by_path
 
     def find(self, pattern: str) -> list[TextFile]:
         """Return the files from Secrets and ConfigMaps that match a path or a glob pattern."""
         files = []
         for path, key in sorted(self.keys().items()):
-            if matches(pattern, path) and (text := self.entries(key.kind, key.name).get(key.key)) is not None:
-                files.append(TextFile(path, self.draft.file_labels.get(path, f"{key.key} in the {key.kind} {key.name}"), text))
+            if not matches(pattern, path):
+                continue
+            text = self.entries(key.kind, key.name).get(key.key)
+            if text is not None:
+                label = self.draft.file_labels.get(path, f"{key.key} in the {key.kind} {key.name}")
+                files.append(TextFile(path, label, text))
         return files
+
+    def files(self) -> list[TextFile]:
+        """Return all files from Secrets and ConfigMaps."""
+        return self.find("/**")
 
     def may_be_in_image(self, path: str) -> bool:
         """Return whether no Secret or ConfigMap hides the image's own file at this path."""
-        return not any(projections(self.mount_of(path)[2]))
+        return not projections(self.mount_of(path).volume)
 
     def missing_object(self, path: str) -> str:
-        """Return the kind and name of the Secret or ConfigMap that is mounted at a path but is not in the input, or an empty text."""
-        mounted = projections(self.mount_of(path)[2])
-        return next((f"{kind} {name}" for kind, name, _ in mounted if self.draft.find(kind, self.namespace, name) is None), "")
+        """Return "Secret tls" if the input lacks that object at this path, or an empty text."""
+        for kind, name, _ in projections(self.mount_of(path).volume):
+            if self.draft.find(kind, self.namespace, name) is None:
+                return f"{kind} {name}"
+        return ""
 
     def provide_file(self, path: str, content: str) -> None:
-        """Let the container find this content at a path. It goes into the Secret or ConfigMap that is mounted there, if any."""
-        start, mount, volume = self.mount_of(path)
-        relative = posixpath.normpath(posixpath.join(mount.get("subPath", ""), posixpath.relpath(path, start or "/")))
-        whole = [Key(kind, name, relative) for kind, name, items in projections(volume) if not items and "/" not in relative]
-        if key := self.keys().get(path) or next((key for key in whole if key.key != "."), None):
+        """Let the container find this content at a path.
+
+        The content goes into the Secret or ConfigMap that is mounted there, or else into the
+        lab's own Secret.
+        """
+        mount = self.mount_of(path)
+        below_mount = posixpath.relpath(path, mount.path or "/")
+        path_in_volume = posixpath.normpath(posixpath.join(mount.sub_path, below_mount))
+
+        key = self.keys().get(path) or _new_key(mount.volume, path_in_volume)
+        if key:
             self.store(key, content)
             return
-        own = Key("Secret", self.draft.own_secret, "file" + re.sub(r"[^\w.-]", "-", path, flags=re.ASCII)[-200:])
-        self.store(own, content)
-        node_folder = volume.get("hostPath", {}).get("path", "/")
-        only_certificates = mount.get("readOnly") and not is_within("/var/log", node_folder) and not is_within(node_folder, "/var/log")
-        if start != path and (any(projections(volume)) or only_certificates):
-            # A file cannot be mounted inside a read-only volume, so the volume itself gets the file.
-            sources = [*_as_sources(volume), {"secret": {"name": own.name, "items": [{"key": own.key, "path": relative}]}}]
-            name = volume["name"]
-            volume.clear()
-            volume.update(name=name, projected={"sources": sources})
+
+        path_as_key = re.sub(r"[^\w.-]", "-", path, flags=re.ASCII)[-200:]
+        key = Key("Secret", self.draft.lab_secret_name, f"file{path_as_key}")
+        self.store(key, content)
+
+        if mount.path != path and _can_become_projected(mount):
+            # A file cannot be mounted inside a read-only volume, so the volume gets the file.
+            _add_to_volume(mount.volume, key, path_in_volume)
         else:
-            self.add_mount(path, {"secret": {"secretName": own.name}}, subPath=own.key, readOnly=True)
+            source = {"secret": {"secretName": key.name}}
+            self.add_mount(path, source, subPath=key.key, readOnly=True)
 
 
-def projections(volume: Object) -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Yield the kind and name of each Secret and ConfigMap in a volume, and its keys by file name if the volume selects some."""
+def containers_of(draft: Draft, *kinds: str) -> list[Container]:
+    """Return the containers of all workloads of these kinds, without their init containers."""
+    return [
+        Container(draft, workload, spec)
+        for workload in draft.of_kind(*kinds)
+        for spec in pod_spec(workload)["containers"]
+    ]
+
+
+def node_folder_volume(path: str) -> Object:
+    """Return the source of a volume for a folder of the node, which is created if it is missing."""
+    return {"hostPath": {"path": path, "type": "DirectoryOrCreate"}}
+
+
+def projections(volume: Object) -> list[Projection]:
+    """Return the Secrets and ConfigMaps whose values are the files of a volume."""
+    projected = []
     for source in _as_sources(volume):
         for field, kind in (("secret", "Secret"), ("configMap", "ConfigMap")):
             if field in source:
-                yield kind, source[field]["name"], {item["path"]: item["key"] for item in source[field].get("items", ())}
+                keys = {item["path"]: item["key"] for item in source[field].get("items", ())}
+                projected.append(Projection(kind, source[field]["name"], keys))
+    return projected
 
 
 def _as_sources(volume: Object) -> list[Object]:
-    """Return the content of a volume as the sources of a projected volume."""
-    for field, name in (("secret", "secretName"), ("configMap", "name")):
+    """Return the content of any volume as the sources of a projected volume."""
+    for field, name_field in (("secret", "secretName"), ("configMap", "name")):
         if field in volume:
-            return [
-                {field: {"name": volume[field][name]} | {key: volume[field][key] for key in ("items", "optional") if key in volume[field]}}
-            ]
+            written = volume[field]
+            options = {key: written[key] for key in ("items", "optional") if key in written}
+            return [{field: {"name": written[name_field], **options}}]
     return list(volume.get("projected", {}).get("sources", ()))
+
+
+def _new_key(volume: Object, file: str) -> Key | None:
+    """Return the key that would appear as this file of a volume, if adding a key is enough."""
+    if file == "." or "/" in file:
+        return None
+    for kind, name, selected in projections(volume):
+        if not selected:
+            return Key(kind, name, file)
+    return None
+
+
+def _can_become_projected(mount: Mount) -> bool:
+    """Return whether a mount is read-only, and has nothing of the node that the shipper needs."""
+    if projections(mount.volume):
+        return True
+
+    # A read-only folder without logs is taken to hold only certificates.
+    node_folder = mount.volume.get("hostPath", {}).get("path", "/")
+    has_logs = is_within("/var/log", node_folder) or is_within(node_folder, "/var/log")
+    return bool(mount.entry.get("readOnly")) and not has_logs
+
+
+def _add_to_volume(volume: Object, key: Key, file: str) -> None:
+    """Turn a volume into a projected one that also has this key of a Secret as a file."""
+    added = {"secret": {"name": key.name, "items": [{"key": key.key, "path": file}]}}
+    sources = [*_as_sources(volume), added]
+    name = volume["name"]
+
+    volume.clear()
+    volume.update(name=name, projected={"sources": sources})

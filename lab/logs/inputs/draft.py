@@ -1,4 +1,9 @@
-"""Holds the objects of an input while the lab adapts them, with a sentence for each change."""
+"""Holds the Kubernetes objects of an input while the lab adapts them.
+
+Every kind of input is first read into a `Draft`. Each later step changes the draft's objects in
+place, and adds a sentence about the change to the *plan*, which the user sees before a test.
+The functions below read and create such objects, which are plain dictionaries.
+"""
 
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -10,12 +15,18 @@ from lab.logs.inputs.release import Release
 NAME_LENGTH_MAX = 40
 """Namespaces and label values have at most 63 characters, and the lab adds a prefix."""
 NODE_STATE_FOLDER = "/var/lib/lab-shippers"
-"""Each deployment has a folder below this one on the nodes, for the volumes that the lab gives it."""
+"""Each deployment has a folder below this one on the nodes, for the volumes that the lab adds."""
+
+_METADATA_RESOURCES_BY_GROUP = {
+    "": ["pods", "namespaces", "nodes"],
+    "apps": ["replicasets", "deployments"],
+    "batch": ["jobs"],
+}
 METADATA_RULES = tuple(
     {"apiGroups": [group], "resources": resources, "verbs": ["get", "list", "watch"]}
-    for group, resources in {"": ["pods", "namespaces", "nodes"], "apps": ["replicasets", "deployments"], "batch": ["jobs"]}.items()
+    for group, resources in _METADATA_RESOURCES_BY_GROUP.items()
 )
-"""With these RBAC rules a shipper can look up the metadata of pods, as the shippers' charts allow it."""
+"""These RBAC rules let a shipper look up the metadata of pods, as the shippers' charts do."""
 
 
 @dataclass(slots=True, repr=False)
@@ -25,14 +36,15 @@ class Draft:
     Args:
         label: the input's name in messages.
         name: the deployment's name.
-        kind: the kind of input.
-        objects: the objects so far.
-        content: the bytes from which the digest is computed.
+        content: the bytes from which the deployment's digest is computed.
         program: the shipper's program, if it is known before the objects are searched.
         file_labels: the user's name of a config file, by its path in the container.
-        supplied: the kind, name and key of each value of a Secret or ConfigMap that the lab has set.
-        namespace: the namespace of its Helm release or its wrapper, if it has one.
-        unknown_keys: returns a clause for each key of the user's values that the chart does not have.
+        supplied: the kind, name and key of each value that the lab put in a Secret or ConfigMap.
+        substitutions: a sentence for each thing that the lab has replaced or added.
+        left_out: a sentence for each thing that the lab does not install.
+        secrets: the values that no output may show.
+        namespace: the namespace of the Helm release or the wrapper, if there is one.
+        unknown_keys: returns a clause for each key of the user's values that the chart lacks.
         release: the shipper's Helm release, if it has one.
         warnings: a sentence for each of the user's files that seems to have no effect.
     """
@@ -53,37 +65,54 @@ class Draft:
     release: Release | None = None
     warnings: tuple[str, ...] = ()
 
-    def find(self, kind: str, namespace: str, name: str) -> Object | None:
-        """Return an object, or None."""
-        return next((item for item in self.objects if identity(item) == (kind, namespace, name)), None)
-
-    def entries(self, kind: str, namespace: str, name: str) -> dict[str, str]:
-        """Return the text values of a Secret or a ConfigMap for changing them. A missing object is created."""
-        if (item := self.find(kind, namespace, name)) is None:
-            self.objects.append(item := new_object(kind, namespace, name))
-            if name != self.own_secret:
-                self.substitutions.append(f"The input has no {kind} {name}, so the lab creates it.")
-        values: dict[str, str] = item.setdefault(text_field(kind), {})
-        return values
-
     @property
-    def own_secret(self) -> str:
-        """Return the name of the Secret for the values that belong to none of the input's objects."""
+    def lab_secret_name(self) -> str:
+        """Return the name of the Secret for the values that fit none of the input's objects."""
         return f"{self.name}-lab-values"
+
+    def of_kind(self, *kinds: str) -> list[Object]:
+        """Return the objects of these kinds, in the order of the input."""
+        return [item for item in self.objects if item["kind"] in kinds]
+
+    def find(self, kind: str, namespace: str, name: str) -> Object | None:
+        """Return the object with this identity. An empty namespace finds an object without one."""
+        for item in self.objects:
+            if identity(item) == (kind, namespace, name):
+                return item
+        return None
+
+    def editable_entries(self, kind: str, namespace: str, name: str) -> dict[str, str]:
+        """Return the text values of a Secret or a ConfigMap, which is created if it is missing."""
+        item = self.find(kind, namespace, name)
+        if item is None:
+            item = new_object(kind, namespace, name)
+            self.objects.append(item)
+            if name != self.lab_secret_name:
+                self.substitutions.append(f"The input has no {kind} {name}, so the lab creates it.")
+
+        entries: dict[str, str] = item.setdefault(text_field(kind), {})
+        return entries
 
 
 def dns_label(text: str) -> str:
-    """Return a name that Kubernetes accepts for every kind of object."""
-    return re.sub(r"[^a-z0-9]+", "-", text.lower())[:NAME_LENGTH_MAX].strip("-") or "shipper"
+    """Return a name that Kubernetes accepts for every kind of object: "my-app" for "My_App"."""
+    hyphenated = re.sub(r"[^a-z0-9]+", "-", text.lower())
+    return hyphenated[:NAME_LENGTH_MAX].strip("-") or "shipper"
 
 
 def identity(item: Object) -> tuple[str, str, str]:
     """Return an object's kind, namespace and name."""
-    return item["kind"], item["metadata"].get("namespace", ""), item["metadata"]["name"]
+    return item["kind"], namespace_of(item), item["metadata"]["name"]
+
+
+def namespace_of(item: Object) -> str:
+    """Return an object's namespace, or an empty text if it names none."""
+    namespace: str = item["metadata"].get("namespace", "")
+    return namespace
 
 
 def title(item: Object) -> str:
-    """Return an object's name in sentences."""
+    """Return an object's name in sentences, such as "DaemonSet fluent-bit"."""
     return f"{item['kind']} {item['metadata']['name']}"
 
 
@@ -92,14 +121,10 @@ def text_field(kind: str) -> str:
     return "stringData" if kind == "Secret" else "data"
 
 
-def new_object(kind: str, namespace: str, name: str, api_version: str = "v1") -> Object:
-    """Return an object that has only its identity."""
-    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name} | ({"namespace": namespace} if namespace else {})}
-
-
 def pod_spec(workload: Object) -> Object:
     """Return the spec of a workload's pods."""
-    spec: Object = workload["spec"] if workload["kind"] == "Pod" else workload["spec"]["template"]["spec"]
+    pod = workload if workload["kind"] == "Pod" else workload["spec"]["template"]
+    spec: Object = pod["spec"]
     return spec
 
 
@@ -109,14 +134,26 @@ def containers(pod: Object) -> Iterator[Object]:
     yield from pod["containers"]
 
 
+def service_account_name(pod: Object) -> str:
+    """Return the service account under which a pod with this spec runs."""
+    return pod.get("serviceAccountName") or pod.get("serviceAccount") or "default"
+
+
+def new_object(kind: str, namespace: str, name: str, api_version: str = "v1") -> Object:
+    """Return an object that has only its identity."""
+    metadata = {"name": name}
+    if namespace:
+        metadata["namespace"] = namespace
+    return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
+
+
 def cluster_role(name: str, rules: Sequence[Object], namespace: str, account: str) -> list[Object]:
     """Return a ClusterRole with these rules, and its binding to a service account."""
     group = "rbac.authorization.k8s.io"
-    binding = {
-        "roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": name},
-        "subjects": [{"kind": "ServiceAccount", "name": account, "namespace": namespace}],
-    }
-    return [
-        new_object("ClusterRole", "", name, f"{group}/v1") | {"rules": list(rules)},
-        new_object("ClusterRoleBinding", "", name, f"{group}/v1") | binding,
-    ]
+    role = new_object("ClusterRole", "", name, f"{group}/v1")
+    role["rules"] = list(rules)
+
+    binding = new_object("ClusterRoleBinding", "", name, f"{group}/v1")
+    binding["roleRef"] = {"apiGroup": group, "kind": "ClusterRole", "name": name}
+    binding["subjects"] = [{"kind": "ServiceAccount", "name": account, "namespace": namespace}]
+    return [role, binding]

@@ -1,28 +1,50 @@
-"""Matches paths against the glob patterns of shippers' configs."""
+"""Matches paths against the glob patterns of shippers' configs, without touching the disk."""
 
 import re
 from fnmatch import fnmatchcase
 
+_ALTERNATIVES = re.compile(r"(?P<before>[^{]*)\{(?P<options>[^{}]*)\}(?P<after>.*)")
+
 
 def is_within(path: str, folder: str) -> bool:
-    """Return whether a path is a folder or lies below it."""
-    return f"{path.rstrip('/')}/".startswith(f"{folder.rstrip('/')}/")
+    """Return whether a path is the folder itself, or lies below it."""
+    return (path.rstrip("/") + "/").startswith(folder.rstrip("/") + "/")
 
 
 def matches(pattern: str, path: str) -> bool:
-    """Return whether a path matches a pattern. `*` stays within one folder, `**` spans any number, and `{a,b}` offers a choice."""
+    """Return whether a path matches a glob pattern.
+
+    `*` stays within one folder, `**` spans any number of folders, and `{a,b}` offers a choice.
+
+    The pattern is read one part at a time. Since `**` can end anywhere, the match keeps every
+    position in the path that the parts so far can reach. It succeeds if the end is among them.
+    """
     names = path.split("/")
-    reached = {0}
+    positions = {0}
     for part in pattern.split("/"):
+        if not positions:
+            return False
         if part == "**":
-            reached = set(range(min(reached), len(names) + 1)) if reached else reached
+            positions = set(range(min(positions), len(names) + 1))
         else:
-            choice = re.fullmatch(r"([^{]*)\{([^{}]*)\}(.*)", part)
-            forms = [choice[1] + option + choice[3] for option in choice[2].split(",")] if choice else [part]
-            reached = {index + 1 for index in reached if index < len(names) and any(fnmatchcase(names[index], form) for form in forms)}
-    return len(names) in reached
+            remaining = positions - {len(names)}
+            positions = {index + 1 for index in remaining if _matches_name(part, names[index])}
+    return len(names) in positions
+
+
+def _matches_name(part: str, name: str) -> bool:
+    """Return whether the name of one file or folder matches one part of a pattern."""
+    braces = _ALTERNATIVES.fullmatch(part)
+    if not braces:
+        return fnmatchcase(name, part)
+    options = braces["options"].split(",")
+    return any(fnmatchcase(name, braces["before"] + option + braces["after"]) for option in options)
 
 
 def fixed_folder(pattern: str) -> str:
-    """Return the folder before the first wildcard of a pattern, or the folder of a plain path."""
-    return re.split(r"[*?\[{]", pattern)[0].rpartition("/")[0] or "/"
+    """Return the folder before a pattern's first wildcard: `/var/log` for `/var/log/app-*/0.log`.
+
+    For a plain path, this is its folder.
+    """
+    before_wildcard = re.split(r"[*?\[{]", pattern)[0]
+    return before_wildcard.rpartition("/")[0] or "/"

@@ -1,5 +1,9 @@
-"""Warns of the losses that are known from production, and that no scenario shows."""
+"""Warns of the losses that are known from production, and that no scenario of a test shows.
 
+A config with such a loss can pass the test, so the plan must say what a pass does not prove.
+"""
+
+import math
 import re
 from collections.abc import Iterator
 
@@ -7,50 +11,84 @@ from lab.logs.inputs.log_access import settings_text
 from lab.logs.inputs.shipper import FoundShipper
 
 _DOTTED_LABELS = (
-    "If one pod has the label `app` and another `app.kubernetes.io/name`, the index rejects the lines of one of them, unless "
-    "your index template prevents it."
+    "If one pod has the label `app` and another `app.kubernetes.io/name`, the index rejects the "
+    "lines of one of them, unless your index template prevents it."
 )
+_KUBERNETES_FILTER = re.compile(r"(?i)\bname\W+kubernetes\b(?![_.])")
+_LABELS_OFF = re.compile(r"(?i)\blabels\W+(?:off|false)\b")
 _REMOVES_LABELS = re.compile(
-    r"(?im)\bremove(?:_keys?|_wildcard)?:?[ \t](?:.*,)?[ \t$.\[\"']*kubernetes(?:[.\[\]\"']+labels)?[ \t\]\"']*(?:,|$)"
+    r"(?im)\bremove(?:_keys?|_wildcard)?:?[ \t](?:.*,)?[ \t$.\[\"']*"
+    r"kubernetes(?:[.\[\]\"']+labels)?[ \t\]\"']*(?:,|$)"
 )
-"""This matches a filter of Fluent Bit or Fluentd that removes the pods' labels, or all their metadata."""
-_RETRIES = re.compile(r"\bmax_(?:backoff_)?retries\s*[:=]\s*\"?([0-9]{1,9})")
-_HOLDS_DELETED_FILES = ("vector", "filebeat")
+"""This matches a filter of Fluent Bit or Fluentd that removes the pods' labels or all metadata."""
+_RETRY_LIMIT = re.compile(r"\bmax_(?:backoff_)?retries\s*[:=]\s*\"?([0-9]{1,9})")
+_DEFAULT_RETRY_LIMIT = 10
 
 
 def known_losses(shipper: FoundShipper) -> Iterator[str]:
-    """Yield a warning for each loss that this config has in production, although it can pass the test."""
+    """Yield a warning for each loss that this config has in production."""
     text = settings_text(shipper.container)
-    adds_labels = re.search(r"(?i)\bname\W+kubernetes\b(?![_.])", text) and not re.search(r"(?i)\blabels\W+(?:off|false)\b", text)
     kinds = {output.kind for output in shipper.settings.http_outputs}
-    settings_off = shipper.settings.bulk_settings_off if "opensearch" in kinds else []
-    places = {key: "; ".join(one.where for one in settings_off if one == key) for key in ("Suppress_Type_Name", "Replace_Dots")}
-    if places["Suppress_Type_Name"]:
-        yield (
-            f"Suppress_Type_Name is off ({places['Suppress_Type_Name']}), so Elasticsearch 8 and OpenSearch 2 reject every line. "
-            "The lab's server ignores `_type`, so the test does not show this. Turn it on; it needs Fluent Bit 1.7.2 or later."
-        )
-    if places["Replace_Dots"] and adds_labels and not _REMOVES_LABELS.search(text):
-        yield f"Replace_Dots is off ({places['Replace_Dots']}). {_DOTTED_LABELS} No scenario shows this. Turn it on."
-    if "opensearch" in kinds and _keeps_dotted_labels(shipper, text):
-        yield f"The config sends the pods' labels with their dots. {_DOTTED_LABELS} No scenario shows this."
-    if shipper.title in ("Alloy", "Promtail") and "loki" in kinds:
-        retries = min((int(count) for count in _RETRIES.findall(text)), default=None, key=lambda count: count or float("inf"))
-        if retries != 0:
-            limit = "10 retries, which take about 510 s by default" if retries in (None, 10) else f"{retries} retries"
-            yield (
-                f"{shipper.title} drops a batch after {limit}. The scenario `outage` may end before that, so a pass says nothing "
-                "about a longer outage."
-            )
+    if "opensearch" in kinds:
+        yield from _rejections_by_index(shipper, text)
+    if "loki" in kinds and shipper.title in ("Alloy", "Promtail"):
+        yield from _drops_after_retries(shipper.title, text)
 
 
 def unmeasured_costs(shipper: FoundShipper) -> Iterator[str]:
     """Yield a sentence for each cost of this program that the scorecard omits."""
-    if shipper.program in _HOLDS_DELETED_FILES:
-        yield "The disk cost omits rotated and deleted logs that the shipper holds open. In a long outage these can fill the node's disk."
+    if shipper.program in ("vector", "filebeat"):
+        yield (
+            "The disk cost omits rotated and deleted logs that the shipper holds open. "
+            "In a long outage these can fill the node's disk."
+        )
+
+
+def _rejections_by_index(shipper: FoundShipper, text: str) -> Iterator[str]:
+    if places := _places_turned_off(shipper, "Suppress_Type_Name"):
+        yield (
+            f"Suppress_Type_Name is off ({places}), so Elasticsearch 8 and OpenSearch 2 reject "
+            "every line. The lab's server ignores `_type`, so the test does not show this. "
+            "Turn it on; it needs Fluent Bit 1.7.2 or later."
+        )
+
+    places = _places_turned_off(shipper, "Replace_Dots")
+    adds_labels = _KUBERNETES_FILTER.search(text) and not _LABELS_OFF.search(text)
+    if places and adds_labels and not _REMOVES_LABELS.search(text):
+        yield (
+            f"Replace_Dots is off ({places}). {_DOTTED_LABELS} No scenario shows this. Turn it on."
+        )
+
+    if _keeps_dotted_labels(shipper, text):
+        yield (
+            "The config sends the pods' labels with their dots. "
+            f"{_DOTTED_LABELS} No scenario shows this."
+        )
+
+
+def _places_turned_off(shipper: FoundShipper, setting: str) -> str:
+    """Return the file and line of each output of Fluent Bit in which a setting is off."""
+    return "; ".join(name.where for name in shipper.settings.bulk_settings_off if name == setting)
 
 
 def _keeps_dotted_labels(shipper: FoundShipper, text: str) -> bool:
     if shipper.program != "fluentd":
         return shipper.settings.indexes_pod_labels
-    return "kubernetes_metadata" in text and not re.search(r"de_?dot|skip_labels\s+true", text) and not _REMOVES_LABELS.search(text)
+    is_handled = re.search(r"de_?dot|skip_labels\s+true", text) or _REMOVES_LABELS.search(text)
+    return "kubernetes_metadata" in text and not is_handled
+
+
+def _drops_after_retries(program: str, text: str) -> Iterator[str]:
+    # A limit of 0 means that the program retries forever.
+    limits = [int(limit) or math.inf for limit in _RETRY_LIMIT.findall(text)]
+    lowest = min(limits, default=_DEFAULT_RETRY_LIMIT)
+    if lowest == math.inf:
+        return
+
+    retries = f"{lowest} retries"
+    if lowest == _DEFAULT_RETRY_LIMIT:
+        retries += ", which take about 510 s by default"
+    yield (
+        f"{program} drops a batch after {retries}. The scenario `outage` may end before that, "
+        "so a pass says nothing about a longer outage."
+    )

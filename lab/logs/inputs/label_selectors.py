@@ -1,32 +1,58 @@
-"""Compares an input's Kubernetes label selectors with the pods that write the test's lines."""
+"""Compares an input's label selectors with the *writers*, the pods that write the test's lines.
+
+Only positive requirements count, such as `team`, `team=shop` and `team in (a, b)`. The writers
+meet the negative ones unless the user labels them.
+"""
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 from lab.logs.formats.settings import LogPath
 from lab.logs.writer_pods import LAB_NAMESPACE, LABELLED_NAMESPACE, NAME_LABEL, WriterPods
 
-_NAMESPACE_NAME = "kubernetes.io/metadata.name"
-_REQUIREMENT = re.compile(r"(?:^|,)\s*(?P<key>[\w./-]+)\s*(?:==?\s*(?P<value>[\w.-]*)|\sin\s*\((?P<values>[^)]*)\))?\s*(?=,|$)")
-"""This matches a requirement that a label exists or has a value. The writers meet the negative ones unless the user labels them."""
+_NAMESPACE_NAME_LABEL = "kubernetes.io/metadata.name"
+_POSITIVE_REQUIREMENT = re.compile(
+    r"(?:^|,)\s*(?P<key>[\w./-]+)\s*"
+    r"(?:==?\s*(?P<value>[\w.-]*)|\sin\s*\((?P<values>[^)]*)\))?\s*(?=,|$)"
+)
 
 
 def missing_options(path: LogPath, writers: WriterPods) -> list[str]:
-    """Return the options without which this input skips the writers."""
-    options = [f"--writer-label {shlex.quote(f'{key}={value}')}" for key, value in _unmet(path.filters.pod_labels, writers.all_labels)]
-    for key, value in _unmet(path.filters.namespace_labels, writers.all_namespace_labels):
-        options.append(f"--writer-namespace {value}" if key == _NAMESPACE_NAME else f"--writer-namespace-label {key}={value}")
+    """Return the options without which an input skips the writers: `["--writer-label a=b"]`."""
+    pod_labels = _missing_labels(path.filters.pod_labels, writers.all_labels)
+    namespace_labels = _missing_labels(path.filters.namespace_labels, writers.all_namespace_labels)
+
+    options = ["--writer-label " + shlex.quote(f"{key}={value}") for key, value in pod_labels]
+    for key, value in namespace_labels:
+        if key == _NAMESPACE_NAME_LABEL:
+            options.append(f"--writer-namespace {value}")
+        else:
+            options.append(f"--writer-namespace-label {key}={value}")
+
+    # In its own namespace, the lab finds its pods by the name label, so the writers must move.
+    stays_in_lab = writers.namespace == LAB_NAMESPACE and not namespace_labels
     sets_name = any(option.startswith(f"--writer-label {NAME_LABEL}=") for option in options)
-    if sets_name and writers.namespace == LAB_NAMESPACE and not any(option.startswith("--writer-namespace") for option in options):
+    if sets_name and stays_in_lab:
         options.append(f"--writer-namespace {LABELLED_NAMESPACE}")
     return options
 
 
-def _unmet(selector: str, labels: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield a label for each requirement that the labels do not meet."""
-    without_exclusions = re.sub(r"\snotin\s*\([^)]*\)", "!=", selector)
-    for match in _REQUIREMENT.finditer(without_exclusions):
-        allowed = [match["value"]] if match["value"] is not None else re.findall(r"[\w.-]+", match["values"] or "")
-        if match["key"] not in labels or (allowed and labels[match["key"]] not in allowed):
-            yield match["key"], allowed[0] if allowed else "true"
+def _missing_labels(selector: str, labels: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Return a key and a value for each requirement of a selector that the labels do not meet."""
+    # The values in `notin (a, b, c)` must not be taken for requirements.
+    selector = re.sub(r"\snotin\s*\([^)]*\)", "!=", selector)
+
+    missing = []
+    for requirement in _POSITIVE_REQUIREMENT.finditer(selector):
+        key = requirement["key"]
+        if requirement["value"] is not None:
+            allowed = [requirement["value"]]
+        else:
+            allowed = re.findall(r"[\w.-]+", requirement["values"] or "")
+
+        if allowed and labels.get(key) not in allowed:
+            missing.append((key, allowed[0]))
+        elif key not in labels:
+            missing.append((key, "true"))
+    return missing

@@ -1,8 +1,13 @@
-"""Tells from a container's mounts, files and arguments whether it reads the pods' logs, and how."""
+"""Tells from a container's mounts, files and arguments whether it reads the pods' logs, and how.
+
+A chart may have several DaemonSets, such as an exporter of metrics beside the shipper. These signs
+tell them apart without parsing their configs.
+"""
 
 import re
 from enum import IntEnum
 
+from lab.logs.formats.text import Text, TextFile
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.globs import is_within
 from lab.logs.inputs.logs import NODE_LOG_FOLDERS, PODS_FOLDER
@@ -10,8 +15,12 @@ from lab.logs.inputs.programs import shipper_title
 
 THROUGH_API = re.compile(r"(?m)^\s*loki\.source\.(?:kubernetes|podlogs)\s")
 """These components of Alloy follow the pods' logs through the API server."""
-_ALLOY_COMPONENT = re.compile(r"(?m)^\s*(?:loki|otelcol|prometheus|pyroscope|beyla|discovery)\.[\w.]+ +\"\w+\" *\{")
-_ALLOY_LOG_SOURCE = re.compile(r"(?m)^\s*(?:loki\.source\.(?:file|docker)\s|otelcol\.receiver\.file_?log|import\.|remotecfg)")
+_ALLOY_COMPONENT = re.compile(
+    r"(?m)^\s*(?:loki|otelcol|prometheus|pyroscope|beyla|discovery)\.[\w.]+ +\"\w+\" *\{"
+)
+_ALLOY_LOG_SOURCE = re.compile(
+    r"(?m)^\s*(?:loki\.source\.(?:file|docker)\s|otelcol\.receiver\.file_?log|import\.|remotecfg)"
+)
 _ONE_READER_PER_POD = re.compile(
     r"spec\.nodeName|\bclustering\s*\{\s*enabled\s*=\s*true"
     r"|rule\s*\{(?=[^}]*__meta_kubernetes_pod_node_name)(?=[^}]*action\s*=\s*\"keep(?:equal)?\")"
@@ -23,9 +32,9 @@ class LogAccess(IntEnum):
 
     NONE = 0
     WHOLE_NODE = 1
-    """It mounts the node's root or /var, as exporters of metrics do."""
+    """The container mounts the node's root or /var, as exporters of metrics do."""
     LOG_FOLDER = 2
-    """It mounts a folder of logs, as some other agents do too."""
+    """The container mounts a folder of logs, as some other agents do too."""
     CERTAIN = 3
 
 
@@ -34,21 +43,22 @@ def log_access(container: Container) -> LogAccess:
     text = settings_text(container)
     if THROUGH_API.search(text):
         return LogAccess.CERTAIN
-    has_other_sources = "loki.source." in text or "loki.write" not in text
-    if _ALLOY_COMPONENT.search(text) and has_other_sources and not _ALLOY_LOG_SOURCE.search(text):
+    if _is_alloy_without_log_source(text):
         return LogAccess.NONE
-    folders = _node_folders(container)
-    has_log_folder = any(folder == "/var/log" or any(is_within(folder, logs) for logs in NODE_LOG_FOLDERS) for folder in folders)
-    if not (has_log_folder or mounts_pod_logs(container)):
+
+    has_log_folder = any(map(_is_log_folder, _node_folders(container)))
+    if not has_log_folder and not mounts_pod_logs(container):
         return LogAccess.NONE
-    if (has_log_folder and shipper_title(container.spec["image"])) or re.search(r"/log/(?:pods|containers)\b", text):
+
+    is_known_shipper = has_log_folder and shipper_title(container.spec["image"])
+    if is_known_shipper or re.search(r"/log/(?:pods|containers)\b", text):
         return LogAccess.CERTAIN
     return LogAccess.LOG_FOLDER if has_log_folder else LogAccess.WHOLE_NODE
 
 
 def mounts_pod_logs(container: Container) -> bool:
     """Return whether the container can see the pods' log files."""
-    return any(f"{PODS_FOLDER}/".startswith(folder.rstrip("/") + "/") for folder in _node_folders(container))
+    return any(is_within(PODS_FOLDER, folder) for folder in _node_folders(container))
 
 
 def reads_through_api(container: Container) -> bool:
@@ -56,27 +66,47 @@ def reads_through_api(container: Container) -> bool:
     return bool(THROUGH_API.search(settings_text(container)))
 
 
-def access_warnings(container: Container) -> list[str]:
-    """Return what is wrong with the way in which a program, whose config the lab does not read, gets the logs."""
-    if not reads_through_api(container):
-        unmounted = f"The container does not mount the node's {PODS_FOLDER}. If it reads files, no line arrives."
-        return [] if mounts_pod_logs(container) else [unmounted]
-    if _ONE_READER_PER_POD.search(settings_text(container)):
-        return []
-    warning = (
-        "Each Alloy reads the pods of all nodes through the API server, so each line is sent once per node, and the other instances "
-        "hide the loss of one. Limit discovery.kubernetes with a field selector on spec.nodeName, or turn clustering on."
-    )
-    return [warning]
+def access_warning(container: Container) -> str:
+    """Say what is wrong with how a container gets the logs, or return an empty text."""
+    if reads_through_api(container):
+        if not _ONE_READER_PER_POD.search(settings_text(container)):
+            return (
+                "Each Alloy reads the pods of all nodes through the API server, so each line is "
+                "sent once per node, and the other instances hide the loss of one. "
+                "Limit discovery.kubernetes with a field selector on spec.nodeName, "
+                "or turn clustering on."
+            )
+    elif not mounts_pod_logs(container):
+        return (
+            f"The container does not mount the node's {PODS_FOLDER}. "
+            "If it reads files, no line arrives."
+        )
+    return ""
 
 
 def settings_text(container: Container) -> str:
-    """Return the container's mounted files without comments, and its arguments and plain variables, one on each line."""
-    spec = container.spec
-    lines = [line for file in container.find("/**") for line in file.lines() if not line.lstrip().startswith("//")]
-    variables = [f"{entry['name']}={entry.get('value', '')}" for entry in spec.get("env", ())]
-    return "\n".join([*lines, *spec.get("command", ()), *spec.get("args", ()), *variables])
+    """Return the container's mounted files, arguments and plain variables as one text to search."""
+    lines = [line for file in container.files() for line in code_lines(file)]
+    env = container.spec.get("env", ())
+    variables = [f"{entry['name']}={entry.get('value', '')}" for entry in env]
+    return "\n".join([*lines, *container.command_line, *variables])
+
+
+def code_lines(file: TextFile) -> list[Text]:
+    """Return a file's lines without comments, which in Alloy's configs start with `//`."""
+    return [line for line in file.lines() if not line.lstrip().startswith("//")]
+
+
+def _is_alloy_without_log_source(text: str) -> bool:
+    has_other_sources = "loki.source." in text or "loki.write" not in text
+    is_alloy = bool(_ALLOY_COMPONENT.search(text))
+    return is_alloy and has_other_sources and not _ALLOY_LOG_SOURCE.search(text)
+
+
+def _is_log_folder(folder: str) -> bool:
+    return folder == "/var/log" or any(is_within(folder, logs) for logs in NODE_LOG_FOLDERS)
 
 
 def _node_folders(container: Container) -> list[str]:
-    return [folder for path, _, _ in container.mounts() if (folder := container.node_path(path))]
+    folders = [container.node_path(mount.path) for mount in container.mounts()]
+    return [folder for folder in folders if folder]

@@ -1,148 +1,211 @@
-"""Makes sure that the shipper reads the logs of the lab's pods."""
+"""Makes sure that the shipper reads the logs of the *writers*, the pods that write a test's lines.
+
+No writer exists yet when an input is loaded. So a config's patterns are matched against the name
+that a writer's log would have in each of the kubelet's folders. If none matches, the lab replaces
+a pattern that selects other pods, or else mounts the logs where a pattern looks for files.
+"""
 
 import posixpath
 import re
-from functools import partial
 
 from lab.core.formatting import join_with_and
 from lab.logs.formats.settings import LogPath, Settings
 from lab.logs.formats.text import mistake
-from lab.logs.inputs.container import Container
+from lab.logs.inputs.container import Container, Key, node_folder_volume
 from lab.logs.inputs.globs import fixed_folder, is_within, matches
 from lab.logs.inputs.variables import POD_LOG_LINKS, POD_LOGS
 from lab.logs.writer_pods import WriterPods
 
-PODS_FOLDER, LINKS_FOLDER = "/var/log/pods", "/var/log/containers"
-NODE_LOG_FOLDERS = (PODS_FOLDER, LINKS_FOLDER, "/var/lib/docker/containers")
-"""The files in /var/log/containers are links to /var/log/pods, and with Docker those are links to its own folder."""
-_POD = "app-5d9c7b6f4d-x7k2p"
-_LAB_PATTERNS = {PODS_FOLDER: POD_LOGS, LINKS_FOLDER: f"{LINKS_FOLDER}/{POD_LOG_LINKS}"}
+PODS_FOLDER = "/var/log/pods"
+LINKS_FOLDER = "/var/log/containers"
+_DOCKER_FOLDER = "/var/lib/docker/containers"
+NODE_LOG_FOLDERS = (PODS_FOLDER, LINKS_FOLDER, _DOCKER_FOLDER)
+"""The second folder has links to the first. With Docker, the first has links to the third."""
+
+_EXAMPLE_POD = "app-5d9c7b6f4d-x7k2p"
+_WRITER_PATTERNS = {PODS_FOLDER: POD_LOGS, LINKS_FOLDER: f"{LINKS_FOLDER}/{POD_LOG_LINKS}"}
 
 
 def connect_pod_logs(container: Container, settings: Settings, pods: WriterPods) -> list[LogPath]:
-    """Return the paths that read the pods' logs. If none does, mount the logs at one of them, or widen its selection of pods."""
-    if (key := settings.needed_annotation) and pods.annotations.get(key, "").lower() != "true":
-        cause = f"it reads only pods with the annotation {key}, which the lab's pods lack"
-        raise mistake(key, cause, f"in a shipper test, add --writer-annotation {key}=true; otherwise enable hints.default_config")
-    matched = {path: folder for path in settings.log_paths if (folder := _matched_folder(container, path.pattern, pods.namespace))}
-    reading = [path for path, folder in matched.items() if not _exclusion(path, folder, pods.namespace)]
-    if matched:
-        first = (reading or list(matched))[0]
-        _check_readable(container, first, matched[first], pods)
+    """Return the paths that read the writers' logs, after changing the pod if none did."""
+    key = settings.needed_annotation
+    if key and pods.annotations.get(key, "").lower() != "true":
+        raise mistake(
+            key,
+            f"it reads only pods with the annotation {key}, which the lab's pods lack",
+            f"in a shipper test, add --writer-annotation {key}=true; "
+            "otherwise enable hints.default_config",
+        )
+
+    folders = {}
+    for path in settings.log_paths:
+        if folder := _matched_folder(container, path.pattern, pods.namespace):
+            folders[path] = folder
+    if folders:
+        reading = [path for path in folders if reads_writers(container, path, pods.namespace)]
+        first = (reading or list(folders))[0]
+        _check_readable(container, first, folders[first], pods)
         return reading
-    for step in (partial(_select_lab_pods, container), partial(_mount_logs, container, settings)):
-        for path in settings.log_paths:
-            if step(path, pods):
-                return [path]
-    cause = f"it reads {join_with_and(list(dict.fromkeys(settings.log_patterns)))}, where the lab cannot put the logs of several pods"
-    hint = namespace_option(container, settings.log_paths[0])
-    raise mistake(settings.log_patterns[0], cause, hint or f"for the test, let it read {PODS_FOLDER}/*/*/*.log")
 
+    for path in settings.log_paths:
+        if _try_replacing_pattern(container, path, pods):
+            return [path]
+    for path in settings.log_paths:
+        if _try_mounting_logs(container, settings, path, pods):
+            return [path]
 
-def skips_links(container: Container, path: LogPath, namespace: str) -> bool:
-    """Return whether a path finds only links to the pods' logs, which its input does not follow."""
-    folder = _matched_folder(container, path.pattern, namespace)
-    return not path.filters.follows_links and (folder == LINKS_FOLDER or is_within(path.pattern, LINKS_FOLDER))
-
-
-def matched_file(path: LogPath, namespace: str) -> str | None:
-    """Return the name under which a path finds the log of one of the lab's pods, if that is known."""
-    mounted = (f"{fixed_folder(path.pattern)}/{example}" for example in _examples(namespace).values())
-    return next((file for file in (*writer_files(namespace), *mounted) if matches(path.pattern, file)), None)
+    patterns = join_with_and(list(dict.fromkeys(settings.log_patterns)))
+    cause = f"it reads {patterns}, where the lab cannot put the logs of several pods"
+    option = namespace_option(container, settings.log_paths[0])
+    advice = option or f"for the test, let it read {PODS_FOLDER}/*/*/*.log"
+    raise mistake(settings.log_patterns[0], cause, advice)
 
 
 def reads_writers(container: Container, path: LogPath, namespace: str) -> bool:
-    """Return whether a path, as the user wrote it, reads the logs of the lab's pods in this namespace."""
+    """Return whether a path, as the user wrote it, reads the logs of writers in this namespace."""
     folder = _matched_folder(container, path.pattern, namespace)
-    return folder is not None and not _exclusion(path, folder, namespace)
+    return folder is not None and not _excluding_pattern(path, folder, namespace)
 
 
-def writer_files(namespace: str) -> list[str]:
-    """Return the paths under which a node has the log of one of the lab's pods."""
-    return [f"{folder}/{example}" for folder, example in _examples(namespace).items()]
-
-
-def _examples(namespace: str) -> dict[str, str]:
-    """Return the log of one of the lab's pods, as it appears in each of the kubelet's folders."""
-    return {
-        PODS_FOLDER: f"{namespace}_{_POD}_0b5e7c1a-93d4-4f6e-8a27-c41d9e0f3b68/app/0.log",
-        LINKS_FOLDER: f"{_POD}_{namespace}_app-{'0123456789abcdef' * 4}.log",
-    }
-
-
-def _matched_folder(container: Container, pattern: str, namespace: str) -> str | None:
-    start = fixed_folder(pattern)
-    for folder, example in _examples(namespace).items():
-        on_node = container.node_path(start)
-        through_mount = on_node is not None and matches(posixpath.join(on_node, posixpath.relpath(pattern, start)), f"{folder}/{example}")
-        if through_mount or (matches(pattern, f"{folder}/{example}") and container.node_path(folder) == folder):
-            return folder
-    return None
-
-
-def _exclusion(path: LogPath, folder: str, namespace: str) -> str | None:
-    """Return the pattern by which this path's own input skips the pods' logs, if there is one."""
-    file = f"{folder}/{_examples(namespace)[folder]}"
-    return next((pattern for pattern in path.excluded if matches(pattern, file) or matches(pattern, posixpath.basename(file))), None)
+def skips_links(container: Container, path: LogPath, namespace: str) -> bool:
+    """Return whether a path finds only links to the logs, which its input does not follow."""
+    folder = _matched_folder(container, path.pattern, namespace)
+    finds_links = folder == LINKS_FOLDER or is_within(path.pattern, LINKS_FOLDER)
+    return finds_links and not path.filters.follows_links
 
 
 def namespace_option(container: Container, path: LogPath) -> str:
-    """Return the option with which the path would read the writers' logs, or an empty text. The candidates are the words in it."""
+    """Try a path's words as the writers' namespace. Return the option for the first that works."""
     for namespace in ["default", *re.findall(r"[a-z0-9]+(?:-[a-z0-9]+)*", path.pattern)]:
-        if (folder := _matched_folder(container, path.pattern, namespace)) and not _exclusion(path, folder, namespace):
+        if reads_writers(container, path, namespace):
             return f"--writer-namespace {namespace}"
     return ""
 
 
+def matched_file(path: LogPath, namespace: str) -> str | None:
+    """Return the name under which a path finds a writer's log, if that is known."""
+    start = fixed_folder(path.pattern)
+    if_mounted = [f"{start}/{log}" for log in _example_logs(namespace).values()]
+    files = [*writer_files(namespace), *if_mounted]
+    return next((file for file in files if matches(path.pattern, file)), None)
+
+
+def writer_files(namespace: str) -> list[str]:
+    """Return the paths of a writer's log on a node: first the file, and then the link to it."""
+    return [f"{folder}/{log}" for folder, log in _example_logs(namespace).items()]
+
+
+def _example_logs(namespace: str) -> dict[str, str]:
+    """Return the name of a writer's log within each of the kubelet's folders."""
+    pod_uid = "0b5e7c1a-93d4-4f6e-8a27-c41d9e0f3b68"
+    container_id = "0123456789abcdef" * 4
+    return {
+        PODS_FOLDER: f"{namespace}_{_EXAMPLE_POD}_{pod_uid}/app/0.log",
+        LINKS_FOLDER: f"{_EXAMPLE_POD}_{namespace}_app-{container_id}.log",
+    }
+
+
+def _matched_folder(container: Container, pattern: str, namespace: str) -> str | None:
+    """Return the kubelet's folder in which a pattern finds a writer's log, through the mounts."""
+    start = fixed_folder(pattern)
+    on_node = container.node_path(start)
+    for folder, log in _example_logs(namespace).items():
+        file = f"{folder}/{log}"
+        if on_node and matches(posixpath.join(on_node, posixpath.relpath(pattern, start)), file):
+            return folder
+        # The pattern may also start above the mount, as /var/**/*.log does.
+        if matches(pattern, file) and container.node_path(folder) == folder:
+            return folder
+    return None
+
+
+def _excluding_pattern(path: LogPath, folder: str, namespace: str) -> str | None:
+    """Return the pattern by which a path's own input skips the writers' logs, if there is one."""
+    file = f"{folder}/{_example_logs(namespace)[folder]}"
+    for pattern in path.excluded:
+        if matches(pattern, file) or matches(pattern, posixpath.basename(file)):
+            return pattern
+    return None
+
+
 def _check_readable(container: Container, path: LogPath, folder: str, pods: WriterPods) -> None:
-    pattern = path.pattern
-    if excluded := _exclusion(path, folder, pods.namespace):
-        option = namespace_option(container, path)
-        advice = f"in a shipper test, use {option}; otherwise remove that pattern" if option else "remove that pattern for the test"
-        raise mistake(excluded, f"it skips {excluded}, and so the logs of the lab's pods ({pods.describe()})", advice)
+    """Refuse a path that finds the writers' logs in a folder, but skips or cannot open them."""
+    if excluding := _excluding_pattern(path, folder, pods.namespace):
+        cause = f"it skips {excluding}, and so the logs of the lab's pods ({pods.describe()})"
+        advice = "remove that pattern for the test"
+        if option := namespace_option(container, path):
+            advice = f"in a shipper test, use {option}; otherwise remove that pattern"
+        raise mistake(excluding, cause, advice)
+
     if folder == LINKS_FOLDER and container.node_path(PODS_FOLDER) != PODS_FOLDER:
-        cause = f"the files in {LINKS_FOLDER} are links to {PODS_FOLDER}, which the container does not mount"
-        raise mistake(pattern, cause, "mount the node's /var/log at /var/log")
-
-
-def _select_lab_pods(container: Container, path: LogPath, pods: WriterPods) -> bool:
-    """Replace a pattern that selects other pods in the kubelet's folders."""
-    pattern = path.pattern
-    folder = next((folder for folder in NODE_LOG_FOLDERS if is_within(pattern, folder)), None)
-    if folder is None:
-        return False
-    folder = folder if folder in _LAB_PATTERNS else PODS_FOLDER
-    if container.node_path(folder) != folder:
-        raise mistake(
-            pattern, f"it reads {pattern}, but the container does not mount that folder of the node", f"add a hostPath for {folder}"
+        cause = (
+            f"the files in {LINKS_FOLDER} are links to {PODS_FOLDER}, "
+            "which the container does not mount"
         )
-    if is_within(pattern, NODE_LOG_FOLDERS[2]):
-        cause = f"it reads Docker's JSON files in {NODE_LOG_FOLDERS[2]}, and the lab's nodes run containerd"
-        raise mistake(pattern, cause, f"let it read {LINKS_FOLDER}/*.log, and parse the lines as CRI")
-    holders = [key for key in container.keys().values() if pattern in container.entries(key.kind, key.name).get(key.key, "")]
-    for key in holders:
-        container.store(key, container.entries(key.kind, key.name)[key.key].replace(pattern, _LAB_PATTERNS[folder]))
-    if holders:
-        _check_readable(container, path, folder, pods)
-        sentence = f"The path {pattern} ({pattern.where}) selects other pods than the lab's, so it is replaced by {_LAB_PATTERNS[folder]}."
-        option = namespace_option(container, path)
-        container.draft.substitutions.append(sentence + (f" A shipper test keeps it with {option}." if option else ""))
-    return bool(holders)
+        raise mistake(path.pattern, cause, "mount the node's /var/log at /var/log")
 
 
-def _mount_logs(container: Container, settings: Settings, path: LogPath, pods: WriterPods) -> bool:
-    """Mount one of the kubelet's folders at a pattern's own folder, if the pattern then matches the pods' logs."""
-    pattern, start = path.pattern, fixed_folder(path.pattern)
-    needed = [*settings.state_folders, *settings.state_files, *container.keys(), PODS_FOLDER, "/etc", "/usr"]
-    fitting = [folder for folder, example in _examples(pods.namespace).items() if matches(pattern, f"{start}/{example}")]
-    usable = [folder for folder in fitting if folder == PODS_FOLDER or path.filters.follows_links]
-    if not usable or any(is_within(other, start) for other in needed):
+def _try_replacing_pattern(container: Container, path: LogPath, pods: WriterPods) -> bool:
+    """Replace a pattern that selects other pods in the kubelet's folders, if the path is one."""
+    pattern = path.pattern
+    if not any(is_within(pattern, folder) for folder in NODE_LOG_FOLDERS):
         return False
-    for target, folder in {start: usable[0], PODS_FOLDER: PODS_FOLDER}.items():
+
+    folder = LINKS_FOLDER if is_within(pattern, LINKS_FOLDER) else PODS_FOLDER
+    if container.node_path(folder) != folder:
+        cause = f"it reads {pattern}, but the container does not mount that folder of the node"
+        raise mistake(pattern, cause, f"add a hostPath for {folder}")
+    if is_within(pattern, _DOCKER_FOLDER):
+        raise mistake(
+            pattern,
+            f"it reads Docker's JSON files in {_DOCKER_FOLDER}, and the lab's nodes run containerd",
+            f"let it read {LINKS_FOLDER}/*.log, and parse the lines as CRI",
+        )
+
+    def text_of(key: Key) -> str:
+        return container.entries(key.kind, key.name).get(key.key, "")
+
+    replacement = _WRITER_PATTERNS[folder]
+    keys = [key for key in container.keys().values() if pattern in text_of(key)]
+    if not keys:
+        return False
+    for key in keys:
+        container.store(key, text_of(key).replace(pattern, replacement))
+    _check_readable(container, path, folder, pods)
+
+    sentence = (
+        f"The path {pattern} ({pattern.where}) selects other pods than the lab's, "
+        f"so it is replaced by {replacement}."
+    )
+    if option := namespace_option(container, path):
+        sentence += f" A shipper test keeps it with {option}."
+    container.draft.substitutions.append(sentence)
+    return True
+
+
+def _try_mounting_logs(
+    container: Container, settings: Settings, path: LogPath, pods: WriterPods
+) -> bool:
+    """Mount one of the kubelet's folders where a pattern starts, if it then finds the logs."""
+    pattern = path.pattern
+    start = fixed_folder(pattern)
+    usable = []
+    for folder, log in _example_logs(pods.namespace).items():
+        can_open = folder == PODS_FOLDER or path.filters.follows_links
+        if can_open and matches(pattern, f"{start}/{log}"):
+            usable.append(folder)
+
+    # The new mount must not hide anything that the shipper needs.
+    state = [*settings.state_folders, *settings.state_files]
+    needed_paths = [*state, *container.keys(), PODS_FOLDER, "/etc", "/usr"]
+    if not usable or any(is_within(needed, start) for needed in needed_paths):
+        return False
+
+    for target, folder in ((start, usable[0]), (PODS_FOLDER, PODS_FOLDER)):
         if container.node_path(target) != folder:
-            container.add_mount(target, {"hostPath": {"path": folder, "type": "DirectoryOrCreate"}}, readOnly=True)
+            container.add_mount(target, node_folder_volume(folder), readOnly=True)
     container.draft.substitutions.append(
-        f"The node's {usable[0]} is mounted at {start}, so that the path {pattern} finds the pods' logs. "
-        "Each line there starts with the container runtime's time and stream."
+        f"The node's {usable[0]} is mounted at {start}, so that the path {pattern} finds the "
+        "pods' logs. Each line there starts with the container runtime's time and stream."
     )
     return True

@@ -1,4 +1,7 @@
-"""Refuses files in languages that generate a deployment, such as Terraform."""
+"""Refuses files in languages that generate a deployment, such as Terraform.
+
+Such a file would otherwise be refused as invalid YAML, with advice that does not help.
+"""
 
 import re
 
@@ -10,10 +13,7 @@ TERRAFORM_SUFFIXES = (".tf", ".tf.json", ".tfvars", ".tofu", "terragrunt.hcl")
 _TERRAFORM_BLOCK = re.compile(r'(?m)^(?:(?:resource|data|module)(?: +"[\w-]+")+|terraform) *\{')
 """This recognises Terraform without a file name, as on standard input."""
 
-_RENDER_COMMANDS = {
-    "Jsonnet": "jsonnet FILE",
-    "CUE": "cue export --out yaml",
-}
+_RENDER_COMMANDS = {"Jsonnet": "jsonnet FILE", "CUE": "cue export --out yaml"}
 _LANGUAGE_BY_SUFFIX = {
     ".jsonnet": "Jsonnet",
     ".libsonnet": "Jsonnet",

@@ -1,13 +1,28 @@
-"""Lets the readers of an input see files as if they had been changed, and records which files they read."""
+"""Lets the readers of an input see files as if they had been changed.
+
+`lab shipper fix` must load a patched input without writing to the user's files. It puts the new
+contents into an *overlay* with `overlaid`, and the readers get their files through this module.
+The overlay also records which files were read, and thus belong to the input.
+"""
 
 import os
 import shutil
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
+from dataclasses import dataclass
 from pathlib import Path
 
-_current: ContextVar[tuple[Mapping[Path, bytes], list[Path]] | None] = ContextVar("overlay", default=None)
+
+@dataclass(frozen=True, slots=True, repr=False)
+class _Overlay:
+    """Holds the replaced files and the files that were read. All paths are real paths."""
+
+    contents: Mapping[Path, bytes]
+    read_paths: list[Path]
+
+
+_current: ContextVar[_Overlay | None] = ContextVar("overlay", default=None)
 
 
 def real_path(path: Path) -> Path:
@@ -17,33 +32,46 @@ def real_path(path: Path) -> Path:
 
 @contextmanager
 def overlaid(contents: Mapping[Path, bytes]) -> Iterator[list[Path]]:
-    """Give files these contents in this thread, and yield a list that collects the real path of each file that is read."""
-    read: list[Path] = []
-    token = _current.set(({real_path(path): content for path, content in contents.items()}, read))
+    """Give files these contents in this thread. Yield a list that collects the paths read."""
+    by_real_path = {real_path(path): content for path, content in contents.items()}
+    overlay = _Overlay(by_real_path, read_paths=[])
+
+    token = _current.set(overlay)
     try:
-        yield read
+        yield overlay.read_paths
     finally:
         _current.reset(token)
 
 
 def replaced_files() -> Mapping[Path, bytes]:
-    """Return the contents of the current overlay by real path. There are none outside `overlaid`."""
-    return current[0] if (current := _current.get()) else {}
+    """Return the contents of the current overlay by real path. Outside `overlaid` it is empty."""
+    overlay = _current.get()
+    return overlay.contents if overlay else {}
 
 
 def is_replaced(path: Path) -> bool:
-    """Return whether the overlay has this file."""
-    return bool(replaced_files()) and real_path(path) in replaced_files()
+    """Return whether the overlay has a content for this file."""
+    contents = replaced_files()
+    return bool(contents) and real_path(path) in contents
+
+
+def exists(path: Path) -> bool:
+    """Return whether a path exists on the disk or in the overlay."""
+    try:
+        return path.exists() or is_replaced(path)
+    except (OSError, ValueError):  # Callers also pass text that cannot be a path.
+        return False
 
 
 def record(path: Path) -> None:
     """Note that a file belongs to the input."""
-    if (current := _current.get()) and real_path(path) not in current[1]:
-        current[1].append(real_path(path))
+    overlay = _current.get()
+    if overlay and real_path(path) not in overlay.read_paths:
+        overlay.read_paths.append(real_path(path))
 
 
 def read_bytes(path: Path, bytes_max: int = -1) -> bytes:
-    """Return a file's content from the overlay, or else from the disk."""
+    """Return a file's content from the overlay, or else up to `bytes_max` bytes from the disk."""
     record(path)
     if is_replaced(path):
         return replaced_files()[real_path(path)]
@@ -52,20 +80,19 @@ def read_bytes(path: Path, bytes_max: int = -1) -> bytes:
 
 
 def folder_for_program(folder: Path, copy: Path) -> Path:
-    """Return the folder that another program should read: the folder itself, or a copy at `copy` if the overlay changes it."""
-    if not (replaced_files() and folder.is_dir() and any(map(is_replaced, folder.rglob("*")))):
+    """Return the folder to give to a program such as Helm, which cannot see the overlay.
+
+    If the overlay changes a file in `folder`, the changed folder is written to `copy`.
+    """
+    is_changed = replaced_files() and folder.is_dir() and any(map(is_replaced, folder.rglob("*")))
+    if not is_changed:
         return folder
 
     def copy_file(source: str, target: str) -> None:
         Path(target).write_bytes(read_bytes(Path(source)))
 
-    shutil.copytree(folder, copy, ignore=shutil.ignore_patterns(".git"), copy_function=copy_file, ignore_dangling_symlinks=True)
+    skip_git = shutil.ignore_patterns(".git")
+    shutil.copytree(
+        folder, copy, ignore=skip_git, copy_function=copy_file, ignore_dangling_symlinks=True
+    )
     return copy
-
-
-def exists(path: Path) -> bool:
-    """Return whether a path exists. Text that cannot be a path does not."""
-    try:
-        return path.exists() or is_replaced(path)
-    except (OSError, ValueError):
-        return False

@@ -1,4 +1,8 @@
-"""Names the shippers whose configs the lab does not read."""
+"""Recognises shippers by their images and configs.
+
+The lab parses the configs of the programs in `FORMATS`. Any *other program* runs without its
+config being read. The well-known ones are listed here, so that messages can name them.
+"""
 
 import re
 from collections.abc import Iterable
@@ -8,19 +12,19 @@ from lab.logs.deployment import OTHER_PROGRAM
 from lab.logs.formats.table import FORMATS
 
 UNKNOWN_PROGRAM = "the program in"
-"""This and its image name a program that the lab does not recognise."""
+"""Followed by an image, these words name a program that the lab does not recognise."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Program:
-    """Describes a shipper by its name in sentences, a pattern for its image, and a pattern for text that only its configs have."""
+    """Describes a shipper. `config_pattern` matches text that only its configs have."""
 
     title: str
-    image: str
-    config: str = "(?!)"
+    image_pattern: str
+    config_pattern: str = ""
 
 
-_PROGRAMS = (
+_OTHER_PROGRAMS = (
     _Program("Alloy", r"\balloy\b", r"(?m)^\s*(?:loki|otelcol)\.[\w.]+ +\"\w+\" *\{"),
     _Program("Promtail", r"promtail", r"(?ms)\A(?=.*^clients?:)(?=.*^scrape_configs:)"),
     _Program("Grafana Agent", r"grafana[/-]agent"),
@@ -31,19 +35,29 @@ _PROGRAMS = (
 
 
 def other_program_title(image: str, configs: Iterable[str] = ()) -> str:
-    """Return the name of a well-known shipper whose config the lab does not read, or an empty text."""
-    by_image = (each.title for each in _PROGRAMS if re.search(each.image, image) and "-operator" not in image.rpartition("/")[2])
-    by_config = (each.title for text in configs for each in _PROGRAMS if re.search(each.config, text))
-    return next(by_image, "") or next(by_config, "")
+    """Return the title of a well-known other program, such as "Alloy", or an empty text."""
+    is_operator = "-operator" in image.rpartition("/")[2]
+    for program in _OTHER_PROGRAMS:
+        if not is_operator and re.search(program.image_pattern, image):
+            return program.title
+
+    for text in configs:
+        for program in _OTHER_PROGRAMS:
+            if program.config_pattern and re.search(program.config_pattern, text):
+                return program.title
+    return ""
 
 
 def shipper_title(image: str) -> str:
-    """Return the name of the shipper in an image, or an empty text if the lab knows none in it."""
+    """Return the title of any shipper that the lab knows in an image, or an empty text."""
     name = image.rpartition("/")[2]
-    return next((each.title for each in FORMATS.values() if each.program_pattern.search(name)), other_program_title(image))
+    for config_format in FORMATS.values():
+        if config_format.program_pattern.search(name):
+            return config_format.title
+    return other_program_title(image)
 
 
 def is_other_program(option: str) -> bool:
-    """Return whether the value of --program asks for a shipper to be run without reading its config."""
+    """Return whether the value of --program asks to run a shipper without reading its config."""
     name = option.strip().lower().replace(" ", "-")
     return name == OTHER_PROGRAM or bool(other_program_title(name))

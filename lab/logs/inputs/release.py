@@ -1,4 +1,8 @@
-"""Defines a Helm release, and where its values come from."""
+"""Defines a Helm release, and where its values come from.
+
+A release is built from the command line or from a *wrapper*, which is a file of Flux, Argo CD,
+helmfile or kustomize that names a chart and its values. `chart.py` then renders the release.
+"""
 
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -6,23 +10,23 @@ from pathlib import Path
 from lab.logs.formats.text import TextFile
 from lab.logs.inputs.overlay import exists
 
+ARCHIVE_SUFFIXES = (".tgz", ".tar.gz")
+
 
 @dataclass(slots=True, repr=False)
 class Release:
     """Holds everything that Helm needs to render a chart.
 
     Args:
-        label: its name in messages.
+        label: the release's name in messages, such as "the HelmRelease vector".
         chart: a folder, an archive, REPO/NAME, a URL, or a name in `repository`.
-        name: the release's name.
-        namespace: the release's namespace.
         repository: the URL of the chart's repository, unless `chart` locates it.
         version: the chart's version, or a range of versions.
         values: the values files; later ones win.
-        settings: single values, each as Helm's option and `KEY=VALUE`.
+        settings: single values with Helm's option, such as `("--set", "image.tag=4.0")`.
         secrets: the values that came from Secrets.
         advice: what to try if the chart cannot be downloaded.
-        is_name_guessed: whether the lab has named it after its chart, because the input has no name for it.
+        is_name_guessed: whether the input has no name for the release, so it has the chart's.
     """
 
     label: str
@@ -44,21 +48,26 @@ class Release:
 
     def set_repository(self, url: str, chart: str) -> None:
         """Take the chart of this name from a chart repository or an OCI registry."""
-        self.chart, self.repository = (f"{url.rstrip('/')}/{chart}", "") if url.startswith("oci://") else (chart, url)
+        if url.startswith("oci://"):
+            self.chart = f"{url.rstrip('/')}/{chart}"
+            self.repository = ""
+        else:
+            self.chart = chart
+            self.repository = url
 
     def set_text(self, key: str, text: str) -> None:
-        """Set a value to the content of a file."""
+        """Set a value to the content of a file. Rendering writes the text to a file for Helm."""
         self.settings.append(("--set-file", f"{key}={text}"))
 
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Names the place of values in a wrapper.
+    """Names the place of values in a wrapper, so that `lab shipper fix` can edit them there.
 
     Args:
-        kind: the kind of the object that holds them, or `helmfile` or `kustomization`.
+        kind: the kind of the object that holds the values, or `helmfile` or `kustomization`.
         name: the name of the object, or of the release in a helmfile or a kustomization.
-        path: leads from the object or the release to the values.
+        path: the keys from the object or the release to the values, such as `("spec", "values")`.
     """
 
     kind: str
@@ -74,5 +83,7 @@ class WrappedValues(TextFile):
 
 
 def is_local(chart: str) -> bool:
-    """Return whether a path is a chart's folder or archive."""
-    return exists(Path(chart, "Chart.yaml")) or (chart.lower().endswith((".tgz", ".tar.gz")) and exists(Path(chart)))
+    """Return whether a chart's reference is the path of a chart's folder or archive."""
+    if exists(Path(chart, "Chart.yaml")):
+        return True
+    return chart.lower().endswith(ARCHIVE_SUFFIXES) and exists(Path(chart))

@@ -1,4 +1,8 @@
-"""Finds the Services of an input to which the shipper's outputs lead: another shipper, or a store for which the lab stands in."""
+"""Finds the Services of an input to which the shipper's outputs lead.
+
+Behind such a Service is either another shipper, or a *store* such as Loki, for which a server of
+the lab stands in.
+"""
 
 import re
 from collections.abc import Iterable
@@ -6,42 +10,51 @@ from collections.abc import Iterable
 from lab.logs.deployment import Object, Output
 from lab.logs.formats.text import section
 from lab.logs.inputs.container import Container
-from lab.logs.inputs.draft import identity, pod_spec, title
+from lab.logs.inputs.draft import identity, namespace_of, pod_spec, title
 from lab.logs.inputs.programs import shipper_title
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
 
 
 def shipper_at(container: Container, host: str) -> str:
-    """Return the program and the workload of the input's shipper that answers at a host, or an empty text."""
+    """Name the input's shipper at a host, as in "Vector in the Deployment hub", if any."""
     for service in _services_at(container, host):
-        selector = section(service, "spec", "selector")
-        for workload in (item for item in container.draft.objects if item["kind"] in WORKLOAD_KINDS):
-            pod = workload if workload["kind"] == "Pod" else workload["spec"]["template"]
-            if (
-                selector
-                and identity(workload)[1] == identity(service)[1]
-                and selector.items() <= section(pod, "metadata", "labels").items()
-            ):
-                for program in filter(None, (shipper_title(spec["image"]) for spec in pod_spec(workload)["containers"][:1])):
-                    return f"{program} in the {title(workload)}"  # Further containers may be sidecars that ship a store's own log.
+        for workload in container.draft.of_kind(*WORKLOAD_KINDS):
+            # Further containers may be sidecars that ship a store's own log.
+            image = pod_spec(workload)["containers"][0]["image"]
+            if _selects(service, workload) and (program := shipper_title(image)):
+                return f"{program} in the {title(workload)}"
     return ""
 
 
 def leave_out_stores(container: Container, outputs: Iterable[Output]) -> None:
-    """Leave out the Services whose names lead to the lab's servers."""
+    """Leave out the Services whose names must lead to the lab's servers instead."""
     draft = container.draft
-    for host in (address.host for output in outputs for address in output.addresses):
+    hosts = [address.host for output in outputs for address in output.addresses]
+    for host in hosts:
         for service in _services_at(container, host):
             draft.objects.remove(service)
-            draft.left_out.append(f"The {title(service)} is left out, because a server of the lab stands in for it.")
+            draft.left_out.append(
+                f"The {title(service)} is left out, because a server of the lab stands in for it."
+            )
+
+
+def _selects(service: Object, workload: Object) -> bool:
+    selector = section(service, "spec", "selector")
+    if not selector or namespace_of(service) != namespace_of(workload):
+        return False
+    pod = workload if workload["kind"] == "Pod" else workload["spec"]["template"]
+    return selector.items() <= section(pod, "metadata", "labels").items()
 
 
 def _services_at(container: Container, host: str) -> list[Object]:
-    """Return the Services that a name leads to from the container. It may also be the name of one pod of a headless Service."""
-    found = []
-    for service in (item for item in container.draft.objects if item["kind"] == "Service"):
+    """Return the Services that a name such as `loki.logging.svc` leads to from the container."""
+    headless_pod = r"(?:[\w-]+-[0-9]+\.)?"  # As in loki-0.loki.
+    services = []
+    for service in container.draft.of_kind("Service"):
         _, namespace, name = identity(service)
-        suffix = rf"(?:\.{re.escape(namespace)}(?:\.svc(?:\..*)?)?)" + "?" * (namespace == container.namespace)
-        if re.fullmatch(rf"(?:[\w-]+-[0-9]+\.)?{re.escape(name)}{suffix}", host.lower()):
-            found.append(service)
-    return found
+        domain = rf"(?:\.{re.escape(namespace)}(?:\.svc(?:\..*)?)?)"
+        if namespace == container.namespace:
+            domain += "?"  # Within one namespace, the Service's name is enough.
+        if re.fullmatch(headless_pod + re.escape(name) + domain, host.lower()):
+            services.append(service)
+    return services

@@ -1,4 +1,9 @@
-"""Checks the fields of Kubernetes objects that the lab reads, so that a malformed object gets an error that names the field."""
+"""Checks the fields of Kubernetes objects that the lab reads.
+
+The rest of the package uses objects as plain dictionaries, and relies on the *shapes* here. So a
+malformed object gets an error that names the field, instead of causing a crash later. The models
+only validate, and ignore all other fields.
+"""
 
 from typing import Any
 
@@ -11,6 +16,8 @@ WORKLOAD_KINDS = ("DaemonSet", "Deployment", "StatefulSet", "Pod")
 
 
 class _Shape(BaseModel):
+    """Reads `mount_path` from `mountPath`. Like Kubernetes, it takes no number for a text."""
+
     model_config = ConfigDict(alias_generator=to_camel, strict=True, defer_build=True)
 
 
@@ -28,13 +35,13 @@ class _Metadata(_Named, _Labelled):
     owner_references: list[_Named] = []
 
 
-class _Key(_Named):
+class _KeyReference(_Named):
     key: str
 
 
 class _ValueFrom(_Shape):
-    secret_key_ref: _Key | None = None
-    config_map_key_ref: _Key | None = None
+    secret_key_ref: _KeyReference | None = None
+    config_map_key_ref: _KeyReference | None = None
 
 
 class _Variable(_Named):
@@ -67,17 +74,17 @@ class _Path(_Shape):
     path: str
 
 
-class _Item(_Path):
+class _KeyToPath(_Path):
     key: str
 
 
 class _NamedFiles(_Named):
-    items: list[_Item] = []
+    items: list[_KeyToPath] = []
 
 
 class _SecretFiles(_Shape):
     secret_name: str
-    items: list[_Item] = []
+    items: list[_KeyToPath] = []
 
 
 class _Projection(_Shape):
@@ -130,7 +137,7 @@ class _Pod(_Object):
     spec: _PodSpec
 
 
-class _Values(_Object):
+class _SecretOrConfigMap(_Object):
     data: dict[str, str] = {}
     string_data: dict[str, str] = {}
 
@@ -147,16 +154,14 @@ class _Service(_Object):
     spec: dict[str, Any]
 
 
-_SHAPES: dict[str, type[_Object]] = {
+_SHAPE_BY_KIND: dict[str, type[_Object]] = {
     **dict.fromkeys(WORKLOAD_KINDS, _Workload),
-    **dict.fromkeys(("Secret", "ConfigMap"), _Values),
+    **dict.fromkeys(("Secret", "ConfigMap"), _SecretOrConfigMap),
     **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), _Binding),
     "Pod": _Pod,
     "Service": _Service,
 }
-
-
-_PROBLEMS = {
+_PROBLEM_BY_ERROR_TYPE = {
     "model_type": "must be a mapping",
     "missing": "is missing",
     "string_pattern_mismatch": "is not a valid name",
@@ -167,18 +172,27 @@ _PROBLEMS = {
 def check_shape(item: Any, place: str) -> None:
     """Refuse an object in which a field that the lab reads is missing or has the wrong type."""
     if not isinstance(item, dict) or "kind" not in item:
-        raise Refused(f"read {place}", "it is not a Kubernetes object, which has apiVersion, kind and metadata", "remove or correct it")
+        cause = "it is not a Kubernetes object, which has apiVersion, kind and metadata"
+        raise Refused(f"read {place}", cause, "remove or correct it")
+
+    shape = _SHAPE_BY_KIND.get(str(item["kind"]), _Object)
     try:
-        _SHAPES.get(str(item["kind"]), _Object).model_validate(item)
+        shape.model_validate(item)
     except ValidationError as error:
         field, problem = first_problem(error)
-        advice = (
-            "put quotes around the value" if error.errors()[0]["type"] == "string_type" else "correct it; Kubernetes would refuse it too"
-        )
-        raise Refused(f"read {place}", f"the field {field} of the {item['kind']} {problem}", advice) from None
+        cause = f"the field {field} of the {item['kind']} {problem}"
+        advice = "correct it; Kubernetes would refuse it too"
+        if error.errors()[0]["type"] == "string_type":
+            advice = "put quotes around the value"
+        raise Refused(f"read {place}", cause, advice) from None
 
 
 def first_problem(error: ValidationError) -> tuple[str, str]:
-    """Return the first wrong field, and a clause that says what is wrong with it. The clause does not quote its value."""
+    """Return the first wrong field and its problem, such as `("metadata.name", "is missing")`.
+
+    The problem does not quote the value, which could be a password.
+    """
     first = error.errors(include_input=False)[0]
-    return ".".join(map(str, first["loc"])), _PROBLEMS.get(first["type"], first["msg"].lower().removeprefix("input "))
+    field = ".".join(map(str, first["loc"]))
+    pydantic_wording = first["msg"].lower().removeprefix("input ")
+    return field, _PROBLEM_BY_ERROR_TYPE.get(first["type"], pydantic_wording)

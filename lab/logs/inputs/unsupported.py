@@ -1,19 +1,27 @@
-"""Explains why the lab finds no shipper in an input: it needs an operator, or has no DaemonSet that reads logs."""
+"""Explains why the lab finds no shipper in an input, and what to give it instead.
+
+The lab tests a DaemonSet that reads the logs of its own node. An input may leave that DaemonSet to
+an operator or to Flux, or run its shipper in another kind of workload.
+"""
 
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
+from lab.logs.deployment import Object
 from lab.logs.formats.text import section
-from lab.logs.inputs.container import Container
-from lab.logs.inputs.draft import Draft, pod_spec, title
+from lab.logs.inputs.container import containers_of
+from lab.logs.inputs.draft import Draft, title
 from lab.logs.inputs.log_access import LogAccess, log_access, reads_through_api
 from lab.logs.inputs.logs import PODS_FOLDER
 from lab.logs.inputs.programs import other_program_title, shipper_title
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
 
 _OPERATOR_BY_API_GROUP = {
-    **dict.fromkeys(("fluentbit.fluent.io", "fluentd.fluent.io"), "the Fluent Operator"),
-    **dict.fromkeys(("logging.openshift.io", "observability.openshift.io"), "OpenShift's logging operator"),
-    **dict.fromkeys(("beat.k8s.elastic.co", "agent.k8s.elastic.co"), "Elastic's operator (ECK)"),
+    "fluentbit.fluent.io": "the Fluent Operator",
+    "fluentd.fluent.io": "the Fluent Operator",
+    "logging.openshift.io": "OpenShift's logging operator",
+    "observability.openshift.io": "OpenShift's logging operator",
+    "beat.k8s.elastic.co": "Elastic's operator (ECK)",
+    "agent.k8s.elastic.co": "Elastic's operator (ECK)",
     "logging.banzaicloud.io": "the Logging operator",
     "opentelemetry.io": "the OpenTelemetry Operator",
     "monitoring.grafana.com": "the Grafana Agent Operator",
@@ -24,50 +32,88 @@ _OPERATOR_BY_API_GROUP = {
 }
 _KINDS_WITHOUT_PODS = ("Instrumentation", "PodLogs", "DatadogMetric", "DatadogMonitor")
 """These objects belong to an operator, but say nothing about who runs the shipper."""
-_FROM_CLUSTER = "kubectl --namespace NAME get daemonset,configmap,secret -o yaml | lab shipper test -"
+_WRAPPER_KINDS = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("argoproj.io", "Application"))
+_FROM_CLUSTER = (
+    "kubectl --namespace NAME get daemonset,configmap,secret -o yaml | lab shipper test -"
+)
 
 
-def needs_operator(draft: Draft) -> Refused | None:
-    """Return the error for objects that need an operator, if they do."""
+def operator_error(draft: Draft) -> Refused | None:
+    """Return the error for the first object that needs an operator, if there is one."""
     for item in draft.objects:
-        group = item["apiVersion"].partition("/")[0]
-        operator = _OPERATOR_BY_API_GROUP.get(group) or _OPERATOR_BY_API_GROUP.get(f"{group}/{item['kind']}")
+        group = _api_group(item)
+        of_kind = _OPERATOR_BY_API_GROUP.get(f"{group}/{item['kind']}")
+        operator = _OPERATOR_BY_API_GROUP.get(group, of_kind)
         if operator and item["kind"] not in _KINDS_WITHOUT_PODS:
             cause = f"the {title(item)} needs {operator}, and operators are not supported"
-            return Refused(f"use {draft.label}", cause, f"give what the operator has created: {_FROM_CLUSTER}")
+            advice = f"give what the operator has created: {_FROM_CLUSTER}"
+            return Refused(f"use {draft.label}", cause, advice)
     return None
 
 
-def no_shipper(draft: Draft) -> Refused:
+def no_shipper_error(draft: Draft) -> Refused:
     """Return the error for objects without a DaemonSet that reads logs."""
-    tried = f"use {draft.label}"
+    cause, advice = _explain_wrapper(draft) or _explain_layout(draft) or _explain_absence(draft)
+    return Refused(f"use {draft.label}", cause, advice)
+
+
+def _api_group(item: Object) -> str:
+    return str(item["apiVersion"].partition("/")[0])
+
+
+def _explain_wrapper(draft: Draft) -> tuple[str, str] | None:
+    """Return a cause and advice if an object of Flux or Argo CD may install the shipper."""
+    # An object that is named after a shipper comes first.
     for item in sorted(draft.objects, key=lambda item: not shipper_title(item["metadata"]["name"])):
-        group = item["apiVersion"].partition("/")[0]
-        if group == "kustomize.toolkit.fluxcd.io":
-            advice = f"give that folder, from the repository's root: lab shipper test {section(item, 'spec').get('path', '.')}"
-            return Refused(tried, f"Flux's {title(item)} only points to a folder", advice)
-        if (group, item["kind"]) in (("helm.toolkit.fluxcd.io", "HelmRelease"), ("argoproj.io", "Application")):
-            advice = f"select it with --release {item['metadata']['name']}"
-            return Refused(tried, f"it has no shipper of its own, but the {title(item)} may install one", advice)
-    workloads = [item for item in draft.objects if item["kind"] in WORKLOAD_KINDS]
-    containers = [Container(draft, item, spec) for item in workloads for spec in pod_spec(item)["containers"]]
-    for container in (container for container in containers if container.workload["kind"] != "DaemonSet"):
-        program = other_program_title(container.spec["image"])
+        if _api_group(item) == "kustomize.toolkit.fluxcd.io":
+            folder = section(item, "spec").get("path", ".")
+            advice = f"give that folder, from the repository's root: lab shipper test {folder}"
+            return f"Flux's {title(item)} only points to a folder", advice
+        if (_api_group(item), item["kind"]) in _WRAPPER_KINDS:
+            cause = f"it has no shipper of its own, but the {title(item)} may install one"
+            return cause, f"select it with --release {item['metadata']['name']}"
+    return None
+
+
+def _explain_layout(draft: Draft) -> tuple[str, str] | None:
+    """Return a cause and advice if a shipper runs in another workload than a DaemonSet."""
+    for container in containers_of(draft, *WORKLOAD_KINDS):
+        if container.is_in_daemon_set:
+            continue
+
+        workload = title(container.workload)
         if reads_through_api(container):
             cause = (
-                f"Alloy runs as the {title(container.workload)} and reads the pods' logs through the API server. That works, but the "
-                "lab's scenarios need one shipper on each node, which they kill, update and cut off by itself"
+                f"Alloy runs as the {workload} and reads the pods' logs through the API server. "
+                "That works, but the lab's scenarios need one shipper on each node, which they "
+                "kill, update and cut off by itself"
             )
-            return Refused(tried, cause, "the lab cannot test this layout; it can test an Alloy that reads the log files of its own node")
+            advice = (
+                "the lab cannot test this layout; "
+                "it can test an Alloy that reads the log files of its own node"
+            )
+            return cause, advice
+
+        program = other_program_title(container.spec["image"])
         if program and log_access(container) > LogAccess.NONE:
-            cause = f"{program} runs as the {title(container.workload)}, so it cannot read the logs on every node"
-            return Refused(tried, cause, "deploy it as a DaemonSet")
-    if daemon_sets := [item["metadata"]["name"] for item in workloads if item["kind"] == "DaemonSet"]:
-        cause = f"no DaemonSet in it ({join_with_and(daemon_sets)}) mounts the node's {PODS_FOLDER} to read it, or gets logs from the API"
-        advice = "turn the collection of the pods' logs on in the values" if draft.kind == "chart" else "give the log shipper's DaemonSet"
-        return Refused(tried, cause, advice)
-    kinds = sorted({item["kind"] for item in draft.objects})
-    advice = (
-        "turn the DaemonSet on in the values" if draft.kind == "chart" else f"add the shipper's DaemonSet, for example: {_FROM_CLUSTER}"
-    )
-    return Refused(tried, f"it has no DaemonSet, only {join_with_and(kinds) if kinds else 'hooks'}", advice)
+            cause = f"{program} runs as the {workload}, so it cannot read the logs on every node"
+            return cause, "deploy it as a DaemonSet"
+    return None
+
+
+def _explain_absence(draft: Draft) -> tuple[str, str]:
+    """Return a cause and advice for an input that shows no sign of a shipper."""
+    if names := [item["metadata"]["name"] for item in draft.of_kind("DaemonSet")]:
+        cause = (
+            f"no DaemonSet in it ({join_with_and(names)}) mounts the node's {PODS_FOLDER} "
+            "to read it, or gets logs from the API"
+        )
+        if draft.kind == "chart":
+            return cause, "turn the collection of the pods' logs on in the values"
+        return cause, "give the log shipper's DaemonSet"
+
+    kinds = sorted({item["kind"] for item in draft.objects}) or ["hooks"]
+    cause = f"it has no DaemonSet, only {join_with_and(kinds)}"
+    if draft.kind == "chart":
+        return cause, "turn the DaemonSet on in the values"
+    return cause, f"add the shipper's DaemonSet, for example: {_FROM_CLUSTER}"

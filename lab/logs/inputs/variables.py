@@ -1,10 +1,17 @@
-"""Looks up a container's variables, and gives the lab's values to those that are missing or hold a credential."""
+"""Looks up a container's environment variables, and makes up values for the missing ones.
+
+While a config is read, its parser asks for each variable and names its *role*, which is what the
+config uses it for, such as `brokers` or `password`. If the variable is unset, or is a credential or
+an address from a Secret, the lab chooses a stand-in that fits the role, or else the name.
+`ContainerVariables.apply` later writes these choices into the objects.
+"""
 
 import functools
 import re
 import secrets
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from lab.logs.deployment import Object
 from lab.logs.formats.reader import ADDRESS_ROLES, Role, role_at
@@ -16,14 +23,16 @@ from lab.logs.inputs.draft import dns_label
 LAB_BROKER_HOST = "kafka.lab.svc.cluster.local"
 LAB_BROKER = f"{LAB_BROKER_HOST}:9092"
 STATE_FOLDER = "/var/lib/shipper"
-POD_LOGS, POD_LOG_LINKS = "/var/log/pods/*_app-*/app/*.log", "app-*_*_app-*.log"
-"""These match the logs of the lab's pods in any namespace. The second is for the names in /var/log/containers."""
+POD_LOGS = "/var/log/pods/*_app-*/app/*.log"
+"""This matches the logs of the lab's pods in any namespace."""
+POD_LOG_LINKS = "app-*_*_app-*.log"
+"""This matches the names of the links to those logs in /var/log/containers."""
 KNOWN_AT_RUN_TIME = "*"
 """This stands for a value that differs between pods, so it is a wildcard in topics and paths."""
-_STAND_IN_BROKER = "kafka.stand-in.test:9092"
-"""A broker from a variable may need TLS or SASL, so it gets a name of its own, apart from the lab's plain listener."""
+
 _VALUE_BY_ROLE: Mapping[Role, str] = {
-    "brokers": _STAND_IN_BROKER,
+    # The broker may need TLS or SASL, so its name differs from that of the lab's plain listener.
+    "brokers": "kafka.stand-in.test:9092",
     "port": "8080",
     "user": "lab-shipper",
     "mechanism": "PLAIN",  # With Kafka 4, SCRAM needs librdkafka 2.6.1 or later.
@@ -31,7 +40,8 @@ _VALUE_BY_ROLE: Mapping[Role, str] = {
     "logs": POD_LOGS,
     "log_folder": "/var/log/containers",
 }
-_ANY_TEXT, _ANY_FOLDER = "lab", "/tmp"
+_ANY_TEXT = "lab"
+_ANY_FOLDER = "/tmp"
 _VALUE_BY_NAME = {
     "PORT$": "9092",
     "LEVEL$": "info",
@@ -39,19 +49,30 @@ _VALUE_BY_NAME = {
     "(URL|URI|ENDPOINT)$": "http://stand-in.test:9092",
     "HOSTS?$": "stand-in.test",
 }
-_FIELD_BY_NAME = {
+_POD_FIELD_BY_NAME = {
     "(HOST|NODE)_IP$": "status.hostIP",
     "POD_IP$": "status.podIP",
     "NODE(_?NAME)?$": "spec.nodeName",
     "POD_?NAME$": "metadata.name",
     "POD_NAMESPACE$": "metadata.namespace",
 }
-_TUNING_NAME = re.compile(r"(?i)(?:^|_)(?:FLUSH|LIMIT|SIZE|TIMEOUT|INTERVAL|RETRY|RETRIES|ACKS|COMPRESSION|BYTES|MAX|MIB)(?:_|$)")
-_SET_BY_RUNTIME = re.compile(r"HOSTNAME|HOME|PATH|KUBERNETES_(?:SERVICE_|PORT).*|SPLUNK_MEMORY_LIMIT_MIB")
+_TUNING_NAME = re.compile(
+    r"(?i)(?:^|_)"
+    r"(?:FLUSH|LIMIT|SIZE|TIMEOUT|INTERVAL|RETRY|RETRIES|ACKS|COMPRESSION|BYTES|MAX|MIB)(?:_|$)"
+)
+_SET_BY_RUNTIME = re.compile(
+    r"HOSTNAME|HOME|PATH|KUBERNETES_(?:SERVICE_|PORT).*|SPLUNK_MEMORY_LIMIT_MIB"
+)
 """The container runtime sets these, and Splunk's build of the Collector computes the last one."""
-_REPLACED_IN_SECRETS: tuple[Role, ...] = ("brokers", "topic", "name_part", "user", "password", "pem", *ADDRESS_ROLES)
+
+_REPLACED_IN_SECRETS = {"brokers", "topic", "name_part", "user", "password", "pem", *ADDRESS_ROLES}
 """The plan shows addresses and topics, so those from a Secret are replaced like credentials."""
-_REFERENCES = {"secretKeyRef": "Secret", "configMapKeyRef": "ConfigMap", "secretRef": "Secret", "configMapRef": "ConfigMap"}
+_KIND_BY_REFERENCE = {
+    "secretKeyRef": "Secret",
+    "configMapKeyRef": "ConfigMap",
+    "secretRef": "Secret",
+    "configMapRef": "ConfigMap",
+}
 
 
 @functools.cache
@@ -60,9 +81,20 @@ def lab_password() -> str:
     return secrets.token_hex(12)
 
 
+class _Definition(NamedTuple):
+    """Holds a variable's value, which is None if the input lacks it, and the key that it reads."""
+
+    value: str | None = None
+    key: Key | None = None
+
+
 @dataclass(frozen=True, slots=True, repr=False)
 class Choice:
-    """Holds the value that the lab gives to a variable. `key` is where the container reads it, and `pod_field` replaces a fixed value."""
+    """Holds the value that the lab gives to a variable, or to a file that is used like one.
+
+    `key` is the value of a Secret or a ConfigMap from which the container reads it. A `pod_field`,
+    such as `spec.nodeName`, takes the place of a fixed value.
+    """
 
     name: Text
     role: Role
@@ -70,10 +102,28 @@ class Choice:
     key: Key | None = None
     pod_field: str = ""
 
+    def describe(self) -> str:
+        """Return the value as the plan shows it, which is never a credential itself."""
+        if self.pod_field:
+            return f"the pod's {self.pod_field}"
+        if self.role == "password":
+            return "a password of the lab"
+        if self.role == "pem":
+            return "PEM text of the lab"
+        return f"the value {self.value}"
+
 
 @dataclass(slots=True, repr=False)
 class ContainerVariables:
-    """Answers a config's questions about variables. The objects stay unchanged until `apply`."""
+    """Answers a config's questions about variables. The objects stay unchanged until `apply`.
+
+    Args:
+        chosen: the lab's choices, by variable.
+        chosen_files: the lab's choices for files, by path.
+        used: the variables that the config has asked for.
+        public_values: the values that need not be hidden, even if they are in a Secret.
+        replaced_passwords: the user's passwords, which must be hidden although they are replaced.
+    """
 
     container: Container
     chosen: dict[str, Choice] = field(default_factory=dict)
@@ -81,115 +131,163 @@ class ContainerVariables:
     used: set[str] = field(default_factory=set)
     public_values: set[str] = field(default_factory=set)
     replaced_passwords: set[str] = field(default_factory=set)
-    _entries: dict[str, tuple[str | None, Key | None]] | None = None
+    _cached_definitions: dict[str, _Definition] | None = None
 
     def get(self, name: Text, role: Role, default: str | None) -> str:
-        """Return a variable's value, and choose one if it is missing or is a credential in a Secret."""
+        """Return a variable's value. Choose one if it is missing or is a credential in a Secret."""
         self.used.add(name)
         if name in self.chosen:
             return self.chosen[name].value
-        value, key = self._defined().get(name, (None, None))
-        if value is None and key is None and (default is not None or _SET_BY_RUNTIME.fullmatch(name)):
-            return KNOWN_AT_RUN_TIME if default is None else default
-        if value is None and key is None and not role and name.endswith("_FILE"):  # A made-up path would be worse than none.
-            return ""
-        if value is None and default is not None and role == "tuning":
-            self.chosen[name] = Choice(name, role, default, key)
-        elif value is None or (key and key.kind == "Secret" and role in _REPLACED_IN_SECRETS):
+
+        value, key = self._definition_of(name)
+        if value is None:
+            return self._value_of_missing(name, role, default, key)
+
+        if _is_in_secret(key) and role in _REPLACED_IN_SECRETS:
             self.chosen[name] = self._choose(name, role, key)
-            if role == "password" and value and len(value) > 3:  # A shorter one is a placeholder, and hiding it would garble all output.
+            # A shorter password is a placeholder, and hiding it would garble all output.
+            if role == "password" and len(value) > 3:
                 self.replaced_passwords.add(value)
-        else:
-            if role in ("mechanism", "protocol"):
-                self.public_values.add(value)
-            return value if key else self.expand(value, role, name)
-        return self.chosen[name].value
+            return self.chosen[name].value
+
+        if role in ("mechanism", "protocol"):
+            self.public_values.add(value)
+        return value if key else self.expand(value, role, within=name)
 
     def expand(self, text: str, role: Role = "", within: str = "") -> str:
-        """Expand `$(NAME)` as Kubernetes does: in arguments for all variables, and in a variable for those before it."""
-        names = list(self._defined())
-        known = names[: names.index(within)] if within else names
+        """Expand `$(NAME)` as Kubernetes does.
 
-        def value(match: re.Match[str]) -> str:
-            return (
-                self.get(Text(match[1]), role_at(match, role) if role in ADDRESS_ROLES else role, None) if match[1] in known else match[0]
-            )
+        An argument sees all variables. The value of the variable `within` sees only earlier ones.
+        """
+        visible = list(self._definitions())
+        if within:
+            visible = visible[: visible.index(within)]
 
-        return re.sub(r"\$\((\w+)\)", value, text)
+        def value_of(reference: re.Match[str]) -> str:
+            name = reference[1]
+            if name not in visible:
+                return reference[0]
+            role_of_part = role_at(reference, role) if role in ADDRESS_ROLES else role
+            return self.get(Text(name), role_of_part, None)
+
+        return re.sub(r"\$\((\w+)\)", value_of, text)
+
+    def file_content(self, path: Text, role: Role) -> str:
+        """Return the content of a file that a config uses like a variable, or choose one."""
+        if path in self.chosen_files:
+            return self.chosen_files[path].value
+
+        files = self.container.find(path)
+        key = self.container.keys().get(path)
+        is_replaced = _is_in_secret(key) and role in _REPLACED_IN_SECRETS
+        if files and key and not is_replaced:
+            return files[0].text.strip()
+        if not role and not CREDENTIAL_NAME.search(path):
+            return KNOWN_AT_RUN_TIME
+
+        self.chosen_files[path] = self._choose(path, role, key)
+        return self.chosen_files[path].value
 
     def values(self, *, from_secrets: bool) -> dict[str, str]:
-        """Return the variables that have a value in the input, either from Secrets or from elsewhere."""
-        defined = self._defined().items()
-        return {name: value for name, (value, key) in defined if value is not None and bool(key and key.kind == "Secret") == from_secrets}
+        """Return the values that the input has, either those from Secrets or all the others."""
+        values = {}
+        for name, (value, key) in self._definitions().items():
+            if value is not None and _is_in_secret(key) == from_secrets:
+                values[name] = value
+        return values
 
     def is_unset(self, name: str) -> bool:
         """Return whether neither the input nor the container runtime gives a variable a value."""
-        return self._defined().get(name, (None, None))[0] is None and not _SET_BY_RUNTIME.fullmatch(name)
+        return self._definition_of(name).value is None and not _SET_BY_RUNTIME.fullmatch(name)
 
     def missing(self) -> list[str]:
-        """Return the variables that come from a Secret or a ConfigMap, or a key of one, that the input lacks."""
-        return [name for name, (value, _) in self._defined().items() if value is None]
+        """Return the variables that read a Secret, a ConfigMap or a key that the input lacks."""
+        return [name for name, (value, _) in self._definitions().items() if value is None]
 
     def guessed(self) -> set[str]:
         """Return the variables whose chosen value fits no particular use."""
-        return {name for name, choice in self.chosen.items() if not choice.role and choice.value in (_ANY_TEXT, _ANY_FOLDER)}
+        without_role = [choice for choice in self.chosen.values() if not choice.role]
+        return {choice.name for choice in without_role if choice.value in (_ANY_TEXT, _ANY_FOLDER)}
 
-    def give(self, name: Text, value: str) -> None:
-        """Choose this value for an unset variable."""
-        self.chosen[name] = Choice(name, "url", value, self._defined().get(name, (None, None))[1])
+    def set_address(self, name: Text, address: str) -> None:
+        """Choose this address as the value of an unset variable."""
+        self.chosen[name] = Choice(name, "url", address, self._definition_of(name).key)
 
     def how_to_set(self, *names: str) -> str:
         """Return the advice for giving these variables a value."""
-        return "set it in the chart's values" if self.container.draft.kind == "chart" else " ".join(f"--set {name}=VALUE" for name in names)
-
-    def file_content(self, path: Text, role: Role) -> str:
-        """Return the content of a file that a config uses like a variable, and choose one as for a variable."""
-        if path not in self.chosen_files:
-            found, key = self.container.find(path), self.container.keys().get(path)
-            if found and key and not (key.kind == "Secret" and role in _REPLACED_IN_SECRETS):
-                return found[0].text.strip()
-            if not role and not CREDENTIAL_NAME.search(path):
-                return KNOWN_AT_RUN_TIME
-            self.chosen_files[path] = self._choose(path, role, key)
-        return self.chosen_files[path].value
+        if self.container.draft.kind == "chart":
+            return "set it in the chart's values"
+        return " ".join(f"--set {name}=VALUE" for name in names)
 
     def apply(self) -> None:
-        """Write the chosen values into the objects, also for the variables that the config does not use but Kubernetes requires."""
-        for name, (value, key) in self._defined().items():
+        """Write the chosen values into the objects, with a sentence for the plan about each."""
+        container = self.container
+        substitutions = container.draft.substitutions
+
+        # Kubernetes requires each key that a variable reads, even if the config does not use it.
+        for name, (value, key) in self._definitions().items():
             if value is None and key and name not in self.chosen:
-                self.chosen[name] = self._choose(Text(name, f"the variables of the container {self.container.spec['name']}"), "", key)
-        draft, added = self.container.draft, []
+                place = f"the variables of the container {container.spec['name']}"
+                self.chosen[name] = self._choose(Text(name, place), "", key)
+
+        added = {}
         for name, choice in self.chosen.items():
             origin = f" from the {choice.key.kind} {choice.key.name}" if choice.key else ""
-            draft.substitutions.append(f"The variable {name}{origin} gets {_describe(choice)}.")
+            substitutions.append(f"The variable {name}{origin} gets {choice.describe()}.")
             if choice.key:
-                self.container.store(choice.key, choice.value)
+                container.store(choice.key, choice.value)
             else:
-                added.append({"name": str(name), **self._source(choice)})
-        kept = [entry for entry in self.container.spec.get("env", ()) if all(entry["name"] != new["name"] for new in added)]
-        self.container.spec["env"] = [*added, *kept]
-        for path, choice in self.chosen_files.items():
-            self.container.provide_file(str(path), choice.value)
-            draft.substitutions.append(f"The file {path} gets {_describe(choice)}.")
+                added[name] = {"name": str(name), **self._supply_value(choice)}
+        container.spec["env"] = [*added.values(), *container.env_without(*added)]
 
-    def _source(self, choice: Choice) -> Object:
+        for path, choice in self.chosen_files.items():
+            container.provide_file(str(path), choice.value)
+            substitutions.append(f"The file {path} gets {choice.describe()}.")
+
+    def _supply_value(self, choice: Choice) -> Object:
+        """Return the `value` or `valueFrom` of a new variable. A credential goes into a Secret."""
         if choice.pod_field:
             return {"valueFrom": {"fieldRef": {"fieldPath": choice.pod_field}}}
         if choice.value != lab_password() and choice.role != "pem":
             return {"value": choice.value}
-        key = Key("Secret", self.container.draft.own_secret, str(choice.name))
+
+        key = Key("Secret", self.container.draft.lab_secret_name, str(choice.name))
         self.container.store(key, choice.value)
         return {"valueFrom": {"secretKeyRef": {"name": key.name, "key": key.key}}}
 
+    def _value_of_missing(
+        self, name: Text, role: Role, default: str | None, key: Key | None
+    ) -> str:
+        """Return the value for a variable that the input does not set, choosing one if needed."""
+        # Only a variable that the pod does not declare can stay unset.
+        if key is None:
+            if default is not None:
+                return default
+            if _SET_BY_RUNTIME.fullmatch(name):
+                return KNOWN_AT_RUN_TIME
+            if not role and name.endswith("_FILE"):
+                return ""  # A made-up path would be worse than none.
+
+        if role == "tuning" and default is not None:
+            self.chosen[name] = Choice(name, role, default, key)
+        else:
+            self.chosen[name] = self._choose(name, role, key)
+        return self.chosen[name].value
+
     def _choose(self, name: Text, role: Role, key: Key | None) -> Choice:
-        upper = name.upper()
+        """Make up a value that fits a variable's role, or else its name."""
         if role == "password" or (not role and CREDENTIAL_NAME.search(name)):
             return Choice(name, "password", lab_password(), key)
         if role == "tuning" or (not role and _TUNING_NAME.search(name)):
-            cause = f"the variable {name} is not set, and its value may decide whether lines are lost"
-            raise mistake(name, cause, f"give it the value that it has in production: {self.how_to_set(name)}")
-        host = f"{dns_label(name)}.stand-in.test"  # Each variable gets its own host, so that its output is counted by itself.
-        by_role = {
+            cause = (
+                f"the variable {name} is not set, and its value may decide whether lines are lost"
+            )
+            advice = f"give it the value that it has in production: {self.how_to_set(name)}"
+            raise mistake(name, cause, advice)
+
+        # Each variable gets its own host, so that its output is counted by itself.
+        host = f"{dns_label(name)}.stand-in.test"
+        value_by_role = {
             **_VALUE_BY_ROLE,
             "host": host,
             "url": f"https://{host}:443",
@@ -198,44 +296,64 @@ class ContainerVariables:
             "topic": f"logs-{self.container.draft.name}",
             "state": f"{STATE_FOLDER}/{name.lower()}",
             "file": f"/etc/lab-shipper-tls/{name.lower()}",
-            "pem": f"-----BEGIN STAND-IN {upper}-----",
+            "pem": f"-----BEGIN STAND-IN {name.upper()}-----",
         }
-        if role in by_role:
-            return Choice(name, role, by_role[role], key)
-        if not key and (pod_field := next((path for part, path in _FIELD_BY_NAME.items() if re.search(part, upper)), "")):
-            return Choice(name, role, KNOWN_AT_RUN_TIME, None, pod_field)
-        return Choice(name, role, next((value for part, value in _VALUE_BY_NAME.items() if re.search(part, upper)), _ANY_TEXT), key)
+        if role in value_by_role:
+            return Choice(name, role, value_by_role[role], key)
 
-    def _defined(self) -> dict[str, tuple[str | None, Key | None]]:
-        """Return each variable's value and its origin, in the order in which Kubernetes defines them. A missing value is None."""
-        if self._entries is None:
-            self._entries = {}
-            for name, value, key in self._definitions():
-                self._entries.pop(name, None)
-                self._entries[name] = value, key
-        return self._entries
+        pod_field = _look_up_by_name(_POD_FIELD_BY_NAME, name)
+        if pod_field and not key:
+            return Choice(name, role, KNOWN_AT_RUN_TIME, pod_field=pod_field)
+        return Choice(name, role, _look_up_by_name(_VALUE_BY_NAME, name) or _ANY_TEXT, key)
 
-    def _definitions(self) -> Iterator[tuple[str, str | None, Key | None]]:
-        for source in self.container.spec.get("envFrom", ()):
-            for kind, reference in references(source):
-                for key, text in self.container.entries(kind, reference["name"]).items():
-                    yield source.get("prefix", "") + key, text, Key(kind, reference["name"], key)
-        for entry in self.container.spec.get("env", ()):
-            for kind, reference in references(entry.get("valueFrom", {})):
-                value = self.container.entries(kind, reference["name"]).get(reference["key"])
-                if value is not None or not reference.get("optional"):
-                    yield entry["name"], value, Key(kind, reference["name"], reference["key"])
-                break
-            else:
-                yield entry["name"], KNOWN_AT_RUN_TIME if entry.get("valueFrom") else entry.get("value", ""), None
+    def _definition_of(self, name: str) -> _Definition:
+        return self._definitions().get(name, _Definition())
+
+    def _definitions(self) -> dict[str, _Definition]:
+        """Return the container's variables in the order in which Kubernetes defines them."""
+        if self._cached_definitions is None:
+            definitions: dict[str, _Definition] = {}
+            for name, definition in _declared_variables(self.container):
+                definitions.pop(name, None)  # A repeated variable moves to the end.
+                definitions[name] = definition
+            self._cached_definitions = definitions
+        return self._cached_definitions
 
 
-def references(source: Object) -> Iterator[tuple[str, Object]]:
-    """Yield the kind and the reference of the Secret or ConfigMap that an entry of `envFrom` or a `valueFrom` names."""
-    yield from ((kind, source[name]) for name, kind in _REFERENCES.items() if name in source)
+def _declared_variables(container: Container) -> Iterator[tuple[str, _Definition]]:
+    """Yield the name and definition of each variable in `envFrom`, and then of each in `env`."""
+    for source in container.spec.get("envFrom", ()):
+        prefix = source.get("prefix", "")
+        for kind, reference in references(source):
+            for key, text in container.entries(kind, reference["name"]).items():
+                yield prefix + key, _Definition(text, Key(kind, reference["name"], key))
+
+    for entry in container.spec.get("env", ()):
+        value_from = entry.get("valueFrom", {})
+        if referenced := references(value_from):
+            kind, reference = referenced[0]
+            value = container.entries(kind, reference["name"]).get(reference["key"])
+            if value is not None or not reference.get("optional"):
+                source_key = Key(kind, reference["name"], reference["key"])
+                yield entry["name"], _Definition(value, source_key)
+        elif value_from:
+            yield entry["name"], _Definition(KNOWN_AT_RUN_TIME)
+        else:
+            yield entry["name"], _Definition(entry.get("value", ""))
 
 
-def _describe(choice: Choice) -> str:
-    if choice.pod_field:
-        return f"the pod's {choice.pod_field}"
-    return {"password": "a password of the lab", "pem": "PEM text of the lab"}.get(choice.role, f"the value {choice.value}")
+def references(source: Object) -> list[tuple[str, Object]]:
+    """Return what an entry of `envFrom` or a `valueFrom` reads: `[("Secret", {"name": "tls"})]`."""
+    return [(kind, source[name]) for name, kind in _KIND_BY_REFERENCE.items() if name in source]
+
+
+def _is_in_secret(key: Key | None) -> bool:
+    return key is not None and key.kind == "Secret"
+
+
+def _look_up_by_name(table: Mapping[str, str], name: str) -> str | None:
+    """Return the value of the first pattern in a table that matches a variable's name."""
+    for pattern, value in table.items():
+        if re.search(pattern, name.upper()):
+            return value
+    return None

@@ -1,4 +1,12 @@
-"""Applies a config's rules about pods to the writers, and searches for the options with which the rules keep them."""
+"""Applies a config's rules about pods to the *writers*, the pods that write the test's lines.
+
+A *route* is one way from an input to an output, and lines arrive if all rules of one route keep
+their pod. If a route drops the writers, the lab searches for `--writer-*` options that help.
+
+The search is greedy. It takes the first rule that drops the writers, and tries the words in that
+rule as values of the fields that it tests. The first change that passes this rule, and fails none
+that passed before, is kept. Then comes the next rule; no change is ever taken back.
+"""
 
 import itertools
 import re
@@ -12,127 +20,180 @@ from lab.core.formatting import join_with_and
 from lab.logs.formats.pod_rules import PodField, PodRule, PodTest
 from lab.logs.writer_pods import LAB_NAMESPACE, LABELLED_NAMESPACE, NAME_LABEL, OPTIONS, WriterPods
 
-_ATTRIBUTES = {"label": "labels", "annotation": "annotations", "namespace label": "namespace_labels"}
+_Route = Sequence[PodRule]
+_ATTRIBUTE_BY_FIELD_KIND = {
+    "label": "labels",
+    "annotation": "annotations",
+    "namespace label": "namespace_labels",
+}
 _TRIES_MAX = 3000
 """This many tries take under a second, and cover a rule with three fields and ten values."""
+_REGEX_SYNTAX = re.compile(r"\\[A-Za-z]|\(\?\w+[:)]|\[.*?\]|\.[*+]|\{.*?\}")
 
 
 @dataclass(slots=True)
 class WriterSelection:
-    """Holds the plan's sentences about these rules, and the options without which no route keeps the writers."""
+    """Holds the plan's sentences about the rules. Without the `options`, no line arrives."""
 
     warnings: list[str] = field(default_factory=list)
     untested: list[str] = field(default_factory=list)
     options: list[str] = field(default_factory=list)
 
 
-def select_writers(routes: Sequence[Sequence[PodRule]], writers: WriterPods) -> WriterSelection:
-    """Judge the routes that a pod's lines can take. They arrive if all rules of one route keep the pod."""
-    selection = WriterSelection()
-    open_routes = [route for route in routes if not _dropping(route, writers)]
+def select_writers(routes: Sequence[_Route], writers: WriterPods) -> WriterSelection:
+    """Judge the routes that the writers' lines can take."""
+    open_routes = [route for route in routes if not _dropping_rules(route, writers)]
     if routes and not open_routes:
-        solutions = [(route, _solve(route, writers)) for route in routes]
-        route, solved = next((pair for pair in solutions if pair[1]), solutions[0])
-        selection.options = _options(writers, solved) if solved else []
-        rule = _dropping(route, writers)[0]
-        advice = f"Add {' '.join(selection.options)}" if solved else _advice_for_one(rule, writers)
-        selection.warnings.append(f"{_drops(rule)}, so no line arrives unless it takes another route. {advice}")
-    for route in routes if open_routes else ():
-        for rule in _dropping(route, writers)[:1]:
-            option = f" To test it, use {' '.join(_options(writers, solved))}." if (solved := _solve(route, writers)) else ""
-            selection.untested.append(f"{_drops(rule)}, so its route gets no line.{option}")
-    for rule in (rule for route in open_routes for rule in route):
-        start = f"The {rule.title} ({rule.title.where}) selects pods{_by(rule)}"
+        return _without_open_route(routes, writers)
+
+    untested = []
+    for route in routes:
+        if dropping := _dropping_rules(route, writers):
+            sentence = f"{_describe(dropping[0], 'drops the writers')}, so its route gets no line."
+            if options := _find_options(route, writers):
+                sentence += f" To test it, use {' '.join(options)}."
+            untested.append(sentence)
+
+    for rule in itertools.chain(*open_routes):
         if rule.keeps.holds(writers):
-            selection.untested.append(f"{start}. It keeps the writers, and is not tested with other pods.")
+            outcome = "It keeps the writers, and is not tested with other pods."
         else:
-            selection.untested.append(f"{start}. The lab cannot tell whether it keeps the writers{_advice_if_unknown(rule)}")
-    return selection
+            outcome = _describe_unknown_outcome(rule)
+        untested.append(f"{_describe(rule, 'selects pods')}. {outcome}")
+    return WriterSelection(untested=untested)
 
 
-def _dropping(route: Sequence[PodRule], writers: WriterPods) -> list[PodRule]:
+def _without_open_route(routes: Sequence[_Route], writers: WriterPods) -> WriterSelection:
+    """Warn that no line arrives, and name the options that open the first route that has any."""
+    for route in routes:
+        if options := _find_options(route, writers):
+            rule = _dropping_rules(route, writers)[0]
+            advice = f"Add {' '.join(options)}"
+            break
+    else:
+        rule = _dropping_rules(routes[0], writers)[0]
+        advice = _advice_for_rule_alone(rule, writers)
+
+    drops = _describe(rule, "drops the writers")
+    warning = f"{drops}, so no line arrives unless it takes another route. {advice}"
+    return WriterSelection(warnings=[warning], options=options)
+
+
+def _dropping_rules(route: _Route, writers: WriterPods) -> list[PodRule]:
+    """Return the rules that certainly drop the writers. A rule whose result is unknown does not."""
     return [rule for rule in route if rule.keeps.holds(writers) is False]
 
 
-def _by(rule: PodRule) -> str:
-    return f" by the {join_with_and([str(one) for one in rule.keeps.fields])}" if rule.keeps.fields else ""
+def _describe(rule: PodRule, action: str) -> str:
+    """Return a clause such as "The filter grep (a.conf, line 3) selects pods by the namespace"."""
+    clause = f"The {rule.title} ({rule.title.where}) {action}"
+    if fields := list(map(str, rule.keeps.fields)):
+        clause += f" by the {join_with_and(fields)}"
+    return clause
 
 
-def _drops(rule: PodRule) -> str:
-    return f"The {rule.title} ({rule.title.where}) drops the writers{_by(rule)}"
+def _advice_for_rule_alone(rule: PodRule, writers: WriterPods) -> str:
+    """Advise on a rule that no writers pass together with the others, which may be on branches."""
+    if options := _find_options([rule], writers):
+        return f"This rule alone keeps them with {' '.join(options)}"
 
-
-def _advice_for_one(rule: PodRule, writers: WriterPods) -> str:
-    """Advise on a rule that no writers pass together with the others, as when each is on its own branch of a pipeline."""
-    if solved := _solve([rule], writers):
-        return f"This rule alone keeps them with {' '.join(_options(writers, solved))}"
     fixed = _fixed_fields(rule)
     if len(fixed) == len(rule.keeps.fields):
         return "No option changes that, so remove the rule for the test."
     if fixed:
-        return f"No option changes the {join_with_and(fixed)}, so remove that condition for the test."
+        return (
+            f"No option changes the {join_with_and(fixed)}, so remove that condition for the test."
+        )
     return f"Give them matching values with {OPTIONS}, or remove the rule for the test."
 
 
-def _advice_if_unknown(rule: PodRule) -> str:
+def _describe_unknown_outcome(rule: PodRule) -> str:
+    doubt = "The lab cannot tell whether it keeps the writers"
     fixed = _fixed_fields(rule)
     if not fixed:
-        return f"; if no line arrives, use {OPTIONS}."
-    advice = f". No option changes the {join_with_and(fixed)}, so remove that condition if no line arrives."
-    return advice if len(fixed) == len(rule.keeps.fields) else f"{advice} Options named --writer-* set the rest."
+        return f"{doubt}; if no line arrives, use {OPTIONS}."
+
+    text = (
+        f"{doubt}. No option changes the {join_with_and(fixed)}, "
+        "so remove that condition if no line arrives."
+    )
+    if len(fixed) < len(rule.keeps.fields):
+        text += " Options named --writer-* set the rest."
+    return text
 
 
-def _has_option(one: PodField) -> bool:
-    return one.kind == "namespace" or one.kind in _ATTRIBUTES
+def _has_option(pod_field: PodField) -> bool:
+    return pod_field.kind == "namespace" or pod_field.kind in _ATTRIBUTE_BY_FIELD_KIND
 
 
 def _fixed_fields(rule: PodRule) -> list[str]:
-    """Return what the rule looks at, and no option of the writers sets."""
-    return [str(one) for one in rule.keeps.fields if not _has_option(one)]
+    """Return the fields that the rule tests and that no option of the writers sets."""
+    return [str(pod_field) for pod_field in rule.keeps.fields if not _has_option(pod_field)]
 
 
-def _solve(route: Sequence[PodRule], writers: WriterPods) -> WriterPods | None:
-    """Return writers that no rule of the route drops, if the search finds any."""
-    while dropping := _dropping(route, writers):
-        passed = [dropping[0], *(rule for rule in route if rule not in dropping)]
-        candidates = itertools.islice(_variants(dropping[0].keeps, writers), _TRIES_MAX)
-        if (better := next((one for one in candidates if not _dropping(passed, one)), None)) is None:
-            return None
-        writers = better
-    return writers
+def _find_options(route: _Route, writers: WriterPods) -> list[str]:
+    """Return the options with which no rule of a route drops the writers, or none if that fails."""
+    changed = writers
+    while dropping := _dropping_rules(route, changed):
+        must_pass = [dropping[0], *(rule for rule in route if rule not in dropping)]
+        for variant in itertools.islice(_variants(dropping[0].keeps, changed), _TRIES_MAX):
+            if not _dropping_rules(must_pass, variant):
+                changed = variant
+                break
+        else:
+            return []
+    return _options_between(writers, changed)
 
 
 def words_in(texts: Sequence[str]) -> list[str]:
-    """Return the literal words of values and regular expressions, as candidates for a matching name."""
-    plain = (re.sub(r"\\[A-Za-z]|\(\?\w+[:)]|\[.*?\]|\.[*+]|\{.*?\}", " ", text).replace("\\", "") for text in texts)
-    return [re.sub(r"^(?=-)|(?<=-)$", "a", word) for text in plain for word in re.findall(r"[\w.-]+", text)]
+    """Return the literal words of values and regular expressions, as candidates for a name.
+
+    A name cannot start or end with a hyphen, so `^team-.*` gives `team-a`.
+    """
+    words = []
+    for text in texts:
+        literal = _REGEX_SYNTAX.sub(" ", text).replace("\\", "")
+        words += re.findall(r"[\w.-]+", literal)
+    return [re.sub(r"^(?=-)|(?<=-)$", "a", word) for word in words]
 
 
 def _variants(test: PodTest, writers: WriterPods) -> Iterator[WriterPods]:
-    """Yield the writers with words of the test as the values of its fields, beginning with the fewest changes."""
-    values = list(dict.fromkeys([*words_in(test.texts)[:30], "test", "true"]))
-    fields = [one for one in test.fields if _has_option(one)]
-    for chosen in (chosen for count in (1, 2, 3) for chosen in itertools.combinations(fields[:6], count)):
-        for assigned in itertools.islice(itertools.product(values, repeat=len(chosen)), _TRIES_MAX):
-            with suppress(Refused):
-                changed = writers
-                for one, value in zip(chosen, assigned, strict=True):
-                    changed = _with_value(changed, one, value)
-                yield changed
+    """Yield the writers with the test's words in one of its fields, then in two, then in three."""
+    words = list(dict.fromkeys([*words_in(test.texts)[:30], "test", "true"]))
+    settable = list(filter(_has_option, test.fields))[:6]
+    for count in (1, 2, 3):
+        for fields in itertools.combinations(settable, count):
+            for values in itertools.islice(itertools.product(words, repeat=count), _TRIES_MAX):
+                with suppress(Refused):  # A word may not be valid in its field.
+                    yield _with_values(writers, fields, values)
 
 
-def _with_value(writers: WriterPods, one: PodField, value: str) -> WriterPods:
-    if one.kind == "namespace":
-        return replace(writers, namespace=value)
-    if (one.kind, one.key, writers.namespace) == ("label", NAME_LABEL, LAB_NAMESPACE):
-        writers = replace(writers, namespace=LABELLED_NAMESPACE)
-    name = _ATTRIBUTES[one.kind]
-    return replace(writers, **{name: {**getattr(writers, name), one.key: value}})  # type: ignore[arg-type]
+def _with_values(
+    writers: WriterPods, fields: Sequence[PodField], values: Sequence[str]
+) -> WriterPods:
+    for (kind, key), value in zip(fields, values, strict=True):
+        if kind == "namespace":
+            writers = replace(writers, namespace=value)
+            continue
+
+        # In its own namespace, the lab finds its pods by the name label, so the writers must move.
+        if kind == "label" and key == NAME_LABEL and writers.namespace == LAB_NAMESPACE:
+            writers = replace(writers, namespace=LABELLED_NAMESPACE)
+        attribute = _ATTRIBUTE_BY_FIELD_KIND[kind]
+        entries = {**getattr(writers, attribute), key: value}
+        writers = replace(writers, **{attribute: entries})  # type: ignore[arg-type]
+    return writers
 
 
-def _options(before: WriterPods, after: WriterPods) -> list[str]:
-    options = [f"--writer-namespace {after.namespace}"] if after.namespace != before.namespace else []
-    for kind, name in _ATTRIBUTES.items():
-        added = (f"{key}={value}" for key, value in getattr(after, name).items() if getattr(before, name).get(key) != value)
-        options += [f"--writer-{kind.replace(' ', '-')} {shlex.quote(pair)}" for pair in added]
+def _options_between(before: WriterPods, after: WriterPods) -> list[str]:
+    options = []
+    if after.namespace != before.namespace:
+        options.append(f"--writer-namespace {after.namespace}")
+
+    for kind, attribute in _ATTRIBUTE_BY_FIELD_KIND.items():
+        option = "--writer-" + kind.replace(" ", "-")
+        for key, value in getattr(after, attribute).items():
+            if getattr(before, attribute).get(key) != value:
+                pair = shlex.quote(f"{key}={value}")
+                options.append(f"{option} {pair}")
     return options

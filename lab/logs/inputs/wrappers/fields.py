@@ -1,4 +1,4 @@
-"""Reads the fields of a wrapper into a typed model, so that a malformed one gets an error that names the field."""
+"""Reads a wrapper into a typed model, so that an error can name the malformed field."""
 
 from typing import Any, Self
 
@@ -10,23 +10,31 @@ from lab.logs.inputs.shapes import first_problem
 
 
 class Fields(BaseModel):
-    """Declares the fields that the lab reads. Other fields are ignored, and an empty one counts as missing."""
+    """Declares the fields that the lab reads, with `release_name` for `releaseName`.
 
-    model_config = ConfigDict(alias_generator=to_camel, coerce_numbers_to_str=True, defer_build=True)
+    Other fields are ignored, and an empty one counts as missing.
+    """
+
+    model_config = ConfigDict(
+        alias_generator=to_camel, coerce_numbers_to_str=True, defer_build=True
+    )
 
     @model_validator(mode="before")
     @classmethod
     def _without_empty_fields(cls, written: Any) -> Any:
-        return {key: value for key, value in written.items() if value is not None} if isinstance(written, dict) else written
+        if not isinstance(written, dict):
+            return written
+        return {key: value for key, value in written.items() if value is not None}
 
     @classmethod
     def read(cls, written: Any, label: str) -> Self:
-        """Return the model of a wrapper, which messages call `label`."""
+        """Return the model of a parsed wrapper, which messages call `label`."""
         try:
             return cls.model_validate(written)
         except ValidationError as error:
             field, problem = first_problem(error)
-            raise Refused(f"read {label}", f"the field {field} {problem}" if field else f"it {problem}", "correct it") from None
+            cause = f"the field {field} {problem}" if field else f"it {problem}"
+            raise Refused(f"read {label}", cause, "correct it") from None
 
 
 class Metadata(Fields):

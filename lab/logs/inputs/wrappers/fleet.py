@@ -1,37 +1,61 @@
-"""Recognises the fleet.yaml of Rancher Fleet, which the lab does not read, and names the command that tests its chart."""
+"""Recognises the fleet.yaml of Rancher Fleet, which the lab does not read.
+
+The refusal translates the bundle into a command that tests its chart with its values.
+"""
 
 import posixpath
 import re
 import shlex
+from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.formats.text import TextFile, listed, section, yaml_documents
 from lab.logs.inputs.chart import without_login
 
 FLEET_NAMES = ("fleet.yaml", "fleet.yml")
+_FLEET_KEY = re.compile(r"(?m)^(?:defaultNamespace|targetCustomizations):")
 
 
 def refuse_fleet_bundle(file: TextFile, chart: str = "") -> None:
-    """Refuse a file of Fleet that installs a chart. `chart` is the chart that the user has given beside it."""
-    is_fleet = posixpath.basename(file.label) in FLEET_NAMES or re.search(r"(?m)^(?:defaultNamespace|targetCustomizations):", file.text)
-    tree = section(next(iter(yaml_documents(file)), None)) if is_fleet else {}
-    if not (helm := section(tree, "helm")):
+    """Refuse a file of Fleet that installs a chart. The user may have given a `chart` beside it."""
+    if posixpath.basename(file.label) not in FLEET_NAMES and not _FLEET_KEY.search(file.text):
         return
-    folder, name, repository = posixpath.dirname(file.label), str(helm.get("chart", ".")), without_login(str(helm.get("repo", "")))
-    steps, words = "", [chart]
-    if not chart and repository and not repository.startswith("oci://"):
-        steps, words = f"helm repo add fleet-chart {shlex.quote(repository)} && ", [f"fleet-chart/{name}"]
-    elif not chart:
-        words = [repository or (without_login(name) if "://" in name else posixpath.normpath(posixpath.join(folder, name)))]
-    options = {
-        "--version": None if chart or not (repository or "://" in name) else helm.get("version"),
-        "--release": helm.get("releaseName"),
-        "--namespace": tree.get("namespace") or tree.get("defaultNamespace"),
-    }
-    words += [word for option, value in options.items() if value for word in (option, str(value))]
+
+    bundle = section(next(iter(yaml_documents(file)), None))
+    if section(bundle, "helm"):
+        cause = "it is a bundle of Rancher Fleet, which the lab does not read"
+        advice = f"give its chart and its values: {_test_command(bundle, file.label, chart)}"
+        raise Refused(f"use {file.label}", cause, advice)
+
+
+def _test_command(bundle: dict[str, Any], path: str, given_chart: str) -> str:
+    helm = section(bundle, "helm")
+    folder = posixpath.dirname(path)
+    name = str(helm.get("chart", "."))
+    repository = without_login(str(helm.get("repo", "")))
+
+    preparation = ""
+    version = helm.get("version")
+    if given_chart or not (repository or "://" in name):
+        chart = given_chart or posixpath.normpath(posixpath.join(folder, name))
+        version = None
+    elif repository and not repository.startswith("oci://"):
+        preparation = f"helm repo add fleet-chart {shlex.quote(repository)} && "
+        chart = f"fleet-chart/{name}"
+    else:
+        chart = repository or without_login(name)
+
+    words = ["lab", "shipper", "test", chart]
+    if version:
+        words += ["--version", str(version)]
+    if release := helm.get("releaseName"):
+        words += ["--release", str(release)]
+    if namespace := bundle.get("namespace") or bundle.get("defaultNamespace"):
+        words += ["--namespace", str(namespace)]
+
     if helm.get("values"):
-        steps += f"yq .helm.values {shlex.quote(file.label)} | "
+        preparation += f"yq .helm.values {shlex.quote(path)} | "
         words += ["-f", "-"]
-    words += [word for values in listed(helm.get("valuesFiles")) for word in ("-f", posixpath.join(folder, str(values)))]
-    cause = "it is a bundle of Rancher Fleet, which the lab does not read"
-    raise Refused(f"use {file.label}", cause, f"give its chart and its values: {steps}{shlex.join(['lab', 'shipper', 'test', *words])}")
+    for values_file in listed(helm.get("valuesFiles")):
+        words += ["-f", posixpath.join(folder, str(values_file))]
+    return preparation + shlex.join(words)

@@ -1,4 +1,8 @@
-"""Renders a HelmRelease of Flux (https://fluxcd.io/flux/components/helm/helmreleases)."""
+"""Renders a HelmRelease of Flux (https://fluxcd.io/flux/components/helm/helmreleases).
+
+A HelmRelease refers to other objects for its chart's source and for further values. The lab finds
+them in the working copy.
+"""
 
 import base64
 import re
@@ -7,17 +11,16 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, decode, section, yaml_config
-from lab.logs.inputs import chart as charts
-from lab.logs.inputs.chart import inline_values
+from lab.logs.inputs.chart import inline_values, possible_secrets
 from lab.logs.inputs.credentials import CREDENTIAL_NAME
-from lab.logs.inputs.manifests import read_text_file, shown_path
+from lab.logs.inputs.manifests import YAML_SUFFIXES, read_text_file, shown_path
 from lab.logs.inputs.release import Origin, Release, WrappedValues, is_local
 from lab.logs.inputs.wrappers.fields import Fields, Metadata
 from lab.logs.inputs.wrappers.kustomization import patched
 from lab.logs.inputs.wrappers.renderer import Candidate, Renderer
 
 _VARIABLE = re.compile(r"\$(?P<escaped>\$\{)|\$\{(?P<name>\w+):?=(?P<default>[^}]*)\}")
-"""These two forms are Flux's own. A plain `${NAME}` may as well be a variable of the shipper, so it stays."""
+"""These two forms are Flux's own. A plain `${NAME}` may be the shipper's variable, so it stays."""
 _STAND_IN_PASSWORD = "stand-in-password"  # noqa: S105
 """This is fixed, because the digest of the rendered objects must be the same in each process."""
 
@@ -48,6 +51,10 @@ class _ValuesReference(Fields):
     target_path: str = ""
     optional: bool = False
 
+    @property
+    def label(self) -> str:
+        return f"the {self.kind} {self.name}"
+
 
 class _PostRenderer(Fields):
     kustomize: dict[str, Any] = {}
@@ -70,144 +77,212 @@ class _HelmRelease(Fields):
 
 def is_helm_release(item: Object) -> bool:
     """Return whether an object is a HelmRelease of Flux."""
-    return item.get("kind") == "HelmRelease" and str(item.get("apiVersion")).startswith("helm.toolkit.fluxcd.io/")
+    is_of_flux = str(item.get("apiVersion")).startswith("helm.toolkit.fluxcd.io/")
+    return is_of_flux and item.get("kind") == "HelmRelease"
 
 
 def candidate(item: Object) -> Candidate[Object]:
     """Return a HelmRelease with the names by which it can be selected."""
-    chart = section(item, "spec", "chart", "spec").get("chart") or section(item, "spec", "chartRef").get("name")
+    spec = section(item, "spec")
+    chart = section(spec, "chart", "spec").get("chart") or section(spec, "chartRef").get("name")
     return Candidate(str(section(item, "metadata").get("name")), str(chart or ""), item)
 
 
 def render_helm_release(item: Object, renderer: Renderer) -> TextFile:
     """Return the objects that Flux would install."""
     label = f"the HelmRelease {section(item, 'metadata').get('name')}"
-    written = _HelmRelease.read(_with_variables(item, item, renderer), label)
-    spec, metadata = written.spec, written.metadata
+    written = _HelmRelease.read(_substitute(item, item, renderer), label)
+    spec = written.spec
+    metadata = written.metadata
+
+    # By default, Flux names a release TARGET_NAMESPACE-NAME.
     name = spec.release_name or "-".join(filter(None, [spec.target_namespace, metadata.name]))
-    release = Release(label, "", name, spec.target_namespace or metadata.namespace, advice=renderer.chart_advice)
+    namespace = spec.target_namespace or metadata.namespace
+    release = Release(label, "", name, namespace, advice=renderer.chart_advice)
     chart = _locate_chart(release, written, renderer)
+
     _add_values_files(release, chart, renderer)
     for reference in spec.values_from:
         _add_referenced_values(release, reference, metadata.namespace, item, renderer)
-    release.values.append(inline_values(spec.values, label, Origin("HelmRelease", metadata.name, ("spec", "values"))))
+    origin = Origin("HelmRelease", metadata.name, ("spec", "values"))
+    release.values.append(inline_values(spec.values, label, origin))
+
     rendered = renderer.render_tested(release)
     for step in spec.post_renderers:
         rendered = patched(rendered, step.kustomize, f"the postRenderers of {label}", renderer)
     return rendered
 
 
-def _with_variables(tree: Any, item: Object, renderer: Renderer) -> Any:
-    """Replace variables by their defaults and remove escapes, as Flux does after it has built a kustomization."""
+def _substitute(tree: Any, owner: Object, renderer: Renderer) -> Any:
+    """Give variables their defaults and remove escapes, as Flux does unless `owner` forbids it."""
+    annotations = section(owner, "metadata", "annotations")
+    if annotations.get("kustomize.toolkit.fluxcd.io/substitute") == "disabled":
+        return tree
 
     def replacement(match: re.Match[str]) -> str:
         if match["escaped"]:
             return match["escaped"]
-        renderer.notes.append(f"Flux's variable {match['name']} gets its default, because the lab does not read postBuild.")
+        renderer.notes.append(
+            f"Flux's variable {match['name']} gets its default, "
+            "because the lab does not read postBuild."
+        )
         return match["default"]
 
-    if section(item, "metadata", "annotations").get("kustomize.toolkit.fluxcd.io/substitute") == "disabled":
-        return tree
     if isinstance(tree, dict):
-        return {key: _with_variables(value, item, renderer) for key, value in tree.items()}
+        return {key: _substitute(value, owner, renderer) for key, value in tree.items()}
     if isinstance(tree, list):
-        return [_with_variables(value, item, renderer) for value in tree]
+        return [_substitute(value, owner, renderer) for value in tree]
     return _VARIABLE.sub(replacement, tree) if isinstance(tree, str) else tree
 
 
 def _locate_chart(release: Release, written: _HelmRelease, renderer: Renderer) -> _ChartSpec:
-    """Set the release's chart, repository and version, and return the fields that they come from."""
-    chart, reference = written.spec.chart.spec, written.spec.chart_ref
+    """Set the release's chart, repository and version, and return the fields that name them."""
 
     def spec_of(source: _Reference) -> dict[str, Any]:
-        found = renderer.repository.find_object(source.kind, source.name, source.namespace or written.metadata.namespace)
-        if found is None and not renderer.chart:
-            raise renderer.missing_chart(release.label, f"neither the input nor its repository has the {source.kind} {source.name}")
-        return section(_with_variables(found[1], found[1], renderer), "spec") if found else {}
+        namespace = source.namespace or written.metadata.namespace
+        if located := renderer.repository.find_object(source.kind, source.name, namespace):
+            _, item = located
+            return section(_substitute(item, item, renderer), "spec")
+        if renderer.chart:
+            return {}
+        cause = f"neither the input nor its repository has the {source.kind} {source.name}"
+        raise renderer.missing_chart(release.label, cause)
 
-    if reference and reference.kind == "HelmChart":
+    chart = written.spec.chart.spec
+    reference = written.spec.chart_ref or _Reference()
+    if reference.kind == "HelmChart":
         chart = _ChartSpec.read(spec_of(reference), f"the HelmChart {reference.name}")
     release.version = chart.version
     if renderer.chart:
         return chart
-    if reference and reference.kind == "OCIRepository":
-        spec = spec_of(reference)
-        pinned = section(spec, "ref")
-        release.chart = f"{spec.get('url')}@{pinned['digest']}" if pinned.get("digest") else str(spec.get("url"))
-        release.version = "" if pinned.get("digest") else str(pinned.get("semver") or pinned.get("tag") or "")
+
+    source = chart.source_ref
+    if reference.kind == "OCIRepository":
+        _set_oci_chart(release, spec_of(reference))
     elif not chart.chart:
-        raise renderer.missing_chart(release.label, "it names no chart that the lab can read; for a patch, give its kustomization")
-    elif chart.source_ref.kind == "HelmRepository":
-        release.set_repository(str(spec_of(chart.source_ref).get("url")), chart.chart)
+        cause = "it names no chart that the lab can read; for a patch, give its kustomization"
+        raise renderer.missing_chart(release.label, cause)
+    elif source.kind == "HelmRepository":
+        release.set_repository(str(spec_of(source).get("url")), chart.chart)
     elif (path := renderer.repository.find_path(chart.chart)) and is_local(str(path)):
-        release.chart, release.version = str(path), ""
+        release.chart = str(path)
+        release.version = ""
     else:
-        cause = f"it is at {chart.chart} in the {chart.source_ref.kind} {chart.source_ref.name}, and this working copy has no chart there"
+        place = f"{chart.chart} in the {source.kind} {source.name}"
+        cause = f"it is at {place}, and this working copy has no chart there"
         raise renderer.missing_chart(release.label, cause)
     return chart
 
 
+def _set_oci_chart(release: Release, spec: dict[str, Any]) -> None:
+    pinned = section(spec, "ref")
+    if pinned.get("digest"):
+        release.chart = f"{spec.get('url')}@{pinned['digest']}"
+        release.version = ""
+    else:
+        release.chart = str(spec.get("url"))
+        release.version = str(pinned.get("semver") or pinned.get("tag") or "")
+
+
 def _add_values_files(release: Release, chart: _ChartSpec, renderer: Renderer) -> None:
-    """Add the files that are in a packaged chart, or else in the git repository."""
+    """Add the values files that are in the git repository, or else in the chart."""
+    is_packaged = chart.source_ref.kind == "HelmRepository"
+    chart_folder = chart.chart.removeprefix("./").rstrip("/")
     for name in filter(None, [chart.values_file, *chart.values_files]):
-        path = None if chart.source_ref.kind == "HelmRepository" else renderer.repository.find_path(name)
-        inside = name.removeprefix("./").removeprefix(f"{chart.chart.removeprefix('./').rstrip('/')}/")
-        if path:
+        name_in_chart = name.removeprefix("./").removeprefix(f"{chart_folder}/")
+        if not is_packaged and (path := renderer.repository.find_path(name)):
             release.values.append(read_text_file(path, shown_path(path)))
-        elif file := charts.read_from_chart(renderer.with_chosen_chart(release), inside, str(renderer.helm())):
+        elif file := renderer.read_from_chart(release, name_in_chart):
             release.values.append(file)
         elif not chart.ignore_missing_values_files:
-            raise Refused(f"use {release.label}", f"its values file {name} does not exist", "correct spec.chart.spec.valuesFiles")
+            cause = f"its values file {name} does not exist"
+            raise Refused(f"use {release.label}", cause, "correct spec.chart.spec.valuesFiles")
 
 
-def _add_referenced_values(release: Release, reference: _ValuesReference, namespace: str, item: Object, renderer: Renderer) -> None:
-    title = f"the {reference.kind} {reference.name}"
-    file, holder = renderer.repository.find_object(reference.kind, reference.name, namespace) or ("", {})
-    text = None if "sops" in holder else _entry(holder, reference.values_key, title)
-    if text is None and CREDENTIAL_NAME.search(reference.target_path):
-        release.settings.append(("--set-string", f"{reference.target_path}={_STAND_IN_PASSWORD}"))
-        renderer.notes.append(f"The value {reference.target_path} from {title} gets a password of the lab.")
-    elif text is None and reference.optional and not holder:
-        renderer.notes.append(f"The optional values from {title} are left out, because the lab cannot find it. To add it, use -f FILE.")
-    elif text is None:
-        raise _unreadable_values(release, reference, namespace, file, holder, renderer)
+def _add_referenced_values(
+    release: Release, reference: _ValuesReference, namespace: str, item: Object, renderer: Renderer
+) -> None:
+    """Add an entry of `values_from`. `holder` is the ConfigMap or Secret that it names."""
+    located = renderer.repository.find_object(reference.kind, reference.name, namespace)
+    file, holder = located or ("", {})
+    text = None if "sops" in holder else _referenced_text(holder, reference)
+
+    if text is not None:
+        if reference.kind == "ConfigMap":
+            text = _substitute(text, item, renderer)
+        _add_text(release, reference, text, renderer)
+        note = f"The values of {reference.label} are read from {file}."
+    elif CREDENTIAL_NAME.search(reference.target_path):
+        target = reference.target_path
+        release.settings.append(("--set-string", f"{target}={_STAND_IN_PASSWORD}"))
+        note = f"The value {target} from {reference.label} gets a password of the lab."
+    elif reference.optional and not holder:
+        note = (
+            f"The optional values from {reference.label} are left out, "
+            "because the lab cannot find it. To add it, use -f FILE."
+        )
     else:
-        text = _with_variables(text, item, renderer) if reference.kind == "ConfigMap" else text
-        origin = Origin(reference.kind, reference.name, ("data", reference.values_key))
-        values = WrappedValues("", f"{reference.values_key} in {title}", text, origin)
-        if reference.kind == "Secret":
-            renderer.secrets |= charts.possible_secrets([text] if reference.target_path else yaml_config(values))
-            release.secrets |= renderer.secrets
-        if not reference.target_path:
-            release.values.append(values)
-        elif len(text) > 1 and text[0] == text[-1] and text[0] in "'\"":
-            release.settings.append(("--set-string", f"{reference.target_path}={text[1:-1]}"))
-        else:
-            release.settings.append(("--set", f"{reference.target_path}={text}"))
-        renderer.notes.append(f"The values of {title} are read from {file}.")
+        raise _unreadable_error(release, reference, namespace, file, holder, renderer)
+
+    renderer.notes.append(note)
     renderer.repository.used.append(holder)
 
 
-def _entry(holder: Object, key: str, title: str) -> str | None:
-    if (text := section(holder, "stringData").get(key)) is not None:
+def _referenced_text(holder: Object, reference: _ValuesReference) -> str | None:
+    text = section(holder, "stringData").get(reference.values_key)
+    if text is not None:
         return str(text)
-    if (text := section(holder, "data").get(key)) is None or holder["kind"] != "Secret":
-        return None if text is None else str(text)
+
+    stored = section(holder, "data").get(reference.values_key)
+    if stored is None:
+        return None
+    if holder["kind"] != "Secret":
+        return str(stored)
     try:
-        return decode(base64.b64decode("".join(str(text).split()), validate=True), title)
+        raw = base64.b64decode("".join(str(stored).split()), validate=True)
     except ValueError:  # It is a placeholder that a deployment tool fills in.
         return None
+    return decode(raw, reference.label)
 
 
-def _unreadable_values(
-    release: Release, reference: _ValuesReference, namespace: str, file: str, holder: Object, renderer: Renderer
-) -> Refused:
-    option = f" --namespace {namespace}" if namespace else ""
-    command = f"kubectl{option} get {reference.kind.lower()} {reference.name} -o yaml"
-    if "sops" in holder:
-        why, command = "SOPS has encrypted it", f"sops --decrypt {file}" if file.endswith((".yaml", ".yml", ".json")) else command
+def _add_text(release: Release, reference: _ValuesReference, text: str, renderer: Renderer) -> None:
+    """Add a text as a values file, or as a single value if the reference has a target path."""
+    target = reference.target_path
+    origin = Origin(reference.kind, reference.name, ("data", reference.values_key))
+    values = WrappedValues("", f"{reference.values_key} in {reference.label}", text, origin)
+    if reference.kind == "Secret":
+        renderer.secrets |= possible_secrets([text] if target else yaml_config(values))
+        release.secrets |= renderer.secrets
+
+    is_quoted = len(text) > 1 and text[0] == text[-1] and text[0] in "'\""
+    if not target:
+        release.values.append(values)
+    elif is_quoted:
+        release.settings.append(("--set-string", f"{target}={text[1:-1]}"))
     else:
-        why = f"it has no usable key {reference.values_key} in {file}" if holder else "neither the input nor its repository has it"
-    again = f"{renderer.source.path} -f {renderer.wrapper}" if renderer.chart else renderer.wrapper
-    cause = f"it takes values from the {reference.kind} {reference.name}, and {why}"
-    return Refused(f"use {release.label}", cause, f"lab shipper test {again} -f <({command})")
+        release.settings.append(("--set", f"{target}={text}"))
+
+
+def _unreadable_error(
+    release: Release,
+    reference: _ValuesReference,
+    namespace: str,
+    file: str,
+    holder: Object,
+    renderer: Renderer,
+) -> Refused:
+    """Say why values cannot be read, and name a command that supplies them."""
+    kubectl = f"kubectl --namespace {namespace}" if namespace else "kubectl"
+    command = f"{kubectl} get {reference.kind.lower()} {reference.name} -o yaml"
+    if "sops" in holder:
+        reason = "SOPS has encrypted it"
+        if file.endswith(YAML_SUFFIXES):
+            command = f"sops --decrypt {file}"
+    elif holder:
+        reason = f"it has no usable key {reference.values_key} in {file}"
+    else:
+        reason = "neither the input nor its repository has it"
+
+    given = f"{renderer.source.path} -f {renderer.wrapper}" if renderer.chart else renderer.wrapper
+    cause = f"it takes values from {reference.label}, and {reason}"
+    return Refused(f"use {release.label}", cause, f"lab shipper test {given} -f <({command})")

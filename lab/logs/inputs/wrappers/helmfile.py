@@ -1,4 +1,8 @@
-"""Renders a release of a helmfile (https://helmfile.readthedocs.io). The user's helmfile program fills in templates."""
+"""Renders a release of a helmfile (https://helmfile.readthedocs.io).
+
+The lab reads a plain helmfile itself. One with templates or includes first goes through the user's
+`helmfile build`, which prints it as plain *states*, one for each included file.
+"""
 
 import json
 import os
@@ -11,8 +15,7 @@ from pydantic import Field
 from lab.adapters import shell
 from lab.core.errors import Refused
 from lab.logs.formats.text import TextFile, section, yaml_documents
-from lab.logs.inputs import chart as charts
-from lab.logs.inputs.chart import inline_values
+from lab.logs.inputs.chart import inline_values, without_login
 from lab.logs.inputs.manifests import RENDER_TIMEOUT_S, read_text_file, shown_path
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import Origin, Release
@@ -20,8 +23,14 @@ from lab.logs.inputs.wrappers.fields import Fields
 from lab.logs.inputs.wrappers.renderer import Candidate, Renderer
 
 HELMFILE_NAMES = ("helmfile.yaml", "helmfile.yml", "helmfile.yaml.gotmpl", "helmfile.d")
-_NEEDS_HELMFILE = re.compile(r"\{\{|\.gotmpl|^(?:bases|helmfiles):|^[ -]+(?:inherit|condition|\w+Template):")
-_UNSUPPORTED_FIELDS = ("secrets", "jsonPatches", "strategicMergePatches", "transformers", "postRenderer", "dependencies")
+_NEEDS_HELMFILE = re.compile(
+    r"\{\{|\.gotmpl|^(?:bases|helmfiles):|^[ -]+(?:inherit|condition|\w+Template):"
+)
+_RELEASE_WITH_CHART = re.compile(r"(?m)^releases:[^\n]*\n(?:[ #-].*\n|\n)*?[ -]+chart:")
+_UNSUPPORTED_FIELDS = (
+    *("secrets", "jsonPatches", "strategicMergePatches"),
+    *("transformers", "postRenderer", "dependencies"),
+)
 
 
 class _Setting(Fields):
@@ -56,114 +65,161 @@ class _State(Fields):
     environment_values: dict[str, Any] = Field({}, alias="renderedvalues")
 
     def installs(self, release: dict[str, Any]) -> bool:
-        """Return whether a release is turned on. Its `condition` names a value of the environment."""
-        *keys, last = str(release.get("condition") or "").split(".")
-        return release.get("installed") is not False and (not last or section(self.environment_values, *keys).get(last) is True)
+        """Return whether a release is on. Its `condition` names a value of the environment."""
+        if release.get("installed") is False:
+            return False
+        *parents, key = str(release.get("condition") or "").split(".")
+        return not key or section(self.environment_values, *parents).get(key) is True
 
 
 def is_helmfile(file: TextFile) -> bool:
-    """Return whether a file is a helmfile. The values of some charts have `releases` too, but no chart in them."""
-    named_so = re.fullmatch(r"helmfile.*\.(?:ya?ml|gotmpl)", Path(file.label).name.lower())
-    has_list = re.search(r"(?m)^(?:releases|helmfiles|bases):", file.text)
-    return bool(has_list and (named_so or re.search(r"(?m)^releases:[^\n]*\n(?:[ #-].*\n|\n)*?[ -]+chart:", file.text)))
+    """Return whether a file is a helmfile. Some values have `releases` too, but without a chart."""
+    if not re.search(r"(?m)^(?:releases|helmfiles|bases):", file.text):
+        return False
+    has_name = re.fullmatch(r"helmfile.*\.(?:ya?ml|gotmpl)", Path(file.label).name.lower())
+    return bool(has_name or _RELEASE_WITH_CHART.search(file.text))
 
 
 def render_helmfile(path: Path, file: TextFile | None, renderer: Renderer) -> TextFile:
-    """Return the objects of the shipper's release. `file` is the text at `path`, unless that is a folder."""
-    if file is None or any(_NEEDS_HELMFILE.search(line.partition(" #")[0]) for line in file.lines()):
+    """Return the objects of the shipper's release. `file` is None if `path` is a folder."""
+    if file is None or any(
+        _NEEDS_HELMFILE.search(line.partition(" #")[0]) for line in file.lines()
+    ):
         states = _build(path, renderer)
     else:
         states = [(path.parent, _read_state(file))]
+
     candidates = [
         Candidate(str(entry.get("name")), str(entry.get("chart")), (folder, state, entry))
         for folder, state in states
-        for entry in state.releases
-        if state.installs(entry)
+        for entry in filter(state.installs, state.releases)
     ]
     chosen = renderer.choose(candidates)
     folder, state, entry = chosen.content
+
     label = f"the release {chosen.name} in {renderer.wrapper}"
-    command = f"helmfile --file {shown_path(path)} --selector name={chosen.name} template | lab shipper test -"
-    if used := [name for name in _UNSUPPORTED_FIELDS if entry.get(name)]:
-        raise Refused(f"use {label}", f"the lab does not apply its {used[0]}", f"let helmfile render it: {command}")
+    command = f"helmfile --file {shown_path(path)} --selector name={chosen.name} template"
+    advice = f"let helmfile render it: {command} | lab shipper test -"
+    for field in _UNSUPPORTED_FIELDS:
+        if entry.get(field):
+            raise Refused(f"use {label}", f"the lab does not apply its {field}", advice)
+
     written = _Release.read(entry, label)
-    release = Release(label, written.chart, written.name, written.namespace or state.namespace, advice=renderer.chart_advice)
+    namespace = written.namespace or state.namespace
+    release = Release(label, written.chart, written.name, namespace, advice=renderer.chart_advice)
     _locate_chart(release, written, state, folder)
     if Path(release.chart).is_absolute() and not release.is_local and not renderer.chart:
-        raise Refused(f"use {label}", f"{written.chart} is not a chart", f"correct the path, or let helmfile render it: {command}")
+        cause = f"{written.chart} is not a chart"
+        raise Refused(f"use {label}", cause, f"correct the path, or {advice}")
+
     _add_values(release, written, state, folder, renderer)
+    _add_settings(release, "--set", written.settings, folder)
+    _add_settings(release, "--set-string", written.set_string, folder)
     return renderer.render_tested(release)
 
 
 def _read_state(file: TextFile) -> _State:
-    """Read a helmfile, in which each document adds to those before it."""
-    parts = [_State.read(document, file.label) for document in yaml_documents(file)]
-    state = _State()
-    for part in parts:
-        state = state.model_copy(update={name: getattr(part, name) for name in part.model_fields_set})
-    state.repositories = [repository for part in parts for repository in part.repositories]
-    return state
+    """Read a plain helmfile. Later documents replace fields, but their repositories add up."""
+    fields = {}
+    repositories = []
+    for document in yaml_documents(file):
+        part = _State.read(document, file.label)
+        fields.update({name: getattr(part, name) for name in part.model_fields_set})
+        repositories += part.repositories
+    return _State().model_copy(update=fields | {"repositories": repositories})
 
 
 def _build(path: Path, renderer: Renderer) -> list[tuple[Path, _State]]:
-    """Let helmfile fill in templates and environments, and return each resulting helmfile with its folder."""
+    """Let helmfile fill in templates and environments, and return each state after its folder."""
     name = shown_path(path)
-    if (program := shell.which("helmfile")) is None:
-        advice = f"install it (https://helmfile.readthedocs.io), or give the output of: helmfile --file {name} template"
-        raise Refused(f"use {name}", "it has templates or includes, and the program helmfile is not installed", advice)
-    selector = [f"--selector=name={renderer.source.release}"] if renderer.source.release else []
-    argv = [str(program), f"--file={path}", f"--helm-binary={renderer.helm()}", "--quiet", *selector, "build", "--embed-values"]
+    program = shell.which("helmfile")
+    if program is None:
+        raise Refused(
+            f"use {name}",
+            "it has templates or includes, and the program helmfile is not installed",
+            "install it (https://helmfile.readthedocs.io), "
+            f"or give the output of: helmfile --file {name} template",
+        )
+
+    argv = [str(program), f"--file={path}", f"--helm-binary={renderer.helm()}", "--quiet"]
+    if renderer.source.release:
+        argv.append(f"--selector=name={renderer.source.release}")
+    argv += ["build", "--embed-values"]
     result = shell.run_unchecked(argv, timeout_s=RENDER_TIMEOUT_S, env={"KUBECONFIG": os.devnull})
-    if result.code:  # Its message may quote a rendered file with secrets.
-        advice = f"see why: helmfile --file {name} build; select an environment with HELMFILE_ENVIRONMENT=NAME, or a release with --release"
+    if result.code:
+        # Its message is not shown, because it may quote a rendered file with secrets.
+        advice = (
+            f"see why: helmfile --file {name} build; select an environment with "
+            "HELMFILE_ENVIRONMENT=NAME, or a release with --release"
+        )
         raise Refused(f"use {name}", "helmfile cannot build it", advice)
+
     environment = os.environ.get("HELMFILE_ENVIRONMENT") or "default"
-    renderer.notes.append(f"The templates of {name} are filled in for the environment {environment}; HELMFILE_ENVIRONMENT selects another.")
-    parts = re.split(r"(?m)^---\n#  Source: (.*)$", result.out)
-    files = [
-        (Path(source), TextFile("", f"the output of helmfile for {name}", text))
-        for source, text in zip(parts[1::2], parts[2::2], strict=True)
+    renderer.notes.append(
+        f"The templates of {name} are filled in for the environment {environment}; "
+        "HELMFILE_ENVIRONMENT selects another."
+    )
+
+    # After the split, the path of each source file is followed by its text.
+    _, *parts = re.split(r"(?m)^---\n#  Source: (.*)$", result.out)
+    label = f"the output of helmfile for {name}"
+    return [
+        (Path(source).absolute().parent, _read_state(TextFile("", label, text)))
+        for source, text in zip(parts[::2], parts[1::2], strict=True)
     ]
-    return [(source.absolute().parent, _read_state(file)) for source, file in files]
 
 
 def _locate_chart(release: Release, written: _Release, state: _State, folder: Path) -> None:
+    """Resolve a chart that is written as a path or as REPO/NAME."""
     prefix, _, name = written.chart.partition("/")
-    repository = next((each for each in state.repositories if each.name == prefix), None)
+    repository = next((known for known in state.repositories if known.name == prefix), None)
     if written.chart.startswith((".", "/")) or (not repository and exists(folder / written.chart)):
         release.chart = str(folder / written.chart)
         return
+
     release.version = written.version
-    if repository:
-        release.set_repository(f"oci://{repository.url.removeprefix('oci://')}" if repository.oci else repository.url, name)
+    if repository and repository.oci:
+        release.set_repository("oci://" + repository.url.removeprefix("oci://"), name)
+    elif repository:
+        release.set_repository(repository.url, name)
 
 
-def _add_values(release: Release, written: _Release, state: _State, folder: Path, renderer: Renderer) -> None:
+def _add_values(
+    release: Release, written: _Release, state: _State, folder: Path, renderer: Renderer
+) -> None:
+    handler = written.missing_file_handler or state.missing_file_handler
     for index, entry in enumerate(written.values or [{}]):  # A fix needs a place for new values.
         if isinstance(entry, dict):
-            release.values.append(inline_values(entry, release.label, Origin("helmfile", written.name, ("values", index))))
-            continue
-        paths = _matching_files(folder, entry)
-        release.values += [read_text_file(path, shown_path(path)) for path in paths]
-        if not paths and (written.missing_file_handler or state.missing_file_handler) == "Error":
-            raise Refused(f"use {release.label}", f"its values file {charts.without_login(entry)} does not exist", "correct the path")
-        if not paths:
-            renderer.notes.append(f"The optional values file {entry} is left out, because the lab cannot find it.")
-    for option, settings in (("--set", written.settings), ("--set-string", written.set_string)):
-        for setting in settings:
-            if setting.file:
-                release.set_text(setting.name, read_text_file(folder / setting.file, setting.file).text)
-            else:
-                value = f"{{{','.join(map(_escaped, setting.values))}}}" if setting.values else _escaped(setting.value)
-                release.settings.append((option, f"{setting.name}={value}"))
+            origin = Origin("helmfile", written.name, ("values", index))
+            release.values.append(inline_values(entry, release.label, origin))
+        elif paths := _matching_files(folder, entry):
+            release.values += [read_text_file(path, shown_path(path)) for path in paths]
+        elif handler == "Error":
+            cause = f"its values file {without_login(entry)} does not exist"
+            raise Refused(f"use {release.label}", cause, "correct the path")
+        else:
+            renderer.note_missing_values_file(entry)
 
 
 def _matching_files(folder: Path, pattern: str) -> list[Path]:
     try:
         return [folder / pattern] if exists(folder / pattern) else sorted(folder.glob(pattern))
-    except (OSError, ValueError, NotImplementedError):  # The last one is raised for an absolute pattern.
+    except (OSError, ValueError, NotImplementedError):  # The last is for an absolute pattern.
         return []
 
 
+def _add_settings(release: Release, option: str, settings: list[_Setting], folder: Path) -> None:
+    for setting in settings:
+        if setting.file:
+            release.set_text(setting.name, read_text_file(folder / setting.file, setting.file).text)
+        elif setting.values:
+            items = ",".join(map(_escaped, setting.values))
+            release.settings.append((option, f"{setting.name}={{{items}}}"))
+        else:
+            release.settings.append((option, f"{setting.name}={_escaped(setting.value)}"))
+
+
 def _escaped(value: Any) -> str:
-    return re.sub(r"([{},])", r"\\\1", value if isinstance(value, str) else json.dumps(value))
+    """Return a value for Helm's --set, in which braces and commas would make a list."""
+    text = value if isinstance(value, str) else json.dumps(value)
+    return re.sub(r"([{},])", r"\\\1", text)

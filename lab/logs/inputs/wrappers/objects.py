@@ -1,4 +1,8 @@
-"""Replaces a HelmRelease or an Application among manifests by the objects that it installs."""
+"""Replaces a HelmRelease or an Application among manifests by the objects that it installs.
+
+These wrappers of Flux and Argo CD are Kubernetes objects themselves. So they can be in any file of
+manifests, and a chart or another wrapper can generate them.
+"""
 
 import json
 import re
@@ -10,49 +14,76 @@ from lab.logs.inputs.manifests import objects_in
 from lab.logs.inputs.wrappers import argo, flux
 from lab.logs.inputs.wrappers.renderer import Candidate, Renderer
 
-_API_GROUPS = re.compile(r"helm\.toolkit\.fluxcd\.io/|argoproj\.io/v")
-_CONTROLLER_OBJECTS = re.compile(r"(?:\w+\.toolkit\.fluxcd|argoproj)\.io/")
+_WRAPPER_API = re.compile(r"helm\.toolkit\.fluxcd\.io/|argoproj\.io/v")
+_CONTROLLER_API = re.compile(r"(?:\w+\.toolkit\.fluxcd|argoproj)\.io/")
 
 
 def wrappers_in(files: Sequence[TextFile]) -> list[Candidate[Object]]:
-    """Return the HelmReleases and Applications in these files."""
-    items = [item for file in files if _API_GROUPS.search(file.text) for item in objects_in(file)]
-    return [flux.candidate(item) for item in items if flux.is_helm_release(item)] + [
-        argo.candidate(item) for item in items if argo.is_application(item)
-    ]
+    """Return the HelmReleases, and then the Applications, in these files."""
+    relevant = [file for file in files if _WRAPPER_API.search(file.text)]
+    items = [item for file in relevant for item in objects_in(file)]
+    releases = [flux.candidate(item) for item in items if flux.is_helm_release(item)]
+    applications = [argo.candidate(item) for item in items if argo.is_application(item)]
+    return releases + applications
 
 
 def generated_wrappers(renderer: Renderer) -> list[str]:
-    """Return the names of the wrappers that a chart or another wrapper has generated, as in Argo CD's app of apps."""
+    """Return the names of the wrappers that a chart or another wrapper has generated."""
+    pending = _pending_wrappers(renderer.files, renderer)
     is_generated = renderer.tested or renderer.unwrapped
-    return [each.name for each in wrappers_in(renderer.files) if is_generated and each.content not in renderer.unwrapped]
+    return [wrapper.name for wrapper in pending] if is_generated else []
 
 
-def unwrap(files: Sequence[TextFile], renderer: Renderer, names: Collection[str] = ()) -> Sequence[TextFile]:
-    """Return the objects of the shipper's release, and the other objects in its namespace. Plain manifests are returned as they are.
+def unwrap(
+    files: Sequence[TextFile], renderer: Renderer, names: Collection[str] = ()
+) -> Sequence[TextFile]:
+    """Return the objects of the shipper's release, and the other objects in its namespace.
 
-    Args:
-        files: the manifests.
-        renderer: has the user's options.
-        names: the wrappers to choose from, if not all. A kustomization may have added a prefix or a suffix to them.
+    Plain manifests are returned as they are. `names` limits the wrappers to choose from.
     """
-    candidates = [each for each in wrappers_in(files) if each.content not in renderer.unwrapped]
-    if not candidates or renderer.tested:
+    wrappers = _pending_wrappers(files, renderer)
+    if not wrappers or renderer.tested:
         return files
+
+    # A DaemonSet beside the wrappers is the shipper, unless the user has asked for a release.
     objects = [(file.label, item) for file in files for item in objects_in(file)]
-    if any(item.get("kind") == "DaemonSet" for _, item in objects) and not (names or renderer.has_chart_options):
+    has_daemon_set = any(item.get("kind") == "DaemonSet" for _, item in objects)
+    if has_daemon_set and not (names or renderer.has_chart_options):
         return files
-    named = [each for each in candidates if each.name in names] or [each for each in candidates if any(name in each.name for name in names)]
-    chosen = renderer.choose(named or candidates).content
-    repository, renderer.added = renderer.repository, []
+
+    chosen = renderer.choose(_with_names(wrappers, names) or wrappers).content
     renderer.unwrapped.append(chosen)
-    repository.objects[:0] = objects
-    rendered = [flux.render_helm_release(chosen, renderer)] if flux.is_helm_release(chosen) else argo.render_application(chosen, renderer)
-    others = [
+    renderer.added = []  # The objects from -f are in the repository, and are selected below.
+    renderer.repository.objects[:0] = objects
+    if flux.is_helm_release(chosen):
+        rendered = [flux.render_helm_release(chosen, renderer)]
+    else:
+        rendered = argo.render_application(chosen, renderer)
+
+    neighbours = [
         TextFile("", label, json.dumps(item, ensure_ascii=False))
-        for label, item in repository.objects
-        if section(item, "metadata").get("namespace") in (None, "", renderer.namespace)
-        and not _CONTROLLER_OBJECTS.match(str(item.get("apiVersion")))
-        and item not in repository.used
+        for label, item in renderer.repository.objects
+        if _is_installed_too(item, renderer)
     ]
-    return [*others, *rendered]
+    return neighbours + rendered
+
+
+def _pending_wrappers(files: Sequence[TextFile], renderer: Renderer) -> list[Candidate[Object]]:
+    return [wrapper for wrapper in wrappers_in(files) if wrapper.content not in renderer.unwrapped]
+
+
+def _with_names(
+    wrappers: list[Candidate[Object]], names: Collection[str]
+) -> list[Candidate[Object]]:
+    def has_part(wrapper: Candidate[Object]) -> bool:
+        # A kustomization may have added a prefix or a suffix to the name.
+        return any(name in wrapper.name for name in names)
+
+    exact = [wrapper for wrapper in wrappers if wrapper.name in names]
+    return exact or list(filter(has_part, wrappers))
+
+
+def _is_installed_too(item: Object, renderer: Renderer) -> bool:
+    is_in_namespace = section(item, "metadata").get("namespace") in (None, "", renderer.namespace)
+    is_for_controller = _CONTROLLER_API.match(str(item.get("apiVersion")))
+    return is_in_namespace and not is_for_controller and item not in renderer.repository.used

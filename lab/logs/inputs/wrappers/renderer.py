@@ -1,4 +1,7 @@
-"""Selects the shipper's release in a wrapper, applies the user's options to it, and renders it."""
+"""Selects the shipper's release in a wrapper, applies the user's options to it, and renders it.
+
+One `Renderer` is passed to all code that reads an input, and collects the sentences for the plan.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
@@ -15,6 +18,7 @@ from lab.logs.inputs.draft import Draft, dns_label
 from lab.logs.inputs.manifests import draft_of_files, shown_path
 from lab.logs.inputs.programs import is_other_program, other_program_title, shipper_title
 from lab.logs.inputs.release import Release, is_local
+from lab.logs.inputs.unused_values import ineffective_file_warnings, unknown_keys
 from lab.logs.inputs.wrappers.repository import Repository
 
 FindProgram = Callable[[], str | Path]
@@ -26,16 +30,20 @@ T = TypeVar("T")
 
 
 class UnknownRelease(Refused):
-    """A wrapper does not have the release that the user names. One of its releases may still generate it."""
+    """A wrapper lacks the release that the user names. One of its releases may generate it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Candidate(Generic[T]):
-    """Holds one of a wrapper's releases before it is resolved. `chart` is the chart's name or path, as the wrapper writes it."""
+    """Holds a wrapper's release as it is written. `content` is what its tool needs to render it."""
 
     name: str
     chart: str
     content: T
+
+    @property
+    def chart_name(self) -> str:
+        return self.chart.rstrip("/").rpartition("/")[2]
 
 
 @dataclass(slots=True, repr=False)
@@ -44,10 +52,8 @@ class Renderer:
 
     Args:
         source: the input with the user's options.
-        helm: returns the path of helm.
-        kubectl: returns the path of kubectl.
         wrapper: the file or folder that is read, as the user named it.
-        repository: the working copy around it.
+        repository: the working copy around the wrapper.
         chart: the chart that the user gives in place of the wrapper's own, if any.
         values: the user's values files, which are applied after the wrapper's.
         tested: the shipper's release, once it is rendered.
@@ -81,90 +87,159 @@ class Renderer:
         """Return whether the user has given an option that only applies to a chart."""
         return bool(self.chart or self.values or self.source.version or self.source.release)
 
+    @property
+    def chart_advice(self) -> str:
+        """Return the command that works without access to the wrapper's chart."""
+        command = f"lab shipper test CHART -f {self.wrapper}"
+        return f"name the chart's folder, archive or REPO/NAME yourself: {command}"
+
+    def missing_chart(self, label: str, cause: str) -> Refused:
+        """Return the error for a chart that the lab cannot locate."""
+        return Refused(f"find the chart of {label}", cause, self.chart_advice)
+
+    def note_missing_values_file(self, name: str) -> None:
+        self.notes.append(
+            f"The optional values file {name} is left out, because the lab cannot find it."
+        )
+
     def choose(self, candidates: Sequence[Candidate[T]]) -> Candidate[T]:
-        """Return the release that the user names, or else the only one that looks like a shipper."""
-        names = list(dict.fromkeys(candidate.name for candidate in candidates))
+        """Return the shipper's release.
+
+        --release narrows the candidates by their names, or else by their charts. If several are
+        left, the only one with the user's chart wins, or else the only one named like a shipper.
+        """
+        tried = f"use {self.wrapper}"
         if not candidates:
-            raise Refused(f"use {self.wrapper}", "it installs no release", "give the file that installs the shipper")
-        listed = join_with_and(names[:_NAMES_LISTED_MAX] + ["others"] * (len(names) > _NAMES_LISTED_MAX))
-        if wanted := self.source.release:
-            found = [each for each in candidates if each.name == wanted] or [each for each in candidates if _base(each.chart) == wanted]
-            if not found:
-                likely = next(filter(shipper_title, names), names[0])
-                raise UnknownRelease(f"find the release {wanted}", f"{self.wrapper} has only {listed}", f"--release {likely}")
-            candidates = found
-        program = self.source.program
-        formats = [format_named(program)] if program and not is_other_program(program) else FORMATS.values()
-        shippers = [each for each in candidates if any(one.program_pattern.search(f"{each.name} {_base(each.chart)}") for one in formats)]
-        others = [each for each in candidates if other_program_title(f"{each.name} {_base(each.chart)}")]
-        shippers = (others or shippers) if is_other_program(program) else (shippers or others)
-        of_chart = [each for each in candidates if self.chart and _base(each.chart) == charts.chart_name(self.chart)]
-        for found in (list(candidates), of_chart, shippers):
-            if len(found) == 1:
-                return found[0]
+            advice = "give the file that installs the shipper"
+            raise Refused(tried, "it installs no release", advice)
+
+        names = list(dict.fromkeys(candidate.name for candidate in candidates))
+        wanted = self.source.release
+        if wanted:
+            by_name = [candidate for candidate in candidates if candidate.name == wanted]
+            by_chart = [candidate for candidate in candidates if candidate.chart_name == wanted]
+            candidates = by_name or by_chart
+        if not candidates:
+            likely = next(filter(shipper_title, names), names[0])
+            cause = f"{self.wrapper} has only {_list_names(names)}"
+            raise UnknownRelease(f"find the release {wanted}", cause, f"--release {likely}")
+
+        shippers = _named_like_shippers(candidates, self.source.program)
+        given_chart = charts.chart_name(self.chart) if self.chart else None
+        of_chart = [candidate for candidate in candidates if candidate.chart_name == given_chart]
+        for group in (candidates, of_chart, shippers):
+            if len(group) == 1:
+                return group[0]
+
         if wanted or len(names) == 1:
             cause = f"it has {len(candidates)} releases named {candidates[0].name}"
-            raise Refused(f"use {self.wrapper}", cause, "give a file or a folder that has only one of them")
-        advice = f"select one, for example: --release {(of_chart or shippers or candidates)[0].name}"
-        raise Refused(f"use {self.wrapper}", f"it has several releases: {listed}", advice)
+            raise Refused(tried, cause, "give a file or a folder that has only one of them")
+        example = (of_chart or shippers or candidates)[0]
+        advice = f"select one, for example: --release {example.name}"
+        raise Refused(tried, f"it has several releases: {_list_names(names)}", advice)
 
     def with_chosen_chart(self, release: Release) -> Release:
-        """Return the release with the chart and the version that the user has given in place of its own."""
+        """Return the release with the chart and the version that the user has given, if any."""
         if self.chart:
-            release = replace(release, chart=self.chart, repository="", version="" if is_local(self.chart) else release.version)
+            version = "" if is_local(self.chart) else release.version
+            release = replace(release, chart=self.chart, repository="", version=version)
         return replace(release, version=self.source.version or release.version)
 
     def render_tested(self, release: Release) -> TextFile:
         """Render the shipper's release with the user's options."""
         release = self.with_chosen_chart(release)
-        keys = {entry.partition("=")[0] for entry in self.source.set_values}
-        # Helm applies --set-string and --set-file after --set, whatever their order is.
-        settings = [(option, entry) for option, entry in release.settings if entry.partition("=")[0] not in keys]
-        self.namespace = self.source.namespace or release.namespace or f"shipper-{dns_label(release.name)}"
-        self.tested = replace(
-            release,
-            namespace=self.namespace,
-            values=[*release.values, *self.values],
-            settings=[*settings, *(("--set", entry) for entry in self.source.set_values)],
-        )
+        fallback = f"shipper-{dns_label(release.name)}"
+        self.namespace = self.source.namespace or release.namespace or fallback
+
+        # Helm applies --set-string and --set-file after --set, whatever their order is. So the
+        # wrapper's setting of a key must go if the user sets that key.
+        user_keys = {assignment.partition("=")[0] for assignment in self.source.set_values}
+        settings = [
+            (option, assignment)
+            for option, assignment in release.settings
+            if assignment.partition("=")[0] not in user_keys
+        ]
+        settings += [("--set", assignment) for assignment in self.source.set_values]
+        values = [*release.values, *self.values]
+        self.tested = replace(release, namespace=self.namespace, values=values, settings=settings)
+
         rendered = self.render(self.tested)
         if not rendered.text.strip():
-            raise Refused(f"use {release.label}", "it has no objects with these values", "turn its DaemonSet on in the values")
-        self.warnings += charts.ineffective_values(self.tested, self.values, rendered, str(self.helm()))
+            cause = "it has no objects with these values"
+            raise Refused(f"use {release.label}", cause, "turn its DaemonSet on in the values")
+        helm = str(self.helm())
+        self.warnings += ineffective_file_warnings(self.tested, self.values, rendered, helm)
         return rendered
 
     def render(self, release: Release) -> TextFile:
         """Render a release as it is."""
         if self.wrapper:
             chart = shown_path(Path(release.chart)) if release.is_local else release.chart
-            parts = [chart, release.version, release.repository and f"from {release.repository}"]
-            sentence = f"The lab renders the chart {' '.join(filter(None, parts))} with the values of {release.label}."
+            if release.version:
+                chart += f" {release.version}"
+            if release.repository:
+                chart += f" from {release.repository}"
+            sentence = f"The lab renders the chart {chart} with the values of {release.label}."
             self.notes.append(charts.without_login(sentence))
         return charts.render(release, str(self.helm()))
 
-    def missing_chart(self, label: str, cause: str) -> Refused:
-        """Return the error for a chart that the lab cannot locate."""
-        return Refused(f"find the chart of {label}", cause, self.chart_advice)
-
-    @property
-    def chart_advice(self) -> str:
-        """Return the command that works without access to the wrapper's chart."""
-        return f"name the chart's folder, archive or REPO/NAME yourself: lab shipper test CHART -f {self.wrapper}"
+    def read_from_chart(self, release: Release, name: str) -> TextFile | None:
+        """Return a file of the chart that the shipper's release will have, if it has that file."""
+        return charts.read_from_chart(self.with_chosen_chart(release), name, str(self.helm()))
 
     def draft(self, files: Sequence[TextFile], label: str) -> Draft:
         """Return the objects of the rendered files, with everything that was collected."""
         self.files = [*files, *self.added]
         draft = draft_of_files(self.files, label, "chart" if self.tested else "manifests")
-        draft.namespace, draft.warnings = self.namespace, tuple(self.warnings)
-        draft.substitutions += [f"The objects in {file.label} are installed too." for file in self.added]
-        draft.substitutions += self.notes
+        draft.namespace = self.namespace
+        draft.warnings = tuple(self.warnings)
         draft.secrets |= self.secrets
+        for file in self.added:
+            draft.substitutions.append(f"The objects in {file.label} are installed too.")
+        draft.substitutions += self.notes
+
         if release := self.tested:
-            draft.name = draft.name if release.name == GENERATED_NAME else dns_label(release.name)
-            draft.unknown_keys = lambda: charts.unknown_keys(release, str(self.helm()))
             draft.release = release
+            draft.unknown_keys = lambda: unknown_keys(release, str(self.helm()))
+            if release.name != GENERATED_NAME:
+                draft.name = dns_label(release.name)
         return draft
 
+    def for_generated_wrapper(self, label: str, release: str) -> "Renderer":
+        """Return the renderer for the next level. The user's values apply only to the outermost."""
+        options = {"values": [], "set_values": [], "version": "", "release": release}
+        return Renderer(
+            self.source.model_copy(update=options),
+            self.helm,
+            self.kubectl,
+            label,
+            Repository(self.repository.folder),
+            notes=self.notes,
+            secrets=self.secrets,
+            unwrapped=self.unwrapped,
+            warnings=self.warnings,
+        )
 
-def _base(chart: str) -> str:
-    return chart.rstrip("/").rpartition("/")[2]
+
+def _named_like_shippers(candidates: Sequence[Candidate[T]], program: str) -> list[Candidate[T]]:
+    """Return the releases of programs that the lab parses, or else those of other shippers."""
+    prefers_other = is_other_program(program)
+    formats = [format_named(program)] if program and not prefers_other else FORMATS.values()
+
+    parsed = []
+    unparsed = []
+    for candidate in candidates:
+        names = f"{candidate.name} {candidate.chart_name}"
+        if any(known.program_pattern.search(names) for known in formats):
+            parsed.append(candidate)
+        if other_program_title(names):
+            unparsed.append(candidate)
+    if prefers_other:
+        return unparsed or parsed
+    return parsed or unparsed
+
+
+def _list_names(names: list[str]) -> str:
+    if len(names) > _NAMES_LISTED_MAX:
+        names = [*names[:_NAMES_LISTED_MAX], "others"]
+    return join_with_and(names)

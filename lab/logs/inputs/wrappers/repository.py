@@ -1,4 +1,7 @@
-"""Finds the files and objects that a wrapper refers to in the user's working copy."""
+"""Finds the files and objects that a wrapper refers to, in the user's working copy.
+
+Flux and Argo CD would get them from git or from the cluster, and the lab asks neither.
+"""
 
 import contextlib
 import itertools
@@ -25,7 +28,7 @@ class Repository:
 
     Args:
         folder: the absolute path of the wrapper's folder.
-        objects: the objects that the user has given, with the names of their files. Later ones win.
+        objects: the objects that the user has given, each after its file's name. Later ones win.
         used: the objects that only hold values for a chart, and are therefore not installed.
     """
 
@@ -34,15 +37,19 @@ class Repository:
     used: list[Object] = field(default_factory=list)
 
     def find_path(self, name: str) -> Path | None:
-        """Return the file or folder for a path that starts at the repository's root. Without git, the root is guessed."""
+        """Find a path that starts at the repository's root. Without git, the root is guessed."""
         roots = [self._git_root(), Path.cwd(), self.folder, *self.folder.parents[:-1]]
-        return next((path for root in roots if root and exists(path := root / name.lstrip("/"))), None)
+        paths = (root / name.lstrip("/") for root in roots if root)
+        return next(filter(exists, paths), None)
 
     def find_object(self, kind: str, name: str, namespace: str) -> tuple[str, Object] | None:
-        """Return an object and the name of its file: a given object, or else the one in the nearest folder.
+        """Return the name of an object's file, and the object.
+
+        An object that the user has given wins. Otherwise all YAML files are searched, and the
+        nearest one wins, which is the one whose path has the most in common with the wrapper's.
 
         Raises:
-            Refused: several folders at the same distance have different objects of this name.
+            Refused: several files at the same distance have different objects of this name.
         """
 
         def matches(item: Object) -> bool:
@@ -50,32 +57,56 @@ class Repository:
             in_namespace = not namespace or metadata.get("namespace") in (None, "", namespace)
             return item.get("kind") == kind and metadata.get("name") == name and in_namespace
 
-        if given := [entry for entry in self.objects if matches(entry[1])]:
-            return given[-1]
-        found = [(path, item) for path, item in self._search(kind, name) if matches(item)]
-        shared_parts = {path: len(Path(os.path.commonpath([path, self.folder])).parts) for path, _ in found}
-        nearest = [(shown_path(path), item) for path, item in found if shared_parts[path] == max(shared_parts.values())]
-        contents = [(section(item, "spec").get("url"), section(item, "spec").get("ref"), item.get("data")) for _, item in nearest]
-        if any(content != contents[0] for content in contents) or (kind in ("Secret", "HelmChart") and len(nearest) > 1):
-            cause = f"it is defined in {join_with_and([label for label, _ in nearest[:5]])}"
-            raise Refused(f"choose the {kind} {name}", cause, f"add the right file to the command, for example: -f {nearest[0][0]}")
-        return next(iter(nearest), None)
+        for label, item in reversed(self.objects):
+            if matches(item):
+                return label, item
+
+        by_nearness: dict[int, list[tuple[str, Object]]] = {}
+        for path, item in self._search(kind, name):
+            if matches(item):
+                common = Path(os.path.commonpath([path, self.folder]))
+                by_nearness.setdefault(len(common.parts), []).append((shown_path(path), item))
+        if not by_nearness:
+            return None
+
+        nearest = by_nearness[max(by_nearness)]
+        if not all(_is_equivalent(nearest[0][1], item) for _, item in nearest[1:]):
+            labels = [label for label, _ in nearest[:5]]
+            cause = f"it is defined in {join_with_and(labels)}"
+            advice = f"add the right file to the command, for example: -f {labels[0]}"
+            raise Refused(f"choose the {kind} {name}", cause, advice)
+        return nearest[0]
 
     def _git_root(self) -> Path | None:
-        return next((folder for folder in (self.folder, *self.folder.parents) if exists(folder / ".git")), None)
+        folders = (self.folder, *self.folder.parents)
+        return next((folder for folder in folders if exists(folder / ".git")), None)
 
     def _search(self, kind: str, name: str) -> Iterator[tuple[Path, Object]]:
+        """Yield the objects of each file whose text mentions this kind and name."""
         here = Path.cwd()
-        root = self._git_root() or (here if self.folder.is_relative_to(here) and here not in (Path.home(), Path("/")) else self.folder)
+        is_in_project = self.folder.is_relative_to(here) and here not in (Path.home(), Path("/"))
+        root = self._git_root() or (here if is_in_project else self.folder)
+
         for path in itertools.islice(_yaml_files(root), SEARCHED_FILES_MAX):
-            with contextlib.suppress(Refused):  # A repository also has templates and other files that are not valid YAML.
+            # A repository also has templates and other files that are not valid YAML.
+            with contextlib.suppress(Refused):
                 file = read_text_file(path, str(path))
                 if name in file.text and re.search(rf"kind\W+{kind}\b", file.text):
                     yield from ((path, item) for item in objects_in(file))
 
 
+def _is_equivalent(first: Object, second: Object) -> bool:
+    """Return whether two objects of one kind clearly have the same chart source or values."""
+    if first["kind"] in ("Secret", "HelmChart") or first.get("data") != second.get("data"):
+        return False
+    spec = section(first, "spec")
+    return all(section(second, "spec").get(key) == spec.get(key) for key in ("url", "ref"))
+
+
 def _yaml_files(root: Path) -> Iterator[Path]:
     for folder, subfolders, names in os.walk(root):
-        subfolders[:] = sorted(name for name in subfolders if not name.startswith(".") and name != "node_modules")
-        paths = (Path(folder, name) for name in sorted(names) if name.lower().endswith(YAML_SUFFIXES))
-        yield from (path for path in paths if path.is_file())
+        visible = [name for name in subfolders if not name.startswith(".")]
+        subfolders[:] = sorted(name for name in visible if name != "node_modules")
+        for name in sorted(names):
+            if name.lower().endswith(YAML_SUFFIXES) and Path(folder, name).is_file():
+                yield Path(folder, name)

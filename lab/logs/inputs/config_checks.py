@@ -1,0 +1,94 @@
+"""Reads a config with the parser of its format, and refuses one that the lab cannot test.
+
+A test needs an input that reads the pods' log files, and an output that a server of the lab can
+stand in for. The checks are the same for a config in manifests and for one that comes alone.
+"""
+
+from collections.abc import Sequence
+
+from lab.core.errors import Refused
+from lab.core.formatting import join_with_and
+from lab.logs.formats.format import Format
+from lab.logs.formats.reader import Reader
+from lab.logs.formats.settings import Settings
+from lab.logs.formats.text import mistake
+from lab.logs.formats.tree import Setting
+from lab.logs.inputs.unfilled_values import placeholder_warnings, refuse_guesses
+from lab.logs.inputs.variables import ContainerVariables
+
+_DOCKER_INPUTS = {
+    ("filebeat", "docker"): (
+        "reads Docker's JSON files",
+        "`container` or `filestream` with the path /var/log/containers/*.log",
+    ),
+    ("vector", "docker_logs"): ("reads from the Docker daemon", "`kubernetes_logs`"),
+}
+"""For a program and an input that needs Docker, this has what it does and what replaces it."""
+
+
+class NoOutput(Refused):
+    """The config has no output that the lab can serve.
+
+    For a chart, a misspelt key in the values is the usual cause.
+    """
+
+
+def read_checked(
+    config_format: Format,
+    paths: Sequence[str],
+    reader: Reader,
+    variables: ContainerVariables,
+    label: str,
+) -> Setting | None:
+    """Read a config into the reader's settings, and return its tree if the format has one.
+
+    Raises:
+        Refused: the config has a mistake or an unfilled value, has no output that the lab can
+            serve, or reads no files.
+    """
+    settings = reader.settings
+    try:
+        tree = config_format.read_config(paths, reader)
+    finally:
+        # An unfilled value is the true reason for any error of the parser, so it replaces that.
+        settings.warnings += placeholder_warnings(reader.opened)
+        refuse_guesses(reader.opened, variables, config_format)
+
+    refuse_unserved_outputs(settings, config_format.title, label)
+    if not settings.topics and not settings.http_outputs:
+        cause = f"the config of {config_format.title} sends its lines to no server"
+        advice = f"give the config with production's output, such as {config_format.output_example}"
+        raise NoOutput(f"use {label}", cause, advice)
+
+    if not settings.log_patterns:
+        raise _no_file_input_error(settings, config_format, label)
+    return tree
+
+
+def refuse_unserved_outputs(settings: Settings, program: str, label: str) -> None:
+    """Refuse a config that has outputs, but none for which the lab has a server."""
+    if settings.topics or settings.http_outputs or not settings.other_outputs:
+        return
+
+    outputs = "; ".join(
+        f"{output.title} ({output.title.where}): {output.reason}"
+        for output in settings.other_outputs[:3]
+    )
+    cause = f"{program} has no output that the lab can serve, only {outputs}"
+    raise NoOutput(f"use {label}", cause, settings.other_outputs[0].advice)
+
+
+def _no_file_input_error(settings: Settings, config_format: Format, label: str) -> Refused:
+    inputs = list(dict.fromkeys(settings.other_inputs))
+    for name in inputs:
+        if (config_format.name, name) in _DOCKER_INPUTS:
+            behaviour, replacement = _DOCKER_INPUTS[config_format.name, name]
+            cause = f"the input {name} {behaviour}, and the lab's nodes run containerd"
+            return mistake(name, cause, f"use the input {replacement}")
+
+    reason = "the lab's pods write only to the container runtime's log files"
+    advice = "test the shipper that reads the pods' log files, or add such an input"
+    if not inputs:
+        return mistake(label, f"the config reads no files, and {reason}", advice)
+    cause = f"the config reads no files; its only input is {join_with_and(inputs)}, and {reason}"
+    return mistake(inputs[0], cause, advice)

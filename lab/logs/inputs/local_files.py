@@ -1,0 +1,84 @@
+"""Finds the files that a config refers to, if the config comes without manifests.
+
+The config names its includes by their paths in the container, but they lie beside it on the user's
+disk. `LocalFiles` maps one to the other. It serves a config's parser in place of a `Container`.
+"""
+
+import posixpath
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from lab.core.errors import Refused
+from lab.logs.formats.text import TextFile
+from lab.logs.inputs.manifests import read_text_file
+
+CONFIG_BYTES_MAX = 900_000
+"""All files of a config go into one ConfigMap, which holds at most 1 MiB."""
+
+
+@dataclass(slots=True, repr=False)
+class LocalFiles:
+    """Looks in the `folder` of the `main` config, and keeps what it finds by container path."""
+
+    folder: Path
+    main: TextFile
+    files_by_path: dict[str, TextFile] = field(default_factory=dict)
+
+    def find(self, pattern: str) -> list[TextFile]:
+        """Return the files for an absolute path or glob pattern in the container."""
+        if pattern == self.main.path:
+            return [self.files_by_path.setdefault(pattern, self.main)]
+
+        for local_pattern, container_folder in self._places_to_search(pattern).items():
+            if files := self._read(local_pattern, container_folder):
+                return files
+        return []
+
+    def may_be_in_image(self, path: str) -> bool:  # noqa: ARG002
+        """Return False, because the stock images have only the files that their formats list."""
+        return False
+
+    def missing_object(self, path: str) -> str:  # noqa: ARG002
+        """Return an empty text, because a config that comes alone has no mounts."""
+        return ""
+
+    def _places_to_search(self, pattern: str) -> dict[str, str]:
+        """Return the local patterns to try, each with the container's folder that it starts in."""
+        main_folder = posixpath.dirname(self.main.path)
+        relative = posixpath.relpath(pattern, main_folder)
+        places = {relative: main_folder}
+        if not relative.startswith(".."):
+            return places
+
+        # The config may name a file's place in production, although it lies next to it in git.
+        # So /etc/app/a.conf is also tried as etc/app/a.conf, app/a.conf and a.conf.
+        parts = pattern.strip("/").split("/")
+        tail_count = len(parts)
+        if len(parts) > 1 and "*" in parts[-1]:
+            tail_count -= 1  # A wildcard is never tried without its folder.
+        for start in range(tail_count):
+            places["/".join(parts[start:])] = "/" + "/".join(parts[:start])
+        return places
+
+    def _read(self, local_pattern: str, container_folder: str) -> list[TextFile]:
+        files = []
+        for local_path in self._glob(local_pattern):
+            relative = local_path.relative_to(self.folder).as_posix()
+            path = posixpath.normpath(posixpath.join(container_folder, relative))
+            label = str(local_path)
+            text = read_text_file(local_path, label, CONFIG_BYTES_MAX).text
+            files.append(self.files_by_path.setdefault(path, TextFile(path, label, text)))
+
+        total_bytes = sum(len(file.text.encode()) for file in self.files_by_path.values())
+        if total_bytes > CONFIG_BYTES_MAX:
+            cause = f"its files have more than {CONFIG_BYTES_MAX:,} bytes"
+            raise Refused(f"read {self.main.label}", cause, "include fewer files")
+        return files
+
+    def _glob(self, pattern: str) -> list[Path]:
+        if not pattern.strip("."):
+            return []
+        try:
+            return sorted(path for path in self.folder.glob(pattern) if path.is_file())
+        except (OSError, ValueError):
+            return []
