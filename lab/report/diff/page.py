@@ -16,8 +16,8 @@ from lab.report.diff.sides import AlignedRun, build_overviews, common_axis, comm
 from lab.report.key_figures import KeyFigures
 from lab.report.panels import SUBJECTS, split_off_zero_panels
 from lab.report.run import chain
-from lab.report.run.page import format_peak, settings_by_group
 from lab.report.run.sentence import summarize_run
+from lab.report.run.tables import format_peak, settings_by_group
 from lab.report.template import render_template
 
 SINGLE_RUN_CAVEAT = (

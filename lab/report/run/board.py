@@ -1,23 +1,39 @@
-"""Computes the status board, which shows the state of a run at one moment on a large screen."""
+"""Computes the status board, which shows a run in progress on a large screen.
+
+The board has the current phase, the active faults, a box of pods for each node, and the list of
+links. The macros of `board.html.j2` draw it.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.result import LinkResult
 from lab.core.formatting import format_minutes_seconds, phase_label, short_node
 from lab.faults.table import ACTIONS
 from lab.history.history import History
-from lab.report.run.state import OpenFault, RunState
+from lab.report.run.link_numbers import STARVED_LINK
+from lab.report.run.state import RunState
 
 NODES_SHOWN_MAX = 12
-"""This many nodes fit on a screen. The others are counted, and nodes that are not Ready are shown first."""
+"""This many nodes fit on a screen. The others are only counted."""
 PODS_SHOWN_PER_NODE_MAX = 60
 """This many pods fit into a node's box. The box still says how many there are."""
-STARVED_LINK = 2
-"""From this link on, the platform is affected. The board then says so in place of the phase."""
-PHASE_TITLES = {"start": "Starting", "prepare": "Preparing", "steady": "Steady state", "heal": "Healing"}
+PHASE_TITLES = {
+    "start": "Starting",
+    "prepare": "Preparing",
+    "steady": "Steady state",
+    "heal": "Healing",
+}
+_NO_NODE = ""
+
+
+class PodTile(NamedTuple):
+    """Describes one pod in a box. `state` is pending, running or terminating."""
+
+    name: str
+    state: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,104 +43,161 @@ class NodeBox:
     Args:
         name: the short name of the node.
         ready: the node's Ready condition: True, False or Unknown.
-        pods: the name and state of each pod: pending, running or terminating.
-        throttled: the share of scheduler periods in which the node was throttled, if it was measured.
+        pods: the pods in the box.
+        throttled: the share of scheduler periods in which the node was throttled, if measured.
     """
 
     name: str
     ready: str
-    pods: Sequence[tuple[str, str]]
+    pods: Sequence[PodTile]
     throttled: float | None = None
 
 
-def status_board_context(history: History, state: RunState, links: Sequence[LinkResult]) -> dict[str, Any]:
-    """Return all that the board's template shows."""
-    pods = _pods_by_node(history, state.at_s)
-    nodes = [
-        NodeBox(short_node(node), changes[-1][1], pods.get(node, []), state.values.get(("node_throttled_ratio", node)))
-        for node, changes in sorted(state.nodes.items(), key=lambda item: (len(item[0]), item[0]))
-    ]
-    hosts = {
-        short_node(node)
-        for node in (*history.targets("log_backlog_bytes"), *(event.get("node") for event in history.events_of("pod")))
-        if node
-    }
-    app_nodes = [node for node in nodes if state.simulated or not hosts or node.name in hosts or node.ready != "True"]
-    shown = app_nodes if len(app_nodes) <= NODES_SHOWN_MAX else sorted(app_nodes, key=lambda node: node.ready == "True")[:NODES_SHOWN_MAX]
-    rows, firing = link_rows(links, state.clock), {result.link for result in links if _is_link_firing(result)}
+def status_board_context(
+    history: History, state: RunState, links: Sequence[LinkResult]
+) -> dict[str, Any]:
+    """Return the template variables of the board."""
+    pods_by_node = _pods_by_node(history, state.at_s)
+    nodes = _node_boxes(state, pods_by_node)
+    shown_nodes = _choose_shown_nodes(history, state, nodes)
+
+    rows = link_rows(links, state.clock)
+    fired_rows = [row for row in rows if row["at_s"] is not None]
+
+    phase_left = None
     planned_s = state.planned_s(state.phase)
+    if planned_s is not None:
+        phase_left = format_minutes_seconds(planned_s - state.phase_elapsed_s)
+
     return {
-        "alarm": "Platform failing" if max(firing, default=0) > STARVED_LINK else "Nodes starving" if STARVED_LINK in firing else "",
+        "alarm": _alarm(links),
         "phase": PHASE_TITLES.get(state.phase, phase_label(state.phase).capitalize()),
-        "phase_left": None if planned_s is None else format_minutes_seconds(planned_s - state.phase_elapsed_s),
+        "phase_left": phase_left,
         "left": None if state.left_s is None else format_minutes_seconds(state.left_s),
         "progress": _phase_progress(state),
-        "faults": [_fault_title_and_countdown(fault, state.at_s) for fault in state.faults.values() if fault.change != "healed"],
-        "nodes": shown,
-        "other_nodes": len(nodes) - len(shown),
-        "pending": NodeBox("Pending", "", pods.get("", [])),
+        "faults": _active_faults(state),
+        "nodes": shown_nodes,
+        "other_nodes": len(nodes) - len(shown_nodes),
+        "pending": NodeBox("Pending", "", pods_by_node.get(_NO_NODE, [])),
         "pods_max": PODS_SHOWN_PER_NODE_MAX,
         "links": rows,
-        "latest": max((row for row in rows if row["at_s"] is not None), key=lambda row: row["at_s"], default=None),
+        "latest": max(fired_rows, key=lambda row: row["at_s"], default=None),
     }
 
 
 def link_rows(links: Sequence[LinkResult], clock: IncidentClock) -> list[dict[str, Any]]:
-    """Return the list of the links that the run measures."""
+    """Return a row of the board's list for each link that the run measures."""
     return [_link_row(result, clock.zero_s) for result in links if result.status != "unmeasured"]
 
 
-def _is_link_firing(result: LinkResult) -> bool:
-    return result.fired_at_s is not None and result.recovered_at_s is None
-
-
 def _link_row(result: LinkResult, origin_s: float) -> dict[str, Any]:
+    if result.fired_at_s is None:
+        state = "waiting"
+    elif _is_firing(result):
+        state = "active"
+    else:
+        state = "recovered"
+
     reason = result.reason.replace("cascade-lab-", "")
     return {
         "number": result.link,
         "title": result.title,
-        "state": "waiting" if result.fired_at_s is None else "active" if _is_link_firing(result) else "recovered",
+        "state": state,
         "at_s": None if result.fired_at_s is None else result.fired_at_s - origin_s,
         "sentence": f"{reason[:1].upper()}{reason[1:]}.",
     }
 
 
+def _is_firing(result: LinkResult) -> bool:
+    return result.fired_at_s is not None and result.recovered_at_s is None
+
+
+def _alarm(links: Sequence[LinkResult]) -> str:
+    """Return the words that replace the phase's title while the platform is affected, or ""."""
+    firing = {result.link for result in links if _is_firing(result)}
+    if any(link > STARVED_LINK for link in firing):
+        return "Platform failing"
+    if STARVED_LINK in firing:
+        return "Nodes starving"
+    return ""
+
+
 def _phase_progress(state: RunState) -> list[dict[str, Any]]:
-    """Return each timed phase with its length, and the percentage of it that has passed."""
-    phases, end_s = state.phase_schedule()
-    ends = [*(begin_s for _, begin_s in phases[1:]), end_s]
-    return [
-        {
-            "name": name,
-            "length_s": round(until_s - begin_s),
-            "done": min(max(round(100 * (state.at_s - begin_s) / (until_s - begin_s)), 0), 100),
-        }
-        for (name, begin_s), until_s in zip(phases, ends, strict=False)
-        if until_s - begin_s >= 1
-    ]
+    """Return each timed phase with its length, and the percentage that has passed."""
+    phases = []
+    for name, begin_s, end_s in state.phase_spans():
+        length_s = end_s - begin_s
+        if length_s >= 1:
+            percent = round(100 * (state.at_s - begin_s) / length_s)
+            done = min(max(percent, 0), 100)
+            phases.append({"name": name, "length_s": round(length_s), "done": done})
+    return phases
 
 
-def _fault_title_and_countdown(fault: OpenFault, at_s: float) -> tuple[str, str | None]:
-    """Return the title of a fault and the time until it is healed."""
-    title = ACTIONS[fault.name].title if fault.name in ACTIONS else fault.name
-    return title, None if fault.heal_at_s is None else format_minutes_seconds(fault.heal_at_s - at_s)
+def _active_faults(state: RunState) -> list[dict[str, str | None]]:
+    """Return the title of each unhealed fault, and the time that is left until its heal."""
+    faults = []
+    for fault in state.faults.values():
+        if fault.change == "healed":
+            continue
+
+        title = ACTIONS[fault.name].title if fault.name in ACTIONS else fault.name
+        left = None
+        if fault.heal_at_s is not None:
+            left = format_minutes_seconds(fault.heal_at_s - state.at_s)
+        faults.append({"title": title, "left": left})
+    return faults
 
 
-def _pods_by_node(history: History, until_s: float) -> dict[str, list[tuple[str, str]]]:
-    """Return the pods that exist at `until_s` by node. Pods without a node have the key ""."""
-    pods: dict[str, tuple[str, str]] = {}
+def _node_boxes(state: RunState, pods_by_node: dict[str, list[PodTile]]) -> list[NodeBox]:
+    boxes = []
+    # Shorter names come first, so that worker10 follows worker9.
+    for node in sorted(state.nodes, key=lambda node: (len(node), node)):
+        _, ready = state.nodes[node][-1]
+        throttled = state.values.get(("node_throttled_ratio", node))
+        boxes.append(NodeBox(short_node(node), ready, pods_by_node.get(node, []), throttled))
+    return boxes
+
+
+def _choose_shown_nodes(history: History, state: RunState, nodes: list[NodeBox]) -> list[NodeBox]:
+    """Return the nodes that host the app or are not Ready, as far as they fit on the screen."""
+    pod_nodes = [event.get("node") for event in history.events_of("pod")]
+    hosts = [*history.targets("log_backlog_bytes"), *pod_nodes]
+    host_names = {short_node(node) for node in hosts if node}
+
+    def is_worth_showing(node: NodeBox) -> bool:
+        return node.name in host_names or node.ready != "True"
+
+    if host_names and not state.simulated:
+        nodes = [node for node in nodes if is_worth_showing(node)]
+
+    if len(nodes) <= NODES_SHOWN_MAX:
+        return nodes
+    not_ready_first = sorted(nodes, key=lambda node: node.ready == "True")
+    return not_ready_first[:NODES_SHOWN_MAX]
+
+
+def _pods_by_node(history: History, until_s: float) -> dict[str, list[PodTile]]:
+    """Return the pods that exist at `until_s`. Unscheduled pods have the key `_NO_NODE`."""
+    node_and_state: dict[str, tuple[str, str]] = {}
     for event in history.events_of("pod"):
         if event.at_s > until_s:
             continue
-        name, change = event["pod"], event["change"]
-        node, state = pods.get(name, ("", "pending"))
+
+        pod = event["pod"]
+        change = event["change"]
         if change in {"deleted", "failed"}:
-            pods.pop(name, None)
-        elif change in {"evicting", "terminating"} or state == "terminating":
-            pods[name] = (event.get("node") or node, "terminating")
-        else:
-            pods[name] = (event.get("node") or node, "running" if change == "running" else state)
-    by_node: dict[str, list[tuple[str, str]]] = {}
-    for name, (node, state) in pods.items():
-        by_node.setdefault(node, []).append((name, state))
+            node_and_state.pop(pod, None)
+            continue
+
+        node, state = node_and_state.get(pod, (_NO_NODE, "pending"))
+        if change in {"evicting", "terminating"}:
+            state = "terminating"
+        elif change == "running" and state != "terminating":
+            state = "running"
+        node_and_state[pod] = (event.get("node") or node, state)
+
+    by_node: dict[str, list[PodTile]] = {}
+    for pod, (node, state) in node_and_state.items():
+        by_node.setdefault(node, []).append(PodTile(pod, state))
     return by_node

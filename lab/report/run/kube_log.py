@@ -1,20 +1,32 @@
-"""Shows Kubernetes' events: as rows of a log, and as marks on the nodes' strips."""
+"""Prepares Kubernetes' events for the report: as rows of a log, and marks on the nodes' strips."""
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from lab.core.formatting import short_node
-from lab.history.history import History
+from lab.history.history import Event, History
 from lab.report.run.chain import TimeAxis
 
 ROWS_MAX = 1000
 """This many rows add a quarter of a megabyte to the page. The page says if rows are missing."""
 MESSAGE_CHARACTERS_MAX = 160
 """A message is cut at this many characters, which fill two lines on a screen."""
+_MARKS_PER_PERCENT = 4
+"""Events within a quarter of a percent of the axis share a mark."""
+_ELLIPSIS = " ..."
 
 
 @dataclass(frozen=True, slots=True)
 class LogRow:
-    """A row shows one event, with its time from the axis' origin. `node` is the short name of its node, or empty if that is unknown."""
+    """Holds one Kubernetes event as the log shows it.
+
+    Args:
+        at_s: the time from the origin of the axis.
+        reason: Kubernetes' word for the event, such as "Unhealthy".
+        about: the object, such as "Pod app-00".
+        node: the short name of the object's node, or "" if that is unknown.
+        message: Kubernetes' text, shortened to one line.
+    """
 
     at_s: float
     reason: str
@@ -23,32 +35,53 @@ class LogRow:
     message: str
 
 
+class EventMark(NamedTuple):
+    """Marks one or more events on a node's strip. `x` is in percent."""
+
+    x: float
+    tooltip: str
+
+
 def event_rows(history: History, time: TimeAxis) -> list[LogRow]:
-    """Return the Kubernetes events of the run in order of time. A pod's event is assigned to the pod's last known node."""
-    node_of: dict[str, str] = {}
-    log = []
+    """Return the events on the axis, in order. A pod's event belongs to its last known node."""
+    node_by_pod: dict[str, str] = {}
+    rows = []
     for event in history.events:
         if event.kind == "pod" and event.get("node"):
-            node_of[event["pod"]] = event["node"]
+            node_by_pod[event["pod"]] = event["node"]
         elif event.kind == "kube_event" and time.begin_s <= event.at_s <= time.end_s:
-            kind, _, name = event["object"].partition("/")
-            node = name if kind == "Node" else node_of.get(name, "")
-            message = event["message"].replace("\n", " ")
-            short = message if len(message) <= MESSAGE_CHARACTERS_MAX else message[: MESSAGE_CHARACTERS_MAX - 4].rstrip() + " ..."
-            log.append(LogRow(round(event.at_s - time.origin_s, 4), event["reason"], f"{kind} {short_node(name)}", short_node(node), short))
-    return log
+            rows.append(_log_row(event, node_by_pod, time.origin_s))
+    return rows
 
 
-def event_marks_by_node(log: list[LogRow], time: TimeAxis) -> dict[str, list[tuple[float, str]]]:
-    """Return the position and text of the marks of each node. Events within a quarter of a percent share a mark."""
-    by_node: dict[str, dict[float, list[str]]] = {}
+def _log_row(event: Event, node_by_pod: dict[str, str], origin_s: float) -> LogRow:
+    kind, _, name = event["object"].partition("/")
+    node = name if kind == "Node" else node_by_pod.get(name, "")
+
+    message = event["message"].replace("\n", " ")
+    if len(message) > MESSAGE_CHARACTERS_MAX:
+        message = message[: MESSAGE_CHARACTERS_MAX - len(_ELLIPSIS)].rstrip() + _ELLIPSIS
+
+    at_s = round(event.at_s - origin_s, 4)
+    return LogRow(at_s, event["reason"], f"{kind} {short_node(name)}", short_node(node), message)
+
+
+def event_marks_by_node(log: list[LogRow], time: TimeAxis) -> dict[str, list[EventMark]]:
+    """Return the marks of each node that has events, from left to right."""
+    rows_by_node_and_x: dict[str, dict[float, list[LogRow]]] = {}
     for row in log:
         if row.node:
-            by_node.setdefault(row.node, {}).setdefault(round(4 * time.percent_at(time.origin_s + row.at_s)) / 4, []).append(
-                f"{row.reason} {row.about}"
-            )
-    return {node: [(x, _mark_tooltip(texts)) for x, texts in sorted(places.items())] for node, places in by_node.items()}
+            exact_x = time.percent_at(time.origin_s + row.at_s)
+            x = round(_MARKS_PER_PERCENT * exact_x) / _MARKS_PER_PERCENT
+            rows_by_x = rows_by_node_and_x.setdefault(row.node, {})
+            rows_by_x.setdefault(x, []).append(row)
+
+    marks = {}
+    for node, rows_by_x in rows_by_node_and_x.items():
+        marks[node] = [EventMark(x, _tooltip(rows_by_x[x])) for x in sorted(rows_by_x)]
+    return marks
 
 
-def _mark_tooltip(texts: list[str]) -> str:
-    return texts[0] if len(texts) == 1 else f"{texts[0]} and {len(texts) - 1} more"
+def _tooltip(rows: list[LogRow]) -> str:
+    first = f"{rows[0].reason} {rows[0].about}"
+    return first if len(rows) == 1 else f"{first} and {len(rows) - 1} more"

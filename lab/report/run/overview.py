@@ -1,13 +1,15 @@
-"""Lays out the overview: Kafka, CPU, nodes, pods, Consul, Vault, the balancer, requests and deploys on one time axis, with key figures.
+"""Lays out the overview, which shows a whole incident on one time axis.
 
-The report, the live page and `lab diff` all show it. A row is left out if the run did not measure its subject.
+Each subject, from Kafka to the deploys, has a row with a key figure and a curve or strips. A row is
+left out if the run did not measure its subject. The report, the live page and `lab diff` all draw
+the overview with `overview.html.j2`.
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
-from itertools import accumulate
+from itertools import pairwise
 from typing import Any
 
 from lab.checkers.incident_clock import KAFKA_RETURN, LAST_KAFKA_RETURN, IncidentClock
@@ -22,7 +24,14 @@ from lab.checkers.links.vault_down import outage_periods_s
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import Series, attempted_samples, by_target, peak_value, present_values, samples_after_steady
+from lab.checkers.series import (
+    Series,
+    attempted_samples,
+    by_target,
+    peak_value,
+    present_values,
+    samples_after_steady,
+)
 from lab.checkers.system_cpu import least_cpu_shares
 from lab.core.formatting import NBSP, number, offset, short_node
 from lab.experiments.limits import Limit
@@ -30,28 +39,48 @@ from lab.history.history import History, Sample
 from lab.history.pod_changes import is_eviction
 from lab.report.key_figures import KeyFigures
 from lab.report.run.chain import TimeAxis, shaded_periods
-from lab.report.run.curves import Curve, latency_curve, linear_curve
+from lab.report.run.curves import Curve, Threshold, latency_curve, linear_curve
 from lab.report.run.failover import find_failovers
 from lab.report.run.limit_curve import limit_curve
+from lab.report.run.link_numbers import (
+    BALANCER_LINK,
+    CONSUL_LINK,
+    EVICTIONS_LINK,
+    FLOOD_LINK,
+    LOST_NODES_LINK,
+    STARVED_LINK,
+    VAULT_LINK,
+)
 from lab.report.run.serving_pods import count_serving_pods
-from lab.report.run.strips import Period, Strip, StripPart, moment_parts, period_parts, sampled_periods
+from lab.report.run.strips import (
+    Period,
+    State,
+    Strip,
+    StripPart,
+    moment_parts,
+    period_parts,
+    sampled_periods,
+)
 
 NODE_STRIPS_MAX = 12
-"""The strips of this many nodes fit on the first screen. A larger cluster gets a curve of the nodes that are not Ready."""
+"""The strips of this many nodes fit on the first screen. A larger cluster gets a curve."""
 CROSS_WIDTH_PERCENT = 1.6
 """Failed deploys that are closer than this share one cross, with their number."""
 REQUEST_BARS = 100
 """The axis is divided into this many bars of requests, which leaves each 3 pixels on a phone."""
 
+_SEALED = State("warning", "an instance sealed")
+_UP = State("up", "up")
+
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A row shows one subject. `figure` is its key figure, which `note` explains, and `is_bad` says that its link fired."""
+    """Shows one subject. `note` explains the key `figure`, which is red if `is_bad`."""
 
     name: str
     title: str
-    figure: str
-    is_bad: bool
+    figure: str = ""
+    is_bad: bool = False
     note: str = ""
     strips: list[Strip] = field(default_factory=list)
     curve: Curve | None = None
@@ -68,7 +97,7 @@ class Overview:
         clock: names the zero of the axis.
         time: the axis.
         until_s: the end of the run, or the present time of a run in progress.
-        backlog_scale_bytes: the backlog's scale reaches at least this far, so that two runs can share it.
+        backlog_scale_bytes: the least top of the backlog's scale, so that two runs can share it.
         limits: the results of the experiment's limits, once the run is judged.
     """
 
@@ -99,19 +128,289 @@ class Overview:
         return [row for row in rows if row]
 
     @cached_property
+    def limit_rows(self) -> list[Row]:
+        """Return a row for each judged limit."""
+        declared = self.history.header["experiment"].get("limits", ())
+        rows = []
+        for fields, result in zip(declared, self.limits, strict=False):
+            limit = Limit.model_validate(fields)
+            curve = limit_curve(limit, result, self.history, self._times, self.time)
+            row = Row("limit", f"Limit: {limit.name}", result.summary, result.status == "broken")
+            rows.append(replace(row, note=limit.describe_bounds(), curve=curve))
+        return rows
+
+    @cached_property
     def periods(self) -> dict[str, list[dict[str, Any]]]:
-        """Return the periods of the faults, the actions and a synthetic log burst, by label. The backlog's curve shows any other flood."""
+        """Return the periods of the faults, the actions and a synthetic log burst, by label."""
         has_burst = self.history.first_event("locust", profile="flood") is not None
         by_label = defaultdict(list)
         for period in shaded_periods(self.history, self._times, self.time):
+            # The backlog's curve shows any other flood.
             if period["width"] > 0 and (has_burst or period["kind"] != "flood"):
                 by_label[period["label"]].append(period)
         return dict(by_label)
 
     @property
+    def tones(self) -> set[str]:
+        """Return the tones that the rows' strips use, for the legend."""
+        strips = [strip for row in self.rows for strip in row.strips]
+        return {part.tone for strip in strips for part in strip.parts}
+
+    @property
     def counts_from_kafkas_return(self) -> bool:
         """Return whether Kafka has returned at the zero of the axis."""
-        return self.clock.event in {KAFKA_RETURN, LAST_KAFKA_RETURN} and self.until_s >= self.clock.zero_s
+        is_zero_a_return = self.clock.event in {KAFKA_RETURN, LAST_KAFKA_RETURN}
+        return is_zero_a_return and self.until_s >= self.clock.zero_s
+
+    def _failover_rows(self) -> list[Row]:
+        rows = []
+        for failover in find_failovers(self.history, self.until_s):
+            row = Row("failover", failover.title, failover.figure, not failover.is_complete)
+            rows.append(replace(row, note=failover.note, strips=[self._strip(failover.periods)]))
+        return rows
+
+    def _logs_row(self) -> Row | None:
+        answers = attempted_samples(self.history, "kafka_answer_ms")
+        backlog = self._on_axis(total_backlog(self.history))
+        if not answers and not backlog:
+            return None
+
+        row = Row("logs", "Kafka and the log backlog", is_bad=self._has_fired(FLOOD_LINK))
+        if answers:
+            periods = sampled_periods(answers, _kafka_state, self.until_s)
+            row = replace(row, strips=[self._strip(periods, "Kafka")])
+        if backlog:
+            # The scale reaches the threshold, so that a calm run's noise looks like no flood.
+            bound_bytes = self._evidence(FLOOD_LINK, "backlog_bound_bytes") or 0
+            top_bytes = max(peak_value(backlog) or 0, bound_bytes, self.backlog_scale_bytes)
+            row = replace(row, curve=linear_curve(backlog, self.time, "flood", "B", top_bytes))
+
+        peak_bytes = self._figures.backlog_bytes_max
+        if peak_bytes is None:
+            return row
+        return replace(row, figure=number(peak_bytes, "B"), note="peak of the backlog")
+
+    def _cpu_row(self) -> Row | None:
+        shares = self._on_axis(least_cpu_shares(self.history, self._times))
+        if not shares:
+            return None
+        curve = linear_curve(shares, self.time, "good", "share", top=1)
+        row = Row("cpu", "CPU of kubelet and runtime", curve=curve)
+
+        starved = self._result(STARVED_LINK)
+        if starved and starved.status == "quiet":
+            return replace(row, figure="not starved")
+        if not starved or starved.status != "fired" or not self._times:
+            return row
+
+        kept = kept_cpu_share(starved, self._times)
+        if kept is not None:
+            return replace(row, figure=f"{number(kept, 'share')} of the usual", is_bad=True)
+        if "blocked" in starved.evidence:
+            return replace(row, figure="blocked, not starved")
+        return replace(row, figure="ran short", is_bad=True)
+
+    def _nodes_row(self) -> Row | None:
+        by_node = ready_intervals(self.history, self.until_s)
+        if not by_node:
+            return None
+
+        lost = self._figures.nodes_lost
+        injected = self._evidence(LOST_NODES_LINK, "injected_nodes")
+        figure = _describe_lost_nodes(lost, besides_injected=bool(injected))
+        row = Row("nodes", "Nodes", figure, self._has_fired(LOST_NODES_LINK))
+
+        notes = []
+        if injected:
+            notes.append(f"besides the {len(injected)} that the fault took down")
+        evictions = self._result(EVICTIONS_LINK)
+        describe = LINKS[EVICTIONS_LINK].describe
+        if evictions and evictions.status == "fired" and self._times and describe:
+            notes.append(describe(evictions, self._times))
+
+        if len(by_node) <= NODE_STRIPS_MAX:
+            return replace(row, note="; ".join(notes), strips=self._node_strips(by_node))
+
+        counts = self._not_ready_counts(by_node)
+        if lost:
+            notes.insert(0, f"up to {peak_value(counts):,.0f} at once")
+        title = f"Nodes NotReady, of {len(by_node):,}"
+        curve = linear_curve(counts, self.time, "bad", "", top=len(by_node))
+        return replace(row, title=title, note="; ".join(notes), curve=curve)
+
+    def _node_strips(self, by_node: dict[str, list[ReadyInterval]]) -> list[Strip]:
+        """Return a strip for each node, with a dot at the first eviction of each of its pods."""
+        evicted_s: dict[str, dict[str, float]] = defaultdict(dict)
+        for event in self.history.events_of("pod"):
+            if is_eviction(event) and event.at_s <= self.until_s:
+                evicted_s[event.get("node") or ""].setdefault(event["pod"], event.at_s)
+
+        strips = []
+        evicted = State("evicted", "pods evicted")
+        for node in sorted(by_node, key=_node_order):
+            parts = period_parts(map(_node_period, by_node[node]), self.time)
+            parts += moment_parts(evicted_s[node].values(), evicted, self.time)
+            strips.append(Strip(short_node(node), parts))
+        return strips
+
+    def _not_ready_counts(self, by_node: dict[str, list[ReadyInterval]]) -> list[Sample]:
+        """Return the number of nodes that are not Ready, as the corners of a step curve."""
+        change_at: Counter[float] = Counter({self.time.begin_s: 0})
+        for intervals in by_node.values():
+            for interval in intervals:
+                if interval.ready != "True":
+                    change_at[max(interval.begin_s, self.time.begin_s)] += 1
+                    change_at[max(interval.end_s, self.time.begin_s)] -= 1
+
+        corners = []
+        count = 0
+        for begin_s, end_s in pairwise(sorted({*change_at, self.until_s})):
+            count += change_at[begin_s]
+            corners += [Sample(begin_s, count), Sample(end_s, count)]
+        return corners
+
+    def _pods_row(self) -> Row | None:
+        serving = count_serving_pods(self.history)
+        steady = self._evidence(EVICTIONS_LINK, "pods")
+        if (peak_value(serving) or 0) < (steady or 1):
+            return None  # A large simulated run has no events for most of its pods.
+
+        least = None
+        if self._times:
+            least = min(present_values(samples_after_steady(serving, self._times)), default=None)
+        row = Row("serving", "Pods that serve")
+        return self._with_counts(row, serving, steady, least, LOST_NODES_LINK)
+
+    def _backends_row(self) -> Row | None:
+        backends = self.history.samples("lb_backends_live")
+        steady = self._evidence(BALANCER_LINK, "backends_steady")
+        least = self._evidence(BALANCER_LINK, "backends_least_after")
+        row = Row("backends", "Balancer's healthy backends")
+        return self._with_counts(row, backends, steady, least, BALANCER_LINK)
+
+    def _with_counts(
+        self, row: Row, counts: Series, steady: float | None, least: float | None, link: int
+    ) -> Row | None:
+        """Fill a row with a count that should not fall. It is red if it fell and `link` fired."""
+        counts = self._on_axis(counts)
+        most = peak_value(counts)
+        if most is None:
+            return None
+
+        row = replace(row, curve=linear_curve(counts, self.time, "good", "", top=most))
+        if steady is None or least is None:
+            return row
+        if least < steady:
+            figure = f"fell from {steady:,.0f} to {least:,.0f}"
+            return replace(row, figure=figure, is_bad=self._has_fired(link))
+        return replace(row, figure=f"never below {steady:,.0f}")
+
+    def _consul_row(self) -> Row | None:
+        if not self.history.targets("agent_read_ms") and not self.history.targets("consul_read_ms"):
+            return None
+
+        threshold = None
+        if threshold_ms := self._figures.consul_ms_p99_threshold:
+            threshold = Threshold(threshold_ms, f"threshold {number(threshold_ms, 'ms')}")
+        steady_ms = self._figures.consul_ms_p99_steady
+        p99s = self._on_axis(slowest_p99(self.history, self._times))
+        curve = latency_curve(p99s, self.time, threshold, steady_ms)
+        row = Row("consul", "Consul's read p99", curve=curve)
+
+        peak_ms = self._figures.consul_ms_p99_peak
+        if peak_ms is None:
+            return row
+        figure = f"{number(steady_ms, 'answer ms')} → {number(peak_ms, 'answer ms')}"
+        note = "steady state → peak"
+        if failed_share := self._figures.consul_failed_share_peak:
+            note += f"; up to {number(failed_share, 'share')} errors"
+        return replace(row, figure=figure, is_bad=self._has_fired(CONSUL_LINK), note=note)
+
+    def _vault_row(self) -> Row | None:
+        checks = self.history.samples("vault_health_code")
+        if not checks:
+            return None
+
+        if self._figures.vault_outage_s is None:
+            # Without a judgement, only a check that was answered shows that Vault was up.
+            checks = [check for check in checks if check.value is not None]
+        periods = sampled_periods(checks, lambda _: _UP, self.until_s)
+        for samples in by_target(self.history.samples("vault_sealed")).values():
+            states = sampled_periods(samples, _seal_state, self.until_s)
+            periods += [period for period in states if period.state == _SEALED]
+        if self._times:
+            for begin_s, end_s in outage_periods_s(self.history, self._times):
+                periods.append(Period(begin_s, end_s, State("down", "down")))
+
+        is_bad = self._has_fired(VAULT_LINK)
+        return Row("vault", "Vault", self._vault_figure(), is_bad, strips=[self._strip(periods)])
+
+    def _vault_figure(self) -> str:
+        outage_s = self._figures.vault_outage_s
+        if outage_s and self._evidence(VAULT_LINK, "down_at_end"):
+            return f"down for at least {outage_s:.0f}{NBSP}s"
+        if outage_s:
+            return f"down for {outage_s:.0f}{NBSP}s"
+        if self._has_fired(VAULT_LINK):
+            return "an instance sealed"
+        return "" if outage_s is None else "no outage"
+
+    def _requests_row(self) -> Row | None:
+        requests = self._on_axis(self.history.samples("requests_failed_ratio"))
+        if not requests:
+            # The users' requests are recorded only when a run ends.
+            return self._probe_requests_row()
+
+        failed = self._figures.requests_failed
+        figure = _failed_of(failed, self._figures.requests)
+        # The bars show only failures, so slow answers would otherwise look healthy.
+        note = f"p99 {self._figures.describe_users_p99()}" if failed == 0 else ""
+        bars = self._failure_bars(requests)
+        return Row("requests", "Users' requests", figure, bool(failed), note, [bars])
+
+    def _probe_requests_row(self) -> Row | None:
+        answers = self._on_axis(attempted_samples(self.history, "lb_answer_ms"))
+        if not answers:
+            return None
+
+        requests = [Sample(answer.at_s, answer.value is None) for answer in answers]
+        failed = _count_failed(requests)
+        figure = _failed_of(failed, len(requests))
+        bars = self._failure_bars(requests)
+        return Row("requests", "Probe's requests", figure, bool(failed), strips=[bars])
+
+    def _failure_bars(self, requests: Series) -> Strip:
+        """Return a strip with bars for the share of requests that failed, which have value 1."""
+        width = 100 / REQUEST_BARS
+        requests_by_x = defaultdict(list)
+        for request in requests:
+            x = self.time.percent_at(request.at_s) // width * width
+            requests_by_x[min(x, 100 - width)].append(request)
+
+        background = sampled_periods(requests, lambda _: State("up", "requests"), self.until_s)
+        parts = period_parts(background, self.time)
+        for x, sent in requests_by_x.items():
+            if failed := _count_failed(sent):
+                when = offset(sent[0].at_s - self.time.origin_s)
+                tooltip = f"{_failed_of(failed, len(sent))} at {when}"
+                height = round(100 * failed / len(sent), 1)
+                parts.append(StripPart("down", tooltip, x, width, height))
+        return Strip("", parts)
+
+    def _deploys_row(self) -> Row | None:
+        deploys = self._on_axis(started_deploys(self.history))
+        if not deploys:
+            return None
+
+        successes_s = [deploy.at_s for deploy in deploys if deploy.value is not None]
+        failures_s = [deploy.at_s for deploy in deploys if deploy.value is None]
+        parts = moment_parts(successes_s, State("succeeded", "deploys succeeded"), self.time)
+        cross = State("failed", "deploys failed")
+        parts += moment_parts(failures_s, cross, self.time, CROSS_WIDTH_PERCENT)
+
+        failed = self._figures.deploys_failed
+        figure = _failed_of(failed, self._figures.deploys)
+        return Row("deploys", "Deploys", figure, bool(failed), strips=[Strip("", parts)])
 
     @cached_property
     def _times(self) -> RunTimes | None:
@@ -121,196 +420,54 @@ class Overview:
     def _figures(self) -> KeyFigures:
         return KeyFigures.from_links(self.links, self.requests)
 
-    def _fired(self, link: int) -> LinkResult | None:
-        return next((result for result in self.links if result.link == link and result.status == "fired"), None)
+    def _result(self, link: int) -> LinkResult | None:
+        return next((result for result in self.links if result.link == link), None)
+
+    def _has_fired(self, link: int) -> bool:
+        result = self._result(link)
+        return result is not None and result.status == "fired"
 
     def _evidence(self, link: int, name: str) -> Any:
-        return next((result.evidence.get(name) for result in self.links if result.link == link), None)
+        result = self._result(link)
+        return result.evidence.get(name) if result else None
 
-    def _shown(self, samples: Series) -> list[Sample]:
+    def _on_axis(self, samples: Series) -> list[Sample]:
         return [sample for sample in samples if self.time.begin_s <= sample.at_s <= self.until_s]
 
-    @cached_property
-    def limit_rows(self) -> list[Row]:
-        """Return a row for each judged limit."""
-        rows = []
-        for fields, result in zip(self.history.header["experiment"].get("limits", ()), self.limits, strict=False):
-            limit = Limit.model_validate(fields)
-            curve = limit_curve(limit, result, self.history, self._times, self.time)
-            rows.append(
-                Row("limit", f"Limit: {limit.name}", result.summary, result.status == "broken", limit.describe_bounds(), curve=curve)
-            )
-        return rows
+    def _strip(self, periods: Sequence[Period], label: str = "") -> Strip:
+        return Strip(label, period_parts(periods, self.time))
 
-    def _failover_rows(self) -> list[Row]:
-        return [
-            Row("failover", one.title, one.figure, not one.is_complete, one.note, [Strip("", period_parts(one.periods, self.time))])
-            for one in find_failovers(self.history, self.until_s)
-        ]
 
-    def _logs_row(self) -> Row | None:
-        answers, backlog = attempted_samples(self.history, "kafka_answer_ms"), self._shown(total_backlog(self.history))
-        if not answers and not backlog:
-            return None
-        states = sampled_periods(answers, lambda ms: ("down", "no answer") if ms is None else ("up", "answering"), self.until_s)
-        # The scale reaches the link's threshold, so that the noise of a calm run does not look like a flood.
-        top_bytes = max(peak_value(backlog) or 0, self._evidence(1, "backlog_bound_bytes") or 0, self.backlog_scale_bytes)
-        peak_bytes = self._figures.backlog_bytes_max
-        return Row(
-            "logs",
-            "Kafka and the log backlog",
-            "" if peak_bytes is None else number(peak_bytes, "B"),
-            self._fired(1) is not None,
-            "" if peak_bytes is None else "peak of the backlog",
-            [Strip("Kafka", period_parts(states, self.time))] if answers else [],
-            linear_curve(backlog, self.time, "flood", "B", top_bytes) if backlog else None,
-        )
+def _kafka_state(answer_ms: float | None) -> State:
+    return State("down", "no answer") if answer_ms is None else State("up", "answering")
 
-    def _cpu_row(self) -> Row | None:
-        if not (shares := self._shown(least_cpu_shares(self.history, self._times))):
-            return None
-        title, curve = "CPU of kubelet and runtime", linear_curve(shares, self.time, "good", "share", 1)
-        if not (starved := self._fired(2)) or not self._times:
-            is_quiet = any((result.link, result.status) == (2, "quiet") for result in self.links)
-            return Row("cpu", title, "not starved" if is_quiet else "", is_bad=False, curve=curve)
-        if (kept := kept_cpu_share(starved, self._times)) is not None:
-            return Row("cpu", title, f"{number(kept, 'share')} of the usual", is_bad=True, curve=curve)
-        is_blocked = "blocked" in starved.evidence
-        return Row("cpu", title, "blocked, not starved" if is_blocked else "ran short", is_bad=not is_blocked, curve=curve)
 
-    def _pods_row(self) -> Row | None:
-        serving, steady = count_serving_pods(self.history), self._evidence(4, "pods")
-        if (peak_value(serving) or 0) < (steady or 1):  # A large simulated run has no events for most of its pods.
-            return None
-        least = min(present_values(samples_after_steady(serving, self._times)), default=None) if self._times else None
-        return self._count_row("serving", "Pods that serve", serving, (steady, least), link=3)
-
-    def _nodes_row(self) -> Row | None:
-        if not (by_node := ready_intervals(self.history, self.until_s)):
-            return None
-        lost, injected = self._figures.nodes_lost, self._evidence(3, "injected_nodes")
-        figure = "" if lost is None else f"{lost:,} more NotReady" if injected else f"{lost:,} became NotReady" if lost else "all Ready"
-        notes = [f"besides the {len(injected)} that the fault took down"] if injected else []
-        if (evictions := self._fired(4)) and self._times and (describe := LINKS[4].describe):
-            notes.append(describe(evictions, self._times))
-        note, is_bad = "; ".join(notes), self._fired(3) is not None
-        if len(by_node) > NODE_STRIPS_MAX:
-            counts = self._not_ready_counts(by_node)
-            curve = linear_curve(counts, self.time, "bad", "", len(by_node))
-            note = "; ".join([f"up to {peak_value(counts):,.0f} at once", *notes]) if lost else note
-            return Row("nodes", f"Nodes NotReady, of {len(by_node):,}", figure, is_bad, note, curve=curve)
-        evicted_s: dict[str, dict[str, float]] = defaultdict(dict)
-        for event in filter(is_eviction, self.history.events_of("pod")):
-            if event.at_s <= self.until_s:
-                evicted_s[event.get("node") or ""].setdefault(event["pod"], event.at_s)
-        strips = [
-            Strip(
-                short_node(node),
-                [
-                    *period_parts(map(_node_period, by_node[node]), self.time),
-                    *moment_parts(evicted_s[node].values(), ("evicted", "pods evicted"), self.time),
-                ],
-            )
-            for node in sorted(by_node, key=lambda node: ("neighbour" in node, node.rstrip("0123456789"), len(node), node))
-        ]
-        return Row("nodes", "Nodes", figure, is_bad, note, strips)
-
-    def _not_ready_counts(self, by_node: dict[str, list[ReadyInterval]]) -> list[Sample]:
-        """Return the number of nodes that are not Ready, as the corners of a step curve."""
-        changes: Counter[float] = Counter({self.time.begin_s: 0})
-        for interval in (interval for intervals in by_node.values() for interval in intervals if interval.ready != "True"):
-            changes[max(interval.begin_s, self.time.begin_s)] += 1
-            changes[max(interval.end_s, self.time.begin_s)] -= 1
-        moments_s = sorted({*changes, self.until_s})
-        counts = accumulate(changes[at_s] for at_s in moments_s)
-        return [Sample(at_s, count) for *ends_s, count in zip(moments_s, moments_s[1:], counts, strict=False) for at_s in ends_s]
-
-    def _consul_row(self) -> Row | None:
-        if not self.history.targets("agent_read_ms") and not self.history.targets("consul_read_ms"):
-            return None
-        figures, p99 = self._figures, self._shown(slowest_p99(self.history, self._times))
-        threshold_ms = figures.consul_ms_p99_threshold
-        threshold = (threshold_ms, f"threshold {number(threshold_ms, 'ms')}") if threshold_ms else None
-        curve = latency_curve(p99, self.time, threshold, figures.consul_ms_p99_steady)
-        if figures.consul_ms_p99_peak is None:
-            return Row("consul", "Consul's read p99", "", is_bad=False, curve=curve)
-        figure = " → ".join(number(p99_ms, "answer ms") for p99_ms in (figures.consul_ms_p99_steady, figures.consul_ms_p99_peak))
-        failed = f"; up to {number(share, 'share')} errors" if (share := figures.consul_failed_share_peak) else ""
-        return Row("consul", "Consul's read p99", figure, self._fired(6) is not None, f"steady state → peak{failed}", curve=curve)
-
-    def _vault_row(self) -> Row | None:
-        if not (checks := self.history.samples("vault_health_code")):
-            return None
-        outage_s, has_fired = self._figures.vault_outage_s, self._fired(7) is not None
-        # Without a judgement, only a check that was answered shows that Vault was up.
-        answered = checks if outage_s is not None else [check for check in checks if check.value is not None]
-        periods = sampled_periods(answered, lambda _: ("up", "up"), self.until_s)
-        for samples in by_target(self.history.samples("vault_sealed")).values():
-            sealed = sampled_periods(samples, lambda is_sealed: ("warning" if is_sealed else "", "an instance sealed"), self.until_s)
-            periods += [period for period in sealed if period[2][0]]
-        if self._times:
-            periods += [(begin_s, end_s, ("down", "down")) for begin_s, end_s in outage_periods_s(self.history, self._times)]
-        calm = "an instance sealed" if has_fired else "" if outage_s is None else "no outage"
-        figure = f"down for {'at least ' if self._evidence(7, 'down_at_end') else ''}{outage_s:.0f}{NBSP}s" if outage_s else calm
-        return Row("vault", "Vault", figure, has_fired, strips=[Strip("", period_parts(periods, self.time))])
-
-    def _backends_row(self) -> Row | None:
-        counts = (self._evidence(8, "backends_steady"), self._evidence(8, "backends_least_after"))
-        return self._count_row("backends", "Balancer's healthy backends", self.history.samples("lb_backends_live"), counts, link=8)
-
-    def _count_row(self, name: str, title: str, samples: Series, steady_and_least: tuple[Any, Any], link: int) -> Row | None:
-        """Return the row of a count that should not fall. It is red if it did, and `link` fired."""
-        if (most := peak_value(self._shown(samples))) is None:
-            return None
-        (steady, least), curve = steady_and_least, linear_curve(self._shown(samples), self.time, "good", "", most)
-        if steady is None or least is None:
-            return Row(name, title, "", is_bad=False, curve=curve)
-        figure = f"fell from {steady:,.0f} to {least:,.0f}" if least < steady else f"never below {steady:,.0f}"
-        return Row(name, title, figure, least < steady and self._fired(link) is not None, curve=curve)
-
-    def _requests_row(self) -> Row | None:
-        """Show the users' requests. They are recorded when a run ends, so until then the row shows those of the balancer's probe."""
-        if requests := self._shown(self.history.samples("requests_failed_ratio")):
-            failed, figure = self._figures.requests_failed, _failed_of(self._figures.requests_failed, self._figures.requests)
-            # The bars show only failures, so slow answers would otherwise look healthy.
-            note = f"p99 {self._figures.describe_users_p99()}" if failed == 0 else ""
-            strips = [self._failure_bars(requests)]
-            return Row("requests", "Users' requests", figure, bool(failed), note, strips)
-        probes = [Sample(probe.at_s, probe.value is None) for probe in self._shown(attempted_samples(self.history, "lb_answer_ms"))]
-        if not probes:
-            return None
-        failed = sum(bool(probe.value) for probe in probes)
-        return Row("requests", "Probe's requests", _failed_of(failed, len(probes)), bool(failed), strips=[self._failure_bars(probes)])
-
-    def _failure_bars(self, requests: Series) -> Strip:
-        """Return a strip with a bar for the share of the requests that failed. The value of a failed request is 1."""
-        width = 100 / REQUEST_BARS
-        bars = defaultdict(list)
-        for request in requests:
-            bars[min(self.time.percent_at(request.at_s) // width * width, 100 - width)].append(request)
-        parts = period_parts(sampled_periods(requests, lambda _: ("up", "requests"), self.until_s), self.time)
-        for x, sent in bars.items():
-            if failed := sum(bool(request.value) for request in sent):
-                tooltip = f"{_failed_of(failed, len(sent))} at {offset(sent[0].at_s - self.time.origin_s)}"
-                parts.append(StripPart("down", tooltip, x, width, round(100 * failed / len(sent), 1)))
-        return Strip("", parts)
-
-    def _deploys_row(self) -> Row | None:
-        if not (deploys := self._shown(started_deploys(self.history))):
-            return None
-        parts = [
-            *moment_parts((deploy.at_s for deploy in deploys if deploy.value is not None), ("succeeded", "deploys succeeded"), self.time),
-            *moment_parts(
-                (deploy.at_s for deploy in deploys if deploy.value is None), ("failed", "deploys failed"), self.time, CROSS_WIDTH_PERCENT
-            ),
-        ]
-        figure = _failed_of(self._figures.deploys_failed, self._figures.deploys)
-        return Row("deploys", "Deploys", figure, bool(self._figures.deploys_failed), strips=[Strip("", parts)])
+def _seal_state(is_sealed: float | None) -> State:
+    return _SEALED if is_sealed else _UP
 
 
 def _node_period(interval: ReadyInterval) -> Period:
-    name = {"True": "Ready", "False": "NotReady"}.get(interval.ready, "NotReady (no heartbeat)")
-    return interval.begin_s, interval.end_s, ("up" if interval.ready == "True" else "down", name)
+    if interval.ready == "True":
+        return Period(interval.begin_s, interval.end_s, State("up", "Ready"))
+    name = "NotReady" if interval.ready == "False" else "NotReady (no heartbeat)"
+    return Period(interval.begin_s, interval.end_s, State("down", name))
+
+
+def _node_order(node: str) -> tuple[bool, str, int, str]:
+    """Sort a second cluster's nodes last, and worker10 after worker9."""
+    return "neighbour" in node, node.rstrip("0123456789"), len(node), node
+
+
+def _describe_lost_nodes(lost: int | None, *, besides_injected: bool) -> str:
+    if lost is None:
+        return ""
+    if besides_injected:
+        return f"{lost:,} more NotReady"
+    return f"{lost:,} became NotReady" if lost else "all Ready"
+
+
+def _count_failed(requests: Series) -> int:
+    return sum(bool(request.value) for request in requests)
 
 
 def _failed_of(failed: int | None, total: int | None) -> str:

@@ -1,10 +1,15 @@
-"""Tells which pods moved where after each loss of a node, in order of time. The order alone proves no cause."""
+"""Tells in sentences which pods moved where after each loss of a node.
+
+Kubernetes evicts the pods of a lost node, and gives their *replacements* to other nodes, which may
+then be lost too. The sentences only give the order of these events, because the order alone proves
+no cause. `pod_moves_figure` draws the same moves.
+"""
 
 import math
 from collections import Counter
 from collections.abc import Sequence
 
-from lab.checkers.node_losses import NodeLoss
+from lab.checkers.node_losses import NodeLoss, Replacement
 from lab.core.formatting import NBSP, join_with_and, offset, pluralize, short_node
 
 LOSSES_DESCRIBED_MAX = 8
@@ -12,68 +17,137 @@ LOSSES_DESCRIBED_MAX = 8
 
 
 def describe_losses(losses: Sequence[NodeLoss], origin_s: float) -> list[str]:
-    """Return one line for each loss, with what happened to the node's pods. Times count from `origin_s`."""
-    untracked = (pod.created_at_s for loss in losses for pod in loss.replacements if not pod.node and not pod.was_unschedulable)
-    complete_until_s = min(untracked, default=math.inf)
+    """Return a line on each loss and on the lost node's pods. Times count from `origin_s`."""
+    untracked_since_s = _first_untracked_pod_s(losses)
     lines = [
-        f"{_describe_loss(loss, origin_s, complete_until_s)} {_describe_evictions(loss, origin_s)}"
+        f"{_describe_loss(loss, origin_s, untracked_since_s)} {_describe_evictions(loss, origin_s)}"
         for loss in losses[:LOSSES_DESCRIBED_MAX]
     ]
-    if later := losses[LOSSES_DESCRIBED_MAX:]:
-        lines.append(f"From {offset(later[0].at_s - origin_s)} on, a node was lost {pluralize(len(later), 'more time')}.")
+
+    later = losses[LOSSES_DESCRIBED_MAX:]
+    if later:
+        since = offset(later[0].at_s - origin_s)
+        lines.append(f"From {since} on, a node was lost {pluralize(len(later), 'more time')}.")
     return lines
 
 
-def summarize_injected_loss(losses: Sequence[NodeLoss]) -> str:
-    """Say in brief, without a full stop, what followed the loss of the injected nodes. At least one of `losses` must be injected."""
-    injected = [loss for loss in losses if loss.is_injected and not loss.is_repeat]
-    others = [loss for loss in losses if not loss.is_injected and not loss.is_repeat]
-    lost = f"{short_node(injected[0].node)} was" if len(injected) == 1 else f"{len(injected):,} nodes were"
-    replacements = [replacement for loss in injected for replacement in loss.replacements]
-    nodes = [replacement.node for replacement in replacements if replacement.node]
-    moved = [f"{pluralize(len(nodes), 'pod')} moved to {pluralize(len(set(nodes)), 'node')}"] if nodes else []
-    if pending := sum(replacement.was_unschedulable and not replacement.node for replacement in replacements):
-        moved.append(f"{pluralize(pending, 'pod')} stayed Pending")
-    evicted = sum(len(loss.evicted_at_s) for loss in injected)
-    unmoved = "no evicted pod was seen on another node" if evicted else "no pod was evicted"
-    opening = f"After {lost} lost, {join_with_and(moved) or unmoved}"
-    if not others:
-        return f"{opening}; the other nodes stayed Ready"
-    lag_s, given = others[0].at_s - injected[0].at_s, pluralize(len(others[0].received), "pod") if others[0].received else "no pod"
-    when = f"{_format_time(abs(lag_s))} {'later' if lag_s >= 0 else 'earlier'}"
-    more = f", and {pluralize(len(others) - 1, 'more node')} followed" if len(others) > 1 else ""
-    return f"{opening}; {short_node(others[0].node)}, which had been given {given}, was lost {when}{more}"
+def _first_untracked_pod_s(losses: Sequence[NodeLoss]) -> float:
+    """Return when the first replacement was created whose fate the history does not show."""
+    unplaced = [pod for pod in _replacements(losses) if not pod.node]
+    return min(
+        (pod.created_at_s for pod in unplaced if not pod.was_unschedulable), default=math.inf
+    )
 
 
-def _describe_loss(loss: NodeLoss, origin_s: float, complete_until_s: float) -> str:
-    """Say when a node was lost and what it had been given. After `complete_until_s`, the history may lack some of its pods."""
-    opening = f"At {offset(loss.at_s - origin_s)}, {short_node(loss.node)} was lost{' again' if loss.is_repeat else ''}"
+def _describe_loss(loss: NodeLoss, origin_s: float, untracked_since_s: float) -> str:
+    """Say when a node was lost, and which replacements it had been given before."""
+    lost = f"At {offset(loss.at_s - origin_s)}, {short_node(loss.node)} was lost"
+    if loss.is_repeat:
+        lost += " again"
+
     if loss.is_injected:
-        return f"{opening}; that was the fault."
-    if not loss.received and loss.at_s > complete_until_s:
-        return f"{opening}."
-    if not loss.received:
-        return f"{opening}; it had been given no replacement pod{' since its return' if loss.is_repeat else ''}."
-    lag_s = loss.at_s - max(replacement.scheduled_at_s for replacement in loss.received)
-    given = "a replacement pod" if len(loss.received) == 1 else f"the last of {len(loss.received):,} replacement pods"
-    return f"{opening}, {_format_time(lag_s)} after it had been given {given}."
+        return f"{lost}; that was the fault."
+
+    if loss.received:
+        lag = _seconds(loss.at_s - max(pod.scheduled_at_s for pod in loss.received))
+        count = len(loss.received)
+        pods = "a replacement pod" if count == 1 else f"the last of {count:,} replacement pods"
+        return f"{lost}, {lag} after it had been given {pods}."
+
+    if loss.at_s > untracked_since_s:
+        # The node may have been given pods that the history lacks.
+        return f"{lost}."
+    if loss.is_repeat:
+        return f"{lost}; it had been given no replacement pod since its return."
+    return f"{lost}; it had been given no replacement pod."
 
 
 def _describe_evictions(loss: NodeLoss, origin_s: float) -> str:
-    if not (count := len(loss.evicted_at_s)):
+    count = len(loss.evicted_at_s)
+    if not count:
         return "None of its pods was evicted."
-    evicted = f"At {offset(loss.evicted_at_s[0] - origin_s)}, {count:,} of its pods {'was' if count == 1 else 'were'} evicted"
-    by_node = Counter(short_node(pod.node) + (" (already lost)" if pod.went_to_lost_node else "") for pod in loss.replacements if pod.node)
-    places = [f"{pods:,} to {node}" for node, pods in sorted(by_node.items())]
-    pending = sum(replacement.was_unschedulable and not replacement.node for replacement in loss.replacements)
-    unseen = len(loss.replacements) - by_node.total() - pending
-    fates = [
-        *([f"scheduled {join_with_and(places)}"] if places else []),
-        *([f"{pending:,} left Pending"] if pending else []),
-        *([f"{unseen:,} not seen on a node"] if unseen else []),
-    ]
-    return f"{evicted}. Replacements: {'; '.join(fates)}." if fates else f"{evicted}."
+
+    when = offset(loss.evicted_at_s[0] - origin_s)
+    were = "was" if count == 1 else "were"
+    evicted = f"At {when}, {count:,} of its pods {were} evicted."
+
+    fates = _describe_fates(loss.replacements)
+    return f"{evicted} Replacements: {'; '.join(fates)}." if fates else evicted
 
 
-def _format_time(time_s: float) -> str:
-    return f"{time_s:.0f}{NBSP}s"
+def _describe_fates(replacements: Sequence[Replacement]) -> list[str]:
+    """Return phrases such as "scheduled 3 to worker2" and "2 left Pending"."""
+    count_by_node: Counter[str] = Counter()
+    for pod in replacements:
+        if pod.node:
+            remark = " (already lost)" if pod.went_to_lost_node else ""
+            count_by_node[short_node(pod.node) + remark] += 1
+    pending = _count_pending(replacements)
+    unseen = len(replacements) - count_by_node.total() - pending
+
+    fates = []
+    if count_by_node:
+        places = [f"{count:,} to {node}" for node, count in sorted(count_by_node.items())]
+        fates.append(f"scheduled {join_with_and(places)}")
+    if pending:
+        fates.append(f"{pending:,} left Pending")
+    if unseen:
+        fates.append(f"{unseen:,} not seen on a node")
+    return fates
+
+
+def summarize_injected_loss(losses: Sequence[NodeLoss]) -> str:
+    """Say in brief, without a full stop, what followed when a fault took nodes down.
+
+    At least one of `losses` must be injected.
+    """
+    first_losses = [loss for loss in losses if not loss.is_repeat]
+    injected = [loss for loss in first_losses if loss.is_injected]
+    unplanned = [loss for loss in first_losses if not loss.is_injected]
+
+    if len(injected) == 1:
+        opening = f"After {short_node(injected[0].node)} was lost, {_summarize_moves(injected)}"
+    else:
+        opening = f"After {len(injected):,} nodes were lost, {_summarize_moves(injected)}"
+    if not unplanned:
+        return f"{opening}; the other nodes stayed Ready"
+
+    next_loss, *further_losses = unplanned
+    pods = pluralize(len(next_loss.received), "pod") if next_loss.received else "no pod"
+    lag_s = next_loss.at_s - injected[0].at_s
+    when = f"{_seconds(abs(lag_s))} later" if lag_s >= 0 else f"{_seconds(-lag_s)} earlier"
+    text = f"{opening}; {short_node(next_loss.node)}, which had been given {pods}, was lost {when}"
+    if further_losses:
+        text += f", and {pluralize(len(further_losses), 'more node')} followed"
+    return text
+
+
+def _summarize_moves(losses: Sequence[NodeLoss]) -> str:
+    replacements = _replacements(losses)
+    new_nodes = [pod.node for pod in replacements if pod.node]
+    pending = _count_pending(replacements)
+
+    clauses = []
+    if new_nodes:
+        pods = pluralize(len(new_nodes), "pod")
+        clauses.append(f"{pods} moved to {pluralize(len(set(new_nodes)), 'node')}")
+    if pending:
+        clauses.append(f"{pluralize(pending, 'pod')} stayed Pending")
+    if clauses:
+        return join_with_and(clauses)
+
+    if any(loss.evicted_at_s for loss in losses):
+        return "no evicted pod was seen on another node"
+    return "no pod was evicted"
+
+
+def _replacements(losses: Sequence[NodeLoss]) -> list[Replacement]:
+    return [pod for loss in losses for pod in loss.replacements]
+
+
+def _count_pending(replacements: Sequence[Replacement]) -> int:
+    return sum(pod.was_unschedulable and not pod.node for pod in replacements)
+
+
+def _seconds(duration_s: float) -> str:
+    return f"{duration_s:.0f}{NBSP}s"

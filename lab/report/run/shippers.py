@@ -1,4 +1,9 @@
-"""Describes the shippers of an experiment: the sentences on missing lines, the tables, and the rows of the live page."""
+"""Describes the log shippers of an experiment: in sentences, in tables, and on the live page.
+
+A *shipper* sends the pods' log lines to Kafka. A run can measure several side by side, both stock
+shippers and the user's own. A shipper's missing lines were either lost, or still in its backlog
+when the count ended. Lines that an evicted pod had not sent yet are not held against the shipper.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -11,122 +16,206 @@ from lab.logs.table import OWN_SHIPPER, SHIPPERS
 from lab.report.run.chain import TimeAxis
 from lab.report.run.state import RunState
 
-COLUMNS = ("Lost", "Duplicated", "Never arrived", "Peak memory", "Peak disk", "CPU per line", "CPU burst", "Time to catch up", "Restarts")
+COLUMNS = (
+    "Lost",
+    "Duplicated",
+    "Never arrived",
+    "Peak memory",
+    "Peak disk",
+    "CPU per line",
+    "CPU burst",
+    "Time to catch up",
+    "Restarts",
+)
+_TERMINAL_WIDTHS = {
+    "Lost": 16,
+    "Never arrived": 15,
+    "Duplicated": 10,
+    "Peak memory": 11,
+    "Time to catch up": 16,
+}
+"""The terminal shows only these most important columns, in this order."""
 
 
 def is_users_shipper(name: str) -> bool:
-    """Return whether the name is that of the user's config, image or deployment, and not of a stock shipper."""
+    """Return whether the name is that of the user's config, image or deployment."""
     return name.removesuffix("-daemonset") == OWN_SHIPPER or name not in SHIPPERS
 
 
 def describe_missing_lines(results: Sequence[ShipperResult]) -> str:
-    """Return what the measured shippers lost, and what evicted pods had not sent. Each sentence has a space after it."""
-    evicted = max((result.evicted for result in results), default=0)
-    most = "Up to " if len(results) > 1 else ""
-    unsent = f"{most}{pluralize(evicted, 'line')} of evicted pods had not been sent by then. " if evicted else ""
-    return f"{_describe_shippers(results)}{unsent}"
+    """Say what the shippers lost, and what evicted pods had not sent.
+
+    A space follows each sentence. The text is empty if no shipper was measured.
+    """
+    if not results:
+        return ""
+
+    text = f"{_describe_shippers(results)} "
+    evicted = max(result.evicted for result in results)
+    if evicted:
+        lines = pluralize(evicted, "line")
+        if len(results) > 1:
+            lines = f"Up to {lines}"
+        text += f"{lines} of evicted pods had not been sent by then. "
+    return text
 
 
 def _describe_shippers(results: Sequence[ShipperResult]) -> str:
-    if not results:
-        return ""
-    first, worst = results[0], max(results, key=lambda result: result.missing_by_shipper)
+    first = results[0]
     if len(results) == 1:
-        return f"{'Your shipper' if first.shipper == OWN_SHIPPER else f'The shipper {first.shipper}'} {_describe_fate(first)}. "
+        if first.shipper == OWN_SHIPPER:
+            return f"Your shipper {_describe_delivery(first)}."
+        return f"The shipper {first.shipper} {_describe_delivery(first)}."
+
+    worst = _worst(results)
     if not worst.missing_by_shipper:
-        return f"None of the {len(results)} shippers lost any of the {worst.written:,} log lines. "
-    own = f"; yours {_describe_fate(first)}" if is_users_shipper(first.shipper) and first is not worst else ""
-    name = "yours" if worst.shipper == OWN_SHIPPER else worst.shipper
+        return f"None of the {len(results)} shippers lost any of the {worst.written:,} log lines."
+
+    worst_name = "yours" if worst.shipper == OWN_SHIPPER else worst.shipper
+    details = f"{worst_name} {_describe_delivery(worst)}"
+    if is_users_shipper(first.shipper) and first is not worst:
+        details += f"; yours {_describe_delivery(first)}"
+
     failed = sum(result.missing_by_shipper > 0 for result in results)
-    return f"{failed} of {len(results)} shippers did not deliver every line: {name} {_describe_fate(worst)}{own}. "
+    return f"{failed} of {len(results)} shippers did not deliver every line: {details}."
 
 
-def _describe_fate(result: ShipperResult) -> str:
-    total = f"of {result.written:,} log lines"
-    if not result.backlog:
-        return f"lost {f'{result.missing_by_shipper:,}' if result.missing_by_shipper else 'none'} {total}"
-    state = "stopped delivering" if result.stuck else "was still behind when the count ended"
-    return f"{state}, and {result.missing_by_shipper:,} {total} never arrived"
+def _worst(results: Sequence[ShipperResult]) -> ShipperResult:
+    return max(results, key=lambda result: result.missing_by_shipper)
+
+
+def _describe_delivery(result: ShipperResult) -> str:
+    missing = f"{result.missing_by_shipper:,} of {result.written:,} log lines"
+    if result.backlog and result.stuck:
+        return f"stopped delivering, and {missing} never arrived"
+    if result.backlog:
+        return f"was still behind when the count ended, and {missing} never arrived"
+    if result.missing_by_shipper:
+        return f"lost {missing}"
+    return f"lost none of {result.written:,} log lines"
 
 
 def missing_line_hints(results: Sequence[ShipperResult]) -> list[str]:
-    """Return a sentence for each shipper that missed lines before the fault, and one that says how to get advice."""
-    hints = [
-        f"{result.shipper} left out about {number(result.filtered / result.written, 'share')} of the lines even before the fault, "
-        "as a filter or a second topic does; these do not count as lost."
-        for result in results
-        if result.filtered and result.written
-    ]
-    if failed := [result for result in results if result.missing_by_shipper]:
-        name = (
-            failed[0].shipper if is_users_shipper(failed[0].shipper) else max(failed, key=lambda result: result.missing_by_shipper).shipper
-        )
-        subject = "YOUR-CHART-OR-CONFIG" if is_users_shipper(name) else name.removesuffix("-daemonset")
-        hints.append(f"For the cause and the settings that prevent the loss, run: lab shipper test {subject}")
+    """Name each shipper that left out lines before the fault, and say how to explain a loss."""
+    hints = []
+    for result in results:
+        if result.filtered and result.written:
+            share = number(result.filtered / result.written, "share")
+            hints.append(
+                f"{result.shipper} left out about {share} of the lines even before the fault, "
+                "as a filter or a second topic does; these do not count as lost."
+            )
+
+    failed = [result for result in results if result.missing_by_shipper]
+    if failed:
+        command = f"lab shipper test {_shipper_to_test(failed)}"
+        hints.append(f"For the cause and the settings that prevent the loss, run: {command}")
     return hints
 
 
+def _shipper_to_test(failed: Sequence[ShipperResult]) -> str:
+    worst = _worst(failed).shipper
+    if is_users_shipper(failed[0].shipper) or is_users_shipper(worst):
+        return "YOUR-CHART-OR-CONFIG"
+    return worst.removesuffix("-daemonset")
+
+
 def shipper_cells(result: ShipperResult) -> list[str]:
-    """Return the text of each of `COLUMNS`."""
-    lost = result.lost - result.evicted
-    share = f" ({number(lost / result.written, 'share')})" if lost and result.written else ""
+    """Return the text of a shipper's cell in each of `COLUMNS`."""
     return [
-        f"{lost:,}{share}",
+        _format_lost(result),
         f"{result.duplicates:,}",
-        f"{result.backlog:,}{' (stuck)' if result.stuck else ''}",
+        f"{result.backlog:,} (stuck)" if result.stuck else f"{result.backlog:,}",
         number(result.memory_bytes_max, "B"),
         number(result.disk_bytes_max, "B"),
-        "-" if result.cpu_us_per_line is None else f"{result.cpu_us_per_line:,.0f}{NBSP}µs",
+        _format_cpu_per_line(result),
         number(result.cpu_burst_cores, "cores"),
         _format_catch_up(result),
         f"{result.restarts} ({result.oom_kills} OOM)" if result.oom_kills else str(result.restarts),
     ]
 
 
+def _format_lost(result: ShipperResult) -> str:
+    lost = result.lost - result.evicted
+    if lost and result.written:
+        return f"{lost:,} ({number(lost / result.written, 'share')})"
+    return f"{lost:,}"
+
+
+def _format_cpu_per_line(result: ShipperResult) -> str:
+    return "-" if result.cpu_us_per_line is None else f"{result.cpu_us_per_line:,.0f}{NBSP}µs"
+
+
 def _format_catch_up(result: ShipperResult) -> str:
-    """Return the time to catch up, or its lower bound if the shipper was still behind when the run ended."""
+    """Return the time to catch up, or its lower bound if the shipper was behind at the end."""
     if result.catch_up_s is not None:
         return f"{result.catch_up_s:.0f}{NBSP}s"
-    return "-" if result.observed_after_return_s is None else f"over {result.observed_after_return_s:.0f}{NBSP}s"
+    if result.observed_after_return_s is not None:
+        return f"over {result.observed_after_return_s:.0f}{NBSP}s"
+    return "-"
 
 
 def shipper_text_table(results: Sequence[ShipperResult]) -> Iterator[str]:
-    """Yield the lines of a table for the terminal, with the most important columns."""
-    table = [("Shipper", *COLUMNS), *((result.shipper, *shipper_cells(result)) for result in results)] if results else []
-    for name, lost, duplicated, waiting, memory, _, _, _, catch_up, _ in table:
-        yield f"  {name:<32}  {lost:>16}  {waiting:>15}  {duplicated:>10}  {memory:>11}  {catch_up:>16}"
+    """Yield the lines of the shippers' table for a terminal, or none without shippers."""
+    if results:
+        yield _text_row("Shipper", COLUMNS)
+    for result in results:
+        yield _text_row(result.shipper, shipper_cells(result))
+
+
+def _text_row(name: str, cells: Sequence[str]) -> str:
+    cell_by_column = dict(zip(COLUMNS, cells, strict=True))
+    shown = [cell_by_column[column].rjust(width) for column, width in _TERMINAL_WIDTHS.items()]
+    return f"  {name:<32}  " + "  ".join(shown)
 
 
 def shipper_rows(results: Sequence[ShipperResult], time: TimeAxis) -> list[dict[str, Any]]:
-    """Return the name, the cells and the missing periods of each shipper."""
-    return [
-        {
+    """Return each shipper's row for `shippers.html.j2`. A count in "bad" turns its cell red."""
+    rows = []
+    for result in results:
+        missing = [
+            {**time.period_geometry(begin_s, end_s), "share": share}
+            for begin_s, end_s, share in result.missing_periods
+        ]
+        row = {
             "name": result.shipper,
             "bad": {"Lost": result.lost - result.evicted, "Never arrived": result.backlog},
             "cells": list(zip(COLUMNS, shipper_cells(result), strict=True)),
-            "missing": [{**time.period_geometry(begin_s, end_s), "share": share} for begin_s, end_s, share in result.missing_periods],
+            "missing": missing,
         }
-        for result in results
-    ]
+        rows.append(row)
+    return rows
 
 
 def live_shipper_rows(state: RunState) -> list[dict[str, Any]]:
-    """Return the latest figures of each shipper of a run in progress. `percent` is the share of the written lines that is undelivered."""
-    written = state.values.get(("log_written_lines", "lab")) or 0
+    """Return the latest figures of each shipper of a run in progress."""
     return [
-        {
-            "name": name,
-            "undelivered": "-" if lines is None else pluralize(int(lines), "line"),
-            "percent": min(round(100 * (lines or 0) / written, 1), 100) if written else 0,
-            "memory": number(state.values.get(("shipper_memory_bytes", name)), "B"),
-            "restarts": number(state.values.get(("shipper_restarts_total", name))),
-        }
-        for (series, name), lines in state.values.items()
+        _live_row(state, shipper, undelivered)
+        for (series, shipper), undelivered in state.values.items()
         if series == "shipper_undelivered_lines"
     ]
 
 
+def _live_row(state: RunState, shipper: str, undelivered: float | None) -> dict[str, Any]:
+    written = state.values.get(("log_written_lines", "lab"))
+    undelivered_percent: float = 0
+    if written:
+        undelivered_percent = min(round(100 * (undelivered or 0) / written, 1), 100)
+
+    return {
+        "name": shipper,
+        "undelivered": "-" if undelivered is None else pluralize(int(undelivered), "line"),
+        "percent": undelivered_percent,
+        "memory": number(state.values.get(("shipper_memory_bytes", shipper)), "B"),
+        "restarts": number(state.values.get(("shipper_restarts_total", shipper))),
+    }
+
+
 def deployment_notes(history: History) -> list[tuple[str, Sequence[str]]]:
-    """Return, under their headings, the ways in which the lab's installation differs from the user's deployment."""
+    """Return headings and sentences on how the lab's installation differs from the user's."""
     deployment = history.header.get("deployment") or {}
-    return [(heading, deployment[key]) for key, heading in DEPLOYMENT_NOTE_HEADINGS.items() if deployment.get(key)]
+    return [
+        (heading, deployment[key])
+        for key, heading in DEPLOYMENT_NOTE_HEADINGS.items()
+        if deployment.get(key)
+    ]

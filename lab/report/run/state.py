@@ -1,12 +1,13 @@
-"""Computes the state of a run from its events, independently of drawing, clocks and files.
+"""Computes the state of a run in progress, for the terminal's live view and the live page.
 
-Pass each event to `RunTracker.observe`; `RunTracker.snapshot` returns the state at a given moment.
+Pass each event to `RunTracker.observe`; `RunTracker.snapshot` then returns the `RunState` at a
+given moment. Nothing here draws, or reads a clock or a file.
 """
 
 import math
 import threading
 from collections import Counter, deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -32,13 +33,16 @@ from lab.history.older import declared_fields
 from lab.report.events import describe_event
 
 PLAN_TOLERANCE_S = 0.5
-"""The clock keeps its planned zero if Kafka returns this close to it, because a new zero makes every browser rebuild its page."""
+"""The clock keeps its planned zero if Kafka returns this close to it, because a new zero makes
+every browser rebuild its page."""
 CONSUL_READS_KEPT_MAX = 4000
 """This many reads cover a steady phase of half an hour."""
-STEADY_STEP_S, STEADY_GRACE_S = 60.0, 2.0
-"""Sizing lengthens the steady phase. Once the phase is overdue by the second time, its plan grows by the first."""
+STEADY_GRACE_S = 2.0
+STEADY_STEP_S = 60.0
+"""Sizing lengthens the steady phase. Its plan grows by a step when it is `STEADY_GRACE_S` late."""
 HOLD_STEP_S = 300.0
 """A held run has no planned end, so its time axis grows by this much whenever it is full."""
+
 TIMED_PHASES = ("steady", "outage", "flood", "recovery")
 CONSUL_READ_SERIES = ("agent_read_ms", "consul_read_ms")
 SPARKLINE_ROW_BY_SERIES = {
@@ -46,9 +50,8 @@ SPARKLINE_ROW_BY_SERIES = {
     "members_alive": "members",
     "log_backlog_bytes_max": "backlog",
 }
-"""These series are drawn over time, each in the named row."""
 ROWS_SHOWING_MINIMUM = {"members"}
-"""These rows show the lowest value of each second instead of the highest."""
+"""These sparklines show the lowest value of each second instead of the highest."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,12 +67,14 @@ class LinkStatus:
     @classmethod
     def of(cls, result: LinkResult) -> "LinkStatus":
         """Reduce a checker's result to what the terminal shows."""
-        return cls(result.link, result.title, result.status, result.fired_at_s, result.recovered_at_s)
+        return cls(
+            result.link, result.title, result.status, result.fired_at_s, result.recovered_at_s
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class OpenFault:
-    """An open fault is one that has not been closed yet.
+    """Describes a fault that the run has not closed yet.
 
     Args:
         name: of the fault.
@@ -80,6 +85,10 @@ class OpenFault:
     name: str
     change: str
     heal_at_s: float | None
+
+
+def _empty_sparklines() -> dict[str, dict[int, float]]:
+    return {row: {} for row in SPARKLINE_ROW_BY_SERIES.values()}
 
 
 @dataclass(slots=True)
@@ -96,10 +105,10 @@ class RunState:
         nodes: for each node, the times and values of its Ready condition.
         rows: for each sparkline, one value per second; seconds without a sample are missing.
         values: newest value of each `(series, target)`.
-        p99_ms: the higher of the reads through agents and at the servers, in the last window of link 6.
+        p99_ms: of Consul's latest reads, through agents or at the servers, whichever is higher.
         p99_steady_ms: of the reads through agents in the steady phase.
         kafka_returns_s: when the faults of the broker were healed.
-        faults: those that are not closed, by name and target.
+        faults: the open faults, by name and target.
         links: the links as judged so far; None before the first judgement.
     """
 
@@ -110,7 +119,7 @@ class RunState:
     begun: dict[str, float] = field(default_factory=dict)
     ended: str = ""
     nodes: dict[str, Sequence[tuple[float, str]]] = field(default_factory=dict)
-    rows: dict[str, dict[int, float]] = field(default_factory=lambda: {row: {} for row in SPARKLINE_ROW_BY_SERIES.values()})
+    rows: dict[str, dict[int, float]] = field(default_factory=_empty_sparklines)
     values: dict[tuple[str, str], float | None] = field(default_factory=dict)
     p99_ms: float | None = None
     p99_steady_ms: float | None = None
@@ -120,46 +129,74 @@ class RunState:
 
     @property
     def origin_s(self) -> float:
-        """Return the start of the steady phase, or 0 before it. The elapsed time counts from here."""
+        """Return the start of the steady phase, or 0 before it. Elapsed time counts from here."""
         return self.begun.get("steady", 0.0)
 
     @property
-    def clock(self) -> IncidentClock:
-        """Return the clock of the report. Its zero may still lie ahead, so it is taken from the plan."""
+    def phase_elapsed_s(self) -> float:
+        return self.at_s - self.begun.get(self.phase, 0.0)
+
+    @property
+    def left_s(self) -> float | None:
+        """Return the time to the planned end; None before the steady phase and after the run."""
         phases, end_s = self.phase_schedule()
-        if not phases:
+        if self.ended or not phases:
+            return None
+        return max(0.0, end_s - self.at_s)
+
+    @property
+    def clock(self) -> IncidentClock:
+        """Return the report's clock. Its zero may still lie ahead, so it is taken from the plan."""
+        spans = self.phase_spans()
+        if not spans:
             return IncidentClock(self.origin_s, STEADY_START)
-        steady_end_s, faults = phases[1][1] if len(phases) > 1 else end_s, self.experiment.get("faults", ())
-        if heals_s := _numbers(fault.get("heal_at_s") for fault in faults if Effect.KAFKA_AWAY in _effects(fault)):
-            zero_s = steady_end_s + max(heals_s)
-            if len(self.kafka_returns_s) >= len(heals_s) and abs(self.kafka_returns_s[-1] - zero_s) > PLAN_TOLERANCE_S:
-                zero_s = self.kafka_returns_s[-1]
-            return IncidentClock(zero_s, KAFKA_RETURN if len(heals_s) == 1 else LAST_KAFKA_RETURN)
-        if injections_s := _numbers(fault.get("inject_at_s") for fault in faults):
-            first = next(fault for fault in faults if fault.get("inject_at_s") == min(injections_s))
-            return IncidentClock(steady_end_s + min(injections_s), name_first_fault(_effects(first)))
+        _, _, steady_end_s = spans[0]
+
+        faults = self.experiment.get("faults", ())
+        outages = [fault for fault in faults if Effect.KAFKA_AWAY in _effects(fault)]
+        heals_s = [fault["heal_at_s"] for fault in outages if _has_time(fault, "heal_at_s")]
+        if heals_s:
+            return self._clock_of_kafkas_return(steady_end_s + max(heals_s), len(heals_s))
+
+        timed_faults = [fault for fault in faults if _has_time(fault, "inject_at_s")]
+        if timed_faults:
+            first = min(timed_faults, key=lambda fault: fault["inject_at_s"])
+            zero_s = steady_end_s + first["inject_at_s"]
+            return IncidentClock(zero_s, name_first_fault(_effects(first)))
+
         if self.planned_s("flood"):
             return IncidentClock(steady_end_s + (self.planned_s("outage") or 0.0), FLOOD_START)
         return IncidentClock(steady_end_s, STEADY_END)
 
-    @property
-    def phase_elapsed_s(self) -> float:
-        """Return the seconds since the phase began."""
-        return self.at_s - self.begun.get(self.phase, 0.0)
+    def _clock_of_kafkas_return(self, planned_s: float, outages: int) -> IncidentClock:
+        event = KAFKA_RETURN if outages == 1 else LAST_KAFKA_RETURN
+        has_returned = len(self.kafka_returns_s) >= outages
+        if has_returned and abs(self.kafka_returns_s[-1] - planned_s) > PLAN_TOLERANCE_S:
+            return IncidentClock(self.kafka_returns_s[-1], event)
+        return IncidentClock(planned_s, event)
 
     def planned_s(self, phase: str) -> float | None:
-        """Return the planned length of a phase, or None if it has none. A phase whose end is open is extended in steps."""
+        """Return the planned length of a phase, if any. A phase with an open end grows in steps."""
         if phase == self.phase == "steady" and (steady_s := self.experiment.get("steady_s")):
-            return float(steady_s + STEADY_STEP_S * max(0, math.ceil((self.phase_elapsed_s - steady_s - STEADY_GRACE_S) / STEADY_STEP_S)))
+            overdue_s = self.phase_elapsed_s - steady_s - STEADY_GRACE_S
+            steps = max(0, math.ceil(overdue_s / STEADY_STEP_S))
+            return float(steady_s + STEADY_STEP_S * steps)
+
         if phase == "recovery" and self.experiment.get("hold"):
-            return HOLD_STEP_S * (1 + (self.at_s - self.begun.get(phase, self.at_s)) // HOLD_STEP_S)
+            held_s = self.at_s - self.begun.get(phase, self.at_s)
+            return HOLD_STEP_S * (1 + held_s // HOLD_STEP_S)
+
         return self.experiment.get(f"{phase}_s") if phase in TIMED_PHASES else None
 
     def phase_schedule(self) -> tuple[list[tuple[str, float]], float]:
-        """Return the timed phases with their real or planned start, and the planned end. The list is empty before the steady phase."""
-        phases = [(phase, begin_s) for phase, begin_s in self.begun.items() if phase in TIMED_PHASES]
+        """Return the timed phases with their real or planned start, and the run's planned end.
+
+        For example: `([("steady", 0), ("outage", 30)], 90)`. No phase precedes the steady one.
+        """
+        phases = [(phase, at_s) for phase, at_s in self.begun.items() if phase in TIMED_PHASES]
         if not phases:
             return [], self.at_s
+
         current, begin_s = phases[-1]
         end_s = begin_s + (self.planned_s(current) or 0.0)
         for phase in TIMED_PHASES[TIMED_PHASES.index(current) + 1 :]:
@@ -168,61 +205,59 @@ class RunState:
                 end_s += length_s
         return phases, end_s
 
-    @property
-    def left_s(self) -> float | None:
-        """Return the seconds until the planned end, or None before the steady phase and after the run."""
-        phases, end_s = self.phase_schedule()
-        return None if self.ended or not phases else max(0.0, end_s - self.at_s)
+    def phase_spans(self) -> list[tuple[str, float, float]]:
+        """Return the name, start and end of each phase of the schedule."""
+        phases, run_end_s = self.phase_schedule()
+        ends_s = [begin_s for _, begin_s in phases[1:]] + [run_end_s]
+        return [(*phase, end_s) for phase, end_s in zip(phases, ends_s, strict=False)]
 
 
 def _effects(fault: Mapping[str, Any]) -> list[str]:
-    """Return the effects of a planned fault, which the history records only when it is injected."""
+    """Return the effects of a planned fault, which the history records only at its injection."""
     return list(declared_fields(fault.get("fault"), fault)["effects"])
 
 
-def _numbers(values: Iterable[object]) -> list[float]:
-    return [value for value in values if isinstance(value, int | float)]
+def _has_time(fault: Mapping[str, Any], name: str) -> bool:
+    return isinstance(fault.get(name), int | float)
 
 
 def _p99(reads: Series) -> float | None:
-    """Return the p99 as link 6 computes it. If there are too few reads for that, return the slowest."""
-    return capped_p99(present_values(reads)) if len(reads) >= WINDOW_READS_MIN else peak_value(reads)
+    """Return the p99 as link 6 computes it, or the slowest read if there are too few for that."""
+    if len(reads) < WINDOW_READS_MIN:
+        return peak_value(reads)
+    return capped_p99(present_values(reads))
 
 
 class RunTracker:
-    """Collects the events of a run, and is thread-safe. Each event changes `state`, so drawing must use `snapshot`."""
+    """Collects a run's events, thread-safely. Each changes `state`, so draw from `snapshot`."""
 
     def __init__(self) -> None:
         self.state = RunState()
-        self._reads = {series: deque[Sample](maxlen=CONSUL_READS_KEPT_MAX) for series in CONSUL_READ_SERIES}
+        self._reads = {
+            series: deque[Sample](maxlen=CONSUL_READS_KEPT_MAX) for series in CONSUL_READ_SERIES
+        }
         self._sized_at_s = 0.0
-        self._opened: Counter[str] = Counter()
+        self._times_opened: Counter[str] = Counter()
         self._lock = threading.Lock()
 
     def observe(self, event: Event) -> str | None:  # noqa: C901  # Each kind of event has a case.
         """Process an event, and return a sentence if the event is worth a line of output."""
         with self._lock:
-            state = self.state
-            state.at_s = max(state.at_s, event.at_s)
+            self.state.at_s = max(self.state.at_s, event.at_s)
             match event.kind:
                 case "run":
-                    state.experiment, state.simulated = event.get("experiment", {}), event.get("world") == "simulated"
+                    self.state.experiment = event.get("experiment", {})
+                    self.state.simulated = event.get("world") == "simulated"
                 case "correction":
-                    state.experiment = event["experiment"]
+                    self.state.experiment = event["experiment"]
                 case "sample":
                     self._observe_sample(event)
                 case "node":
-                    before, ready = state.nodes.get(event["node"], ()), event["ready"]
-                    state.nodes[event["node"]] = [*before, (event.at_s, ready)]
-                    if before and before[-1][1] != ready:
-                        return f"node {event['node']}: {'Ready' if ready == 'True' else f'not Ready ({ready})'}"
+                    return self._observe_node(event["node"], event["ready"], event.at_s)
                 case "phase" if event["state"] == "begin":
-                    state.phase, state.begun[event["phase"]] = event["phase"], event.at_s
-                    return f"phase {state.phase}" + ("" if (length_s := state.planned_s(state.phase)) is None else f" of {length_s:.0f} s")
+                    return self._begin_phase(event["phase"], event.at_s)
                 case "phase" if event["phase"] == "steady":
-                    sized_s = min(self._sized_at_s, event.at_s - state.experiment.get("steady_s", 0.0))
-                    settled_s = max(settled_at_s(state.begun.get("steady", 0.0), event.at_s), sized_s)
-                    state.p99_steady_ms = _p99(samples_between(self._reads["agent_read_ms"], settled_s, event.at_s))
+                    self._end_steady_phase(event.at_s)
                 case "sizing":
                     self._sized_at_s = event.at_s
                 case "fault":
@@ -230,67 +265,123 @@ class RunTracker:
                 case "action" | "recovery":
                     return describe_event(event)
                 case "end":
-                    state.phase, state.begun[event["status"]] = event["status"], event.at_s
-                    state.ended = f"{state.phase}: {event['reason']}" if event.get("reason") else state.phase
-                    return f"run {state.ended}"
+                    return self._end_run(event["status"], event.get("reason"), event.at_s)
             return None
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
-        """Store the status of the links."""
         with self._lock:
             self.state.links = links
 
     def snapshot(self, now_s: float) -> RunState:
-        """Return a copy of the state at `now_s` on the run clock, or at the newest event, if that is later."""
+        """Return a copy of the state at `now_s`, or at the newest event if that is later."""
         with self._lock:
             state = self.state
             at_s = state.at_s if state.ended else max(state.at_s, now_s)
-            copies = {name: getattr(state, name).copy() for name in ("begun", "nodes", "values", "faults")}
-            p99s_ms = (_p99(samples_between(reads, at_s - READ_WINDOW_S, math.inf)) for reads in self._reads.values())
-            p99_ms = max((one for one in p99s_ms if one is not None), default=None)
-            return replace(state, at_s=at_s, p99_ms=p99_ms, rows={name: dict(row) for name, row in state.rows.items()}, **copies)
+            return replace(
+                state,
+                at_s=at_s,
+                p99_ms=self._latest_p99_ms(at_s),
+                begun=state.begun.copy(),
+                nodes=state.nodes.copy(),
+                rows={name: row.copy() for name, row in state.rows.items()},
+                values=state.values.copy(),
+                faults=state.faults.copy(),
+            )
+
+    def _latest_p99_ms(self, at_s: float) -> float | None:
+        since_s = at_s - READ_WINDOW_S
+        p99s = [_p99(samples_between(reads, since_s, math.inf)) for reads in self._reads.values()]
+        return max((p99 for p99 in p99s if p99 is not None), default=None)
+
+    def _observe_node(self, node: str, ready: str, at_s: float) -> str | None:
+        earlier = self.state.nodes.get(node, ())
+        self.state.nodes[node] = [*earlier, (at_s, ready)]  # Snapshots share the old list.
+
+        if not earlier or earlier[-1][1] == ready:
+            return None
+        return f"node {node}: Ready" if ready == "True" else f"node {node}: not Ready ({ready})"
+
+    def _begin_phase(self, phase: str, at_s: float) -> str:
+        self.state.phase = phase
+        self.state.begun[phase] = at_s
+
+        length_s = self.state.planned_s(phase)
+        return f"phase {phase}" if length_s is None else f"phase {phase} of {length_s:.0f} s"
+
+    def _end_steady_phase(self, end_s: float) -> None:
+        """Compute the steady p99 from the reads after the nodes were sized and had settled."""
+        sized_s = min(self._sized_at_s, end_s - self.state.experiment.get("steady_s", 0.0))
+        begin_s = max(settled_at_s(self.state.origin_s, end_s), sized_s)
+        reads = samples_between(self._reads["agent_read_ms"], begin_s, end_s)
+        self.state.p99_steady_ms = _p99(reads)
+
+    def _end_run(self, status: str, reason: str | None, at_s: float) -> str:
+        self.state.phase = status
+        self.state.begun[status] = at_s
+        self.state.ended = f"{status}: {reason}" if reason else status
+        return f"run {self.state.ended}"
 
     def _observe_sample(self, event: Event) -> None:
-        series, value = event["series"], event["value"]
+        series = event["series"]
+        value = event["value"]
         self.state.values[series, event["target"]] = value
+
         if value is None and self._was_asked(event):
             value = TIMED_OUT_MS.get(series)  # No answer counts as the slowest answer.
         if value is None or series not in SPARKLINE_ROW_BY_SERIES:
             return
         if series in self._reads:
             self._reads[series].append(Sample(event.at_s, value))
-        row, second = self.state.rows[SPARKLINE_ROW_BY_SERIES[series]], int(event.at_s)
-        worst = min if SPARKLINE_ROW_BY_SERIES[series] in ROWS_SHOWING_MINIMUM else max
+
+        row_name = SPARKLINE_ROW_BY_SERIES[series]
+        row = self.state.rows[row_name]
+        worst = min if row_name in ROWS_SHOWING_MINIMUM else max
+        second = int(event.at_s)
         row[second] = worst(row.get(second, value), value)
 
     def _was_asked(self, failed: Event) -> bool:
-        """Return whether a failed probe asked its subject. Without an agent or a running pod, a read fails however fast Consul is."""
+        """Return whether a failed probe got as far as asking its subject."""
         if failed.reason_code == ReasonCode.NOT_ASKED:
             return False
         if failed["series"] != "agent_read_ms":
             return True
+
+        # Without an agent or a running pod, a read fails however fast Consul is.
         has_no_pods = self.state.values.get(("pods_running", "lab")) == 0
         return not (has_no_pods or found_no_agent(failed))
 
     def _observe_fault(self, name: str, target: str, change: str) -> str:
-        faults = self.state.faults
-        if change == "healed" and (target == "broker" or Effect.KAFKA_AWAY in _effects({"fault": name})):
+        if change == "healed" and _takes_kafka_away(name, target):
             self.state.kafka_returns_s += (self.state.at_s,)
+
+        faults = self.state.faults
         if change == "open":
-            faults[name, target] = OpenFault(name, change, self._heal_at_s(name))
-            self._opened[name] += 1
+            faults[name, target] = OpenFault(name, change, self._next_heal_at_s(name))
+            self._times_opened[name] += 1
         elif change == "closed":
             faults.pop((name, target), None)
         elif (name, target) in faults:
             faults[name, target] = replace(faults[name, target], change=change)
         return f"fault {name} on {target}: {change}"
 
-    def _heal_at_s(self, name: str) -> float | None:
-        """Return when the next fault or remedy of this name is due to be healed. Faults of one name open in order of injection."""
-        acts = (*self.state.experiment.get("faults", ()), *self.state.experiment.get("remedies", ()))
-        times = [(act.get("inject_at_s"), act.get("heal_at_s")) for act in acts if name in (act.get("fault"), act.get("remedy"))]
-        named = sorted((pair for pair in times if all(isinstance(at_s, int | float) for at_s in pair)), key=lambda pair: pair[0])
+    def _next_heal_at_s(self, name: str) -> float | None:
+        """Return when the next fault or remedy of this name is due to be healed."""
+        experiment = self.state.experiment
+        planned = []
+        for act in [*experiment.get("faults", ()), *experiment.get("remedies", ())]:
+            is_timed = _has_time(act, "inject_at_s") and _has_time(act, "heal_at_s")
+            if is_timed and name in (act.get("fault"), act.get("remedy")):
+                planned.append(act)
+        # Faults of one name open in order of injection.
+        planned.sort(key=lambda act: act["inject_at_s"])
+        upcoming = planned[self._times_opened[name] :]
+
         phases, _ = self.state.phase_schedule()
-        if len(phases) < 2 or self._opened[name] >= len(named):
+        if len(phases) < 2 or not upcoming:
             return None
-        return phases[1][1] + float(named[self._opened[name]][1])  # A fault's times count from the end of the steady phase.
+        _, steady_end_s = phases[1]  # A fault's times count from the end of the steady phase.
+        return steady_end_s + float(upcoming[0]["heal_at_s"])
+
+
+def _takes_kafka_away(fault: str, target: str) -> bool:
+    return target == "broker" or Effect.KAFKA_AWAY in _effects({"fault": fault})

@@ -1,12 +1,14 @@
-"""Explains an event by its chain of recorded causes, back to the step of the timeline that started it.
+"""Answers `lab why`: explains an event by its causes, back to the step that started them.
 
-Steps, faults and load have exact causes. For events of the cluster, the cause is the latest earlier event on the same object
-(`lab.history.causes`), which is likely but not proven. If that is Kafka's return, the log lines that waited for it are named in between.
+Each event names its cause. Steps, faults and load have exact causes. For events of the cluster,
+the cause is the latest earlier event on the same object (`lab.history.causes`), which is likely but
+not proven. If that is Kafka's return, the log lines that waited for Kafka are named in between.
+To explain a link, the search starts at its *evidence*: the first event that shows the link.
 """
 
 import bisect
 import math
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.checkers.incident_clock import IncidentClock
@@ -22,25 +24,34 @@ from lab.core.screen import shorten
 from lab.history.history import Event, History
 from lab.report.events import describe_event
 from lab.report.run.chain import name_preceding_link
+from lab.report.run.link_numbers import STARVED_LINK
 from lab.report.run.pod_moves import describe_losses
 
 EVENT_DELAY_S_MAX = 1.0
-"""A change and the Kubernetes event about it arrive within this time of each other, in any order."""
-FIRST_EFFECT_LINK = 2
-LAB_EVENT_KINDS = {"run", "phase", "step", "fault", "action", "locust"}
-BACKLOG_SERIES = "log_backlog_bytes"
-
-
+"""A change and the Kubernetes event about it arrive this close together, in any order."""
 EVIDENCE_DELAY_S_MAX = 30.0
-"""The sample that shows a link comes at most this long after it fired, which is three intervals of the slowest probe."""
-
-
+"""A link's evidence comes at most this long after it fired: 3 intervals of the slowest probe."""
 TIME_TOLERANCE_S = 1e-3
+BACKLOG_SERIES = "log_backlog_bytes"
+LAB_EVENT_KINDS = {"run", "phase", "step", "fault", "action", "locust"}
+OBJECT_FIELD_BY_KIND = {
+    "node": "node",
+    "pod": "pod",
+    "member_change": "member",
+    "kube_event": "object",
+}
+
+CAUSE_CAVEAT = (
+    "Each line was caused by the one below it. For steps, faults and load this is certain; "
+    "for events of the cluster, the latest earlier event on the same object or the preceding "
+    "link is shown, which is likely but not proven."
+)
+"""This note is printed below every explanation."""
 
 
 @dataclass(frozen=True, slots=True)
 class Explanation:
-    """An explanation answers one question of `lab why`.
+    """Answers one question of `lab why`.
 
     Args:
         question: what was asked about.
@@ -53,54 +64,29 @@ class Explanation:
     path: Sequence[Event]
 
 
-def cause_chain(history: History, event: Event) -> list[Event]:
-    """Return `event` and its chain of causes, back to a step of the timeline or the start of the run."""
-    events = [event]
-    while events[-1].cause is not None and not _is_step_begin(events[-1]):
-        earlier = _cause_via_backlog(history, events[-1]) or event_by_seq(history, events[-1].cause)
-        if earlier is None or earlier.seq >= events[-1].seq:  # A damaged history could have a loop.
-            break
-        events.append(earlier)
-    return events
+def answer_question(history: History, verdict: Verdict, question: str) -> Explanation:
+    """Explain an event (`#4420`), a link (`link3`), or the first problem of a node, pod or member.
 
-
-def _cause_via_backlog(history: History, event: Event) -> Event | None:
-    """Return the cause of a node's problem that began with Kafka's return: backlog, then starvation, then loss.
-
-    Return None for all other events, and if a synthetic log burst has started since.
+    Raises:
+        Refused: there is nothing with this name.
     """
-    healed = next((earlier for earlier in reversed(broker_heal_events(history)) if earlier.seq < event.seq), None)
-    newest = None if event.cause is None else event_by_seq(history, event.cause)
-    if healed is None or newest is None or not {healed.seq, healed.cause} & {newest.seq, newest.cause}:
-        return None
-    if event.kind == "node" and event["ready"] != "True":
-        return _first_sample(reversed(_events_between(history, healed, event)), "lease_gap_s", event["node"])
-    if event.kind != "sample":
-        return None
-    if event["series"] == BACKLOG_SERIES:
-        return healed
-    backlog = (
-        _first_sample(_events_between(history, healed, event), BACKLOG_SERIES, event["target"])
-        if event["series"] in LINKS[2].shown_if
-        else None
-    )
-    return backlog if backlog and (backlog["value"] or 0) >= BACKLOG_BYTES_MIN else None
+    link_number = question[len("link") :]
+    if question.lower().startswith("link") and link_number.strip().isdigit():
+        return explain_link(history, verdict, int(link_number))
 
+    seq = question.removeprefix("#")
+    if seq.isdigit():
+        event = _event_by_seq(history, int(seq))
+        if event is None:
+            why = f"the history has events 0 to {len(history.events) - 1}"
+            raise Refused(f"explain event {question}", why, "choose one of them")
+        return Explanation(f"event {event.seq}", "", cause_chain(history, event))
 
-def _events_between(history: History, first: Event, last: Event) -> Sequence[Event]:
-    """Return the events from `first` up to, but without, `last`."""
-    begin, end = (bisect.bisect_left(history.events, event.seq, key=lambda event: event.seq) for event in (first, last))
-    return history.events[begin:end]
-
-
-def _first_sample(events: Iterable[Event], series: str, target: str) -> Event | None:
-    return next((event for event in events if event.kind == "sample" and event["series"] == series and event["target"] == target), None)
-
-
-def event_by_seq(history: History, seq: int) -> Event | None:
-    """Return the event with this number, or None."""
-    place = bisect.bisect_left(history.events, seq, key=lambda event: event.seq)
-    return history.events[place] if place < len(history.events) and history.events[place].seq == seq else None
+    event = _first_problem(history, question)
+    if event is None:
+        why = "the history has no problem of an object with this name"
+        raise Refused(f"explain {question}", why, "lab why RUN lists what you can ask")
+    return Explanation(f"the first problem of {question}", "", cause_chain(history, event))
 
 
 def explain_link(history: History, verdict: Verdict, number: int) -> Explanation:
@@ -112,129 +98,208 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
     result = next((link for link in verdict.links if link.link == number), None)
     if result is None:
         choices = ", ".join(f"link{link.link}" for link in verdict.links)
-        raise Refused(f"explain link {number}", "this run has no result for it", f"choose one of {choices}")
+        why = "this run has no result for it"
+        raise Refused(f"explain link {number}", why, f"choose one of {choices}")
+
     question = f"link {number}, {result.title}"
     if result.fired_at_s is None:
-        return Explanation(question, f"{'not judged' if result.status == 'unknown' else 'did not fire'}: {result.reason}", ())
-    shown = evidence_event(history, result) or _evidence_of_cause(history, verdict, result)
-    answer = f"fired at {offset(result.fired_at_s - IncidentClock.from_history(history).zero_s, 1)}"
+        outcome = "not judged" if result.status == "unknown" else "did not fire"
+        return Explanation(question, f"{outcome}: {result.reason}", ())
+
+    zero_s = IncidentClock.from_history(history).zero_s
+    answer = f"fired at {offset(result.fired_at_s - zero_s, 1)}"
+    evidence = _find_evidence(history, result)
     if result.after is not None:
-        answer += f", {result.lag_s or 0:.1f} s after {name_preceding_link(result, verdict.links)} ({verdict.link(result.after).title})"
+        cause = verdict.link(result.after)
+        cause_name = name_preceding_link(result, verdict.links)
+        answer += f", {result.lag_s or 0:.1f} s after {cause_name} ({cause.title})"
+        # Link 10 is judged from the other links, so it needs the evidence of its cause.
+        evidence = evidence or _find_evidence(history, cause)
     answer += f": {result.reason}"
-    if shown and (late_s := shown.at_s - result.fired_at_s) > EVENT_DELAY_S_MAX:
-        answer += f". A link dates from its onset; the first sample that proves it came {seconds(late_s)} later"
-    return Explanation(question, answer, _path_through_links(history, verdict, result, shown) if shown else ())
+    if not evidence:
+        return Explanation(question, answer, ())
 
-
-def _path_through_links(history: History, verdict: Verdict, result: LinkResult, shown: Event) -> list[Event]:
-    """Return the causes of a link's evidence. If they jump straight to a step of the lab, follow the link that preceded this one."""
-    path = cause_chain(history, shown)
-    if result.after is None or result.after < FIRST_EFFECT_LINK or any(event.kind not in LAB_EVENT_KINDS for event in path[1:]):
-        return path
-    cause = verdict.link(result.after)
-    if cause.link >= result.link or (earlier := evidence_event(history, cause)) is None:
-        return path
-    return [*([] if earlier is shown else [shown]), *_path_through_links(history, verdict, cause, earlier)]
-
-
-def answer_question(history: History, verdict: Verdict, question: str) -> Explanation:
-    """Explain an event (`4420`, `#4420`), a link (`link3`), or the first problem of a node, a pod or a member.
-
-    Raises:
-        Refused: there is nothing with this name.
-    """
-    if question.lower().startswith("link") and question[4:].strip().isdigit():
-        return explain_link(history, verdict, int(question[4:]))
-    if question.removeprefix("#").isdigit():
-        event = event_by_seq(history, int(question.removeprefix("#")))
-        if event is None:
-            raise Refused(f"explain event {question}", f"the history has events 0 to {len(history.events) - 1}", "choose one of them")
-        return Explanation(f"event {event.seq}", "", cause_chain(history, event))
-    event = _first_problem(history, question)
-    if event is None:
-        raise Refused(f"explain {question}", "the history has no problem of an object with this name", "lab why RUN lists what you can ask")
-    return Explanation(f"the first problem of {question}", "", cause_chain(history, event))
+    late_s = evidence.at_s - result.fired_at_s
+    if late_s > EVENT_DELAY_S_MAX:
+        answer += (
+            ". A link dates from its onset; "
+            f"the first sample that proves it came {seconds(late_s)} later"
+        )
+    return Explanation(question, answer, _path_through_links(history, verdict, result, evidence))
 
 
 def explanation_lines(answer: Explanation, origin_s: float) -> list[str]:
-    """Format the explanation as text, each event with its cause below it. Times count from `origin_s`."""
-    width = max((len(str(event.seq)) for event in answer.path), default=0)
-    head = [f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"]
-    rows = [f"  {f'#{event.seq}':>{width + 1}} {offset(event.at_s - origin_s, 1):>11}  {describe_event(event)}" for event in answer.path]
-    return [*head, *(rows or ["  (no event of the history shows it)"])]
+    """Format an explanation, each event with its cause below it. Times count from `origin_s`."""
+    heading = f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"
+    if not answer.path:
+        return [heading, "  (no event of the history shows it)"]
+
+    seq_width = max(len(f"#{event.seq}") for event in answer.path)
+    lines = [heading]
+    for event in answer.path:
+        seq = f"#{event.seq}".rjust(seq_width)
+        lines.append(f"  {seq} {offset(event.at_s - origin_s, 1):>11}  {describe_event(event)}")
+    return lines
 
 
 def overview_lines(history: History, verdict: Verdict, columns: int) -> Iterator[str]:
-    """Yield two lines for each link that fired: when and after which link, and the first event that shows it."""
+    """Yield two lines for each link that fired: when and after which link, and its evidence."""
     clock = IncidentClock.from_history(history)
     yield clock.note
-    for result in (result for result in verdict.links if result.status == "fired"):
-        answer = explain_link(history, verdict, result.link)
-        yield shorten(f"{answer.question}: {answer.answer.partition(': ')[0]}", columns)
-        yield shorten(explanation_lines(answer, clock.zero_s)[1], columns)
+
+    for result in verdict.links:
+        if result.status == "fired":
+            explanation = explain_link(history, verdict, result.link)
+            when, _, _ = explanation.answer.partition(": ")
+            yield shorten(f"{explanation.question}: {when}", columns)
+            yield shorten(explanation_lines(explanation, clock.zero_s)[1], columns)
 
 
 def pod_move_lines(history: History, question: str | None) -> list[str]:
-    """Tell which pods moved where and which nodes were lost after them, unless the question is about something else."""
+    """Tell which nodes were lost and where their pods went, unless `question` has another topic."""
     losses = find_node_losses(history)
-    topics = {"link3", "link4", *(name for loss in losses for name in (loss.node, short_node(loss.node)))}
-    if not losses or not (question is None or question.lower().replace(" ", "") in topics):
+    if not losses:
         return []
+
+    topics = {"link3", "link4"}
+    for loss in losses:
+        topics |= {loss.node, short_node(loss.node)}
+    if question is not None and question.lower().replace(" ", "") not in topics:
+        return []
+
     lines = describe_losses(losses, IncidentClock.from_history(history).zero_s)
     return ["Lost nodes and their pods, in order of time:", *(f"  {line}" for line in lines)]
 
 
-CAUSE_CAVEAT = (
-    "Each line was caused by the one below it. For steps, faults and load this is certain; for events of the cluster, "
-    "the latest earlier event on the same object or the preceding link is shown, which is likely but not proven."
-)
-"""This note is printed below every explanation."""
+def cause_chain(history: History, event: Event) -> list[Event]:
+    """Return `event` and its causes, back to a step of the timeline or the start of the run."""
+    chain = [event]
+    while event.cause is not None and not _is_step_begin(event):
+        recorded = _event_by_seq(history, event.cause)
+        cause = _cause_via_backlog(history, event, recorded) or recorded
+        if cause is None or cause.seq >= event.seq:  # A damaged history could have a loop.
+            break
+        chain.append(cause)
+        event = cause
+    return chain
 
 
 def _is_step_begin(event: Event) -> bool:
     return event.kind == "step" and event.get("state") == "begin"
 
 
-def _evidence_of_cause(history: History, verdict: Verdict, result: LinkResult) -> Event | None:
-    """Return the evidence of the link's cause. Link 10 needs this, because it is judged from the other links."""
-    return None if result.after is None else evidence_event(history, verdict.link(result.after))
+def _cause_via_backlog(history: History, event: Event, recorded: Event | None) -> Event | None:
+    """Return a closer cause for a node's problem whose `recorded` cause is Kafka's return.
+
+    The return releases the node's backlog, which starves the node, which is then lost. Return None
+    for all other events, and if a synthetic log burst has started since.
+    """
+    heals = [heal for heal in broker_heal_events(history) if heal.seq < event.seq]
+    if not heals or recorded is None:
+        return None
+    heal = heals[-1]
+    if {heal.seq, heal.cause}.isdisjoint({recorded.seq, recorded.cause}):
+        return None
+
+    if event.kind == "node" and event["ready"] != "True":
+        newest_first = reversed(_events_between(history, heal, event))
+        return _first_sample(newest_first, "lease_gap_s", event["node"])
+
+    series = event["series"] if event.kind == "sample" else ""
+    if series == BACKLOG_SERIES:
+        return heal
+    if series in LINKS[STARVED_LINK].shown_if:
+        since_heal = _events_between(history, heal, event)
+        backlog = _first_sample(since_heal, BACKLOG_SERIES, event["target"])
+        if backlog and (backlog["value"] or 0) >= BACKLOG_BYTES_MIN:
+            return backlog
+    return None
+
+
+def _path_through_links(
+    history: History, verdict: Verdict, result: LinkResult, evidence: Event
+) -> list[Event]:
+    """Return the causes of a link's evidence.
+
+    If they jump straight to a step of the lab, follow the link that preceded this one instead.
+    """
+    path = cause_chain(history, evidence)
+    jumps_to_lab = all(cause.kind in LAB_EVENT_KINDS for cause in path[1:])
+    if not jumps_to_lab or result.after is None or not STARVED_LINK <= result.after < result.link:
+        return path
+
+    preceding = verdict.link(result.after)
+    earlier_evidence = _find_evidence(history, preceding)
+    if earlier_evidence is None:
+        return path
+
+    earlier_path = _path_through_links(history, verdict, preceding, earlier_evidence)
+    return earlier_path if earlier_evidence is evidence else [evidence, *earlier_path]
+
+
+def _find_evidence(history: History, result: LinkResult) -> Event | None:
+    """Return the first event that shows a link, at or after the time when the link fired."""
+    if result.fired_at_s is None:
+        return None
+
+    begin_s = result.fired_at_s - TIME_TOLERANCE_S
+    end_s = result.fired_at_s + EVIDENCE_DELAY_S_MAX
+    sources = {*LINKS[result.link].shown_by, *LINKS[result.link].shown_if}
+    nodes = set(result.evidence.get("nodes", ()))
+    in_time = [event for event in history.events if begin_s <= event.at_s <= end_s]
+    candidates = [event for event in in_time if _could_be_evidence(event, sources, nodes)]
+
+    # At the link's onset, the samples that arrive can still look good.
+    bad_samples = [event for event in candidates if _is_bad_sample(event, result)]
+    return min(bad_samples or candidates, key=_earliest_then_worst, default=None)
+
+
+def _could_be_evidence(event: Event, sources: set[str], nodes: set[str]) -> bool:
+    if event.kind == "sample":
+        # A node's sample only counts if the checker named that node.
+        return event["series"] in sources and (not nodes or event["target"] in nodes)
+    return event.kind in sources and _is_problem(event)
+
+
+def _is_bad_sample(event: Event, result: LinkResult) -> bool:
+    if event.kind != "sample":
+        return False
+    condition = LINKS[result.link].shown_if.get(event["series"])
+    return condition is not None and condition(event, result)
+
+
+def _earliest_then_worst(event: Event) -> tuple[float, float, int]:
+    # A missing sample is worse than any value.
+    has_value = event.kind == "sample" and event["value"] is not None
+    severity = float(event["value"]) if has_value else math.inf
+    return round(event.at_s, 2), -severity, event.seq
 
 
 def _first_problem(history: History, name: str) -> Event | None:
-    """Return the first problem of an object. The change itself is preferred to the Kubernetes event about it."""
-    problems = list(_problem_events(history, name))
-    changes = (event for event in problems if event.kind != "kube_event" and event.at_s <= problems[0].at_s + EVENT_DELAY_S_MAX)
-    return next(changes, problems[0] if problems else None)
-
-
-def _problem_events(history: History, name: str) -> Iterator[Event]:
+    """Return the first problem of the object `name` after the steady phase."""
     times = RunTimes.from_history(history)
     since_s = times.steady_end_s if times else 0.0
-    for event in history.events:
-        names = [str(event.get(key, "")).rpartition("/")[2] for key in ("node", "pod", "member", "object")]
-        own = {"node": names[0], "pod": names[1], "member_change": names[2], "kube_event": names[3]}.get(event.kind)
-        if own and name in {own, short_node(own)} and event.at_s >= since_s and is_problem(event):
-            yield event
-
-
-def evidence_event(history: History, result: LinkResult) -> Event | None:
-    """Return the first event that shows a link at or after the time when it fired, or None."""
-    at_s = result.fired_at_s
-    if at_s is None:
+    mentions = [event for event in history.events if _is_about(event, name)]
+    later_mentions = [event for event in mentions if event.at_s >= since_s]
+    problems = [event for event in later_mentions if _is_problem(event)]
+    if not problems:
         return None
-    names = {*LINKS[result.link].shown_by, *LINKS[result.link].shown_if}
-    nodes = set(result.evidence.get("nodes", ()))
-    shown = [
-        event
-        for event in history.events
-        if at_s - TIME_TOLERANCE_S <= event.at_s <= at_s + EVIDENCE_DELAY_S_MAX and _is_evidence_for(event, names, nodes)
-    ]
-    matching = [event for event in shown if event.kind == "sample" and _meets_condition(event, result)]
-    return min(matching or shown, key=lambda event: (round(event.at_s, 2), -_sample_severity(event), event.seq), default=None)
+
+    # The change itself is preferred to the Kubernetes event about it.
+    for problem in problems:
+        if problem.kind != "kube_event" and problem.at_s <= problems[0].at_s + EVENT_DELAY_S_MAX:
+            return problem
+    return problems[0]
 
 
-def is_problem(event: Event) -> bool:
-    """Return whether the event is a problem of a node, a pod or a member."""
+def _is_about(event: Event, name: str) -> bool:
+    if event.kind not in OBJECT_FIELD_BY_KIND:
+        return False
+    _, _, subject = str(event.get(OBJECT_FIELD_BY_KIND[event.kind], "")).rpartition("/")
+    return subject != "" and name in {subject, short_node(subject)}
+
+
+def _is_problem(event: Event) -> bool:
     match event.kind:
         case "node":
             return bool(event["ready"] != "True")
@@ -246,19 +311,24 @@ def is_problem(event: Event) -> bool:
             return event.kind == "kube_event"
 
 
-def _is_evidence_for(event: Event, names: Collection[str], nodes: set[str]) -> bool:
-    """Return whether the event can show the link. A node's sample only counts if the checker named that node."""
-    if event.kind == "sample":
-        return event["series"] in names and (not nodes or event["target"] in nodes)
-    return event.kind in names and is_problem(event)
+def _first_sample(events: Iterable[Event], series: str, target: str) -> Event | None:
+    for event in events:
+        if event.kind == "sample" and event["series"] == series and event["target"] == target:
+            return event
+    return None
 
 
-def _sample_severity(event: Event) -> float:
-    """Rank samples of the same time. A missing sample is worse than any value."""
-    return math.inf if event.kind != "sample" or event["value"] is None else float(event["value"])
+def _events_between(history: History, first: Event, last: Event) -> Sequence[Event]:
+    """Return the events from `first` up to, but without, `last`."""
+    return history.events[_index_of(history, first.seq) : _index_of(history, last.seq)]
 
 
-def _meets_condition(event: Event, result: LinkResult) -> bool:
-    """Return whether the sample meets a condition of the link. At the link's onset, the samples that arrive can still look good."""
-    shows = LINKS[result.link].shown_if.get(event["series"])
-    return shows is not None and shows(event, result)
+def _event_by_seq(history: History, seq: int) -> Event | None:
+    index = _index_of(history, seq)
+    if index < len(history.events) and history.events[index].seq == seq:
+        return history.events[index]
+    return None
+
+
+def _index_of(history: History, seq: int) -> int:
+    return bisect.bisect_left(history.events, seq, key=lambda event: event.seq)

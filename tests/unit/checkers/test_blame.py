@@ -2,7 +2,8 @@
 
 import pytest
 
-from lab.report.run.sentence import extra_sentences, summarize_run
+from lab.report.run.extra_sentences import extra_sentences
+from lab.report.run.sentence import summarize_run
 from tests.support import histories
 from tests.support.histories import END
 

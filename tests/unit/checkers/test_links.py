@@ -7,7 +7,7 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.result import SteadyRange
 from lab.core.formatting import NBSP
 from lab.experiments.links import LINK_MODULES
-from lab.report.run.sentence import extra_sentences
+from lab.report.run.extra_sentences import extra_sentences
 from tests.support import histories
 from tests.support.histories import (
     APP_NODES,

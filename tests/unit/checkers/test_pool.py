@@ -3,7 +3,7 @@
 import pytest
 
 from lab.checkers.pool import Latency, MemberTime, Pool
-from lab.report.run.sentence import describe_pool
+from lab.report.run.extra_sentences import describe_pool
 from tests.support.histories import END, OUTAGE, Story, cascade, constant, killed
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from lab.checkers.links.log_flood import flood_at_s
 from lab.checkers.run_times import RunTimes
-from lab.report.run.sentence import extra_sentences
+from lab.report.run.extra_sentences import extra_sentences
 from tests.support.histories import APP_NODES, END, contained
 
 

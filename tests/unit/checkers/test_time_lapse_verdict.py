@@ -5,7 +5,8 @@ import re
 import pytest
 
 from lab.experiments.real_time import with_real_time_command
-from lab.report.run.sentence import extra_sentences, summarize_run
+from lab.report.run.extra_sentences import extra_sentences
+from lab.report.run.sentence import summarize_run
 from tests.support import histories
 from tests.support.histories import APP_NODES, FLOOD, OUTAGE
 

@@ -18,8 +18,9 @@ from lab.report.exports.junit import export_junit
 from lab.report.exports.openmetrics import openmetrics_text, summary_metrics
 from lab.report.exports.stored import StoredRun
 from lab.report.folder import read_and_judge
-from lab.report.run.page import format_peak, render_report
+from lab.report.run.page import render_report
 from lab.report.run.state import RunTracker
+from lab.report.run.tables import format_peak
 from lab.report.run.terminal import result_lines
 from lab.report.run.why import explain_link
 from tests.support.fix_runs import with_failures, with_users_p99

@@ -18,8 +18,9 @@ from lab.history.history import History, Sample
 from lab.report.folder import read_and_judge
 from lab.report.panels import build_panels, embedded_chart_data, legend_rows
 from lab.report.run import chain, kube_log
-from lab.report.run.page import render_report, settings_by_group
+from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
+from lab.report.run.tables import settings_by_group
 from lab.report.thin import round_for_chart
 from tests.support import histories, neighbours
 from tests.support.histories import APP_NODES, NODES, baseline, cascade, constant, contained, killed, platform, unknown
