@@ -1,1 +1,4 @@
-"""Reads a log shipper's chart, manifests or config, installs it, and counts the lines that arrive. Both products use it."""
+"""Reads a log shipper's chart, manifests or config, installs it, and counts the lines that arrive.
+
+Both the cascade's experiments and the shipper tests of `lab.shippers` build on this package.
+"""

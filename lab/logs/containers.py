@@ -1,4 +1,8 @@
-"""Finds the shippers' containers in pods, and explains why one does not work."""
+"""Finds the shippers' containers in pods, reads their logs, and explains why one does not start.
+
+A stock shipper runs in the workload's pods or in the lab's DaemonSet (`lab.logs.objects`). A
+*deployment* is a user's shipper with pods of its own, whose logs may contain secrets.
+"""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -16,17 +20,32 @@ SHIPPER_POD_SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR_NAME})"
 """This label selector matches all pods that can have a shipper."""
 LOG_TAIL_LINES = 12
 _LINE_CHARS_MAX = 500
-_IMAGE_IS_MISSING = re.compile(r"^InvalidImageName|^\w*ImagePull.*(not found|manifest unknown|denied|unauthorized)", re.IGNORECASE)
-"""This matches the reason and message of a waiting container whose image will not arrive by itself, unlike after a time-out."""
-_PERMANENT_WAITING_REASONS = ("CreateContainerConfigError", "ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "InvalidImageName")
-"""A deployment's Secrets exist before its pods, and its nodes cannot reach a registry, so waiting does not help with these."""
 _SECRET_LINES_MAX = 100
 """An RSA key of 4096 bits has 52 lines in PEM."""
+
+_IMAGE_IS_MISSING = re.compile(
+    r"^InvalidImageName|^\w*ImagePull.*(not found|manifest unknown|denied|unauthorized)",
+    re.IGNORECASE,
+)
+"""With such a reason and message, an image will not arrive by itself, unlike after a time-out."""
+_PERMANENT_WAITING_REASONS = (
+    "CreateContainerConfigError",
+    "ErrImageNeverPull",
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "InvalidImageName",
+)
+"""Waiting does not help with these reasons: a deployment's Secrets exist before its pods, and its
+nodes cannot reach a registry."""
 
 
 @dataclass(frozen=True, slots=True)
 class ShipperContainer:
-    """Describes one container of a shipper. `id` is None unless it runs, and `last_exit` and `waiting` are Kubernetes' container states."""
+    """Describes one container of a shipper.
+
+    `id` is None unless the container runs. `last_exit` and `waiting` are Kubernetes' container
+    states, and may be empty.
+    """
 
     shipper: str
     pod: str
@@ -39,39 +58,62 @@ class ShipperContainer:
 
 
 def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
-    """Yield the shippers' containers in these pods."""
+    """Yield the shippers' containers in these pods, as far as they have a status."""
     for pod in pods:
-        statuses = {status.get("name"): status for status in pod.get("status", {}).get("containerStatuses", ())}
+        statuses = pod.get("status", {}).get("containerStatuses", ())
+        status_by_name = {status.get("name"): status for status in statuses}
+
         for spec in pod.get("spec", {}).get("containers", ()):
-            shipper = next((variable.get("value") for variable in spec.get("env", ()) if variable["name"] == SHIPPER_NAME_VARIABLE), None)
-            if shipper and (status := statuses.get(spec["name"])):
-                yield ShipperContainer(
-                    shipper,
-                    pod["metadata"]["name"],
-                    spec["name"],
-                    pod["spec"].get("nodeName", ""),
-                    status["containerID"].rpartition("//")[2] if "running" in status["state"] else None,
-                    status.get("restartCount", 0),
-                    _last_exit(status),
-                    status["state"].get("waiting") or {},
-                )
+            shipper = _shipper_name(spec)
+            if not shipper:
+                continue
+            status = status_by_name.get(spec["name"])
+            if not status:
+                continue
+
+            is_running = "running" in status["state"]
+            yield ShipperContainer(
+                shipper=shipper,
+                pod=pod["metadata"]["name"],
+                name=spec["name"],
+                node=pod["spec"].get("nodeName", ""),
+                id=status["containerID"].rpartition("//")[2] if is_running else None,
+                restarts=status.get("restartCount", 0),
+                last_exit=_last_exit(status),
+                waiting=status["state"].get("waiting") or {},
+            )
+
+
+def _shipper_name(container_spec: Object) -> str | None:
+    for variable in container_spec.get("env", ()):
+        if variable["name"] == SHIPPER_NAME_VARIABLE:
+            name: str | None = variable.get("value")
+            return name
+    return None
 
 
 def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
-    """Check that no shipper in these starting pods lacks its image or has exited twice. The lab's own logger is not checked.
+    """Check that no shipper in these starting pods lacks its image or has exited twice.
 
     Raises:
         Refused: a shipper does not start; the message has the end of its log.
     """
     for container in shipper_containers(pods):
-        if container.shipper == DEFAULT_SHIPPER:  # It only fails on an overloaded machine.
+        # The lab's own logger fails only on an overloaded machine.
+        if container.shipper == DEFAULT_SHIPPER:
             continue
-        if _IMAGE_IS_MISSING.search(waiting := f"{container.waiting.get('reason')}: {container.waiting.get('message')}"):
-            advice = "docker pull or docker build the image, so that the lab can copy it, and run again"
-            raise Refused(f"start the shipper {container.shipper}", waiting, advice)
+        tried = f"start the shipper {container.shipper}"
+
+        waiting = f"{container.waiting.get('reason')}: {container.waiting.get('message')}"
+        if _IMAGE_IS_MISSING.search(waiting):
+            advice = (
+                "docker pull or docker build the image, so that the lab can copy it, and run again"
+            )
+            raise Refused(tried, waiting, advice)
+
         if container.id is None and container.restarts:
-            cause = f"it {_describe_exit(container.last_exit, container.last_exit.get('message', ''))}"
-            raise Refused(f"start the shipper {container.shipper}", cause, "correct its config or command, and run again")
+            ending = _describe_exit(container.last_exit, container.last_exit.get("message", ""))
+            raise Refused(tried, f"it {ending}", "correct its config or command, and run again")
 
 
 def deployed_pods(kube: Kube) -> list[Object]:
@@ -82,73 +124,102 @@ def deployed_pods(kube: Kube) -> list[Object]:
 def pods_of(kube: Kube, deployment: Deployment) -> list[Object]:
     """Return the pods that have the shipper of a deployment."""
     workload = deployment.workload
-    return kube.pods(",".join(f"{key}={value}" for key, value in workload.selector.items()), namespace=workload.namespace)
+    selector = ",".join(f"{key}={value}" for key, value in workload.selector.items())
+    return kube.pods(selector, namespace=workload.namespace)
 
 
 def refuse_crashing_deployment(kube: Kube, deployment: Deployment) -> None:
-    """Check that no container in the shipper's pods has crashed after a restart, or waits for something that will not come.
+    """Check that no container in the shipper's pods has crashed after a restart, or waits in vain.
 
     Raises:
         Refused: a container does not start; the message has the end of its log, without secrets.
     """
-    tried = f"start the shipper {deployment.name}"
     for pod in pods_of(kube, deployment):
-        status = pod.get("status", {})
-        for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
-            name, state = container["name"], container["state"]
-            waiting = state.get("waiting", {})
-            if waiting.get("reason") in _PERMANENT_WAITING_REASONS:
-                cause = f"the container {name} has {waiting['reason']}: {waiting.get('message', '')}"
-                raise Refused(tried, deployment.redact(cause), "correct its image or its references, and run again")
-            ended = _last_exit(container)
-            is_finished_init = container.get("ready") and not ended.get("exitCode")
-            if ended and container.get("restartCount") and "running" not in state and not is_finished_init:
-                log = _request_log(kube, pod["metadata"]["namespace"], pod["metadata"]["name"], name) or ended.get("message", "")
-                advice = "raise its memory limit" if ended.get("reason") == "OOMKilled" else "correct its config or command"
-                raise Refused(tried, f"the container {name} {_describe_exit(ended, deployment.redact(log))}", f"{advice}, and run again")
+        for key in ("initContainerStatuses", "containerStatuses"):
+            for status in pod.get("status", {}).get(key, ()):
+                _refuse_crashing_container(kube, deployment, pod, status)
+
+
+def _refuse_crashing_container(
+    kube: Kube, deployment: Deployment, pod: Object, status: Object
+) -> None:
+    tried = f"start the shipper {deployment.name}"
+    name = status["name"]
+
+    waiting = status["state"].get("waiting", {})
+    if waiting.get("reason") in _PERMANENT_WAITING_REASONS:
+        cause = f"the container {name} has {waiting['reason']}: {waiting.get('message', '')}"
+        advice = "correct its image or its references, and run again"
+        raise Refused(tried, deployment.redact(cause), advice)
+
+    last_exit = _last_exit(status)
+    has_exited_again = last_exit and status.get("restartCount") and "running" not in status["state"]
+    is_finished_init_container = status.get("ready") and not last_exit.get("exitCode")
+    if not has_exited_again or is_finished_init_container:
+        return
+
+    log = _request_log(kube, pod["metadata"]["namespace"], pod["metadata"]["name"], name)
+    log = deployment.redact(log or last_exit.get("message", ""))
+    cause = f"the container {name} {_describe_exit(last_exit, log)}"
+    if last_exit.get("reason") == "OOMKilled":
+        raise Refused(tried, cause, "raise its memory limit, and run again")
+    raise Refused(tried, cause, "correct its config or command, and run again")
 
 
 def log_tail(kube: Kube, deployment: Deployment) -> str:
-    """Return the last lines of the log of one of the deployment's shippers, indented and without secrets."""
+    """Return the end of the first readable log of a deployment, indented and without secrets."""
     workload = deployment.workload
-    logs = (_request_log(kube, workload.namespace, pod["metadata"]["name"], workload.container) for pod in pods_of(kube, deployment))
-    return indented(deployment.redact(next(filter(None, logs), "")))
+    for pod in pods_of(kube, deployment):
+        log = _request_log(kube, workload.namespace, pod["metadata"]["name"], workload.container)
+        if log:
+            return indented(deployment.redact(log))
+    return indented("")
 
 
 def pod_log_tail(kube: Kube, deployment: Deployment, pod: str) -> str:
-    """Return the last lines of the shipper's log in one pod, shortened and without secrets, or "" if it cannot be read."""
-    log = deployment.redact(_request_log(kube, deployment.workload.namespace, pod, deployment.workload.container) or "")
-    return "\n".join(_last_lines(log))
+    """Return the end of the shipper's log in one pod without secrets, or "" if it is unreadable."""
+    workload = deployment.workload
+    log = _request_log(kube, workload.namespace, pod, workload.container) or ""
+    return "\n".join(_last_lines(deployment.redact(log)))
 
 
 def read_log(kube: Kube, container: ShipperContainer) -> str:
-    """Return the last lines of the log of a shipper in the lab's namespace, or else the command that prints them."""
-    command = f"kubectl --namespace {NAMESPACE} logs {container.pod} --container {container.name}"
+    """Return the end of a stock shipper's log, or else the command that prints it."""
     log = _request_log(kube, NAMESPACE, container.pod, container.name)
-    return f"(not readable; see {command})" if log is None else log
+    if log is not None:
+        return log
+
+    command = f"kubectl --namespace {NAMESPACE} logs {container.pod} --container {container.name}"
+    return f"(not readable; see {command})"
 
 
 def indented(log: str) -> str:
     """Return the last lines of a log, shortened and indented for an error message."""
-    return "\n".join(f"           {line}" for line in _last_lines(log) or ["(nothing)"])
+    lines = _last_lines(log) or ["(nothing)"]
+    return "\n".join(f"           {line}" for line in lines)
 
 
 def _last_lines(log: str) -> list[str]:
-    return [shorten_middle(line, _LINE_CHARS_MAX) for line in log.strip().splitlines()[-LOG_TAIL_LINES:]]
+    lines = log.strip().splitlines()[-LOG_TAIL_LINES:]
+    return [shorten_middle(line, _LINE_CHARS_MAX) for line in lines]
 
 
 def _last_exit(status: Object) -> Object:
     return status["state"].get("terminated") or status.get("lastState", {}).get("terminated") or {}
 
 
-def _describe_exit(ended: Object, log: str) -> str:
-    return f"exited with code {ended.get('exitCode')} ({ended.get('reason')}); its log ends with:\n{indented(log)}"
+def _describe_exit(last_exit: Object, log: str) -> str:
+    return (
+        f"exited with code {last_exit.get('exitCode')} ({last_exit.get('reason')}); "
+        f"its log ends with:\n{indented(log)}"
+    )
 
 
 def _request_log(kube: Kube, namespace: str, pod: str, container: str) -> str | None:
-    # Read more lines than are shown, so that a secret of several lines is complete and can be redacted.
+    # Read more lines than are shown, so that a secret of several lines is whole and is redacted.
     query = urlencode({"container": container, "tailLines": LOG_TAIL_LINES + _SECRET_LINES_MAX})
     try:
         return kube.text(f"{NAMESPACES}/{namespace}/pods/{pod}/log?{query}")
-    except LabError:  # The container has not started, or the lab's role on an existing cluster lacks pods/log.
+    except LabError:
+        # The container has not started, or the lab's role on an existing cluster lacks pods/log.
         return None

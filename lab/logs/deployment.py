@@ -1,4 +1,9 @@
-"""Defines a shipper's deployment: the Kubernetes objects that a chart, manifests or a config file become, and what they expect."""
+"""Defines a shipper's *deployment*: the Kubernetes objects to install, and what they expect.
+
+A user names an input (`ShipperInput`), such as a chart, manifests or a config file.
+`lab.logs.load` turns it into a `Deployment`, and `lab.logs.install` installs that together with
+servers that stand in for the user's brokers and HTTP destinations.
+"""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -12,12 +17,14 @@ Object = dict[str, Any]
 InputKind = Literal["chart", "manifests", "config"]
 SecurityProtocol = Literal["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
 OutputKind = Literal["kafka", "opensearch", "otlp-grpc", "otlp-http", "loki", "splunk", "json"]
-"""`opensearch` is the bulk API, which Elasticsearch has too. `json` is any other POST of JSON or text."""
+"""`opensearch` is the bulk API, also of Elasticsearch. `json` is any other POST of JSON or text."""
+
 OWNER_LABEL = "cascade-lab/shipper"
 """All objects and pods of a deployment have this label, with its name."""
 EVERY_LINE = "*"
+"""An output that gets all lines has this route."""
 OTHER_PROGRAM = "other"
-"""This is the program of a shipper whose config the lab does not read."""
+"""A shipper whose config the lab does not read has this program."""
 DEPLOYMENT_NOTE_HEADINGS = {
     "substitutions": "The lab supplied or changed",
     "left_out": "The lab left out",
@@ -30,27 +37,51 @@ DEPLOYMENT_NOTE_HEADINGS = {
 class ShipperInput(Strict):
     """Names a shipper as a team keeps it in git."""
 
-    path: str = Field(description="a Helm chart, manifests (file, folder or kustomization), a config file, or a stock shipper's name")
-    values: list[str] = Field(default_factory=list, description="values files of a chart, as for helm --values")
-    set_values: list[str] = Field(
-        default_factory=list, description="single values of a chart, as for helm --set; for other inputs, variables as NAME=VALUE"
+    path: str = Field(
+        description="a Helm chart, manifests (file, folder or kustomization), a config file, "
+        "or a stock shipper's name"
     )
-    version: str = Field("", description="version of a chart in a repository, as for helm --version")
+    values: list[str] = Field(
+        default_factory=list, description="values files of a chart, as for helm --values"
+    )
+    set_values: list[str] = Field(
+        default_factory=list,
+        description="single values of a chart, as for helm --set; "
+        "for other inputs, variables as NAME=VALUE",
+    )
+    version: str = Field(
+        "", description="version of a chart in a repository, as for helm --version"
+    )
     namespace: str = Field("", description="namespace of the objects that name none")
     program: str = Field(
-        "", description="program that reads the config, if the lab does not recognise it; `other` leaves the config unread"
+        "",
+        description="program that reads the config, if the lab does not recognise it; "
+        "`other` leaves the config unread",
     )
-    image: str = Field("", description="image to run instead of the input's own, or of the program's stock image")
-    release: str = Field("", description="name of a chart's release, or of the release to test if a wrapper has several")
-    skip_init_containers: list[str] = Field(default_factory=list, description="init containers to leave out, by name")
+    image: str = Field(
+        "", description="image to run instead of the input's own, or of the program's stock image"
+    )
+    release: str = Field(
+        "",
+        description="name of a chart's release, or of the release to test if a wrapper has several",
+    )
+    skip_init_containers: list[str] = Field(
+        default_factory=list, description="init containers to leave out, by name"
+    )
     destination: list[str] = Field(
-        default_factory=list, repr=False, description="destinations as KIND=URL of a program whose config is unread; only in a shipper test"
+        default_factory=list,
+        repr=False,
+        description="destinations as KIND=URL of a program whose config is unread; "
+        "only in a shipper test",
     )
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """Holds a SASL login that the lab's Kafka must accept. `mechanism` is PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."""
+    """Holds a SASL login that the lab's Kafka must accept.
+
+    `mechanism` is PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.
+    """
 
     mechanism: str
     user: str
@@ -59,7 +90,7 @@ class Login:
 
 @dataclass(frozen=True, slots=True)
 class BrokerAddress:
-    """Describes an address at which the shipper expects a broker, and how it connects. `host` is a name or an IP address."""
+    """Says at which host name or IP address the shipper expects a broker, and how it connects."""
 
     host: str
     port: int
@@ -70,7 +101,7 @@ class BrokerAddress:
 
 @dataclass(frozen=True, slots=True)
 class BrokerCertificate:
-    """Holds in PEM the lab's CA, and a certificate for all names of brokers and servers with its PKCS #8 key."""
+    """Holds, in PEM, the lab's CA and a certificate for all brokers and servers (key: PKCS #8)."""
 
     ca: str
     certificate: str
@@ -79,9 +110,9 @@ class BrokerCertificate:
 
 @dataclass(frozen=True, slots=True)
 class HttpAddress:
-    """Describes an address at which the shipper expects an HTTP or gRPC server, and how it connects.
+    """Says where the shipper expects an HTTP or gRPC server, and how it connects.
 
-    `login` has the name and the whole value of the header that the server must demand, such as `Authorization` and `Bearer abc`.
+    `login` is the header that the server must demand, such as `("Authorization", "Bearer abc")`.
     """
 
     host: str
@@ -93,13 +124,15 @@ class HttpAddress:
 
 @dataclass(frozen=True, slots=True)
 class Output:
-    """Describes an output, whose lines are counted by themselves.
+    """Describes an output of a shipper's config. The lab counts each output's lines separately.
 
     Args:
-        topics: the Kafka topics among which it chooses for each line; `*` stands for a part that is computed at run time.
-        route: is equal for outputs that get the same lines. It is `EVERY_LINE` for one that gets all, and empty if it is unknown.
-        kind: the protocol that it speaks.
-        addresses: the servers among which it chooses, unless it writes to Kafka.
+        topics: the Kafka topics among which the output chooses for each line. `*` stands for a part
+            that is computed at run time.
+        route: a key that is equal for outputs that get the same lines. It is `EVERY_LINE` for an
+            output that gets all lines, and empty if the lines are unknown.
+        kind: the output's protocol.
+        addresses: the servers among which the output chooses, unless it writes to Kafka.
     """
 
     topics: tuple[str, ...]
@@ -109,13 +142,15 @@ class Output:
 
     @property
     def title(self) -> str:
-        """Return its name in results."""
-        return ", ".join(self.topics or [f"{address.host}:{address.port}" for address in self.addresses])
+        """Return the output's name in results: its topics, or else its addresses."""
+        if self.topics:
+            return ", ".join(self.topics)
+        return ", ".join(f"{address.host}:{address.port}" for address in self.addresses)
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class RateLimit:
-    """Describes a filter that drops the lines above an average rate, which it measures over `window_s`."""
+    """Describes a filter that drops the lines above an average rate, measured over `window_s`."""
 
     lines_per_s: float
     window_s: float
@@ -134,42 +169,45 @@ class ShipperWorkload:
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """Holds what the lab installs for one shipper. Only `objects`, `secrets`, logins and keys contain secrets; never store or print them.
+    """Holds what the lab installs for one shipper, and what it has learned from the config.
+
+    Only `objects`, `secrets`, logins and keys contain secrets; never store or print them.
 
     Args:
-        name: its name in plans and reports.
+        name: the shipper's name in plans and reports.
         kind: the kind of input.
         program: a key of `lab.logs.formats.table.FORMATS`, or `OTHER_PROGRAM`.
-        objects: the objects to apply, with namespaces and with the lab's stand-ins for secrets and certificates.
+        objects: the objects to apply, with namespaces and stand-ins for secrets and certificates.
         workload: the shipper's pods.
         images: the images that the objects run.
         brokers: the addresses that must lead to the lab's Kafka.
-        topics: a regular expression for each topic, or family of computed topics, that it writes to.
+        topics: a regular expression for each topic, or family of computed topics, of the outputs.
         digest: a hash of the input's files, which changes when one of them is edited.
         certificate: the certificate that the brokers and servers must present, if any uses TLS.
-        state_paths: the folders, files and file patterns on the nodes in which it keeps offsets and buffers.
-        metrics_port: the port of the shipper's own metrics, if its config turns them on.
-        flush_s: the longest time for which its config holds a line back.
+        state_paths: the folders, files and file patterns on the nodes for offsets and buffers.
+        metrics_port: the port of the shipper's own metrics, if the config turns them on.
+        flush_s: the longest time for which the config holds a line back.
         filters: a sentence for each setting that drops or samples lines on purpose.
         samples: whether one of these settings may drop lines by chance or by a count.
         rate_limit: the lowest limit on the rate among these settings.
-        retry_pause_s: the longest pause between its retries, which is infinite if the pauses grow without a limit.
-        line_age_s_max: the time after which a Kafka output gives a line up; None if the config is unread.
-        outputs: its outputs. Those whose lines cannot be told apart are merged.
-        tested: the paths of its inputs that read the logs of the lab's pods.
-        untested: a sentence for each part of its config about which a shipper test says nothing.
+        retry_pause_s: the longest pause between retries; infinite if the pauses grow without limit.
+        line_age_s_max: when a Kafka output gives a line up, or None if the config is unread.
+        outputs: the config's outputs. Those whose lines cannot be told apart are merged.
+        tested: the paths of the config's inputs that read the logs of the lab's pods.
+        untested: a sentence for each part of the config about which a shipper test says nothing.
         substitutions: a sentence for each thing that the lab supplies or changes.
         left_out: a sentence for each object that is not installed.
         secrets: the values that must not appear in any output.
         topic_names: the topics whose whole name is known before the shipper runs.
-        discovery_s: the longest time until its config notices a new log file.
-        warnings: a sentence for each thing that may not work in the lab, such as an output that it cannot serve, with what to do.
+        discovery_s: the longest time until the shipper notices a new log file.
+        warnings: a sentence with advice for each thing that may not work in the lab, such as an
+            output that the lab cannot serve.
         config_files: the config files that were read, by their names in messages.
-        components: the plugins that a config of the Collector or Filebeat needs, such as `receivers.filelog`.
-        stand_in_images: the lab's image that runs in place of one of `images`, by the name of the replaced one.
+        components: the plugins that the Collector or Filebeat needs, such as `receivers.filelog`.
+        stand_in_images: the lab's images that run in place of some of `images`, by replaced name.
         program_title: the program's name in sentences, if it is `OTHER_PROGRAM`.
-        needed_options: the options of a shipper test without which its config reads none of the writers' lines.
-        cannot_start: whether the official image rejects its config. The first warning says why.
+        needed_options: the options of a shipper test without which the config reads no test line.
+        cannot_start: whether the official image rejects the config. The first warning says why.
     """
 
     name: str
@@ -213,6 +251,7 @@ class Deployment:
 
 def redact(text: str, secrets: Iterable[str]) -> str:
     """Return the text with `***` in place of each secret."""
+    # The longest secret goes first, because it may contain a shorter one.
     for secret in sorted(filter(None, secrets), key=len, reverse=True):
         text = text.replace(secret, "***")
     return text

@@ -1,7 +1,8 @@
 """Keeps a user's shipper inside the lab's network, with firewall rules in the nodes of kind.
 
-The rules cover the pods' traffic (FORWARD), that of the node and its hostNetwork pods (OUTPUT), and Docker's DNS server in each node, which
-would forward queries to the outside. A privileged pod could delete them, so they prevent accidents and are no sandbox for hostile code.
+The rules cover the pods' traffic (FORWARD), that of the node and its hostNetwork pods (OUTPUT), and
+Docker's DNS server in each node, which would forward queries to the outside. A privileged pod could
+delete the rules, so they prevent accidents and are no sandbox for hostile code.
 """
 
 from collections.abc import Sequence
@@ -13,22 +14,27 @@ TIMEOUT_S = 60.0
 """The scripts take 0.1 s on an idle machine, but wait while kube-proxy writes its rules."""
 
 _RULES = (
-    "-m conntrack --ctdir REPLY -j RETURN",  # These are answers, for example to the host at a published port.
-    "-d 127.0.0.11 -j REJECT",  # This is Docker's DNS server.
+    # Allow answers, for example to the host at a published port.
+    "-m conntrack --ctdir REPLY -j RETURN",
+    # Reject Docker's DNS server, but allow the rest of the loopback range.
+    "-d 127.0.0.11 -j REJECT",
     "-d 127.0.0.0/8 -j RETURN",
-    "-d 198.19.176.1 -j REJECT",  # This is the host on the lab's bridge.
-    "-d 198.19.177.0/24 -j REJECT",  # This is the default bridge of the lab's own engine.
-    "-d 198.19.0.0/16 -j RETURN",  # This range has the lab's nodes, pods and services (kind-config.yaml).
+    # Reject the host on the lab's bridge, and the default bridge of the lab's own engine.
+    "-d 198.19.176.1 -j REJECT",
+    "-d 198.19.177.0/24 -j REJECT",
+    # Allow the lab's nodes, pods and services (kind-config.yaml), and nothing else.
+    "-d 198.19.0.0/16 -j RETURN",
     "-j REJECT",
 )
+_RULE_LINES = "".join(f"-A {CHAIN} {rule}\n" for rule in _RULES)
 _HOOKS = "INPUT FORWARD OUTPUT"
 _IPV6_RULE = f"! -o lo -m comment --comment {CHAIN} -j REJECT"
 _SERVICE_RANGE_HALVES = "198.19.192.0/21 198.19.200.0/21"
-"""A node has an `unreachable` route to the service range (`lab.clusters.kind.network`), which would keep hostNetwork pods from Kafka,
-CoreDNS and the API server. Routes to its two halves take precedence."""
+"""A node has an `unreachable` route to the service range (`lab.clusters.kind.network`), which would
+keep hostNetwork pods from Kafka, CoreDNS and the API server. Routes to its halves override it."""
 _HOSTS_FILES = "/etc/hosts /var/lib/kubelet/pods/*/containers/kube-proxy/../../etc-hosts"
 
-# Without Docker's DNS server, the kubelet and kube-proxy need the API server's name in their hosts files.
+# Without Docker's DNS server, the kubelet and kube-proxy need the API server in their hosts files.
 _BLOCK_SCRIPT = f"""
 api=$(sed -n 's|.*server: https://\\([^:]*\\):.*|\\1|p' /etc/kubernetes/kubelet.conf)
 entry="$(getent ahostsv4 "$api" | sed -n '1s/ .*//p') $api # {CHAIN}"
@@ -38,7 +44,7 @@ done
 iptables-restore -w --noflush <<END
 *filter
 :{CHAIN} - [0:0]
-{"".join(f"-A {CHAIN} {rule}{chr(10)}" for rule in _RULES)}COMMIT
+{_RULE_LINES}COMMIT
 END
 for hook in {_HOOKS}; do
   iptables -w -C $hook -j {CHAIN} 2>/dev/null || iptables -w -I $hook -j {CHAIN}
@@ -50,6 +56,7 @@ if grep -qs eth0 /proc/net/if_inet6; then
   done
 fi
 """
+
 # The hosts files are bind mounts, so they must be rewritten in place.
 _UNBLOCK_SCRIPT = f"""
 for hook in {_HOOKS}; do
@@ -71,10 +78,13 @@ done
 
 
 def block_egress(nodes: Nodes, names: Sequence[str]) -> None:
-    """Reject connections and DNS queries from these nodes and their pods to anything outside the lab. This is idempotent."""
+    """Reject connections and DNS queries that leave the lab from these nodes and their pods.
+
+    Calling the function again does no harm.
+    """
     in_parallel(names, lambda node: nodes.shell(node, _BLOCK_SCRIPT, timeout_s=TIMEOUT_S))
 
 
 def unblock_egress(nodes: Nodes, names: Sequence[str]) -> None:
-    """Undo `block_egress`. This is idempotent."""
+    """Undo `block_egress`, also on nodes where nothing is blocked."""
     in_parallel(names, lambda node: nodes.shell(node, _UNBLOCK_SCRIPT, timeout_s=TIMEOUT_S))

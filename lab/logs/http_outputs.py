@@ -1,53 +1,103 @@
-"""Merges the HTTP and gRPC outputs whose lines cannot be told apart. The lab's servers know an output only by its address."""
+"""Checks a config's HTTP and gRPC outputs, and merges those whose lines cannot be told apart.
 
-from collections import Counter
+The lab's servers know an output only by its *endpoint*, which is `host:port`. Outputs with a common
+endpoint are therefore counted as one. `lab.logs.topics` does the same for Kafka outputs.
+"""
+
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.core.errors import Refused
-from lab.logs.deployment import EVERY_LINE, BrokerAddress, HttpAddress, Output
-from lab.logs.topics import pairs_with_same_lines
+from lab.logs.deployment import BrokerAddress, HttpAddress, Output
+from lab.logs.topics import merged_route, pairs_with_same_lines
 
 
-def check_addresses(label: str, outputs: Sequence[Output], brokers: Sequence[BrokerAddress]) -> None:
-    """Refuse outputs that expect different servers at one address."""
-    uses = {_place(broker): "kafka" for broker in brokers}
+def check_addresses(
+    label: str, outputs: Sequence[Output], brokers: Sequence[BrokerAddress]
+) -> None:
+    """Refuse outputs that expect different servers at one address. `label` names the input."""
+    use_by_endpoint = {_endpoint(broker): "kafka" for broker in brokers}
     for output in outputs:
         for address in output.addresses:
-            security = "TLS and a client certificate" if address.client_certificate else "TLS" if address.tls else "no TLS"
-            use = f"{output.kind} with {security}"
-            if (earlier := uses.setdefault(_place(address), use)) != use:
-                advice = "give all outputs to one address the same protocol and TLS settings, or for the test different host names"
-                raise Refused(f"use {label}", f"its outputs use both {earlier} and {use} at {_place(address)}", advice)
+            endpoint = _endpoint(address)
+            use = f"{output.kind} with {_describe_security(address)}"
+            earlier_use = use_by_endpoint.setdefault(endpoint, use)
+            if earlier_use != use:
+                raise Refused(
+                    f"use {label}",
+                    f"its outputs use both {earlier_use} and {use} at {endpoint}",
+                    "give all outputs to one address the same protocol and TLS settings, "
+                    "or for the test different host names",
+                )
 
 
-def separate_http_outputs(outputs: Sequence[Output], *, share_lines: bool = False) -> tuple[Output, ...]:
-    """Merge the outputs that share an address. If the config gives each line to only one of them, merge all of a kind."""
+def _describe_security(address: HttpAddress) -> str:
+    if address.client_certificate:
+        return "TLS and a client certificate"
+    return "TLS" if address.tls else "no TLS"
+
+
+def separate_http_outputs(
+    outputs: Sequence[Output], *, share_lines: bool = False
+) -> tuple[Output, ...]:
+    """Return outputs that can be counted separately, by merging those that share an endpoint.
+
+    With `share_lines`, the config gives each line to only one output, so all of a kind are merged.
+    """
     separate: list[Output] = []
     for output in outputs:
-        places = set(map(_place, output.addresses))
-        sharing = [one for one in separate if (share_lines and one.kind == output.kind) or places & set(map(_place, one.addresses))]
-        routes = {one.route for one in (*sharing, output)}
-        route = EVERY_LINE if EVERY_LINE in routes else output.route if len(routes) == 1 else ""
-        addresses: dict[str, HttpAddress] = {}
-        for address in (address for one in (*sharing, output) for address in one.addresses):
-            if addresses.setdefault(_place(address), address).login != address.login:
-                addresses[_place(address)] = replace(address, login=None)
-        separate = [*(one for one in separate if one not in sharing), Output((), route, output.kind, tuple(addresses.values()))]
+        group = []
+        for earlier in separate:
+            takes_turns = share_lines and earlier.kind == output.kind
+            if takes_turns or _endpoints(earlier) & _endpoints(output):
+                group.append(earlier)
+
+        separate = [earlier for earlier in separate if earlier not in group]
+        group.append(output)
+        separate.append(Output((), merged_route(group), output.kind, _merged_addresses(group)))
     return tuple(separate)
 
 
-def shared_address_sentences(outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]) -> Iterator[str]:
-    """Yield a sentence for each address at which one output can hide the loss of another, or whose login the lab cannot check."""
-    pairs = pairs_with_same_lines(outputs, lines_by_route)
-    hiding = {place for one, other in pairs for place in {*map(_place, one.addresses)} & {*map(_place, other.addresses)}}
-    addresses = [address for output in outputs for address in output.addresses]
-    for place in (place for place, count in Counter(map(_place, addresses)).items() if count > 1):
-        logins = {address.login for address in addresses if _place(address) == place}
-        hides = " If they get the same lines, one hides the other's loss; for the test, give them different host names."
-        if limits := hides * (place in hiding) + " Their logins differ, so the lab demands none." * (len(logins) > 1):
-            yield f"Several outputs write to {place}, so they are counted together.{limits}"
+def _merged_addresses(outputs: Sequence[Output]) -> tuple[HttpAddress, ...]:
+    """Return one address for each endpoint, without a login if the outputs' logins differ."""
+    by_endpoint: dict[str, HttpAddress] = {}
+    for output in outputs:
+        for address in output.addresses:
+            earlier = by_endpoint.setdefault(_endpoint(address), address)
+            if earlier.login != address.login:
+                by_endpoint[_endpoint(address)] = replace(address, login=None)
+    return tuple(by_endpoint.values())
 
 
-def _place(address: HttpAddress | BrokerAddress) -> str:
+def shared_address_sentences(
+    outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]
+) -> Iterator[str]:
+    """Yield a note for each shared endpoint that can hide a loss, or whose login is unchecked."""
+    can_hide_loss = set()
+    for first, second in pairs_with_same_lines(outputs, lines_by_route):
+        can_hide_loss |= _endpoints(first) & _endpoints(second)
+
+    addresses_by_endpoint: dict[str, list[HttpAddress]] = {}
+    for output in outputs:
+        for address in output.addresses:
+            addresses_by_endpoint.setdefault(_endpoint(address), []).append(address)
+
+    for endpoint, addresses in addresses_by_endpoint.items():
+        caveats = ""
+        if endpoint in can_hide_loss:
+            caveats += (
+                " If they get the same lines, one hides the other's loss; "
+                "for the test, give them different host names."
+            )
+        if len({address.login for address in addresses}) > 1:
+            caveats += " Their logins differ, so the lab demands none."
+        if caveats:
+            yield f"Several outputs write to {endpoint}, so they are counted together.{caveats}"
+
+
+def _endpoints(output: Output) -> set[str]:
+    return {_endpoint(address) for address in output.addresses}
+
+
+def _endpoint(address: HttpAddress | BrokerAddress) -> str:
     return f"{address.host}:{address.port}"

@@ -1,33 +1,64 @@
-"""Reads a shipper's version from the name of its image."""
+"""Reads a shipper's version from the name of its image.
+
+The version tells which settings a config, or a fix for it, may use.
+"""
 
 import re
 
 Version = tuple[int, ...]
-"""This has three numbers, or none if the version is unknown."""
+"""A version has three numbers, such as `(3, 2, 0)`, or none if it is unknown."""
 
-_TAGS = {
+_NAME_PATTERNS = {
     "fluent-bit": r"fluent-bit:v?([1-9](?:\.\d+){0,2})",
-    "otel-collector": r"(?:opentelemetry-collector|otel-collector|otelcol)(?:-contrib|-k8s)?:v?(0\.\d{2,3}(?:\.\d+)?)",
+    "otel-collector": (
+        r"(?:opentelemetry-collector|otel-collector|otelcol)(?:-contrib|-k8s)?"
+        r":v?(0\.\d{2,3}(?:\.\d+)?)"
+    ),
     "filebeat": r"filebeat(?:-oss|-wolfi|-ubi\d*)?:v?((?:[6-9]|\d\d)(?:\.\d+){1,2})",
 }
+"""Each pattern matches the name and tag of a program's image, and captures the version."""
+_TAG_SUFFIX = r"(?:[-_][\w.-]*)?"
+
 _AWS_TAG = r"aws-for-fluent-bit:(?:init-)?(?:debug-)?(2\.\d+)(?:[.-][\w.-]*)?"
-_FLUENT_BIT_BY_AWS_VERSION = {"2.29": "1.9.10", "2.24": "1.9.3", "2.20": "1.8.7", "2.17": "1.8.1", "2.8": "1.6.0", "2.0": "1.3.3"}
-"""AWS's image has its own version numbers. These are the releases in its changelog that gained a setting of the fixes, newest first."""
+_FLUENT_BIT_BY_AWS_VERSION = {
+    "2.29": "1.9.10",
+    "2.24": "1.9.3",
+    "2.20": "1.8.7",
+    "2.17": "1.8.1",
+    "2.8": "1.6.0",
+    "2.0": "1.3.3",
+}
+"""AWS's image has its own version numbers. The table has the releases in its changelog that gained
+a setting of the fixes, newest first."""
 
 
 def parse_version(text: str) -> Version:
-    """Return a version such as `3.2`, with zeros for its missing parts."""
-    return (*map(int, text.split(".")), 0, 0)[:3] if text else ()
+    """Parse a version, with zeros for its missing parts: `3.2` becomes `(3, 2, 0)`."""
+    if not text:
+        return ()
+    numbers = [int(part) for part in text.split(".")]
+    return (*numbers, 0, 0)[:3]
 
 
 def image_version(program: str, image: str) -> Version:
     """Return the program's version in an image of its makers or of AWS, or in a mirror of one."""
-    name = image.partition("@")[0].rpartition("/")[2]
-    if program == "fluent-bit" and (aws := re.fullmatch(_AWS_TAG, name, re.ASCII)):
-        known = (own for since, own in _FLUENT_BIT_BY_AWS_VERSION.items() if parse_version(aws[1]) >= parse_version(since))
-        return parse_version(next(known))
-    match = re.fullmatch(_TAGS.get(program, "(?!)") + r"(?:[-_][\w.-]*)?", name, re.ASCII)
+    without_digest = image.partition("@")[0]
+    name = without_digest.rpartition("/")[2]
+
+    if program == "fluent-bit" and (match := re.fullmatch(_AWS_TAG, name, re.ASCII)):
+        return _fluent_bit_in_aws_image(parse_version(match[1]))
+
+    if program not in _NAME_PATTERNS:
+        return ()
+    match = re.fullmatch(_NAME_PATTERNS[program] + _TAG_SUFFIX, name, re.ASCII)
     return parse_version(match[1]) if match else ()
+
+
+def _fluent_bit_in_aws_image(aws_version: Version) -> Version:
+    for since, fluent_bit_version in _FLUENT_BIT_BY_AWS_VERSION.items():
+        if aws_version >= parse_version(since):
+            return parse_version(fluent_bit_version)
+    return ()
 
 
 def is_lower_bound(image: str) -> bool:

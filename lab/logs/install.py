@@ -1,12 +1,15 @@
 """Installs deployments on a kind cluster, and removes them again.
 
-Before anything changes, a file lists the objects that will be created. Any later process can remove the installation with this file.
+An installation consists of the shippers' own objects, the servers that stand in for their
+destinations, and firewall rules that keep them inside the lab. Before anything changes, a *record*
+file lists the objects that will be created. With it, any later process can remove the installation.
 """
 
 import copy
 import json
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
+from functools import partial
 
 from lab.adapters.kube import NAMESPACE, Kube, Object
 from lab.adapters.kube_objects import KubeObjects, ObjectName
@@ -22,11 +25,11 @@ from lab.logs.destinations.routes import require_distinct, service_of
 from lab.logs.pod_specs import pod_specs, pod_template
 
 RECORD_FILE = "installed-shippers.json"
-"""This file in the cluster's state folder exists from the start of an installation until its removal is confirmed."""
+"""The record is in the cluster's state folder until the installation's removal is confirmed."""
 PODS_TIMEOUT_S = 180.0
 """This chosen limit leaves room for a readiness probe with an initial delay of two minutes."""
 REMOVAL_TIMEOUT_S = 120.0
-"""Kubernetes needs at least 5 s to delete a namespace, and several times as long on a busy machine."""
+"""Kubernetes needs at least 5 s to delete a namespace, and far longer on a busy machine."""
 
 _BUILT_IN_NAMESPACES = (NAMESPACE, "default", "kube-system", "kube-public", "kube-node-lease")
 
@@ -35,26 +38,43 @@ def require_compatible(deployments: Sequence[Deployment]) -> None:
     """Check, without a cluster, that these deployments can be installed together.
 
     Raises:
-        Refused: an address cannot lead to the lab's servers, or two deployments have the same name, object or state folder.
+        Refused: an address cannot lead to the lab's servers, or two deployments have the same name,
+            object or state folder.
     """
     owners: dict[str, int] = {}
-    for number, deployment in enumerate(deployments):
-        objects = (str(ObjectName.of(item)) for item in deployment.objects if item["kind"] != "Namespace")
-        for part in (f"name {deployment.name}", *objects, *(f"state path {path}" for path in deployment.state_paths)):
-            if (owner := owners.setdefault(part, number)) != number:
-                tried = f"run {deployments[owner].name} next to {deployment.name}"
-                raise Refused(tried, f"both have the {part}", "change it in one, or compare two tests with lab diff")
+    for index, deployment in enumerate(deployments):
+        claims = [f"name {deployment.name}"]
+        claims += [str(ObjectName.of(item)) for item in _objects_except_namespaces(deployment)]
+        claims += [f"state path {path}" for path in deployment.state_paths]
+
+        for claim in claims:
+            owner = owners.setdefault(claim, index)
+            if owner != index:
+                raise Refused(
+                    f"run {deployments[owner].name} next to {deployment.name}",
+                    f"both have the {claim}",
+                    "change it in one, or compare two tests with lab diff",
+                )
+
     require_distinct(route for server in _installers(deployments) for route in server.routes)
 
 
-def install(progress: Progress, cluster: Target, deployments: Sequence[Deployment], meanwhile: Callable[[], None]) -> None:
-    """Install the deployments with empty servers, and wait until their pods are ready. After an error, the caller must `uninstall`.
+def install(
+    progress: Progress,
+    cluster: Target,
+    deployments: Sequence[Deployment],
+    meanwhile: Callable[[], None],
+) -> None:
+    """Install the deployments with empty servers, and wait until their pods are ready.
+
+    After an error, the caller must call `uninstall`.
 
     Args:
         progress: shows the steps.
         cluster: a cluster without an installation, whose core node has the servers' images.
         deployments: the shippers. Without any, only the egress is blocked.
-        meanwhile: runs while the servers start, and must load the shippers' images. It may restart Kafka again.
+        meanwhile: runs while the servers start, and must load the shippers' images. It may restart
+            Kafka again.
 
     Raises:
         Refused: an object exists already or is invalid, or a shipper crashes.
@@ -65,31 +85,42 @@ def install(progress: Progress, cluster: Target, deployments: Sequence[Deploymen
     servers = _installers(deployments)
     routes = [route for server in servers for route in server.routes]
     services = [service_of(route, number) for number, route in enumerate(routes)]
+
     with closing(cluster.kube()) as kube:
         api = KubeObjects(kube)
-        namespaces = [item for item in _namespaces(deployments) if not api.exists(ObjectName.of(item))]
-        own = [ObjectName.of(item) for deployment in deployments for item in deployment.objects if item["kind"] != "Namespace"]
-        if existing := [str(name) for name in own if api.exists(name)]:
-            raise Refused("install the shipper", f"the lab's cluster already has {', '.join(existing)}", "rename it, or leave it out")
-        names = [*(name for server in servers for name in server.object_names), *map(ObjectName.of, [*services, *namespaces]), *own]
-        write_atomically(cluster.state / RECORD_FILE, json.dumps(names))
+        namespaces = [
+            item for item in _namespaces(deployments) if not api.exists(ObjectName.of(item))
+        ]
+        shipper_objects = _shipper_object_names(deployments)
+        _refuse_existing_objects(api, shipper_objects)
+
+        record = [name for server in servers for name in server.object_names]
+        record += [ObjectName.of(item) for item in (*services, *namespaces)]
+        record += shipper_objects
+        write_atomically(cluster.state / RECORD_FILE, json.dumps(record))
+
         with progress.step("Blocking connections that leave the lab"):
             egress.block_egress(cluster.nodes, _all_nodes(cluster))
         if not deployments:
             meanwhile()
             return
+
         host_paths.record_host_paths(cluster.nodes, cluster.app_nodes, deployments)
         for server in servers:
             server.start(cluster, kube)
         addresses = [api.create(service)["spec"]["clusterIP"] for service in services]
         for namespace in namespaces:
             api.create(namespace)
+
         meanwhile()
         for server in servers:
             server.wait_until_ready(progress, cluster, kube)
+
         for deployment in deployments:
-            pairs = zip(routes, addresses, strict=True)
-            aliases = {route.host: address for route, address in pairs if route.deployment == deployment.name and not route.is_ip_address}
+            aliases = {}
+            for route, address in zip(routes, addresses, strict=True):
+                if route.deployment == deployment.name and not route.is_ip_address:
+                    aliases[route.host] = address
             _create_objects(api, deployment, aliases)
         for deployment in deployments:
             _await_pods(progress, cluster, kube, deployment)
@@ -101,20 +132,28 @@ def is_installed(cluster: Target) -> bool:
 
 
 def uninstall(progress: Progress, cluster: Target) -> None:
-    """Remove the installation, and confirm it. If it has used Kafka, that gets a new pod without its listeners, users and topics.
+    """Remove the installation, and confirm that it is gone.
+
+    If the installation has used Kafka, Kafka gets a new pod without its listeners, users or topics.
 
     Raises:
         NotHealed: something remains. The egress stays blocked, and the call can be repeated.
     """
-    names = [ObjectName(*name) for name in json.loads((cluster.state / RECORD_FILE).read_text(encoding="utf-8"))]
+    record = json.loads((cluster.state / RECORD_FILE).read_text(encoding="utf-8"))
+    names = [ObjectName(*name) for name in record]
+
     try:
-        with progress.step("Removing what was installed for the shipper", REMOVAL_TIMEOUT_S), closing(cluster.kube()) as kube:
+        with (
+            progress.step("Removing what was installed for the shipper", REMOVAL_TIMEOUT_S),
+            closing(cluster.kube()) as kube,
+        ):
             _delete_objects(cluster, kube, names)
             host_paths.remove_new_host_paths(cluster.nodes, cluster.app_nodes)
             egress.unblock_egress(cluster.nodes, _all_nodes(cluster))
     except LabError as error:
         cause = f"{error.failure}: {error.cause}"
-        raise NotHealed("remove the shipper", cause, "lab heal; if that fails too: lab down && lab up") from error
+        advice = "lab heal; if that fails too: lab down && lab up"
+        raise NotHealed("remove the shipper", cause, advice) from error
     forget(cluster)
 
 
@@ -125,91 +164,191 @@ def forget(cluster: Target) -> None:
 
 def _installers(deployments: Sequence[Deployment]) -> list[Installer]:
     """Return an installer for each server that the deployments need."""
-    installers: list[Installer] = [KafkaInstaller(deployments)] if uses_kafka(deployments) else []
+    installers: list[Installer] = []
+    if uses_kafka(deployments):
+        installers.append(KafkaInstaller(deployments))
+
     http = HttpInstaller(deployments)
-    return [*installers, http] if http.programs else installers
+    if http.programs:
+        installers.append(http)
+    return installers
 
 
 def _all_nodes(cluster: Target) -> list[str]:
-    """Return all nodes: CoreDNS forwards queries from the control plane, and a shipper may be allowed to start pods anywhere."""
+    # CoreDNS forwards queries from the control plane, and a shipper may start pods on any node.
     return [cluster.control, cluster.core, *cluster.app_nodes]
 
 
+def _objects_except_namespaces(deployment: Deployment) -> list[Object]:
+    return [item for item in deployment.objects if item["kind"] != "Namespace"]
+
+
+def _shipper_object_names(deployments: Sequence[Deployment]) -> list[ObjectName]:
+    return [
+        ObjectName.of(item)
+        for deployment in deployments
+        for item in _objects_except_namespaces(deployment)
+    ]
+
+
+def _refuse_existing_objects(api: KubeObjects, names: Sequence[ObjectName]) -> None:
+    existing = [str(name) for name in names if api.exists(name)]
+    if existing:
+        cause = f"the lab's cluster already has {', '.join(existing)}"
+        raise Refused("install the shipper", cause, "rename it, or leave it out")
+
+
 def _namespaces(deployments: Sequence[Deployment]) -> list[Object]:
-    """Return each namespace that the deployments define or use."""
+    """Return each namespace that the deployments define or use, except the built-in ones."""
     objects = [item for deployment in deployments for item in deployment.objects]
-    used = filter(None, (item["metadata"].get("namespace") for item in objects))
-    namespaces: dict[str, Object] = {name: {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}} for name in used}
-    namespaces |= {item["metadata"]["name"]: item for item in objects if item["kind"] == "Namespace"}
+
+    namespaces: dict[str, Object] = {}
+    for item in objects:
+        name = item["metadata"].get("namespace")
+        if name:
+            namespaces[name] = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+
+    # A namespace that a deployment defines replaces the bare one.
+    namespaces |= {
+        item["metadata"]["name"]: item for item in objects if item["kind"] == "Namespace"
+    }
     return [item for name, item in namespaces.items() if name not in _BUILT_IN_NAMESPACES]
 
 
 def _create_objects(api: KubeObjects, deployment: Deployment, aliases: Mapping[str, str]) -> None:
-    """Create the deployment's objects, with those that run pods last. Each pod resolves the names in `aliases` to their addresses."""
-    objects = copy.deepcopy([item for item in deployment.objects if item["kind"] != "Namespace"])
+    """Create the deployment's objects, with those that run pods last.
+
+    Each pod resolves the host names in `aliases` to the addresses given there.
+    """
+    objects = copy.deepcopy(_objects_except_namespaces(deployment))
     for pod in pod_specs(objects):
-        own = (
-            {**alias, "hostnames": [name for name in alias.get("hostnames") or () if name not in aliases]}
-            for alias in pod.get("hostAliases") or ()
-        )
-        servers = ({"ip": address, "hostnames": [host]} for host, address in aliases.items())
-        pod["hostAliases"] = [*servers, *(alias for alias in own if alias["hostnames"])]
+        pod["hostAliases"] = _host_aliases(pod, aliases)
+
     for item in sorted(objects, key=lambda item: pod_template(item) is not None):
         try:
             api.create(item)
         except Unavailable as error:
-            kind = Refused if error.cause.startswith("4") else Unavailable  # A status from 400 to 499 means that the object is wrong.
-            # The server's message is shortened, so it may end in a part of a secret, which `redact` would not recognise.
-            cause = error.cause.partition(" ")[0] if item["kind"] == "Secret" else deployment.redact(error.cause)
-            advice = "check it with: kubectl apply --dry-run=server"
-            raise kind(f"create the {ObjectName.of(item)}", f"the API server answers {cause}", advice) from None
+            raise _creation_error(deployment, item, error) from None
+
+
+def _host_aliases(pod: Object, aliases: Mapping[str, str]) -> list[Object]:
+    """Return the entries for the lab's servers, followed by the pod's entries for other hosts."""
+    entries: list[Object] = [
+        {"ip": address, "hostnames": [host]} for host, address in aliases.items()
+    ]
+    for entry in pod.get("hostAliases") or ():
+        hostnames = entry.get("hostnames") or ()
+        hostnames = [name for name in hostnames if name not in aliases]
+        if hostnames:
+            entries.append({**entry, "hostnames": hostnames})
+    return entries
+
+
+def _creation_error(deployment: Deployment, item: Object, error: Unavailable) -> LabError:
+    """Return the error for an object that the API server did not create, without secrets."""
+    # The server's message is shortened, so it may end in a part of a secret, which `redact` would
+    # not recognise. For a Secret, only the status is shown.
+    status = error.cause.partition(" ")[0]
+    answer = status if item["kind"] == "Secret" else deployment.redact(error.cause)
+
+    # A status from 400 to 499 means that the object is wrong.
+    error_type = Refused if status.startswith("4") else Unavailable
+    return error_type(
+        f"create the {ObjectName.of(item)}",
+        f"the API server answers {answer}",
+        "check it with: kubectl apply --dry-run=server",
+    )
 
 
 def _await_pods(progress: Progress, cluster: Target, kube: Kube, deployment: Deployment) -> None:
-    workload = deployment.workload
-    controller = next(item for item in deployment.objects if ObjectName.of(item)[1:] == (workload.kind, workload.namespace, workload.name))
-    wanted = len(cluster.app_nodes) if workload.kind == "DaemonSet" else controller["spec"].get("replicas") or 1
+    """Wait until the shipper's pods are ready, but give up at once if one of them crashes."""
+    wanted = _wanted_pods(cluster, deployment)
     with progress.step(f"Starting the shipper {deployment.name}", PODS_TIMEOUT_S) as step:
 
-        def check() -> str | None:
+        def find_problem() -> str | None:
             ready = sum(map(is_ready, containers.pods_of(kube, deployment)))
-            step.set_detail(state := f"{ready} of {wanted} pods are ready")
+            state = f"{ready} of {wanted} pods are ready"
+            step.set_detail(state)
             if ready >= wanted:
                 return None
+
             containers.refuse_crashing_deployment(kube, deployment)
             return state
 
-        if problem := poll_cluster(cluster, check, PODS_TIMEOUT_S):
-            cause = f"{problem}{_last_warning(kube, deployment)}; its log ends with:\n{containers.log_tail(kube, deployment)}"
-            tried = f"after {PODS_TIMEOUT_S:.0f} s waiting for the shipper {deployment.name}"
-            raise TimedOut(tried, cause, "check its readiness probe, its volumes and its resource requests")
+        problem = poll_cluster(cluster, find_problem, PODS_TIMEOUT_S)
+        if problem:
+            warning = _last_warning(kube, deployment)
+            log = containers.log_tail(kube, deployment)
+            raise TimedOut(
+                f"after {PODS_TIMEOUT_S:.0f} s waiting for the shipper {deployment.name}",
+                f"{problem}{warning}; its log ends with:\n{log}",
+                "check its readiness probe, its volumes and its resource requests",
+            )
+
+
+def _wanted_pods(cluster: Target, deployment: Deployment) -> int:
+    workload = deployment.workload
+    if workload.kind == "DaemonSet":
+        return len(cluster.app_nodes)
+
+    identity = (workload.kind, workload.namespace, workload.name)
+    controller = next(item for item in deployment.objects if ObjectName.of(item)[1:] == identity)
+    return controller["spec"].get("replicas") or 1
 
 
 def _last_warning(kube: Kube, deployment: Deployment) -> str:
-    """Return the latest warning event of the shipper's controller or pods as a clause, or "" if there is none."""
-    events = kube.get(f"/api/v1/namespaces/{deployment.workload.namespace}/events", {"fieldSelector": "type=Warning"})["items"]
-    own = [event for event in events if event["involvedObject"].get("name", "").startswith(deployment.workload.name)]
-    last = max(own, key=lambda event: str(event.get("lastTimestamp") or event.get("eventTime")), default=None)
-    return deployment.redact(f"; Kubernetes reports {last.get('reason')}: {last.get('message')}") if last else ""
+    """Return the latest warning event of the shipper's controller or pods as a clause, or ""."""
+    workload = deployment.workload
+    path = f"/api/v1/namespaces/{workload.namespace}/events"
+    events = kube.get(path, {"fieldSelector": "type=Warning"})["items"]
+    warnings = [
+        event
+        for event in events
+        if event["involvedObject"].get("name", "").startswith(workload.name)
+    ]
+    if not warnings:
+        return ""
+
+    last = max(
+        warnings, key=lambda event: str(event.get("lastTimestamp") or event.get("eventTime"))
+    )
+    return deployment.redact(f"; Kubernetes reports {last.get('reason')}: {last.get('message')}")
 
 
 def _delete_objects(cluster: Target, kube: Kube, names: Sequence[ObjectName]) -> None:
-    """Delete the objects and wait until they are gone. Namespaces go last, because one with pods waits for their whole grace period."""
+    """Delete the objects in the reverse order of the record, and wait until they are gone."""
     api = KubeObjects(kube)
+    objects = [name for name in reversed(names) if name.kind != "Namespace"]
+    namespaces = [name for name in reversed(names) if name.kind == "Namespace"]
 
-    def delete_pods() -> str | None:
-        pods = containers.deployed_pods(kube)
-        # With a grace period of 0, a pod would disappear from the API while it can still write to the node.
-        for namespace in {pod["metadata"]["namespace"] for pod in pods if pod["metadata"].get("deletionGracePeriodSeconds") != 1}:
-            kube.delete_pods(OWNER_LABEL, grace_s=1, namespace=namespace)
-        return f"{len(pods)} pods remain" if pods else None
-
-    def delete(*, namespaces: bool) -> str | None:
-        remaining = [name for name in reversed(names) if (name.kind == "Namespace") == namespaces and api.exists(name)]
-        for name in remaining:
-            api.delete(name)
-        return ", ".join(map(str, remaining)) or None
-
-    for check in (lambda: delete(namespaces=False), delete_pods, lambda: delete(namespaces=True), lambda: restart_if_changed(kube, names)):
-        if problem := poll_cluster(cluster, check, REMOVAL_TIMEOUT_S):
+    # Each step is repeated until it reports nothing. Namespaces go after the pods, because a
+    # namespace with pods waits for their whole grace period.
+    steps = (
+        partial(_delete_remaining, api, objects),
+        partial(_delete_remaining_pods, kube),
+        partial(_delete_remaining, api, namespaces),
+        partial(restart_if_changed, kube, names),
+    )
+    for step in steps:
+        problem = poll_cluster(cluster, step, REMOVAL_TIMEOUT_S)
+        if problem:
             raise TimedOut(f"after {REMOVAL_TIMEOUT_S:.0f} s", problem)
+
+
+def _delete_remaining(api: KubeObjects, names: Sequence[ObjectName]) -> str | None:
+    """Delete the objects that still exist. Return their names, or None if all are gone."""
+    remaining = [name for name in names if api.exists(name)]
+    for name in remaining:
+        api.delete(name)
+    return ", ".join(map(str, remaining)) or None
+
+
+def _delete_remaining_pods(kube: Kube) -> str | None:
+    """Delete the shippers' pods. Say how many still exist, or return None if all are gone."""
+    pods = containers.deployed_pods(kube)
+
+    # With a grace period of 0, a pod would vanish from the API while it can still write to a node.
+    not_hurried = [pod for pod in pods if pod["metadata"].get("deletionGracePeriodSeconds") != 1]
+    for namespace in {pod["metadata"]["namespace"] for pod in not_hurried}:
+        kube.delete_pods(OWNER_LABEL, grace_s=1, namespace=namespace)
+    return f"{len(pods)} pods remain" if pods else None

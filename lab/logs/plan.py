@@ -1,11 +1,17 @@
-"""Describes a deployment in lines of text, for `--dry-run` and for reports."""
+"""Describes a deployment in labelled rows of text, for `--dry-run` and for reports.
+
+The rows tell the user what the lab found in the input, what it supplies, and what it leaves out:
+
+    Runs as      DaemonSet fluent-bit in the namespace logging
+    Brokers      kafka.example.com:9093 (SASL_SSL, PLAIN)
+"""
 
 from typing import NamedTuple
 
 from lab.logs.deployment import OTHER_PROGRAM, BrokerAddress, Deployment, HttpAddress, OutputKind
 from lab.logs.formats.table import FORMATS
 
-_KINDS = {"chart": "a Helm chart", "manifests": "manifests", "config": "a config file"}
+_INPUT_KINDS = {"chart": "a Helm chart", "manifests": "manifests", "config": "a config file"}
 PROTOCOLS: dict[OutputKind, str] = {
     "kafka": "Kafka",
     "opensearch": "bulk API of Elasticsearch and OpenSearch",
@@ -15,7 +21,12 @@ PROTOCOLS: dict[OutputKind, str] = {
     "splunk": "Splunk HEC",
     "json": "JSON or text over HTTP",
 }
-_LOGINS = {"Basic": "password", "Bearer": "bearer token", "Splunk": "HEC token", "ApiKey": "API key"}
+_LOGINS_BY_SCHEME = {
+    "Basic": "password",
+    "Bearer": "bearer token",
+    "Splunk": "HEC token",
+    "ApiKey": "API key",
+}
 LABEL_WIDTH = 13
 
 
@@ -28,29 +39,28 @@ class Row(NamedTuple):
 
 def plan_lines(deployment: Deployment, *, coverage: bool = False) -> list[str]:
     """Return the rows of `plan_rows` as lines. A label that repeats is shown once."""
-    rows = plan_rows(deployment, coverage=coverage)
-    pairs = zip([Row("", ""), *rows], rows, strict=False)
-    return [f"{row.label if row.label != before.label else '':<{LABEL_WIDTH}}{row.text}" for before, row in pairs]
+    lines = []
+    previous_label = ""
+    for row in plan_rows(deployment, coverage=coverage):
+        label = "" if row.label == previous_label else row.label
+        lines.append(label.ljust(LABEL_WIDTH) + row.text)
+        previous_label = row.label
+    return lines
 
 
 def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[Row]:
-    """Return what the lab found in the input, supplies and leaves out, and with `coverage` what is tested. The rows have no secret."""
+    """Return the rows of a deployment without secrets. `coverage` adds what is tested and not."""
     workload = deployment.workload
-    program = FORMATS[deployment.program].title if deployment.program in FORMATS else deployment.program_title or deployment.program
-    is_read = deployment.program != OTHER_PROGRAM
-    no_state = (
-        "none, so offsets and buffers end with the pod" if is_read else "unknown; only what it writes to a host path outlasts the pod"
-    )
-    rows = {
-        "Shipper": [f"{deployment.name}: {program} from {_KINDS[deployment.kind]} (digest {deployment.digest})"],
+    texts_by_label = {
+        "Shipper": [_describe_shipper(deployment)],
         "Runs as": [f"{workload.kind} {workload.name} in the namespace {workload.namespace}"],
         "Images": deployment.images,
-        "Config": [name if is_read else f"{name} (not read)" for name in deployment.config_files],
+        "Config": _describe_config_files(deployment),
         "Brokers": list(dict.fromkeys(map(_describe_broker, deployment.brokers))),
-        "Topics": [topic.removeprefix("(?!__)").replace(".*", "*").replace("\\", "") for topic in deployment.topics],
-        "Outputs": [_describe_address(output.kind, address) for output in deployment.outputs for address in output.addresses],
-        "Node state": deployment.state_paths or [no_state],
-        "Flush": [f"after at most {deployment.flush_s:g} s{'' if is_read else ' (assumed)'}"] if deployment.flush_s else [],
+        "Topics": [_readable_topic(pattern) for pattern in deployment.topics],
+        "Outputs": _describe_http_outputs(deployment),
+        "Node state": _describe_state(deployment),
+        "Flush": _describe_flush(deployment),
         "Filters": deployment.filters,
         "Tested": deployment.tested if coverage else (),
         "Not tested": deployment.untested if coverage else (),
@@ -58,17 +68,77 @@ def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[Row]:
         "Left out": deployment.left_out,
         "Warnings": deployment.warnings,
     }
-    shown = ((label, deployment.redact(text)) for label, texts in rows.items() for text in texts)
-    return [Row(label, "".join(sign if sign.isprintable() else "?" for sign in text)) for label, text in shown]
+
+    rows = []
+    for label, texts in texts_by_label.items():
+        for text in map(deployment.redact, texts):
+            printable = "".join(char if char.isprintable() else "?" for char in text)
+            rows.append(Row(label, printable))
+    return rows
 
 
-def _describe_address(kind: OutputKind, address: HttpAddress) -> str:
-    name, value = address.login or ("", "")
-    login = _LOGINS.get(value.partition(" ")[0], f"login in the header {name}") if name else "no login is checked"
-    details = [PROTOCOLS[kind], "TLS" if address.tls else "no TLS", *["client certificate"] * address.client_certificate, login]
-    return f"{address.host}:{address.port} ({', '.join(details)})"
+def _describe_shipper(deployment: Deployment) -> str:
+    program = deployment.program_title or deployment.program
+    if deployment.program in FORMATS:
+        program = FORMATS[deployment.program].title
+
+    source = _INPUT_KINDS[deployment.kind]
+    return f"{deployment.name}: {program} from {source} (digest {deployment.digest})"
+
+
+def _describe_config_files(deployment: Deployment) -> list[str]:
+    if deployment.program == OTHER_PROGRAM:
+        return [f"{name} (not read)" for name in deployment.config_files]
+    return list(deployment.config_files)
 
 
 def _describe_broker(broker: BrokerAddress) -> str:
-    details = [broker.protocol, *([broker.login.mechanism] if broker.login else []), *["client certificate"] * broker.client_certificate]
+    details: list[str] = [broker.protocol]
+    if broker.login:
+        details.append(broker.login.mechanism)
+    if broker.client_certificate:
+        details.append("client certificate")
     return f"{broker.host}:{broker.port} ({', '.join(details)})"
+
+
+def _readable_topic(pattern: str) -> str:
+    """Undo `lab.logs.topics.topic_pattern`."""
+    return pattern.removeprefix("(?!__)").replace(".*", "*").replace("\\", "")
+
+
+def _describe_http_outputs(deployment: Deployment) -> list[str]:
+    return [
+        _describe_address(output.kind, address)
+        for output in deployment.outputs
+        for address in output.addresses
+    ]
+
+
+def _describe_address(kind: OutputKind, address: HttpAddress) -> str:
+    details = [PROTOCOLS[kind], "TLS" if address.tls else "no TLS"]
+    if address.client_certificate:
+        details.append("client certificate")
+
+    header, value = address.login or ("", "")
+    if header:
+        scheme = value.partition(" ")[0]
+        details.append(_LOGINS_BY_SCHEME.get(scheme, f"login in the header {header}"))
+    else:
+        details.append("no login is checked")
+    return f"{address.host}:{address.port} ({', '.join(details)})"
+
+
+def _describe_state(deployment: Deployment) -> list[str]:
+    if deployment.state_paths:
+        return list(deployment.state_paths)
+    if deployment.program == OTHER_PROGRAM:
+        return ["unknown; only what it writes to a host path outlasts the pod"]
+    return ["none, so offsets and buffers end with the pod"]
+
+
+def _describe_flush(deployment: Deployment) -> list[str]:
+    if not deployment.flush_s:
+        return []
+    if deployment.program == OTHER_PROGRAM:
+        return [f"after at most {deployment.flush_s:g} s (assumed)"]
+    return [f"after at most {deployment.flush_s:g} s"]

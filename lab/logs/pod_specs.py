@@ -1,4 +1,7 @@
-"""Finds the pod specs in Kubernetes objects, and builds the parts that all of the lab's own shipper pods have."""
+"""Finds the pod specs in Kubernetes objects, and builds the parts of the lab's own shipper pods.
+
+The lab builds such pods for stock shippers, and for an input that is only a config file.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping
 
@@ -9,12 +12,17 @@ DAEMON_SET_RESOURCES = {"requests": {"cpu": "35m", "memory": "64Mi"}, "limits": 
 
 
 def pod_template(item: Object) -> Object | None:
-    """Return the object itself if it is a pod, the pod template of a controller, and otherwise None."""
+    """Return a pod itself, the pod template of a controller, or None for any other object."""
     if item["kind"] == "Pod":
         return item
+
     spec = item.get("spec") or {}
-    template = spec.get("jobTemplate", {}).get("spec", spec).get("template")
-    return template if isinstance(template, dict) and "containers" in template.get("spec", {}) else None
+    # A CronJob has its pod template inside the template of its Job.
+    spec = spec.get("jobTemplate", {}).get("spec", spec)
+    template = spec.get("template")
+    if isinstance(template, dict) and "containers" in template.get("spec", {}):
+        return template
+    return None
 
 
 def pod_specs(objects: Iterable[Object]) -> Iterator[Object]:
@@ -23,14 +31,17 @@ def pod_specs(objects: Iterable[Object]) -> Iterator[Object]:
 
 
 def container_env(variables: Mapping[str, str]) -> list[Object]:
-    """Return the `env` of a shipper's container: these variables, and the names of its pod and node."""
-    fields = {"POD_NAME": "metadata.name", "NODE_NAME": "spec.nodeName"}
+    """Return the `env` of a shipper's container: these variables, and its pod's and node's name."""
     env: list[Object] = [{"name": name, "value": value} for name, value in variables.items()]
-    return env + [{"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}} for name, path in fields.items()]
+    for name, path in (("POD_NAME", "metadata.name"), ("NODE_NAME", "spec.nodeName")):
+        env.append({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}})
+    return env
 
 
 def daemon_set_spec(name: str, labels: Mapping[str, str], pod: Object) -> Object:
-    """Return the spec of a DaemonSet whose pods have this name label and run as root, because only root may read the containers' logs."""
+    """Return the spec of a DaemonSet that runs `pod`, and selects its pods by this name."""
     selector = {"app.kubernetes.io/name": name}
+    # Only root may read the containers' logs.
     pod = {"enableServiceLinks": False, "securityContext": {"runAsUser": 0}, **pod}
-    return {"selector": {"matchLabels": selector}, "template": {"metadata": {"labels": {**selector, **labels}}, "spec": pod}}
+    template = {"metadata": {"labels": {**selector, **labels}}, "spec": pod}
+    return {"selector": {"matchLabels": selector}, "template": template}

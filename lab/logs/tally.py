@@ -1,6 +1,7 @@
-"""Parses a pod's tally, which is a file of 64 bytes with counters that the pod writes and the lab reads.
+"""Parses a pod's *tally*: a file of 64 bytes with counters that the pod writes and the lab reads.
 
-The pod's programs map the file into memory, so reading it costs a starved node no CPU. It outlives the pod.
+The pod's programs map the file into memory, so reading it costs a starved node no CPU. The file
+outlives the pod, so the lab also knows how many lines a deleted pod wrote.
 """
 
 import struct
@@ -8,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 _FILE_LAYOUT = struct.Struct("<8Q")
+"""The file has eight little-endian counters of 64 bits. The first six are the fields of `Tally`."""
 SIZE_BYTES = _FILE_LAYOUT.size
 
 
@@ -33,7 +35,8 @@ class Tally:
 
     @property
     def backlog_bytes(self) -> int:
-        """Return the unacknowledged bytes, but at least 0: two programs write the counters at different times."""
+        """Return the bytes that Kafka has not acknowledged."""
+        # Two programs write the counters at different times, so the difference can be negative.
         return max(0, self.written_bytes - self.shipped_bytes)
 
 
@@ -43,5 +46,8 @@ def parse(raw: bytes) -> Tally:
 
 
 def parse_tallies(files: Mapping[str, bytes]) -> dict[str, Tally]:
-    """Return the tally of each pod from the files of `Nodes.read_counter_files`. Files of another size are not, or not yet, a tally."""
+    """Return the tally of each pod, from the files of `Nodes.read_counter_files`.
+
+    A file of another size is not a tally, or not yet.
+    """
     return {pod: parse(raw) for pod, raw in files.items() if len(raw) == SIZE_BYTES}

@@ -1,61 +1,110 @@
-"""Matches topics with wildcards, and finds the outputs whose lines cannot be told apart by their topics."""
+"""Matches topics with wildcards, and merges the Kafka outputs whose lines cannot be told apart.
+
+The lab has one broker, and knows an output only by its topics. A config may compute a topic at run
+time, which is written with a wildcard, as in `logs-*`. Outputs with equal *routes* get the same
+lines, and `lines_by_route` has patterns for the lines of each route.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
-from itertools import combinations
+from itertools import combinations, product
 
 from lab.logs.deployment import EVERY_LINE, Output
 
+_KUBELET_FOLDERS = ("/var/log/pods/*", "/var/log/containers/*")
+
 
 def topic_pattern(topic: str) -> str:
-    """Return the regular expression for a topic with wildcards. It never matches Kafka's own topics, which start with `__`."""
-    pattern = ".*".join(map(re.escape, re.split(r"\*+", topic)))
-    return f"(?!__){pattern}" if topic.startswith("*") else pattern
+    """Return the regular expression for a topic with wildcards."""
+    literal_parts = re.split(r"\*+", topic)
+    pattern = ".*".join(map(re.escape, literal_parts))
+    if topic.startswith("*"):
+        # Kafka's own topics start with two underscores, and must not match.
+        return f"(?!__){pattern}"
+    return pattern
 
 
 def separate_outputs(outputs: Sequence[Output], *, share_lines: bool = False) -> tuple[Output, ...]:
-    """Merge the outputs that can write to the same topic. If the config gives each line to only one of them, merge all."""
+    """Return outputs that can be counted separately, by merging those that can share a topic.
+
+    With `share_lines`, the config gives each line to only one output, so all are merged.
+    """
     separate: list[Output] = []
     for output in outputs:
-        group = [*(other for other in separate if share_lines or _shared_topic(other, output)), output]
-        routes = {one.route for one in group}
-        route = EVERY_LINE if EVERY_LINE in routes else output.route if len(routes) == 1 else ""
-        topics = tuple(dict.fromkeys(topic for one in group for topic in one.topics))
-        separate = [*(other for other in separate if other not in group), Output(topics, route)]
+        if share_lines:
+            group = [*separate, output]
+        else:
+            group = [earlier for earlier in separate if _shared_topic(earlier, output)]
+            group.append(output)
+        topics = tuple(dict.fromkeys(topic for member in group for topic in member.topics))
+
+        separate = [earlier for earlier in separate if earlier not in group]
+        separate.append(Output(topics, merged_route(group)))
     return tuple(separate)
 
 
+def merged_route(outputs: Iterable[Output]) -> str:
+    """Return the route of outputs that are counted as one, or "" if it is unknown."""
+    routes = {output.route for output in outputs}
+    if EVERY_LINE in routes:
+        return EVERY_LINE
+    return routes.pop() if len(routes) == 1 else ""
+
+
 def lines_of_files(patterns: Iterable[str]) -> list[str]:
-    """Return the entry of `Settings.lines_by_route` for the lines of these files. The kubelet's folders all have the same lines."""
-    folders = ("/var/log/pods/*", "/var/log/containers/*")
-    return ["pods" if any(patterns_overlap(pattern, folder) for folder in folders) else pattern for pattern in patterns]
+    """Return the entry of `Settings.lines_by_route` for the lines of these files.
+
+    The kubelet's folders all have the same lines, so any path in them becomes "pods".
+    """
+    entry = []
+    for pattern in patterns:
+        is_pod_log = any(patterns_overlap(pattern, folder) for folder in _KUBELET_FOLDERS)
+        entry.append("pods" if is_pod_log else pattern)
+    return entry
 
 
-def pairs_with_same_lines(outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]) -> Iterator[tuple[Output, Output]]:
+def pairs_with_same_lines(
+    outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]
+) -> Iterator[tuple[Output, Output]]:
     """Yield the pairs of outputs that can get the same line."""
-    for pair in combinations(outputs, 2):
-        first, second = (lines_by_route.get(output.route, ["*"]) for output in pair)
-        if any(patterns_overlap(mine, theirs) for mine in first for theirs in second):
-            yield pair
+    for first, second in combinations(outputs, 2):
+        first_lines = lines_by_route.get(first.route, ["*"])
+        second_lines = lines_by_route.get(second.route, ["*"])
+        if any(patterns_overlap(*patterns) for patterns in product(first_lines, second_lines)):
+            yield first, second
 
 
-def shared_topic_sentences(outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]) -> Iterator[str]:
+def shared_topic_sentences(
+    outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]
+) -> Iterator[str]:
     """Yield a sentence for each topic in which one output can hide the loss of another."""
-    for topic in filter(None, (_shared_topic(*pair) for pair in pairs_with_same_lines(outputs, lines_by_route))):
-        yield (
-            f"Two outputs can write to the topic {topic} of the lab's one broker, so they are counted together. If both get the same "
-            "lines, one hides the other's loss; for the test, give them different topics."
-        )
+    for first, second in pairs_with_same_lines(outputs, lines_by_route):
+        topic = _shared_topic(first, second)
+        if topic:
+            yield (
+                f"Two outputs can write to the topic {topic} of the lab's one broker, so they are "
+                "counted together. If both get the same lines, one hides the other's loss; "
+                "for the test, give them different topics."
+            )
 
 
-def _shared_topic(one: Output, other: Output) -> str:
-    return next((mine for mine in one.topics for theirs in other.topics if patterns_overlap(mine, theirs)), "")
+def _shared_topic(first: Output, second: Output) -> str:
+    """Return a topic of the first output to which the second can write too, or ""."""
+    for topic, second_topic in product(first.topics, second.topics):
+        if patterns_overlap(topic, second_topic):
+            return topic
+    return ""
 
 
-def patterns_overlap(one: str, other: str) -> bool:
+def patterns_overlap(first: str, second: str) -> bool:
     """Return whether some text matches both patterns, in which `*` is a wildcard."""
-    if "*" not in one or "*" not in other:
-        return fnmatchcase(one, other) or fnmatchcase(other, one)
-    starts, ends = (sorted((topic.split("*")[place] for topic in (one, other)), key=len) for place in (0, -1))
-    return starts[1].startswith(starts[0]) and ends[1].endswith(ends[0])
+    if "*" not in first or "*" not in second:
+        return fnmatchcase(first, second) or fnmatchcase(second, first)
+
+    # Each pattern's wildcard can take the other's middle, so only the starts and ends must agree.
+    first_start, *_, first_end = first.split("*")
+    second_start, *_, second_end = second.split("*")
+    starts_agree = first_start.startswith(second_start) or second_start.startswith(first_start)
+    ends_agree = first_end.endswith(second_end) or second_end.endswith(first_end)
+    return starts_agree and ends_agree

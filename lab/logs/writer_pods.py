@@ -1,4 +1,8 @@
-"""Defines the namespace, owner, labels and annotations of the pods that write the lines of a shipper test."""
+"""Describes the *writers*, which are the pods that write the lines of a shipper test.
+
+A config may keep only the logs of certain namespaces, labels or annotations. The user can give
+these to the writers, so that the config reads their lines as it would in production.
+"""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -8,24 +12,27 @@ from lab.core.errors import Refused
 from lab.logs.deployment import Output
 
 LAB_NAMESPACE = "lab"
-WORKLOAD_NAME, CONTAINER_NAME = "line-writer", "app"
+WORKLOAD_NAME = "line-writer"
+CONTAINER_NAME = "app"
 OWNER_KIND = "ConfigMap"
-"""The writers' controller is the ConfigMap with their program. A ReplicaSet would delete or replace them, and Kubernetes deletes pods
-whose owner does not exist."""
+"""The writers' controller is the ConfigMap with their program. A ReplicaSet would delete or replace
+them, and Kubernetes deletes pods whose owner does not exist."""
 NAME_LABEL = "app.kubernetes.io/name"
 USUAL_LABELS = {"app": WORKLOAD_NAME, NAME_LABEL: WORKLOAD_NAME}
 OPTIONS = "--writer-namespace, --writer-namespace-label, --writer-label and --writer-annotation"
 LABELLED_NAMESPACE = "writers"
-"""The lab's own namespace outlasts a test, so writers whose namespace needs labels run in this one."""
+"""The lab's namespace outlasts a test, so writers whose namespace needs labels run in this one."""
+
 _LASTING_NAMESPACE = re.compile(r"default|kube-.*|local-path-storage")
 _DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){_DNS_LABEL}(?:\.{_DNS_LABEL})*/)?{_NAME}")
+"""The key of a label or an annotation is a name with an optional prefix, as in example.com/team."""
 
 
 @dataclass(frozen=True, slots=True)
 class WriterPods:
-    """Holds what a config can select the writers by.
+    """Holds the namespace, labels and annotations by which a config can select the writers.
 
     Raises:
         Refused: Kubernetes would reject a name or a value, or a label is one of the lab's own.
@@ -40,29 +47,17 @@ class WriterPods:
     def __post_init__(self) -> None:
         if self.namespace_labels and self.namespace == LAB_NAMESPACE:
             object.__setattr__(self, "namespace", LABELLED_NAMESPACE)
-        if self.namespace_labels and _LASTING_NAMESPACE.fullmatch(self.namespace):
-            cause = "it belongs to the cluster, so its labels would outlast the test"
-            raise Refused(f"label the namespace {self.namespace}", cause, f"use another one: --writer-namespace {LABELLED_NAMESPACE}")
-        if not re.fullmatch(_DNS_LABEL, self.namespace):
-            advice = "use up to 63 lower-case letters, digits and hyphens"
-            raise Refused(f"run the writers in the namespace {self.namespace!r}", "it is not a valid name", advice)
+
+        self._check_namespace()
         for kind, entries in self._entries_by_kind():
             for key, value in entries.items():
-                tried = f"give the writers the {kind} {key!r}"
-                if not _KEY.fullmatch(key):
-                    raise Refused(tried, "it is not a valid key", "use a key such as team or example.com/team")
-                if not isinstance(value, str) or (kind != "annotation" and not re.fullmatch(f"(?:{_NAME})?", value)):
-                    raise Refused(tried, "its value is not valid", "use a text; a label has up to 63 letters, digits, dots and hyphens")
-                if kind != "annotation" and key.startswith("cascade-lab/"):
-                    raise Refused(tried, "the lab finds and removes its pods by this label", "for the test, select the pods by another")
-                if (kind, key, self.namespace) == ("label", NAME_LABEL, LAB_NAMESPACE):
-                    cause = f"in the namespace {LAB_NAMESPACE}, the lab finds and removes its pods by this label"
-                    raise Refused(tried, cause, "add --writer-namespace with another namespace, such as shop")
+                self._check_entry(kind, key, value)
 
     @property
     def all_labels(self) -> dict[str, str]:
         """Return the usual labels of a team's pod and the user's, which replace them."""
-        return {**(USUAL_LABELS if self.has_usual_labels else {}), **self.labels}
+        usual_labels = USUAL_LABELS if self.has_usual_labels else {}
+        return {**usual_labels, **self.labels}
 
     @property
     def all_namespace_labels(self) -> dict[str, str]:
@@ -70,20 +65,64 @@ class WriterPods:
         return {**self.namespace_labels, "kubernetes.io/metadata.name": self.namespace}
 
     def for_outputs(self, outputs: Iterable[Output]) -> "WriterPods":
-        """Return the writers for a test with these outputs. With OpenSearch, they lack the usual labels.
+        """Return the writers for a test with these outputs. With OpenSearch, no label is added.
 
-        OpenSearch reads a dot as nesting. An index that has the label `app` from any pod rejects `app.kubernetes.io/name`, and the reverse.
+        OpenSearch reads a dot as nesting. An index that has the label `app` from any pod rejects
+        `app.kubernetes.io/name`, and the reverse.
         """
-        return replace(self, has_usual_labels=False) if any(output.kind == "opensearch" for output in outputs) else self
+        if any(output.kind == "opensearch" for output in outputs):
+            return replace(self, has_usual_labels=False)
+        return self
 
     def describe(self) -> str:
-        """Return the pods in a few words."""
-        entries = [f"{kind} {key}={value}" for kind, pairs in self._entries_by_kind() for key, value in pairs.items()]
-        usual = [f"label {key}={value}" for key, value in self.all_labels.items() if key not in self.labels]
-        return ", ".join([f"namespace {self.namespace}", "pods app-*", f"container {CONTAINER_NAME}", *usual, *entries])
+        """Return a text such as "namespace shop, pods app-*, container app, label team=a"."""
+        parts = [f"namespace {self.namespace}", "pods app-*", f"container {CONTAINER_NAME}"]
+        for key, value in self.all_labels.items():
+            if key not in self.labels:
+                parts.append(f"label {key}={value}")
+        for kind, entries in self._entries_by_kind():
+            parts += [f"{kind} {key}={value}" for key, value in entries.items()]
+        return ", ".join(parts)
 
     def _entries_by_kind(self) -> list[tuple[str, Mapping[str, str]]]:
-        return [("label", self.labels), ("annotation", self.annotations), ("namespace label", self.namespace_labels)]
+        return [
+            ("label", self.labels),
+            ("annotation", self.annotations),
+            ("namespace label", self.namespace_labels),
+        ]
+
+    def _check_namespace(self) -> None:
+        if self.namespace_labels and _LASTING_NAMESPACE.fullmatch(self.namespace):
+            raise Refused(
+                f"label the namespace {self.namespace}",
+                "it belongs to the cluster, so its labels would outlast the test",
+                f"use another one: --writer-namespace {LABELLED_NAMESPACE}",
+            )
+        if not re.fullmatch(_DNS_LABEL, self.namespace):
+            raise Refused(
+                f"run the writers in the namespace {self.namespace!r}",
+                "it is not a valid name",
+                "use up to 63 lower-case letters, digits and hyphens",
+            )
+
+    def _check_entry(self, kind: str, key: str, value: object) -> None:
+        """Check one label or annotation. `kind` is as in `_entries_by_kind`."""
+        tried = f"give the writers the {kind} {key!r}"
+        is_label = kind != "annotation"
+
+        if not _KEY.fullmatch(key):
+            advice = "use a key such as team or example.com/team"
+            raise Refused(tried, "it is not a valid key", advice)
+        if not isinstance(value, str) or (is_label and not re.fullmatch(f"(?:{_NAME})?", value)):
+            advice = "use a text; a label has up to 63 letters, digits, dots and hyphens"
+            raise Refused(tried, "its value is not valid", advice)
+
+        cause = "the lab finds and removes its pods by this label"
+        if is_label and key.startswith("cascade-lab/"):
+            raise Refused(tried, cause, "for the test, select the pods by another")
+        if kind == "label" and key == NAME_LABEL and self.namespace == LAB_NAMESPACE:
+            advice = "add --writer-namespace with another namespace, such as shop"
+            raise Refused(tried, f"in the namespace {LAB_NAMESPACE}, {cause}", advice)
 
 
 DEFAULT_WRITERS = WriterPods()
