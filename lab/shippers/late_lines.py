@@ -1,4 +1,8 @@
-"""Decides how long to wait for the missing lines of a shipper after a scenario."""
+"""Decides how long to wait for the missing lines of a shipper after a scenario.
+
+A missing line may only be late: the shipper can be pausing between retries, holding the line until
+its next flush, or yet to find the log file. The wait covers what the shipper's config allows.
+"""
 
 import math
 from dataclasses import dataclass
@@ -7,26 +11,32 @@ from lab.logs.deployment import Deployment
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
 
-USUAL_WAIT_S, TOPIC_WAIT_S, OUTAGE_WAIT_S = 30.0, 60.0, 100.0
-"""Missing lines are waited for this long, unless a shipper's config pauses longer between its retries or scans."""
+USUAL_WAIT_S = 30.0
+"""Missing lines are waited for at least this long, unless the user asks for another wait."""
+TOPIC_WAIT_S = 60.0
+"""This is the usual wait after a scenario that affects all nodes, as deleting the topics does."""
+OUTAGE_WAIT_S = 100.0
+"""The usual wait grows with the outage, up to this time."""
 RETRY_MARGIN_S = 15.0
 """After its pause, a shipper gets this long to reconnect and to deliver its first line."""
 CONNECTED_MARGIN_S = 5.0
 """A shipper that already delivers new lines needs less for a retry."""
 FIRST_RETRY_S = 10.0
-"""Without an outage, a request fails at most once. No known shipper pauses longer before its first retry."""
+"""Without an outage, a request fails at most once. No known shipper's first pause is longer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """Holds times that count from the end of a scenario and its faults.
+    """Holds the times of a wait, which count from the end of a scenario and its faults.
 
     Args:
         at_most_s: after this, missing lines are lost unless some are still coming.
-        retries_over_s: after this, a shipper that delivers new lines has no older ones left to retry.
-        pause_s: for this long, it may send nothing without being stuck.
-        unlikely_pause_s: the longest pause that its config allows, if the wait does not cover it. Random pauses can be that long.
-        next_retry_s: after each late line, the next one can take this long, because a retry can fail while the backlog is sent.
+        retries_over_s: after this, a shipper that delivers new lines has none left to retry.
+        pause_s: for this long, the shipper may send nothing without being stuck.
+        unlikely_pause_s: the longest pause that the config allows, if the wait does not cover it.
+            Random pauses can be that long.
+        next_retry_s: after each late line, the next one can take this long, because a retry can
+            fail while the backlog is sent.
     """
 
     at_most_s: float
@@ -36,17 +46,46 @@ class Wait:
     next_retry_s: float = 0.0
 
 
-def plan_wait(scenario: Scenario, outage_s: float, deployment: Deployment, asked_s: float | None = None) -> Wait:
-    """Return the wait after a scenario with an outage of this length. A time that the user has asked for is never shortened."""
-    pause_s = min(deployment.retry_pause_s, 2 * outage_s)  # A pause that doubles with each retry reaches about twice the outage.
-    # A new process may find its files only at its second scan. Vector makes the first one before it knows the pods.
-    needs_scan = any(step.opens_log or isinstance(step, (KillShipper, UpdateShipper)) for step in scenario.steps)
-    scan_s = deployment.discovery_s if needs_scan else 0.0
-    usual_s = TOPIC_WAIT_S if scenario.affects_all_nodes else min(OUTAGE_WAIT_S, outage_s + RETRY_MARGIN_S)
-    silent_s = max(pause_s, scan_s + RETRY_MARGIN_S if scan_s else 0.0)
-    at_most_s = deployment.flush_s + (asked_s or max(USUAL_WAIT_S, usual_s, pause_s + RETRY_MARGIN_S, silent_s))
-    retries_over_s = min(at_most_s, deployment.flush_s + max(pause_s, FIRST_RETRY_S) + CONNECTED_MARGIN_S)
-    is_unknown = outage_s and not deployment.retry_pause_s  # The config does not say how long it pauses.
-    unlikely_s = deployment.retry_pause_s if outage_s and at_most_s < deployment.retry_pause_s < math.inf else 0.0
-    next_retry_s = 0.0 if asked_s else min(pause_s, OUTAGE_WAIT_S)
-    return Wait(at_most_s, at_most_s if asked_s or is_unknown else retries_over_s, silent_s, unlikely_s, next_retry_s)
+def plan_wait(
+    scenario: Scenario, outage_s: float, deployment: Deployment, asked_s: float | None = None
+) -> Wait:
+    """Return the wait after a scenario with an outage of this length.
+
+    `asked_s` is the wait that the user has asked for, which is never shortened.
+    """
+    # A pause that doubles with each retry reaches about twice the outage.
+    retry_pause_s = min(deployment.retry_pause_s, 2 * outage_s)
+    silent_s = max(retry_pause_s, _discovery_wait_s(scenario, deployment))
+
+    after_outage_s = min(OUTAGE_WAIT_S, outage_s + RETRY_MARGIN_S)
+    usual_s = TOPIC_WAIT_S if scenario.affects_all_nodes else after_outage_s
+    needed_s = max(USUAL_WAIT_S, usual_s, retry_pause_s + RETRY_MARGIN_S, silent_s)
+    at_most_s = deployment.flush_s + (asked_s or needed_s)
+
+    is_pause_unknown = outage_s and not deployment.retry_pause_s
+    if asked_s or is_pause_unknown:
+        retries_over_s = at_most_s
+    else:
+        last_retry_s = deployment.flush_s + max(retry_pause_s, FIRST_RETRY_S)
+        retries_over_s = min(at_most_s, last_retry_s + CONNECTED_MARGIN_S)
+
+    can_pause_longer = outage_s and at_most_s < deployment.retry_pause_s < math.inf
+    return Wait(
+        at_most_s=at_most_s,
+        retries_over_s=retries_over_s,
+        pause_s=silent_s,
+        unlikely_pause_s=deployment.retry_pause_s if can_pause_longer else 0.0,
+        next_retry_s=0.0 if asked_s else min(retry_pause_s, OUTAGE_WAIT_S),
+    )
+
+
+def _discovery_wait_s(scenario: Scenario, deployment: Deployment) -> float:
+    """Return the time that the shipper gets to find log files, or 0 if it need not find any."""
+    # A new process may find its files only at its second scan. Vector makes the first scan before
+    # it knows the pods.
+    needs_scan = any(
+        step.opens_log or isinstance(step, (KillShipper, UpdateShipper)) for step in scenario.steps
+    )
+    if needs_scan and deployment.discovery_s:
+        return deployment.discovery_s + RETRY_MARGIN_S
+    return 0.0

@@ -1,4 +1,8 @@
-"""Follows each output of a shipper by itself, so that one output cannot hide the loss of another."""
+"""Follows each output of a shipper by itself, so that one output cannot hide another's loss.
+
+Lines are counted by *stream*. Each writer pod has two: its counted lines under the pod's name, and
+its *heartbeats*, which only show that the shipper still sends, under that name with a suffix.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,7 +14,8 @@ from lab.logs.destinations.destination import Destination
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
 FOREIGN_DUPLICATES_MIN = 3
-"""If all five shippers read a pod, each line has four duplicates. A restart that sends the log again causes at most one."""
+"""This many duplicates of each line point to other nodes. If all five shippers read a pod, a line
+has four, while a restart that sends the log again causes at most one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,33 +31,51 @@ class ShipperArrivals:
 
     @property
     def counted(self) -> list[Output]:
-        """Return the outputs that must deliver every line: those that deliver, and those that get the same lines by the config.
+        """Return the outputs that must deliver every line.
 
-        Any other output is taken to be meant for other pods. If none delivers, all are returned.
+        These are the outputs that deliver, and those that get the same lines by the config. Any
+        other output is taken to be meant for other pods. If none delivers, all are returned.
         """
         delivering = self.delivering
-        routes = {EVERY_LINE, *(output.route for output in delivering)} - {""}
-        return [output for output in self.by_output if output in delivering or output.route in routes or not delivering]
+        if not delivering:
+            return list(self.by_output)
+
+        routes = {EVERY_LINE} | {output.route for output in delivering if output.route}
+        counted = {*delivering, *(output for output in self.by_output if output.route in routes)}
+        return [output for output in self.by_output if output in counted]
 
     def highest_number(self, stream: str) -> int:
-        """Return the highest sequence number that the slowest delivering output has reached, or 0."""
-        return min((self.by_output[output].highest_number(stream) for output in self.delivering), default=0)
+        """Return the highest sequence number of the slowest delivering output, or 0."""
+        numbers = [self.by_output[output].highest_number(stream) for output in self.delivering]
+        return min(numbers, default=0)
 
     def describe_other_senders(self, pods: Sequence[str], node: str) -> str:
-        """Return a clause that says how other nodes have delivered lines of these pods on `node`, or an empty text.
+        """Return a clause that says that other nodes have sent lines of the pods on `node`, or "".
 
-        A shipper that reads logs through the Kubernetes API can do that. Kafka does not store the sender, so duplicates must show it.
+        A shipper that reads logs through the Kubernetes API can do that.
         """
         streams = [*pods, *(pod + HEARTBEAT_SUFFIX for pod in pods)]
         for lines in self.by_output.values():
-            if lines.senders is not None:
-                if others := sorted({sender for stream in streams for sender in lines.senders.get(stream, ())} - {node}):
-                    return f"Lines of this node's pods were sent from {join_with_and(others)}"
-            elif distinct := sum(lines.distinct[stream] for stream in streams):
-                duplicates = sum(lines.repeated[stream] for stream in streams) / distinct
+            if lines.senders is None:
+                # Kafka does not store the sender, so the duplicates must show it.
+                duplicates = _duplicates_per_line(lines, streams)
                 if duplicates >= FOREIGN_DUPLICATES_MIN:
-                    return f"Each line arrived about {duplicates + 1:.0f} times, so other nodes probably send this node's lines too"
+                    return (
+                        f"Each line arrived about {duplicates + 1:.0f} times, "
+                        "so other nodes probably send this node's lines too"
+                    )
+            else:
+                senders = {sender for stream in streams for sender in lines.senders.get(stream, ())}
+                other_nodes = sorted(senders - {node})
+                if other_nodes:
+                    return f"Lines of this node's pods were sent from {join_with_and(other_nodes)}"
         return ""
+
+
+def _duplicates_per_line(lines: LineArrivals, streams: Sequence[str]) -> float:
+    distinct = sum(lines.distinct[stream] for stream in streams)
+    repeated = sum(lines.repeated[stream] for stream in streams)
+    return repeated / distinct if distinct else 0.0
 
 
 def arrivals_by_shipper(destinations: Sequence[Destination]) -> dict[str, ShipperArrivals]:

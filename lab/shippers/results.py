@@ -1,27 +1,57 @@
-"""Defines what a shipper test stores in its history. `lab.shippers.scorecard.history` reads it back.
+"""Defines what a shipper test stores in its history. `lab.shippers.scorecard.history` reads it.
 
-Times are seconds on the run clock. The history begins with a `shipper_test` event (`Plan`) and ends with an `end` event. Between them
-are events of the kinds `lines` (`LinesSample`), `mark` (`Mark`), `scrape` (`Scrape`), `scenario` (`ScenarioResult`), `stage` and `fault`.
-An exploration adds `round` (`AddedRound`) and `exploration` (`Exploration`).
+A test runs *scenarios*, such as a killed shipper, several at a time in *rounds*. Its history has
+these events, in which all times are seconds on the run clock:
+
+    shipper_test    Plan             the first event
+    lines           LinesSample      every few seconds of a scenario
+    mark            Mark             a label for the charts
+    scrape          Scrape           a shipper's own metrics
+    scenario        ScenarioResult   the final count of a scenario
+    round           AddedRound       only with --explore
+    exploration     Exploration      only with --explore
+
+There are also `stage` and `fault` events, and the last event is `end`.
 """
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from pydantic import BaseModel, ConfigDict, Field, NonNegativeInt, PositiveFloat, PositiveInt, model_validator
+from pydantic import (
+    BaseModel,
+    ConfigDict,
+    Field,
+    NonNegativeInt,
+    PositiveFloat,
+    PositiveInt,
+    model_validator,
+)
 
-PLAN_EVENT, LINES_EVENT, MARK_EVENT = "shipper_test", "lines", "mark"
-SCRAPE_EVENT, SCENARIO_EVENT, STAGE_EVENT = "scrape", "scenario", "stage"
-ROUND_EVENT, EXPLORATION_EVENT = "round", "exploration"
+PLAN_EVENT = "shipper_test"
+LINES_EVENT = "lines"
+MARK_EVENT = "mark"
+SCRAPE_EVENT = "scrape"
+SCENARIO_EVENT = "scenario"
+STAGE_EVENT = "stage"
+ROUND_EVENT = "round"
+EXPLORATION_EVENT = "exploration"
+
 Status = Literal["running", "completed", "aborted", "interrupted"]
 Harm = Literal["", "blocked output", "endless duplicates"]
-_LOGS_REMOVED = "The lab removes a deleted pod's log after 2 s, while the kubelet can leave it for up to a minute."
+
+_LOGS_REMOVED = (
+    "The lab removes a deleted pod's log after 2 s, "
+    "while the kubelet can leave it for up to a minute."
+)
 _TRAITS_WITHOUT_STEPS: Mapping[str, dict[str, Any]] = {
     "short-lived-pods": {"worst_case": _LOGS_REMOVED, "needs_speed": True},
     "deleted-pods": {"worst_case": _LOGS_REMOVED},
     "backlog": {
-        "worst_case": "The lab rotates the log every 20 s. At this rate, a file of the default 10 MiB would last about 100 s.",
+        "worst_case": (
+            "The lab rotates the log every 20 s. "
+            "At this rate, a file of the default 10 MiB would last about 100 s."
+        ),
         "needs_speed": True,
     },
 }
@@ -35,7 +65,10 @@ class _Stored(BaseModel):
 
 
 class PlannedFix(_Stored):
-    """Describes a `lab.shippers.fixes.edits.Fix` without secrets. `lines` has its edits as text, and is empty if no setting helps."""
+    """Describes a `lab.shippers.fixes.edits.Fix` without secrets.
+
+    `lines` has the fix's edits as text, and is empty if no setting helps.
+    """
 
     name: str
     scenarios: tuple[str, ...]
@@ -46,17 +79,24 @@ class PlannedFix(_Stored):
 
 
 class PlannedAdvice(_Stored):
-    """Holds the command that patches a deployment, and the fixes that it would consider. These are None if the search for them failed."""
+    """Holds the command that patches a deployment, and the fixes that it would consider.
+
+    `fixes` is None if the search for them failed.
+    """
 
     command: str
     fixes: tuple[PlannedFix, ...] | None = None
 
 
 class PlannedShipper(_Stored):
-    """Describes a deployment without its secrets. `source` is the input as the user named it.
+    """Describes a deployment without its secrets. Most fields are as in `Deployment`.
 
-    `not_applicable` says for some scenarios why they do not apply. `advice` is None if the lab has not looked for fixes.
-    `applied_fixes` names the printed fixes that a config of syslog-ng already has. The rest is as in `Deployment`.
+    Args:
+        source: the input as the user named it.
+        servers: a description of each of the lab's servers that the shipper writes to.
+        not_applicable: why a scenario does not apply, by the scenario's name.
+        advice: the fixes, or None if the lab has not looked for any.
+        applied_fixes: the names of the printed fixes that a config of syslog-ng already has.
     """
 
     name: str
@@ -80,15 +120,15 @@ class PlannedShipper(_Stored):
 
 
 class PlannedScenario(_Stored):
-    """Describes a scenario.
+    """Describes a scenario of the plan.
 
     Args:
-        name: its name in results.
+        name: the scenario's name in results.
         title: a sentence without a full stop.
-        round: scenarios of one round run at the same time. It is 0 for one that applies to no shipper.
-        steps: the names of its steps.
-        worst_case: says how the lab makes it harder than it usually is.
-        needs_speed: a machine without spare CPU can cause a loss in it.
+        round: the number of the scenario's round, or 0 if it applies to no shipper.
+        steps: the names of the steps.
+        worst_case: how the lab makes the scenario harder than it usually is.
+        needs_speed: whether a machine without spare CPU can cause a loss in the scenario.
         copy_of: the scenario that runs on all nodes, if this is one node's copy.
     """
 
@@ -103,12 +143,13 @@ class PlannedScenario(_Stored):
     @model_validator(mode="before")
     @classmethod
     def _add_traits(cls, fields: Any) -> Any:
-        is_without_steps = isinstance(fields, dict) and "steps" not in fields
-        return _TRAITS_WITHOUT_STEPS.get(str(fields.get("name")), {}) | fields if is_without_steps else fields
+        if isinstance(fields, dict) and "steps" not in fields:
+            return _TRAITS_WITHOUT_STEPS.get(str(fields.get("name")), {}) | fields
+        return fields
 
     @property
     def original(self) -> str:
-        """Return the name by which the user knows it."""
+        """Return the name by which the user knows the scenario."""
         return self.copy_of or self.name
 
 
@@ -121,10 +162,14 @@ class CostLimits(_Stored):
 
 
 class Plan(_Stored):
-    """Describes a shipper test.
+    """Describes a shipper test before it runs.
 
-    `accepted` names the scenarios whose losses the user accepts, and `duplicates_max` limits the duplicates in each scenario. `writers`
-    describes the pods that write the lines. `untried` names the built-in scenarios that apply but were not selected.
+    Args:
+        accepted: the names of the scenarios whose losses the user accepts.
+        duplicates_max: the limit on the duplicates in each scenario.
+        untried: the names of the built-in scenarios that apply but were not selected.
+        writers: a description of the pods that write the lines.
+        command: the command that repeats the test.
     """
 
     shippers: tuple[PlannedShipper, ...]
@@ -165,7 +210,7 @@ class Exploration(_Stored):
 
 
 class LinesSample(_Stored):
-    """Holds the lines that a scenario has written so far, and the distinct ones that have arrived from each shipper."""
+    """Holds the lines that a scenario has written so far, and the distinct arrivals by shipper."""
 
     at_s: float
     scenario: str
@@ -174,9 +219,10 @@ class LinesSample(_Stored):
 
 
 class Mark(_Stored):
-    """Labels a moment or a period in the charts of these scenarios, such as "Shipper killed" or "Kafka away".
+    """Labels a moment or a period in the scenarios' charts, such as "Shipper killed".
 
-    A period is stored when it begins, with `lasts` set, and again when it ends, with the same `at_s` and with `until_s`.
+    A period is stored twice with the same `at_s`: when it begins, with `lasts` set, and when it
+    ends, with `until_s` too.
     """
 
     at_s: float
@@ -187,9 +233,10 @@ class Mark(_Stored):
 
 
 class Scrape(_Stored):
-    """Holds a shipper's own metrics on the node of a scenario. Counters start at 0 when `process` changes.
+    """Holds a shipper's own metrics on the node of a scenario.
 
-    There is a scrape before the scenario's first line, every few seconds, before a restart, and after the wait for late lines.
+    There is a scrape before the scenario's first line, at intervals, before a restart, and after
+    the wait for late lines. Counters start at 0 when `process` changes.
     """
 
     at_s: float
@@ -200,19 +247,23 @@ class Scrape(_Stored):
 
 
 class Count(_Stored):
-    """Accounts for the lines of one scenario and one shipper: written = whole + cut + filtered + lost + never_arrived + excused.
+    """Accounts for the lines of one scenario and one shipper.
+
+    The sum is: written = whole + cut + filtered + lost + never_arrived + excused.
 
     Args:
         written: lines that the scenario's pods wrote.
         whole: lines that arrived complete.
         cut: lines of which only a part arrived.
-        filtered: lines that the config drops on purpose, estimated from a sampler's share in the control or from a limit on the rate.
-        lost: missing lines that the shipper has passed: it delivered later ones, or their pod is gone.
+        filtered: lines that the config drops on purpose, estimated from a sampler's share in the
+            control or from a limit on the rate.
+        lost: missing lines that the shipper has passed: later ones arrived, or their pod is gone.
         never_arrived: missing lines after the last one that arrived.
-        excused: lines that the destination always rejects, and that are missing or cut. No shipper can deliver them whole.
+        excused: missing or cut lines that the destination always rejects. No shipper can deliver
+            them whole.
         duplicates: additional copies, which are not part of the sum.
         stuck: the shipper has stopped sending, although the pod still writes.
-        still_arriving: lines were still coming when the wait ended, so the missing ones may only be late.
+        still_arriving: lines were still coming when the wait ended, so missing ones may be late.
         joined: lines that arrived appended to another line. They also count as whole or cut.
         longest_gap: the most lines in a row that are missing or filtered, of the pod that stays.
         lines_before_gap: the lines that this pod wrote before that gap.
@@ -240,17 +291,19 @@ class Count(_Stored):
     @property
     def is_certain_loss(self) -> bool:
         """Return whether something is wrong that a longer wait would not change."""
-        return bool(self.cut or self.stuck or (self.missing and not self.still_arriving))
+        if self.cut or self.stuck:
+            return True
+        return bool(self.missing) and not self.still_arriving
 
 
 class Cost(_Stored):
-    """Holds what a shipper has used on the node of one scenario. A figure that was not measured is None.
+    """Holds what a shipper has used on the node of one scenario. None means not measured.
 
     Args:
-        memory_bytes: the peak of its container's anonymous memory.
-        disk_bytes: the peak of what it has stored on the node.
-        cpu_cores: its average CPU during the steps.
-        burst_cores: its highest CPU over a few seconds after the destination's return.
+        memory_bytes: the peak of the container's anonymous memory.
+        disk_bytes: the peak of what the shipper has stored on the node.
+        cpu_cores: the average CPU during the steps.
+        burst_cores: the highest CPU over a few seconds after the destination's return.
     """
 
     memory_bytes: NonNegativeInt | None = None
@@ -265,7 +318,7 @@ class Proof(_Stored):
     Args:
         happened: whether the scenario happened.
         evidence: the sentence, or a clause with the reason why the scenario does not apply.
-        applies: is false if only the run could show that the scenario does not apply to the shipper.
+        applies: false if the run itself showed that the scenario does not apply to the shipper.
         harm: what the shipper did wrong, apart from losing lines.
         repeats: how often the lines around a rejected one arrived again.
     """
@@ -278,14 +331,18 @@ class Proof(_Stored):
 
     @classmethod
     def of_steps(cls, proofs: Sequence["Proof"]) -> "Proof":
-        """Return the proof of a whole scenario. It has happened if each step that applies has."""
-        if not (applying := [proof for proof in proofs if proof.applies]) and proofs:
+        """Return the proof of a whole scenario, which has happened if each applicable step has."""
+        applicable = [proof for proof in proofs if proof.applies]
+        if proofs and not applicable:
             return proofs[0]
+
+        sentences = dict.fromkeys(proof.evidence for proof in applicable)
+        harms: list[Harm] = [proof.harm for proof in applicable if proof.harm]
         return cls(
-            happened=all(proof.happened for proof in applying),
-            evidence=" ".join(dict.fromkeys(proof.evidence for proof in applying)),
-            harm=next((proof.harm for proof in applying if proof.harm), ""),
-            repeats=max((proof.repeats for proof in applying), default=0),
+            happened=all(proof.happened for proof in applicable),
+            evidence=" ".join(sentences),
+            harm=harms[0] if harms else "",
+            repeats=max((proof.repeats for proof in applicable), default=0),
         )
 
 
@@ -294,14 +351,15 @@ class ShipperOutcome(_Stored):
 
     Args:
         count: where the lines went. With several outputs, this is the count of the worst.
-        proof: whether the scenario happened to this shipper. If not, the count says nothing about the scenario.
-        restarts: restarts of its container that the scenario did not cause.
+        proof: whether the scenario happened to this shipper. If not, the count proves nothing.
+        restarts: restarts of the shipper's container that the scenario did not cause.
         oom_killed: the container was killed for exceeding its memory limit.
-        log_tail: the end of its log, without secrets, if lines are missing.
+        log_tail: the end of the shipper's log, without secrets, if lines are missing.
         outputs: the count of each output by its topics, if the config has several.
-        silent_outputs: the outputs that got no line and are not counted, because the config may mean them for other pods.
-        cost: what it has used.
-        longer_pause_s: the longest pause between retries that its config allows, if the lab has waited less.
+        silent_outputs: the outputs that got no line and are not counted, because the config may
+            mean them for other pods.
+        cost: the memory, disk and CPU that the shipper has used.
+        longer_pause_s: the config's longest pause between retries, if the lab has waited less.
     """
 
     count: Count
@@ -320,12 +378,13 @@ class ScenarioResult(_Stored):
 
     Args:
         at_s: when the lines were counted.
-        scenario: its name.
-        node: the node that it ran on.
-        began_s: when its first line was written.
+        scenario: the scenario's name.
+        node: the node that the scenario ran on.
+        began_s: when the first line was written.
         waited_s: how long the lab waited for late lines.
         saturation: a sentence that says that the machine had no CPU to spare, or empty.
-        steps_had_spare_cpu: the machine is known to have had CPU to spare while the logs were written, rotated and deleted.
+        steps_had_spare_cpu: the machine is known to have had CPU to spare while the logs were
+            written, rotated and deleted.
         shippers: the outcome of each shipper, by name.
     """
 

@@ -1,4 +1,7 @@
-"""Keeps the import path of `TOPIC` that users' own probes know. The table of stock shippers is `lab.logs.table`."""
+"""Keeps an import path of `TOPIC` that users' own probes rely on.
+
+The table of stock shippers is `lab.logs.table`.
+"""
 
 from lab.logs.table import TOPIC
 

@@ -1,4 +1,7 @@
-"""Renders the pages of shipper tests and fixes, whose templates build on those of `lab.report`."""
+"""Renders the HTML pages of shipper tests and fixes.
+
+The Jinja templates are in the folder next to this file, and build on those of `lab.report`.
+"""
 
 from pathlib import Path
 from typing import Any

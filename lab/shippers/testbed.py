@@ -1,4 +1,9 @@
-"""Acts on the cluster for the scenarios of a shipper test: it runs the pods that write lines, and restarts and observes the shippers."""
+"""Acts on the cluster for the scenarios of a shipper test.
+
+The *testbed* runs the *writers*, which are pods that write numbered lines as their current `Order`
+says. It also restarts and observes the shippers. Scenarios reach the cluster through it, so tests
+can replace it with a fake.
+"""
 
 import contextlib
 import json
@@ -20,7 +25,13 @@ from lab.logs.destinations.destination import Destination
 from lab.logs.no_lines import nothing_delivered_error
 from lab.logs.table import DEFAULT_SHIPPER, SHIPPERS
 from lab.logs.tally import parse_tallies
-from lab.logs.writer_pods import CONTAINER_NAME, LAB_NAMESPACE, OWNER_KIND, WORKLOAD_NAME, WriterPods
+from lab.logs.writer_pods import (
+    CONTAINER_NAME,
+    LAB_NAMESPACE,
+    OWNER_KIND,
+    WORKLOAD_NAME,
+    WriterPods,
+)
 from lab.shippers.metrics import metrics_path, parse_metrics
 from lab.shippers.output_arrivals import arrivals_by_shipper
 
@@ -33,9 +44,13 @@ SHELL_TIMEOUT_S = 30.0
 """A short script takes 0.1 s in an idle node, and many seconds on a saturated machine."""
 ACCOUNT_TIMEOUT_S = 60.0
 """Kubernetes gives a new namespace its service account within a second on an idle machine."""
+
 _TALLY_FOLDER = "/var/lib/cascade-lab/tally"
 _SCRIPT_FOLDER = "/etc/line-writer"
-_retried = retry(retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True)
+_retried = retry(
+    retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True
+)
+"""This decorator makes up to three attempts while the cluster does not answer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,9 +61,9 @@ class Order:
         lines_per_s: the rate of the counted lines.
         heartbeats_per_s: the rate of the lines that only show whether the shipper still sends.
         sizes: the bytes of single lines, by their numbers.
-        lines_max: the number of its last line, or 0 for no limit.
+        lines_max: the number of the writer's last line, or 0 for no limit.
         text_bytes: the bytes of the other lines' texts, in turn.
-        crash_after: the number of the line after which it exits with an error, or 0.
+        crash_after: the number of the line after which the writer exits with an error, or 0.
         status: the value of a further field in each line.
         texts: the texts of single lines, by their numbers.
     """
@@ -73,7 +88,7 @@ class WriterPod:
 
 @dataclass(frozen=True, slots=True)
 class ContainerUsage:
-    """Holds the CPU time of a container since its start, and its anonymous memory if the kernel counts that."""
+    """Holds a container's CPU time since its start, and its anonymous memory if that is counted."""
 
     container_id: str
     cpu_s: float
@@ -82,7 +97,7 @@ class ContainerUsage:
 
 @dataclass(frozen=True, slots=True)
 class ShipperPod:
-    """Describes a shipper's pod and its container. `container_id` is empty until the container has started once."""
+    """Describes a shipper's pod. `container_id` is empty until the container has started once."""
 
     name: str
     uid: str
@@ -95,44 +110,62 @@ class ShipperPod:
 
 
 class Testbed:
-    """Holds the connections of a shipper test. Its methods raise `LabError` if the cluster does not answer.
+    """Holds the connections of a shipper test, and acts on its writers and shippers.
+
+    The methods raise `LabError` if the cluster does not answer.
 
     Attributes:
         deployments: the installed shippers, by name.
         writers: the namespace, labels and annotations of the pods that write lines.
-        destinations: the servers to which they write.
+        destinations: the servers to which the shippers write.
         arrivals: the lines that have arrived from each shipper, by name.
     """
 
     __test__ = False  # pytest collects classes by this name.
 
     def __init__(
-        self, cluster: Cluster, kube: Kube, destinations: Sequence[Destination], deployments: Sequence[Deployment], writers: WriterPods
+        self,
+        cluster: Cluster,
+        kube: Kube,
+        destinations: Sequence[Destination],
+        deployments: Sequence[Deployment],
+        writers: WriterPods,
     ) -> None:
+        outputs = [output for deployment in deployments for output in deployment.outputs]
         self.deployments = {deployment.name: deployment for deployment in deployments}
-        self.writers = writers.for_outputs(output for deployment in deployments for output in deployment.outputs)
+        self.writers = writers.for_outputs(outputs)
         self.destinations = destinations
         self.arrivals = arrivals_by_shipper(destinations)
+
         self._namespace_path = f"{NAMESPACES}/{writers.namespace}"
         self._cluster = cluster
         self._kube = kube
         self._owner_uid = ""
-        self._pods: dict[str, tuple[float, list[Object]]] = {}
+        self._pod_lists: dict[str, _PodList] = {}
 
     # These methods concern the pods that write lines.
 
     def install_writer_script(self) -> None:
-        """Store the writers' program in the ConfigMap that owns them, and delete the tallies of earlier pods."""
+        """Store the writers' program in the ConfigMap that owns them, and delete old tallies."""
         self._cluster.nodes.delete_counters()
-        script = resources.files("lab.shippers.scenarios").joinpath("writer.py").read_text(encoding="utf-8")
-        config_map = {"apiVersion": "v1", "kind": OWNER_KIND, "metadata": _metadata(WORKLOAD_NAME), "data": {"writer.py": script}}
-        self._owner_uid = self._kube.create(f"{self._namespace_path}/configmaps", config_map)["metadata"]["uid"]
+
+        script = resources.files("lab.shippers.scenarios").joinpath("writer.py")
+        config_map = {
+            "apiVersion": "v1",
+            "kind": OWNER_KIND,
+            "metadata": {"name": WORKLOAD_NAME, "labels": {WRITER_LABEL: WRITER_NAME}},
+            "data": {"writer.py": script.read_text(encoding="utf-8")},
+        }
+        created = self._kube.create(f"{self._namespace_path}/configmaps", config_map)
+        self._owner_uid = created["metadata"]["uid"]
+
         if self.writers.namespace != LAB_NAMESPACE:
             self._await_service_account()
 
     def create_writer(self, node: str, pod: str) -> None:
         """Create a pod that writes what `order` tells it."""
-        self._kube.create(f"{self._namespace_path}/pods", _writer_pod(node, pod, self.writers, self._owner_uid))
+        manifest = _writer_manifest(node, pod, self.writers, self._owner_uid)
+        self._kube.create(f"{self._namespace_path}/pods", manifest)
 
     @_retried
     def order(self, node: str, pod: str, order: Order) -> None:
@@ -147,23 +180,29 @@ class Testbed:
     @_retried
     def writer_pod(self, pod: str) -> WriterPod:
         """Return the present state of a pod."""
-        for found in self._kube.get(f"{self._namespace_path}/pods", {"fieldSelector": f"metadata.name={pod}"})["items"]:
-            statuses = found.get("status", {}).get("containerStatuses", ())
-            return WriterPod(found["metadata"]["uid"], sum(status.get("restartCount", 0) for status in statuses))
-        return WriterPod()
+        query = {"fieldSelector": f"metadata.name={pod}"}
+        matches = self._kube.get(f"{self._namespace_path}/pods", query)["items"]
+        if not matches:
+            return WriterPod()
+
+        statuses = matches[0].get("status", {}).get("containerStatuses", ())
+        restarts = sum(status.get("restartCount", 0) for status in statuses)
+        return WriterPod(matches[0]["metadata"]["uid"], restarts)
 
     @_retried
     def written(self) -> dict[str, int]:
         """Return the lines that each pod has written, and its heartbeats under their own name."""
-        return {name: tally.written_lines for name, tally in parse_tallies(self._cluster.nodes.read_counter_files()).items()}
+        tallies = parse_tallies(self._cluster.nodes.read_counter_files())
+        return {stream: tally.written_lines for stream, tally in tallies.items()}
 
     def log_files(self, node: str, pod: str) -> list[str]:
         """Return the names of a pod's log files."""
         return self._shell(node, f"ls {self._log_folder(pod)} 2>/dev/null || true").split()
 
     def count_in_log(self, node: str, pod: str, pattern: str) -> int:
-        """Return how many entries of a pod's log match a pattern of grep, without those in rotated files."""
-        return int(self._shell(node, f"cat {self._log_folder(pod)}/*.log | grep -c {shlex.quote(pattern)} || true"))
+        """Count the entries of a pod's log that match a pattern of grep, without rotated files."""
+        script = f"cat {self._log_folder(pod)}/*.log | grep -c {shlex.quote(pattern)} || true"
+        return int(self._shell(node, script))
 
     def remove_logs(self, node: str, pods: Sequence[str]) -> None:
         """Remove the logs of deleted pods at once, so that no later shipper reads them."""
@@ -171,15 +210,19 @@ class Testbed:
 
     # These methods concern the shippers.
 
-    def shipper_pods(self, node: str, age_s_max: float = PODS_CACHE_S) -> dict[str, list[ShipperPod]]:
-        """Return the pods of each shipper on a node, oldest first. There are two or none during an update."""
+    def shipper_pods(
+        self, node: str, age_s_max: float = PODS_CACHE_S
+    ) -> dict[str, list[ShipperPod]]:
+        """Return the pods of each shipper on a node, oldest first. An update has two or none."""
         now_s = self._cluster.clock.now_s()
-        if node not in self._pods or now_s - self._pods[node][0] >= age_s_max:
-            self._pods[node] = now_s, self._list_pods(node)
-        return {
-            name: [_shipper_pod(pod, deployment.workload.container) for pod in self._pods[node][1] if _belongs_to(pod, deployment)]
-            for name, deployment in self.deployments.items()
-        }
+        if node not in self._pod_lists or now_s - self._pod_lists[node].at_s >= age_s_max:
+            self._pod_lists[node] = _PodList(now_s, self._list_pods(node))
+
+        by_shipper = {}
+        for name, deployment in self.deployments.items():
+            pods = [pod for pod in self._pod_lists[node].pods if _belongs_to(pod, deployment)]
+            by_shipper[name] = [_shipper_pod(pod, deployment.workload.container) for pod in pods]
+        return by_shipper
 
     def shippers_are_ready(self, node: str) -> bool:
         """Return whether each shipper has one pod on the node, which is ready."""
@@ -188,18 +231,23 @@ class Testbed:
     def surges(self, name: str) -> bool:
         """Return whether an update starts the shipper's new pod before it ends the old one."""
         workload = self.deployments[name].workload
-        spec = next(
-            item["spec"]
+        controller = next(
+            item
             for item in self.deployments[name].objects
             if (item["kind"], item["metadata"]["name"]) == (workload.kind, workload.name)
         )
-        strategy = spec.get("updateStrategy") or {}
-        return strategy.get("type") != "OnDelete" and (strategy.get("rollingUpdate") or {}).get("maxSurge") not in (None, 0, "0%")
+
+        strategy = controller["spec"].get("updateStrategy") or {}
+        if strategy.get("type") == "OnDelete":
+            return False
+        rolling_update = strategy.get("rollingUpdate") or {}
+        return rolling_update.get("maxSurge") not in (None, 0, "0%")
 
     @_retried
     def update_shipper(self, name: str, pod: ShipperPod) -> None:
-        """Start the update of one pod. Without a surge, an update deletes the pod; with one, the controller replaces an outdated pod."""
+        """Start the update of one pod of a shipper."""
         if self.surges(name):
+            # The controller then starts a new pod next to the one that looks outdated.
             outdated = {"controller-revision-hash": "outdated", "pod-template-generation": None}
             self._kube.merge(self._pod_path(name, pod), {"metadata": {"labels": outdated}})
         else:
@@ -210,40 +258,54 @@ class Testbed:
         self._cluster.nodes.kill_shippers([node])
 
     def discard_shippers(self, node: str) -> set[str]:
-        """End the shippers' pods on a node at once, delete what they have stored there, and return the uids of these pods."""
-        old = [(name, pod) for name, pods in self.shipper_pods(node).items() for pod in pods]
-        for name, pod in old:
-            self._kube.delete(self._pod_path(name, pod))
+        """End the shippers' pods on a node at once, delete their state, and return their uids."""
+        uids = set()
+        for name, pods in self.shipper_pods(node).items():
+            for pod in pods:
+                self._kube.delete(self._pod_path(name, pod))
+                uids.add(pod.uid)
+
         self.kill_shippers(node)
         host_paths.empty_host_paths(self._cluster.nodes, node)
-        return {pod.uid for _, pod in old}
+        return uids
 
     def scrape(self, name: str, node: str, pod: ShipperPod) -> dict[str, float]:
         """Return a shipper's own metrics, or nothing if it has none or does not answer."""
         deployment = self.deployments[name]
-        port, path = deployment.metrics_port, metrics_path(deployment.program)
+        port = deployment.metrics_port
+        path = metrics_path(deployment.program)
         if port is None or path is None or not pod.container_id:
             return {}
+
         with contextlib.suppress(LabError):
-            text = self._kube.text(f"{self._pod_path(name, pod)}:{port}/proxy{path}", timeout_s=SCRAPE_TIMEOUT_S)
+            proxy_path = f"{self._pod_path(name, pod)}:{port}/proxy{path}"
+            text = self._kube.text(proxy_path, timeout_s=SCRAPE_TIMEOUT_S)
             return parse_metrics(deployment.program, text)
+
         # Filebeat and the Collector listen only on the pod's loopback address by default.
-        process = f"$(grep -ls {shlex.quote(pod.container_id)} /proc/[0-9]*/cgroup | head -n 1 | cut -d/ -f3)"
-        curl = f"curl --silent --noproxy '*' --max-time {SCRAPE_TIMEOUT_S:g} {shlex.quote(f'http://localhost:{port}{path}')}"
         with contextlib.suppress(LabError):
-            return parse_metrics(deployment.program, self._cluster.nodes.shell(node, f"nsenter --net=/proc/{process}/ns/net {curl}"))
+            script = _curl_in_pod_script(pod, f"http://localhost:{port}{path}")
+            return parse_metrics(deployment.program, self._cluster.nodes.shell(node, script))
         return {}
 
     def usage(self, node: str) -> dict[str, ContainerUsage]:
         """Return the usage of each shipper's oldest running container on a node."""
         usage = self._usage_of(node, self.shipper_pods(node, USAGE_PODS_CACHE_S))
-        return usage if len(usage) == len(self.deployments) else self._usage_of(node, self.shipper_pods(node))
+        if len(usage) == len(self.deployments):
+            return usage
+        # A container may have been replaced since the pods were listed.
+        return self._usage_of(node, self.shipper_pods(node))
 
     def disk_bytes(self, node: str) -> dict[str, int]:
-        """Return what each shipper has stored on a node: in its state paths, its emptyDir volumes and its container's own layer."""
+        """Return how many bytes each shipper has stored on a node."""
         pods = self.shipper_pods(node)
-        script = "\n".join(_disk_script(deployment, pods[name]) for name, deployment in self.deployments.items())
-        return {name: 1024 * int(kib) for name, kib in zip(self.deployments, self._shell(node, script).split(), strict=False)}
+        script = "\n".join(
+            _disk_script(deployment, pods[name]) for name, deployment in self.deployments.items()
+        )
+        sizes_kib = self._shell(node, script).split()
+        return {
+            name: 1024 * int(kib) for name, kib in zip(self.deployments, sizes_kib, strict=False)
+        }
 
     def log_tail(self, name: str, pod: ShipperPod) -> str:
         """Return the end of the log of a shipper's pod, without secrets."""
@@ -251,33 +313,53 @@ class Testbed:
 
     def nothing_delivered_error(self, name: str, waited_s: float) -> Aborted:
         """Return the error for a shipper from which no line has arrived."""
-        arrivals = max(self.arrivals[name].by_output.values(), key=lambda lines: (bool(lines.first_rejection), len(lines.unreadable)))
+        # Choose the output with the best clue: a rejection, or else an unreadable record.
+        arrivals = max(
+            self.arrivals[name].by_output.values(),
+            key=lambda lines: (bool(lines.first_rejection), len(lines.unreadable)),
+        )
         return nothing_delivered_error(self._kube, self.deployments[name], arrivals, waited_s)
 
-    def _usage_of(self, node: str, pods: Mapping[str, Sequence[ShipperPod]]) -> dict[str, ContainerUsage]:
-        owners = {pod.container_id: name for name, own in pods.items() for pod in reversed(own) if pod.container_id}
-        read = self._cluster.nodes.cgroup_usage(node, list(owners))
-        return {name: ContainerUsage(one, *read[one][:2]) for one, name in owners.items() if one in read}
+    def _usage_of(
+        self, node: str, pods_by_shipper: Mapping[str, Sequence[ShipperPod]]
+    ) -> dict[str, ContainerUsage]:
+        # The oldest pod comes last, so that its usage replaces that of a newer one below.
+        shipper_by_container = {}
+        for name, pods in pods_by_shipper.items():
+            for pod in reversed(pods):
+                if pod.container_id:
+                    shipper_by_container[pod.container_id] = name
+
+        readings = self._cluster.nodes.cgroup_usage(node, list(shipper_by_container))
+        usage = {}
+        for container_id, name in shipper_by_container.items():
+            if container_id in readings:
+                cpu_s, memory_bytes = readings[container_id][:2]
+                usage[name] = ContainerUsage(container_id, cpu_s, memory_bytes)
+        return usage
 
     def _await_service_account(self) -> None:
-        """Wait until the writers' namespace has its default account. The API server rejects pods before that."""
+        """Wait for the namespace's default account, without which the API server rejects pods."""
 
-        def check() -> str | None:
+        def find_problem() -> str | None:
             try:
                 self._kube.get(f"{self._namespace_path}/serviceaccounts/default")
             except Unavailable as error:
                 return error.cause
             return None
 
-        if problem := poll(self._cluster.clock, check, ACCOUNT_TIMEOUT_S, 0.5):
-            raise Aborted(f"prepare the namespace {self.writers.namespace} for the writers", problem, "lab status; then run again")
+        problem = poll(self._cluster.clock, find_problem, ACCOUNT_TIMEOUT_S, 0.5)
+        if problem:
+            tried = f"prepare the namespace {self.writers.namespace} for the writers"
+            raise Aborted(tried, problem, "lab status; then run again")
 
     def _log_folder(self, pod: str) -> str:
         return f"/var/log/pods/{self.writers.namespace}_{pod}_*/{CONTAINER_NAME}"
 
     @_retried
     def _list_pods(self, node: str) -> list[Object]:
-        pods = self._kube.get("/api/v1/pods", {"labelSelector": OWNER_LABEL, "fieldSelector": f"spec.nodeName={node}"})["items"]
+        query = {"labelSelector": OWNER_LABEL, "fieldSelector": f"spec.nodeName={node}"}
+        pods = self._kube.get("/api/v1/pods", query)["items"]
         return sorted(pods, key=lambda pod: str(pod["metadata"]["creationTimestamp"]))
 
     def _pod_path(self, name: str, pod: ShipperPod) -> str:
@@ -288,29 +370,53 @@ class Testbed:
         return self._cluster.nodes.shell(node, script, timeout_s=SHELL_TIMEOUT_S)
 
 
+@dataclass(frozen=True, slots=True)
+class _PodList:
+    """Holds the shippers' pods on one node, as they were listed at `at_s`."""
+
+    at_s: float
+    pods: list[Object]
+
+
+def _curl_in_pod_script(pod: ShipperPod, url: str) -> str:
+    """Return a script for the node that fetches a URL in the pod's network namespace."""
+    container_id = shlex.quote(pod.container_id)
+    process_id = f"$(grep -ls {container_id} /proc/[0-9]*/cgroup | head -n 1 | cut -d/ -f3)"
+    curl = f"curl --silent --noproxy '*' --max-time {SCRAPE_TIMEOUT_S:g} {shlex.quote(url)}"
+    return f"nsenter --net=/proc/{process_id}/ns/net {curl}"
+
+
 def _disk_script(deployment: Deployment, pods: Sequence[ShipperPod]) -> str:
-    """Return a script that prints one number of KiB."""
+    """Return a script that prints the KiB in state paths, emptyDir volumes and container layers."""
+    # The wildcards stay outside the quotes, so that the shell expands them.
     paths = ["*".join(map(shlex.quote, path.split("*"))) for path in deployment.state_paths]
     for pod in pods:
-        paths.append(f"/var/lib/kubelet/pods/{shlex.quote(pod.uid)}/volumes/kubernetes.io~empty-dir")
-        paths.append(f"$(grep -F {shlex.quote(f'/{pod.container_id}/rootfs ')} /proc/mounts | grep -o 'upperdir=[^,]*' | cut -d= -f2)")
+        paths.append(
+            f"/var/lib/kubelet/pods/{shlex.quote(pod.uid)}/volumes/kubernetes.io~empty-dir"
+        )
+        rootfs = shlex.quote(f"/{pod.container_id}/rootfs ")
+        paths.append(f"$(grep -F {rootfs} /proc/mounts | grep -o 'upperdir=[^,]*' | cut -d= -f2)")
     return f"{{ du -skc /dev/null {' '.join(paths)} 2>/dev/null || true; }} | tail -n 1 | cut -f 1"
 
 
 def _belongs_to(pod: Object, deployment: Deployment) -> bool:
     labels = pod["metadata"]["labels"]
-    return bool(labels[OWNER_LABEL] == deployment.name and deployment.workload.selector.items() <= labels.items())
+    if labels[OWNER_LABEL] != deployment.name:
+        return False
+    return bool(deployment.workload.selector.items() <= labels.items())
 
 
 def _shipper_pod(pod: Object, container: str) -> ShipperPod:
     statuses = pod.get("status", {}).get("containerStatuses", ())
     status: Object = next((status for status in statuses if status["name"] == container), {})
     last_exit = status.get("lastState", {}).get("terminated") or {}
+    is_being_deleted = "deletionTimestamp" in pod["metadata"]
+
     return ShipperPod(
         name=pod["metadata"]["name"],
         uid=pod["metadata"]["uid"],
         container_id=status.get("containerID", "").rpartition("//")[2],
-        ready=bool(status.get("ready")) and "deletionTimestamp" not in pod["metadata"],
+        ready=bool(status.get("ready")) and not is_being_deleted,
         restarts=status.get("restartCount", 0),
         last_exit_code=last_exit.get("exitCode"),
         oom_killed=last_exit.get("reason") == "OOMKilled",
@@ -318,22 +424,44 @@ def _shipper_pod(pod: Object, container: str) -> ShipperPod:
     )
 
 
-def _metadata(name: str) -> Object:
-    return {"name": name, "labels": {WRITER_LABEL: WRITER_NAME}}
+def _writer_manifest(node: str, pod: str, writers: WriterPods, owner_uid: str) -> Object:
+    """Return a writer's pod, whose log has the same path as that of a workload pod."""
+    owner = {
+        "apiVersion": "v1",
+        "kind": OWNER_KIND,
+        "name": WORKLOAD_NAME,
+        "uid": owner_uid,
+        "controller": True,
+    }
+    metadata = {
+        "name": pod,
+        "labels": {**writers.all_labels, WRITER_LABEL: WRITER_NAME},
+        "annotations": dict(writers.annotations),
+        "ownerReferences": [owner],
+    }
 
-
-def _writer_pod(node: str, pod: str, writers: WriterPods, owner_uid: str) -> Object:
-    """Return a pod whose log has the same path as that of a workload pod."""
-    folders = {"orders": ORDERS_FOLDER, "tally": _TALLY_FOLDER}
+    host_folders = {"orders": ORDERS_FOLDER, "tally": _TALLY_FOLDER}
+    volumes = [
+        {"name": name, "hostPath": {"path": path, "type": "DirectoryOrCreate"}}
+        for name, path in host_folders.items()
+    ]
+    mounts = {**host_folders, "script": _SCRIPT_FOLDER}
     container = {
         "name": CONTAINER_NAME,
         "image": SHIPPERS[DEFAULT_SHIPPER].image,
         "imagePullPolicy": "Never",
-        "command": ["python3", "-S", f"{_SCRIPT_FOLDER}/writer.py", pod, ORDERS_FOLDER, _TALLY_FOLDER],
+        "command": [
+            "python3",
+            "-S",
+            f"{_SCRIPT_FOLDER}/writer.py",
+            pod,
+            ORDERS_FOLDER,
+            _TALLY_FOLDER,
+        ],
         "resources": {"requests": {"cpu": "20m", "memory": "16Mi"}},
-        "volumeMounts": [{"name": name, "mountPath": path} for name, path in {**folders, "script": _SCRIPT_FOLDER}.items()],
+        "volumeMounts": [{"name": name, "mountPath": path} for name, path in mounts.items()],
     }
-    volumes = [{"name": name, "hostPath": {"path": path, "type": "DirectoryOrCreate"}} for name, path in folders.items()]
+
     spec = {
         "nodeName": node,
         "restartPolicy": "OnFailure",
@@ -343,7 +471,4 @@ def _writer_pod(node: str, pod: str, writers: WriterPods, owner_uid: str) -> Obj
         "containers": [container],
         "volumes": [*volumes, {"name": "script", "configMap": {"name": WORKLOAD_NAME}}],
     }
-    metadata = _metadata(pod)
-    metadata |= {"labels": {**writers.all_labels, **metadata["labels"]}, "annotations": dict(writers.annotations)}
-    metadata["ownerReferences"] = [{"apiVersion": "v1", "kind": OWNER_KIND, "name": WORKLOAD_NAME, "uid": owner_uid, "controller": True}]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
