@@ -1,4 +1,4 @@
-"""Supplies the scorecard's advice: the edits of `lab shipper fix` in short lines, and printed settings for syslog-ng."""
+"""Supplies the scorecard's advice for programs whose configs `lab shipper fix` does not edit."""
 
 PATCHED_PROGRAMS = ("fluent-bit", "otel-collector", "filebeat")
 """`lab shipper fix` edits the configs of these programs."""

@@ -1,4 +1,8 @@
-"""Loads the printed advice for syslog-ng, whose config `lab shipper fix` does not edit."""
+"""Loads the printed advice for syslog-ng, whose config `lab shipper fix` does not edit.
+
+The fixes are in syslog-ng.yaml, each with lines to copy into a config. The lab also checks which
+of them a config already has, so that the scorecard need not recommend those.
+"""
 
 import re
 from functools import cache
@@ -11,26 +15,49 @@ from lab.shippers.results import PlannedFix
 
 PROGRAM = "syslog-ng"
 _SETTING = re.compile(r"(?m)^ *([\w.-]+)\(([^\s{(][^\n()]*?)\)?$")
-"""This matches a line with a key and a plain value, as `key(value)`."""
+"""A setting is a line with a key and a plain value, as in `key(value)`."""
+_COMMENT_LINE = re.compile(r"(?m)^\s*#.*$")
 
 
 @cache
 def printed_fixes(*, kafka: bool = True) -> tuple[PlannedFix, ...]:
     """Return the fixes for a config with or without a Kafka output."""
-    entries = YAML(typ="safe").load(Path(__file__).with_name(f"{PROGRAM}.yaml").read_text(encoding="utf-8"))
-    return tuple(PlannedFix.model_validate(entry) for entry in entries if kafka or entry.get("outputs") == "all")
+    text = Path(__file__).with_name(f"{PROGRAM}.yaml").read_text(encoding="utf-8")
+    entries = YAML(typ="safe").load(text)
+    if not kafka:
+        entries = [entry for entry in entries if entry.get("outputs") == "all"]
+    return tuple(PlannedFix.model_validate(entry) for entry in entries)
 
 
 def applied_fixes(deployment: Deployment) -> tuple[str, ...]:
-    """Return the names of the fixes whose settings are all in a deployment of syslog-ng. A path or a value with a variable may differ."""
+    """Return the names of the fixes whose settings are all in a deployment of syslog-ng."""
     if deployment.program != PROGRAM:
         return ()
-    files = [str(text) for one in deployment.objects if one.get("kind") == "ConfigMap" for text in (one.get("data") or {}).values()]
-    text = re.sub(r"(?m)^\s*#.*$", "", "\n".join(files))
 
-    def has(key: str, value: str) -> bool:
-        wanted = "" if "/" in value or "`" in value else re.escape(value.strip("\"'")) + (r"(?![\w.])" if value else "")
-        return re.search(rf"(?<![\w./-]){re.escape(key)}[\s(]+[\"']?{wanted}", text, re.IGNORECASE) is not None
+    config = _config_without_comments(deployment)
+    names = []
+    for fix in printed_fixes(kafka=bool(deployment.topics)):
+        settings = _SETTING.findall(fix.lines)
+        if all(_has_setting(config, key, value) for key, value in settings):
+            names.append(fix.name)
+    return tuple(names)
 
-    fixes = printed_fixes(kafka=bool(deployment.topics))
-    return tuple(fix.name for fix in fixes if all(has(key, value) for key, value in _SETTING.findall(fix.lines)))
+
+def _config_without_comments(deployment: Deployment) -> str:
+    texts: list[str] = []
+    for item in deployment.objects:
+        if item.get("kind") == "ConfigMap":
+            files = item.get("data") or {}
+            texts.extend(map(str, files.values()))
+    return _COMMENT_LINE.sub("", "\n".join(texts))
+
+
+def _has_setting(config: str, key: str, value: str) -> bool:
+    """Return whether the config has a setting. A path or a value with a variable may differ."""
+    pattern = rf"(?<![\w./-]){re.escape(key)}[\s(]+[\"']?"
+
+    may_differ = "/" in value or "`" in value
+    if value and not may_differ:
+        # The value must end there, so that 1 does not match 10.
+        pattern += re.escape(value.strip("\"'")) + r"(?![\w.])"
+    return re.search(pattern, config, re.IGNORECASE) is not None
