@@ -1,1 +1,1 @@
-"""Turns the inputs and options of a shipper test into its plan. This needs no cluster."""
+"""Turns the inputs and options of a shipper test into its plan, without a cluster."""

@@ -1,4 +1,8 @@
-"""Finds the fixes that a shipper test stores in its plan, for the scorecard's advice."""
+"""Finds the fixes that a shipper test stores in its plan, for the scorecard's advice.
+
+The scorecard is built from the history alone, without the user's files. So the fixes that
+`lab shipper fix` would consider are found before the test, and stored as text without secrets.
+"""
 
 from dataclasses import replace
 
@@ -19,34 +23,52 @@ from lab.shippers.results import PlannedAdvice, PlannedFix
 
 
 def plan_advice(
-    request: ShipperRequest, source: ShipperInput, deployment: Deployment, helm: FindProgram, kubectl: FindProgram
+    request: ShipperRequest,
+    source: ShipperInput,
+    deployment: Deployment,
+    helm: FindProgram,
+    kubectl: FindProgram,
 ) -> PlannedAdvice | None:
-    """Return the fixes of one input without secrets, or None for a program that `lab shipper fix` does not cover."""
+    """Return the advice for one input, or None if `lab shipper fix` does not cover its program."""
     if deployment.program not in PATCHED_PROGRAMS:
         return None
-    alone = replace(request, inputs=[source], variants=(), all_nodes=False, explore_minutes=None)
-    command = deployment.redact(alone.command().replace("lab shipper test", "lab shipper fix", 1))
+    command = deployment.redact(_fix_command(request, source))
+
     try:
-        with overlaid({}) as read:
+        with overlaid({}) as files_read:
             draft = read_input(source, helm, kubectl)
         config = read_config(draft, source)
-        fixes = tuple(
-            PlannedFix(
-                name=fix.name,
-                scenarios=fix.scenarios,
-                cause=deployment.redact(fix.cause),
-                note=deployment.redact(_note(config, fix, source.image or config.container.spec["image"])),
-                choices=fix.choices,
-                lines=deployment.redact("".join(f"{line}\n" for edit in fix.edits for line in edit_lines(config, edit))),
-            )
-            for fix in find_fixes(config, allowed=(), writers=request.writers, user_lines=read_user_lines(source, draft, read))
-        )
-    except Exception as error:  # noqa: BLE001  # The counts do not depend on the advice, so the test goes on.
-        log.warning("no fixes found for %s: %s: %s", deployment.name, type(error).__name__, deployment.redact(str(error)))
+        user_lines = read_user_lines(source, draft, files_read)
+        fixes = find_fixes(config, allowed=(), writers=request.writers, user_lines=user_lines)
+        planned_fixes = tuple(_planned_fix(fix, config, source, deployment) for fix in fixes)
+    except Exception as error:  # noqa: BLE001
+        # The counts do not depend on the advice, so the test goes on.
+        message = deployment.redact(str(error))
+        log.warning("no fixes found for %s: %s: %s", deployment.name, type(error).__name__, message)
         return PlannedAdvice(command=command)
-    return PlannedAdvice(command=command, fixes=fixes)
+    return PlannedAdvice(command=command, fixes=planned_fixes)
 
 
-def _note(config: ShipperConfig, fix: Fix, tested_image: str) -> str:
-    untested = f"The test cannot prove these further changes: {'; '.join(fix.untested)}." if fix.untested else ""
-    return " ".join(filter(None, [fix.note, version_note(config, [fix], tested_image), untested]))
+def _fix_command(request: ShipperRequest, source: ShipperInput) -> str:
+    """Return the `lab shipper fix` command for one input of the request."""
+    alone = replace(request, inputs=[source], variants=(), all_nodes=False, explore_minutes=None)
+    return alone.command().replace("lab shipper test", "lab shipper fix", 1)
+
+
+def _planned_fix(
+    fix: Fix, config: ShipperConfig, source: ShipperInput, deployment: Deployment
+) -> PlannedFix:
+    tested_image = source.image or config.container.spec["image"]
+    notes = [fix.note, version_note(config, [fix], tested_image)]
+    if fix.untested:
+        notes.append(f"The test cannot prove these further changes: {'; '.join(fix.untested)}.")
+
+    lines = "".join(f"{line}\n" for edit in fix.edits for line in edit_lines(config, edit))
+    return PlannedFix(
+        name=fix.name,
+        scenarios=fix.scenarios,
+        cause=deployment.redact(fix.cause),
+        note=deployment.redact(" ".join(filter(None, notes))),
+        choices=fix.choices,
+        lines=deployment.redact(lines),
+    )

@@ -1,10 +1,15 @@
-"""Turns the inputs and options of a shipper test into its plan. This needs no cluster, so mistakes are refused within seconds."""
+"""Turns the inputs and options of a shipper test into its plan.
+
+Planning loads each input as a deployment, checks that they can run side by side, and arranges the
+scenarios in *rounds*, with one scenario on each node. It needs no cluster, so mistakes are refused
+within seconds.
+"""
 
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import permutations
+from itertools import chain, permutations
 
 from lab.backends import provenance, shipper_input
 from lab.clusters.kind.config import main_config
@@ -35,15 +40,18 @@ from lab.shippers.scenarios.table import arrange_rounds
 
 FLUSH_S_MAX = 1200.0
 """A test waits for a flush up to ten times, and must end within hours."""
-_STEP_LINES, _ERROR_LINES = 2, 8
-"""The plan leaves this room on the screen for the downloads of helm and kubectl, and for an error."""
+_STEP_LINES = 2
+"""The plan leaves this many lines of the screen for the downloads of helm and kubectl."""
+_ERROR_LINES = 8
+"""The plan leaves this many lines of the screen for an error."""
+_PIPE_ARGUMENT = re.compile(r" (?:-|/dev/fd/\d+)(?: |$)")
 
 
 @dataclass(frozen=True, slots=True)
 class PlannedTest:
     """Holds the checked inputs of a shipper test.
 
-    `advice` has the fixes of some deployments by their names. `command` is set if the test is a part of another command.
+    `advice` has the fixes by deployment. `command` is set if the test is part of another command.
     """
 
     request: ShipperRequest
@@ -60,173 +68,303 @@ class PlannedTest:
 
     def search(self) -> Search | None:
         """Return a new search, if the request explores."""
-        return Search(self.request.seed, _app_nodes(), self.selection.accepted) if self.request.explore_minutes else None
+        if not self.request.explore_minutes:
+            return None
+        return Search(self.request.seed, _app_node_count(), self.selection.accepted)
 
-    def lines(self, console: LabConsole, height: int = LINES, further: Sequence[Row] = ()) -> list[str]:
-        """Describe the deployments and the scenarios in at most `height` lines, or in full if the console is verbose."""
-        rows = [*self._rows(), *further]
+    def lines(
+        self, console: LabConsole, height: int = LINES, further: Sequence[Row] = ()
+    ) -> list[str]:
+        """Describe the test in at most `height` lines, or in full if the console is verbose."""
+        rows = [*self._shipper_rows(), *self._scenario_rows(), *self._option_rows(), *further]
+        all_lines = wrapped_rows(rows, console.columns)
         if console.verbose:
-            return wrapped_rows(rows, console.columns)
-        log.info("%s", "\n".join(["the whole plan:", *wrapped_rows(rows, console.columns)]))
+            return all_lines
+
+        log.info("%s", "\n".join(["the whole plan:", *all_lines]))
         return fitted_rows(rows, console.columns, height)
-
-    def _rows(self) -> list[Row]:
-        request, limits = self.request, self.request.limits()
-        rows = [("Server", text) for text in dict.fromkeys(server.description for one in self.deployments for server in servers_of(one))]
-        rows.append(("Writers", self._describe_writers()))
-        if self.rounds:
-            names = dict.fromkeys(one.copy_of or one.name for scenarios in self.rounds for one in scenarios)
-            total_s = sum(max(one.duration_s for one in scenarios) for scenarios in self.rounds)
-            rows.append(("Scenarios", f"{', '.join(names)} (about {total_s:.0f} s, without the start and the waits for late lines)"))
-        rows += [(f"Round {place}", self._describe_round(scenarios)) for place, scenarios in enumerate(self.rounds, 1)]
-        reasons: dict[str, list[str]] = {}
-        for scenario in self.selection.not_applicable(self.deployments):
-            reasons.setdefault(scenario.why_not_applicable(self.deployments[0]), []).append(scenario.name)
-        rows += [("Not run", f"{', '.join(names)}, because {reason}") for reason, names in reasons.items()]
-        optional = {
-            "Explore": request.explore_minutes and f"random sequences for up to {request.explore_minutes:g} minutes, seed {request.seed}",
-            "Duplicates": request.max_duplicates is not None and f"at most {request.max_duplicates:,} in each scenario",
-            "Memory": limits.memory_bytes and f"at most {number(limits.memory_bytes, 'B')}",
-            "Disk": limits.disk_bytes and f"at most {number(limits.disk_bytes, 'B')} on a node, without deleted logs that it holds open",
-            "CPU burst": limits.burst and f"at most {limits.burst:g} times the use at rest",
-            "Accepted": self.accepted and f"losses in {', '.join(self.accepted)}",
-        }
-        rows += [(label, text) for label, text in optional.items() if isinstance(text, str)]
-        shippers = [
-            row
-            for one in self.deployments
-            for row in (*plan_rows(one, coverage=True), *(Row("Untried", one.redact(text)) for text in untried_sentences(one)))
-        ]
-        return [*shippers, *(Row(*row) for row in rows)]
-
-    def _describe_writers(self) -> str:
-        return self.request.writers.for_outputs(output for one in self.deployments for output in one.outputs).describe()
-
-    def _describe_round(self, scenarios: Sequence[Scenario]) -> str:
-        first, duration_s = scenarios[0], max(scenario.duration_s for scenario in scenarios)
-        wait_s = max(
-            plan_wait(scenario, duration_s if first.frozen else scenario.outage_s, deployment, self.request.wait_s).at_most_s
-            for scenario in scenarios
-            for deployment in self.deployments
-        )
-        names = f"{first.copy_of} on {pluralize(len(scenarios), 'node')}" if first.copy_of else ", ".join(one.name for one in scenarios)
-        outage = "the destination is frozen; " if first.frozen else ""
-        return f"{names} ({outage}about {duration_s:.0f} s, then up to {wait_s:.0f} s for late lines)"
 
     def stored_plan(self) -> Plan:
         """Return the first event of the history, which has no secret."""
-        command = self.command or self.request.command()
-        for deployment in self.deployments:
-            command = deployment.redact(command)
-        placed = [(scenario, place) for place, scenarios in enumerate(self.rounds, 1) for scenario in scenarios]
-        # The scorecard omits the scenarios of other destinations, unless the user has named them or expects them by default.
-        skipped = self.selection.not_applicable(self.deployments)
-        placed += [(scenario, 0) for scenario in skipped if scenario in self.selection.named or scenario.selection != "thorough"]
-        sources = zip(self.deployments, self.request.sources(), strict=True)
-        listed = [scenario for scenario, _ in placed]
+        planned = [
+            (scenario, place)
+            for place, scenarios in enumerate(self.rounds, 1)
+            for scenario in scenarios
+        ]
+        # The scorecard omits the scenarios of other destinations, unless the user has named them
+        # or expects them by default.
+        for scenario in self.selection.not_applicable(self.deployments):
+            is_named = scenario in self.selection.named
+            if is_named or scenario.selection != "thorough":
+                planned.append((scenario, 0))
+
+        scenarios = [scenario for scenario, _ in planned]
+        shippers = []
+        for deployment, source in zip(self.deployments, self.request.sources(), strict=True):
+            advice = self.advice.get(deployment.name)
+            shippers.append(_planned_shipper(deployment, source.path, scenarios, advice))
+
         return Plan(
-            shippers=tuple(_planned_shipper(one, source.path, listed, self.advice.get(one.name)) for one, source in sources),
-            scenarios=tuple(scenario.planned(place) for scenario, place in placed),
+            shippers=tuple(shippers),
+            scenarios=tuple(scenario.planned(place) for scenario, place in planned),
             accepted=tuple(self.accepted),
             duplicates_max=self.request.max_duplicates,
             limits=self.request.limits(),
             untried=tuple(scenario.name for scenario in self.selection.untried(self.deployments)),
             writers=self._describe_writers(),
-            command=command,
+            command=self.redacted_command(),
             git=dict(provenance.git_state()),
         )
 
+    def redacted_command(self) -> str:
+        """Return the command that repeats the test, without secrets."""
+        command = self.command or self.request.command()
+        for deployment in self.deployments:
+            command = deployment.redact(command)
+        return command
 
-def plan_shipper_test(request: ShipperRequest, console: LabConsole, *, dry_run: bool = False) -> PlannedTest:
-    """Read the inputs, arrange the scenarios, print the plan, and check that each image can be had.
+    def _shipper_rows(self) -> list[Row]:
+        rows = []
+        for deployment in self.deployments:
+            rows += plan_rows(deployment, coverage=True)
+            for sentence in untried_sentences(deployment):
+                rows.append(Row("Untried", deployment.redact(sentence)))
+
+        servers = [server for deployment in self.deployments for server in servers_of(deployment)]
+        descriptions = dict.fromkeys(server.description for server in servers)
+        rows += [Row("Server", description) for description in descriptions]
+        rows.append(Row("Writers", self._describe_writers()))
+        return rows
+
+    def _scenario_rows(self) -> list[Row]:
+        rows = []
+        if self.rounds:
+            rows.append(Row("Scenarios", self._describe_scenarios()))
+        for place, scenarios in enumerate(self.rounds, 1):
+            rows.append(Row(f"Round {place}", self._describe_round(scenarios)))
+
+        names_by_reason: dict[str, list[str]] = {}
+        for scenario in self.selection.not_applicable(self.deployments):
+            reason = scenario.why_not_applicable(self.deployments[0])
+            names_by_reason.setdefault(reason, []).append(scenario.name)
+        for reason, names in names_by_reason.items():
+            rows.append(Row("Not run", f"{', '.join(names)}, because {reason}"))
+        return rows
+
+    def _option_rows(self) -> list[Row]:
+        request = self.request
+        limits = request.limits()
+
+        rows = []
+        if request.explore_minutes:
+            minutes = f"{request.explore_minutes:g} minutes"
+            rows.append(
+                Row("Explore", f"random sequences for up to {minutes}, seed {request.seed}")
+            )
+        if request.max_duplicates is not None:
+            rows.append(Row("Duplicates", f"at most {request.max_duplicates:,} in each scenario"))
+        if limits.memory_bytes:
+            rows.append(Row("Memory", f"at most {number(limits.memory_bytes, 'B')}"))
+        if limits.disk_bytes:
+            size = number(limits.disk_bytes, "B")
+            rows.append(
+                Row("Disk", f"at most {size} on a node, without deleted logs that it holds open")
+            )
+        if limits.burst:
+            rows.append(Row("CPU burst", f"at most {limits.burst:g} times the use at rest"))
+        if self.accepted:
+            rows.append(Row("Accepted", f"losses in {', '.join(self.accepted)}"))
+        return rows
+
+    def _describe_writers(self) -> str:
+        outputs = [output for deployment in self.deployments for output in deployment.outputs]
+        return self.request.writers.for_outputs(outputs).describe()
+
+    def _describe_scenarios(self) -> str:
+        scenarios = chain.from_iterable(self.rounds)
+        names = ", ".join(
+            dict.fromkeys(scenario.copy_of or scenario.name for scenario in scenarios)
+        )
+        total_s = sum(map(_round_duration_s, self.rounds))
+        return f"{names} (about {total_s:.0f} s, without the start and the waits for late lines)"
+
+    def _describe_round(self, scenarios: Sequence[Scenario]) -> str:
+        first = scenarios[0]
+        if first.copy_of:
+            names = f"{first.copy_of} on {pluralize(len(scenarios), 'node')}"
+        else:
+            names = ", ".join(scenario.name for scenario in scenarios)
+
+        duration_s = _round_duration_s(scenarios)
+        waits_s = []
+        for scenario in scenarios:
+            # In a frozen round, the destination is away for the whole round.
+            outage_s = duration_s if first.frozen else scenario.outage_s
+            for deployment in self.deployments:
+                wait = plan_wait(scenario, outage_s, deployment, self.request.wait_s)
+                waits_s.append(wait.at_most_s)
+
+        times = f"about {duration_s:.0f} s, then up to {max(waits_s):.0f} s for late lines"
+        if first.frozen:
+            return f"{names} (the destination is frozen; {times})"
+        return f"{names} ({times})"
+
+
+def plan_shipper_test(
+    request: ShipperRequest, console: LabConsole, *, dry_run: bool = False
+) -> PlannedTest:
+    """Read the inputs, arrange the scenarios, check that each image can be had, and print the plan.
 
     Raises:
-        Refused: an option or an input has a mistake, the inputs cannot run side by side, or an image cannot be had.
+        Refused: an option or an input has a mistake, the inputs cannot run side by side, or an
+            image cannot be had.
     """
-    test = _plan(request, console)
+    test = _load_and_plan(request, console)
     try:
-        deployments, lines = shipper_input.with_checked_images(test.deployments, dry_run=dry_run)
+        deployments, image_lines = shipper_input.with_checked_images(
+            test.deployments, dry_run=dry_run
+        )
     except Refused:
         console.line(*test.lines(console, LINES - _ERROR_LINES))
         raise
+
     ending = next_command(test, console.columns) if dry_run else []
-    console.line(*test.lines(console, LINES - _STEP_LINES - len(ending), image_rows(lines)), *ending)
+    height = LINES - _STEP_LINES - len(ending)
+    console.line(*test.lines(console, height, image_rows(image_lines)), *ending)
     return replace(test, deployments=deployments)
 
 
 def image_rows(lines: Sequence[str]) -> list[Row]:
     """Return what the check of the images has found as rows of the plan."""
-    return [Row("Unchecked" if line.startswith("Unchecked") else "Image", line[LABEL_WIDTH:]) for line in lines]
+    rows = []
+    for line in lines:
+        label = "Unchecked" if line.startswith("Unchecked") else "Image"
+        rows.append(Row(label, line[LABEL_WIDTH:]))
+    return rows
 
 
 def next_command(test: PlannedTest, columns: int) -> list[str]:
-    """Return the lines with the command that runs the test. It is not repeated if it has hidden values or reads standard input."""
-    command = test.command or test.request.command()
-    for deployment in test.deployments:
-        command = deployment.redact(command)
-    options = " ".join(dict.fromkeys(option for one in test.deployments for option in one.needed_options))
-    if "***" in command or "\n" in command or re.search(r" (?:-|/dev/fd/\d+)(?: |$)", command):
-        return ["", *wrap(f"Next: run the same command without --dry-run{options and f', and with {options}'}", columns=columns)]
+    """Return the last lines of a dry run, which say how to run the test."""
+    command = test.redacted_command()
+    needed = [option for deployment in test.deployments for option in deployment.needed_options]
+    options = " ".join(dict.fromkeys(needed))
+
+    # A command cannot be pasted if it has hidden values or several lines, or reads from a pipe.
+    if "***" in command or "\n" in command or _PIPE_ARGUMENT.search(command):
+        sentence = "Next: run the same command without --dry-run"
+        if options:
+            sentence += f", and with {options}"
+        return ["", *wrap(sentence, columns=columns)]
     return ["", "Next:", *wrap_command(f"{command} {options}".strip(), "  ", columns)]
 
 
-def _plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
+def _load_and_plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
     selection = select_scenarios(request)
-    helm, kubectl = partial(ensure_helm, progress), partial(ensure_kubectl, progress)
-    deployments = [load_deployment(one, helm=helm, kubectl=kubectl, writers=request.writers) for one in request.sources()]
+    helm = partial(ensure_helm, progress)
+    kubectl = partial(ensure_kubectl, progress)
+    sources = request.sources()
+    deployments = [
+        load_deployment(source, helm=helm, kubectl=kubectl, writers=request.writers)
+        for source in sources
+    ]
     test = plan_deployments(request, deployments, selection)
-    sources = zip(deployments, request.sources(), strict=True)
-    return replace(test, advice={one.name: plan_advice(request, source, one, helm, kubectl) for one, source in sources})
+
+    advice = {}
+    for deployment, source in zip(deployments, sources, strict=True):
+        advice[deployment.name] = plan_advice(request, source, deployment, helm, kubectl)
+    return replace(test, advice=advice)
 
 
-def plan_deployments(request: ShipperRequest, deployments: Sequence[Deployment], selection: ScenarioSelection) -> PlannedTest:
+def plan_deployments(
+    request: ShipperRequest, deployments: Sequence[Deployment], selection: ScenarioSelection
+) -> PlannedTest:
     """Arrange the scenarios for loaded deployments, one for each of the request's sources.
 
     Raises:
         Refused: they cannot run side by side, or no scenario applies.
     """
-    for slow in (deployment for deployment in deployments if deployment.flush_s > FLUSH_S_MAX):
-        cause = f"its config holds lines back for up to {slow.flush_s:g} s, and the lab waits at most {FLUSH_S_MAX:g} s for a flush"
-        raise Refused(f"test {slow.name}", cause, "for the test, shorten its flush interval, or Fluentd's timekey and timekey_wait")
+    for deployment in deployments:
+        _require_timely_flush(deployment)
     require_compatible(deployments)
     _require_separate_topics(deployments)
-    rounds = arrange_rounds(selection.to_run(deployments), _app_nodes())
+
+    rounds = arrange_rounds(selection.to_run(deployments), _app_node_count())
     return PlannedTest(request, _with_namespace(deployments, request.writers), rounds, selection)
 
 
-def _app_nodes() -> int:
+def _app_node_count() -> int:
     return list(main_config().roles.values()).count("app")
 
 
+def _round_duration_s(scenarios: Sequence[Scenario]) -> float:
+    return max(scenario.duration_s for scenario in scenarios)
+
+
 def _with_namespace(deployments: Sequence[Deployment], writers: WriterPods) -> list[Deployment]:
-    """Add the writers' namespace with its labels to the deployments, so that it is created and removed with the installation."""
+    """Add the writers' namespace to the deployments, so that it is created and removed with them.
+
+    If a deployment defines that namespace itself, its object only gets the writers' labels.
+    """
     if writers.namespace == LAB_NAMESPACE:
         return list(deployments)
 
-    def is_theirs(item: Object) -> bool:
+    def is_writers_namespace(item: Object) -> bool:
         return bool(item["kind"] == "Namespace" and item["metadata"]["name"] == writers.namespace)
 
-    def labelled(item: Object) -> Object:
-        return item | {"metadata": item["metadata"] | {"labels": {**item["metadata"].get("labels", {}), **writers.namespace_labels}}}
+    def with_labels(item: Object) -> Object:
+        if not is_writers_namespace(item):
+            return item
+        labels = {**item["metadata"].get("labels", {}), **writers.namespace_labels}
+        return item | {"metadata": item["metadata"] | {"labels": labels}}
 
     first, *others = deployments
-    if not any(is_theirs(item) for one in deployments for item in one.objects):
+    objects = [item for deployment in deployments for item in deployment.objects]
+    if not any(map(is_writers_namespace, objects)):
         labels = {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: first.name}
-        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": writers.namespace, "labels": labels}}
+        metadata = {"name": writers.namespace, "labels": labels}
+        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
         first = replace(first, objects=(namespace, *first.objects))
-    return [replace(one, objects=tuple(labelled(item) if is_theirs(item) else item for item in one.objects)) for one in (first, *others)]
+
+    return [
+        replace(deployment, objects=tuple(map(with_labels, deployment.objects)))
+        for deployment in (first, *others)
+    ]
+
+
+def _require_timely_flush(deployment: Deployment) -> None:
+    if deployment.flush_s > FLUSH_S_MAX:
+        raise Refused(
+            f"test {deployment.name}",
+            f"its config holds lines back for up to {deployment.flush_s:g} s, "
+            f"and the lab waits at most {FLUSH_S_MAX:g} s for a flush",
+            "for the test, shorten its flush interval, or Fluentd's timekey and timekey_wait",
+        )
 
 
 def _require_separate_topics(deployments: Sequence[Deployment]) -> None:
     """Check that each topic has one shipper, since the topic alone tells whose line arrived."""
-    for one, other in permutations(deployments, 2):
-        names = [name for name in other.topic_names if any(re.fullmatch(pattern, name) for pattern in one.topics)]
-        if shared := names or sorted(set(one.topics) & set(other.topics)):
-            cause = f"both can write to the topic {shared[0]}, so their lines cannot be told apart"
-            raise Refused(f"run {one.name} next to {other.name}", cause, "give them different topics, or compare two tests with lab diff")
+    for first, second in permutations(deployments, 2):
+        shared = [name for name in second.topic_names if _can_write_to(first, name)]
+        if not shared:
+            # Computed topics have no known name, so compare their patterns.
+            shared = sorted(set(first.topics) & set(second.topics))
+
+        if shared:
+            raise Refused(
+                f"run {first.name} next to {second.name}",
+                f"both can write to the topic {shared[0]}, so their lines cannot be told apart",
+                "give them different topics, or compare two tests with lab diff",
+            )
 
 
-def _planned_shipper(deployment: Deployment, source: str, scenarios: Sequence[Scenario], advice: PlannedAdvice | None) -> PlannedShipper:
+def _can_write_to(deployment: Deployment, topic: str) -> bool:
+    return any(re.fullmatch(pattern, topic) for pattern in deployment.topics)
+
+
+def _planned_shipper(
+    deployment: Deployment, source: str, scenarios: Sequence[Scenario], advice: PlannedAdvice | None
+) -> PlannedShipper:
+    reasons = {scenario.name: scenario.why_not_applicable(deployment) for scenario in scenarios}
     return PlannedShipper(
         name=deployment.name,
         source=deployment.redact(without_set_values([source])[0]),
@@ -243,7 +381,7 @@ def _planned_shipper(deployment: Deployment, source: str, scenarios: Sequence[Sc
         warnings=deployment.warnings,
         untested=deployment.untested,
         servers=tuple(server.description for server in servers_of(deployment)),
-        not_applicable={one.name: reason for one in scenarios if (reason := one.why_not_applicable(deployment))},
+        not_applicable={name: reason for name, reason in reasons.items() if reason},
         advice=advice,
         applied_fixes=applied_fixes(deployment),
     )

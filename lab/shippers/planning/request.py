@@ -1,4 +1,8 @@
-"""Defines what `lab shipper test`, `lab.api` and the pytest plugin ask for."""
+"""Defines the request for a shipper test.
+
+`lab shipper test`, `lab.api` and the pytest plugin all build a `ShipperRequest`, so they refuse the
+same mistakes.
+"""
 
 import math
 import shlex
@@ -30,19 +34,20 @@ class ShipperRequest:
     Args:
         inputs: the shippers, which run side by side.
         scenarios: the names or files of the scenarios to run; default: the usual selection.
-        quick: runs the short selection.
+        quick: whether to run the short selection.
         accept: the scenarios whose losses do not fail the test.
-        wait_s: how long to wait for missing lines after each round, or None to follow the shippers' retries.
-        max_duplicates: fails a scenario with more duplicates.
+        wait_s: how long to wait for late lines after a round, or None to follow the configs.
+        max_duplicates: a scenario with more duplicates fails.
         writers: the namespace, labels and annotations of the pods that write lines.
-        variants: values files, each of which makes a release of the chart with its values added last.
-        thorough: runs every built-in scenario.
-        all_nodes: runs each scenario on all nodes at once.
-        explore_minutes: the time in which random sequences of steps are run, and one with a loss is shortened.
-        seed: decides these sequences.
-        max_memory: fails a shipper whose container needs more, as bytes or with a unit such as `200Mi`.
-        max_disk: fails a shipper that stores more on a node.
-        max_burst: fails a shipper whose CPU after an outage exceeds this multiple of its use at rest.
+        variants: values files. Each makes a release of the chart, with its values added last.
+        thorough: whether to run every built-in scenario.
+        all_nodes: whether to run each scenario on all nodes at once.
+        explore_minutes: the time for running random sequences of steps, and for shortening a
+            sequence with a loss.
+        seed: the seed of the random sequences.
+        max_memory: a shipper whose container needs more fails. Give bytes or a size like `200Mi`.
+        max_disk: a shipper that stores more on a node fails.
+        max_burst: a shipper fails if its CPU after an outage exceeds this many times that at rest.
 
     Raises:
         Refused: there is no input, or a number is out of range.
@@ -66,87 +71,153 @@ class ShipperRequest:
 
     def __post_init__(self) -> None:
         if not self.inputs:
-            raise Refused("test a shipper", "no input is given", "name a chart, manifests or a config file")
+            advice = "name a chart, manifests or a config file"
+            raise Refused("test a shipper", "no input is given", advice)
+
         if self.wait_s is not None and not 10 <= self.wait_s <= WAIT_S_MAX:
-            raise Refused(f"wait {self.wait_s:g} s for late lines", f"the wait must be from 10 to {WAIT_S_MAX:g} s", "--wait 120")
-        if self.max_duplicates is not None and not (isinstance(self.max_duplicates, int) and self.max_duplicates >= 0):
-            raise Refused(f"allow {self.max_duplicates} duplicates", "the limit must be a whole number, 0 or more", "--max-duplicates 1000")
+            cause = f"the wait must be from 10 to {WAIT_S_MAX:g} s"
+            raise Refused(f"wait {self.wait_s:g} s for late lines", cause, "--wait 120")
+
+        if self.max_duplicates is not None and not _is_whole_number(self.max_duplicates):
+            cause = "the limit must be a whole number, 0 or more"
+            raise Refused(f"allow {self.max_duplicates} duplicates", cause, "--max-duplicates 1000")
+
         if self.quick and self.thorough:
-            raise Refused("choose the scenarios", "--thorough includes those of --quick", "leave one of them out")
-        if self.explore_minutes is not None and not 1 <= self.explore_minutes <= EXPLORE_MINUTES_MAX:
+            cause = "--thorough includes those of --quick"
+            raise Refused("choose the scenarios", cause, "leave one of them out")
+
+        if (
+            self.explore_minutes is not None
+            and not 1 <= self.explore_minutes <= EXPLORE_MINUTES_MAX
+        ):
             cause = f"the time must be from 1 to {EXPLORE_MINUTES_MAX} minutes"
             raise Refused(f"explore for {self.explore_minutes:g} minutes", cause, "--explore 20")
-        if not (isinstance(self.seed, int) and self.seed >= 0):
-            raise Refused(f"use the seed {self.seed}", "it must be a whole number, 0 or more", "--seed 2")
+
+        if not _is_whole_number(self.seed):
+            cause = "it must be a whole number, 0 or more"
+            raise Refused(f"use the seed {self.seed}", cause, "--seed 2")
+
         if self.max_burst is not None and not 1 <= self.max_burst < math.inf:
-            raise Refused(f"limit the CPU burst to {self.max_burst:g}", "it is a multiple of the use at rest, 1 or more", "--max-burst 20")
-        self.limits()
+            cause = "it is a multiple of the use at rest, 1 or more"
+            raise Refused(f"limit the CPU burst to {self.max_burst:g}", cause, "--max-burst 20")
+
+        self.limits()  # Refuse a size that cannot be parsed.
 
     def limits(self) -> CostLimits:
-        """Return the limits on the cost."""
-        memory, disk = parse_bytes("--max-memory", self.max_memory), parse_bytes("--max-disk", self.max_disk)
-        return CostLimits(memory_bytes=memory, disk_bytes=disk, burst=self.max_burst)
+        """Return the limits on a shipper's memory, disk and CPU burst."""
+        return CostLimits(
+            memory_bytes=parse_bytes("--max-memory", self.max_memory),
+            disk_bytes=parse_bytes("--max-disk", self.max_disk),
+            burst=self.max_burst,
+        )
 
     @classmethod
     def of(cls, *inputs: str | Path | ShipperInput, **options: Any) -> "ShipperRequest":
-        """Return the request of a Python caller, who may give a path for an input, and one name for a list."""
-        lists = {name: [value] for name, value in options.items() if name in _LIST_FIELDS and isinstance(value, str | Path)}
-        return cls([one if isinstance(one, ShipperInput) else ShipperInput(path=str(one)) for one in inputs], **options | lists)
+        """Return a Python caller's request. An input may be a path, and a list a single name."""
+        for name in _LIST_FIELDS:
+            if isinstance(options.get(name), str | Path):
+                options[name] = [options[name]]
+
+        sources = [
+            source if isinstance(source, ShipperInput) else ShipperInput(path=str(source))
+            for source in inputs
+        ]
+        return cls(sources, **options)
 
     def sources(self) -> list[ShipperInput]:
-        """Return what is installed. A variant's release is named after its file, and after its folder if the files have one name."""
+        """Return what is installed: the inputs, or one release for each input and variant."""
         if not self.variants:
             return list(self.inputs)
+
+        # A release is named after its file, and also after its folder if files share a name.
         files = [Path(file) for file in self.variants]
-        have_own_names = len({file.stem for file in files}) == len(files)
-        names = [file.stem if have_own_names else f"{file.parent.name}-{file.stem}" for file in files]
-        return [
-            one.model_copy(update={"values": [*one.values, str(file)], "release": dns_label(f"{one.release}-{name}")})
-            for one in self.inputs
-            for file, name in zip(files, names, strict=True)
-        ]
+        have_distinct_names = len({file.stem for file in files}) == len(files)
+
+        sources = []
+        for source in self.inputs:
+            for file in files:
+                variant = file.stem if have_distinct_names else f"{file.parent.name}-{file.stem}"
+                release = dns_label(f"{source.release}-{variant}")
+                values = [*source.values, str(file)]
+                sources.append(source.model_copy(update={"values": values, "release": release}))
+        return sources
 
     def command(self) -> str:
-        """Return the command that repeats the test, without the values of `--set`. Inputs with their own options get a line each."""
-        paths_by_options: dict[tuple[str, ...], list[str]] = {}
-        for one in self.inputs:
-            paths_by_options.setdefault(tuple(_input_options(one)), []).append(one.path)
-        commands = (["lab", "shipper", "test", *paths, *options, *self._options()] for options, paths in paths_by_options.items())
-        return "\n".join(shlex.join(without_set_values(words)) for words in commands)
+        """Return the command that repeats the test, without the values of `--set`.
 
-    def _options(self) -> list[str]:
-        writers = self.writers
-        values_by_option = {
-            "--variant": [str(file) for file in self.variants],
-            "--scenario": [str(one) for one in self.scenarios],
-            "--explore": [] if self.explore_minutes is None else [f"{self.explore_minutes:g}"],
-            "--seed": [] if self.explore_minutes is None else [str(self.seed)],
-            "--accept": self.accept,
-            "--wait": [] if self.wait_s is None else [f"{self.wait_s:g}"],
-            "--max-duplicates": [] if self.max_duplicates is None else [str(self.max_duplicates)],
-            "--max-memory": [] if self.max_memory is None else [str(self.max_memory)],
-            "--max-disk": [] if self.max_disk is None else [str(self.max_disk)],
-            "--max-burst": [] if self.max_burst is None else [f"{self.max_burst:g}"],
-            "--writer-namespace": [] if writers.namespace == DEFAULT_WRITERS.namespace else [writers.namespace],
-            "--writer-namespace-label": [f"{key}={value}" for key, value in writers.namespace_labels.items()],
-            "--writer-label": [f"{key}={value}" for key, value in writers.labels.items()],
-            "--writer-annotation": [f"{key}={value}" for key, value in writers.annotations.items()],
-        }
-        words = [word for option, values in values_by_option.items() for value in values for word in (option, value)]
+        Inputs whose options differ get a line each.
+        """
+        paths_by_options: dict[tuple[str, ...], list[str]] = {}
+        for source in self.inputs:
+            paths_by_options.setdefault(tuple(_input_options(source)), []).append(source.path)
+
+        lines = []
+        for options, paths in paths_by_options.items():
+            words = ["lab", "shipper", "test", *paths, *options, *self._test_options()]
+            lines.append(shlex.join(without_set_values(words)))
+        return "\n".join(lines)
+
+    def _test_options(self) -> list[str]:
         flags = {"--quick": self.quick, "--thorough": self.thorough, "--all-nodes": self.all_nodes}
-        return [*(flag for flag, is_set in flags.items() if is_set), *words]
+        words = [flag for flag, is_set in flags.items() if is_set]
+
+        for file in self.variants:
+            words += ["--variant", str(file)]
+        for scenario in self.scenarios:
+            words += ["--scenario", str(scenario)]
+        if self.explore_minutes is not None:
+            words += ["--explore", f"{self.explore_minutes:g}", "--seed", str(self.seed)]
+        for name in self.accept:
+            words += ["--accept", name]
+        if self.wait_s is not None:
+            words += ["--wait", f"{self.wait_s:g}"]
+        return [*words, *self._limit_options(), *_writer_options(self.writers)]
+
+    def _limit_options(self) -> Iterator[str]:
+        if self.max_duplicates is not None:
+            yield from ("--max-duplicates", str(self.max_duplicates))
+        if self.max_memory is not None:
+            yield from ("--max-memory", str(self.max_memory))
+        if self.max_disk is not None:
+            yield from ("--max-disk", str(self.max_disk))
+        if self.max_burst is not None:
+            yield from ("--max-burst", f"{self.max_burst:g}")
 
 
 def parse_bytes(option: str, size: str | int | None) -> int | None:
-    """Return the value of an option that is a size, as bytes or with a unit."""
+    """Return the bytes of an option's size, such as `200Mi`, or None if it is not given."""
     if size is None:
         return None
-    if not (size_bytes := int(parse_size(str(size)) or 0)):
-        raise Refused(f"use {option} {size!r}", "it is not a size above 0", f"{option} 200Mi, or 1.5GB")
+
+    size_bytes = int(parse_size(str(size)) or 0)
+    if not size_bytes:
+        raise Refused(
+            f"use {option} {size!r}", "it is not a size above 0", f"{option} 200Mi, or 1.5GB"
+        )
     return size_bytes
+
+
+def _is_whole_number(value: object) -> bool:
+    return isinstance(value, int) and value >= 0
+
+
+def _writer_options(writers: WriterPods) -> Iterator[str]:
+    if writers.namespace != DEFAULT_WRITERS.namespace:
+        yield from ("--writer-namespace", writers.namespace)
+
+    entries_by_option = {
+        "--writer-namespace-label": writers.namespace_labels,
+        "--writer-label": writers.labels,
+        "--writer-annotation": writers.annotations,
+    }
+    for option, entries in entries_by_option.items():
+        for key, value in entries.items():
+            yield from (option, f"{key}={value}")
 
 
 def _input_options(source: ShipperInput) -> Iterator[str]:
     for name, value in source.model_dump(exclude={"path"}, exclude_defaults=True).items():
-        for entry in value if isinstance(value, list) else [value]:
-            yield from (_OPTIONS_BY_FIELD.get(name, f"--{name}"), entry)
+        option = _OPTIONS_BY_FIELD.get(name, f"--{name}")
+        entries = value if isinstance(value, list) else [value]
+        for entry in entries:
+            yield from (option, entry)

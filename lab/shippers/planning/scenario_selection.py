@@ -1,4 +1,8 @@
-"""Decides which scenarios a shipper test runs."""
+"""Decides which scenarios a shipper test runs.
+
+`select_scenarios` needs only the request. Once the inputs are loaded, `to_run` drops what applies
+to no shipper, and may add the *control*, which is the scenario without a fault.
+"""
 
 import re
 from collections.abc import Sequence
@@ -15,7 +19,10 @@ from lab.shippers.scenarios.table import CONTROL, SCENARIOS, find_scenarios, sce
 
 @dataclass(frozen=True, slots=True)
 class ScenarioSelection:
-    """Holds the scenarios that a request names, directly or with `--quick` and `--thorough`. `named` has the former."""
+    """Holds the scenarios that a request selects.
+
+    `named` has only those of `--scenario`. Losses in the `accepted` ones do not fail the test.
+    """
 
     request: ShipperRequest
     scenarios: Sequence[Scenario]
@@ -23,56 +30,89 @@ class ScenarioSelection:
     accepted: Sequence[Scenario]
 
     def to_run(self, deployments: Sequence[Deployment]) -> list[Scenario]:
-        """Return the scenarios that apply to a shipper, with the control if another result depends on it.
+        """Return the scenarios that apply to a shipper, with the control if a result needs it.
 
         Raises:
             Refused: nothing is left to run, or a limit cannot be measured in these scenarios.
         """
-        request, scenarios = self.request, [one for one in self.scenarios if _applies(one, deployments)]
-        if not scenarios and not request.explore_minutes:
-            cause = f"{self.scenarios[0].name} does not apply, because {self.scenarios[0].why_not_applicable(deployments[0])}"
-            raise Refused(f"test {deployments[0].name}", cause, "choose others from: lab shipper scenarios")
-        if request.max_burst is not None and not request.explore_minutes and not any(one.outage_s for one in scenarios):
-            raise Refused("limit the CPU burst", "none of these scenarios has an outage", "add one: --scenario backlog")
+        request = self.request
+        scenarios = [scenario for scenario in self.scenarios if _applies(scenario, deployments)]
+        if not request.explore_minutes:
+            self._require_useful(scenarios, deployments[0])
+
         # Only the control shows what a filter drops without a fault, and the CPU at rest.
-        if CONTROL not in scenarios and (request.max_burst is not None or any(deployment.filters for deployment in deployments)):
+        has_filters = any(deployment.filters for deployment in deployments)
+        if CONTROL not in scenarios and (has_filters or request.max_burst is not None):
             scenarios.insert(0, CONTROL)
-        return [replace(one, on_all_nodes=True) if request.all_nodes and not one.affects_all_nodes else one for one in scenarios]
+
+        if request.all_nodes:
+            return [_on_all_nodes(scenario) for scenario in scenarios]
+        return scenarios
 
     def not_applicable(self, deployments: Sequence[Deployment]) -> list[Scenario]:
         """Return the selected scenarios that apply to no shipper."""
-        return [one for one in self.scenarios if not _applies(one, deployments)]
+        return [scenario for scenario in self.scenarios if not _applies(scenario, deployments)]
 
     def untried(self, deployments: Sequence[Deployment]) -> list[Scenario]:
         """Return the built-in scenarios that apply, but are not selected."""
-        return [one for one in SCENARIOS if one not in self.scenarios and _applies(one, deployments)]
+        unselected = [scenario for scenario in SCENARIOS if scenario not in self.scenarios]
+        return [scenario for scenario in unselected if _applies(scenario, deployments)]
+
+    def _require_useful(self, applicable: Sequence[Scenario], deployment: Deployment) -> None:
+        """Refuse a test that would run nothing, or that could not measure its CPU burst."""
+        if not applicable:
+            first = self.scenarios[0]
+            cause = f"{first.name} does not apply, because {first.why_not_applicable(deployment)}"
+            advice = "choose others from: lab shipper scenarios"
+            raise Refused(f"test {deployment.name}", cause, advice)
+
+        has_outage = any(scenario.outage_s for scenario in applicable)
+        if self.request.max_burst is not None and not has_outage:
+            cause = "none of these scenarios has an outage"
+            raise Refused("limit the CPU burst", cause, "add one: --scenario backlog")
 
 
 def select_scenarios(request: ShipperRequest) -> ScenarioSelection:
-    """Read the request's scenario files, and find its names.
+    """Read the request's scenario files, and look up the scenarios that it names.
 
     Raises:
         Refused: a name is unknown or taken, or a file has a mistake.
     """
-    texts = [str(text) for text in request.scenarios]
-    own = [read_scenario_file(text) for text in dict.fromkeys(texts) if is_scenario_file(text)]
-    _require_own_names(own)
-    named = find_scenarios([*(text for text in texts if not is_scenario_file(text)), *(one.name for one in own)], own)
-    if request.quick or request.thorough:
-        chosen = scenarios_of("thorough" if request.thorough else "quick")
-    else:
-        chosen = [] if named or request.explore_minutes else scenarios_of("default")
-    scenarios = [one for one in (*SCENARIOS, *own) if one in named or one in chosen]
-    return ScenarioSelection(request, scenarios, named, find_scenarios(request.accept, own))
+    arguments = [str(argument) for argument in request.scenarios]
+    paths = dict.fromkeys(filter(is_scenario_file, arguments))
+    from_files = [read_scenario_file(path) for path in paths]
+    _require_distinct_names(from_files)
+
+    names = [argument for argument in arguments if not is_scenario_file(argument)]
+    names += [scenario.name for scenario in from_files]
+    named = find_scenarios(names, from_files)
+
+    selected = list(named)
+    if request.thorough:
+        selected += scenarios_of("thorough")
+    elif request.quick:
+        selected += scenarios_of("quick")
+    elif not named and not request.explore_minutes:
+        selected += scenarios_of("default")
+
+    in_order = [scenario for scenario in (*SCENARIOS, *from_files) if scenario in selected]
+    return ScenarioSelection(request, in_order, named, find_scenarios(request.accept, from_files))
 
 
 def _applies(scenario: Scenario, deployments: Sequence[Deployment]) -> bool:
     return not all(scenario.why_not_applicable(deployment) for deployment in deployments)
 
 
-def _require_own_names(own: Sequence[Scenario]) -> None:
-    """Check that the pods of all scenarios get different names. Those of a scenario's further pods and copies end with numbers."""
-    for one, other in permutations([*SCENARIOS, *own], 2):
-        if re.fullmatch(rf"{one.name}(?:-node[0-9]+)?(?:-[0-9]+)?", other.name):
-            cause = f"the name {other.name} is that of another scenario, or of one of its pods"
-            raise Refused("use the scenario files", cause, "give the file another name: name: my-scenario")
+def _on_all_nodes(scenario: Scenario) -> Scenario:
+    """Return the scenario for `--all-nodes`. One that already affects all nodes is not copied."""
+    return scenario if scenario.affects_all_nodes else replace(scenario, on_all_nodes=True)
+
+
+def _require_distinct_names(from_files: Sequence[Scenario]) -> None:
+    """Check that the pods of all scenarios get different names."""
+    for first, second in permutations([*SCENARIOS, *from_files], 2):
+        # A scenario's copies and further pods have its name with numbers, as in NAME-node2-1.
+        if re.fullmatch(rf"{first.name}(?:-node[0-9]+)?(?:-[0-9]+)?", second.name):
+            cause = f"the name {second.name} is that of another scenario, or of one of its pods"
+            advice = "give the file another name: name: my-scenario"
+            raise Refused("use the scenario files", cause, advice)

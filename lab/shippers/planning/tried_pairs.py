@@ -1,4 +1,8 @@
-"""Lists the pairs of program and destination that have run in the lab. The table in docs/shippers/results.md is generated from it."""
+"""Lists the pairs of program and destination that have run in the lab.
+
+With any other pair, a failure may be the lab's and not the shipper's, so the plan warns of it. The
+table in docs/shippers/results.md is generated from this list.
+"""
 
 from collections.abc import Mapping
 from typing import Literal
@@ -25,25 +29,37 @@ TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without fau
     ("vlagent", "json"): "with faults",
     ("Alloy", "loki"): "with faults",
 }
-"""A program has its name in sentences, or else the last part of its image's name. After a run on a cluster, add its pair."""
+"""A program is listed by its name in sentences, or else by the last part of its image's name. After
+a run on a cluster, add its pair."""
 
 
 def untried_sentences(deployment: Deployment) -> list[str]:
-    """Return a sentence for each destination with which the deployment's program has not run, or has run only without faults."""
+    """Return a sentence for each destination with which the program has not run under faults."""
     if deployment.cannot_start:  # A warning already names the cause of the failure.
         return []
 
-    program, sentences = _program_name(deployment), []
+    program = _program_name(deployment)
+    sentences = []
     for kind in dict.fromkeys(output.kind for output in deployment.outputs):
         extent = TRIED_PAIRS.get((program, kind))
-        if extent != "with faults":
-            how = "has run in the lab only without faults" if extent else "has never run in the lab"
-            sentences.append(f"{program} {how} with this destination ({PROTOCOLS[kind]}), so a failure may be the lab's.")
+        if extent == "with faults":
+            continue
+
+        experience = (
+            "has run in the lab only without faults" if extent else "has never run in the lab"
+        )
+        sentences.append(
+            f"{program} {experience} with this destination ({PROTOCOLS[kind]}), "
+            "so a failure may be the lab's."
+        )
     return sentences
 
 
 def _program_name(deployment: Deployment) -> str:
     if deployment.program != OTHER_PROGRAM:
         return FORMATS[deployment.program].title
-    is_known = not deployment.program_title.startswith(UNKNOWN_PROGRAM)
-    return deployment.program_title if is_known else split_image_name(deployment.images[0])[1].rpartition("/")[2]
+    if not deployment.program_title.startswith(UNKNOWN_PROGRAM):
+        return deployment.program_title
+
+    repository = split_image_name(deployment.images[0])[1]
+    return repository.rpartition("/")[2]

@@ -46,7 +46,7 @@ output.kafka: {hosts: ["kafka.example:9092"], topic: logs}
 
 
 def planned(*inputs, **options):
-    return shipper_plan._plan(ShipperRequest.of(*inputs, **options), terminal()).stored_plan().shippers
+    return shipper_plan._load_and_plan(ShipperRequest.of(*inputs, **options), terminal()).stored_plan().shippers
 
 
 def file_with(folder, text):
