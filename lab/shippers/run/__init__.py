@@ -1,1 +1,4 @@
-"""Runs a planned shipper test on the lab's cluster, and leaves a history."""
+"""Runs a planned shipper test on the lab's cluster, and leaves a history.
+
+Read from the outside in: `on_kind`, `execute`, `rounds`, `scenario_run` and `scenario_count`.
+"""

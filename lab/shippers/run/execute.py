@@ -1,4 +1,8 @@
-"""Executes a shipper test: it heals leftovers, installs the shippers, runs the rounds, removes everything, and leaves a history."""
+"""Executes a shipper test from start to end, and leaves a history.
+
+A test heals leftovers, installs the shippers, runs the rounds, and removes everything again. The
+lock, the history and the healing are those of any run (`LifeCycle`).
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -34,7 +38,7 @@ class ShipperLab(Protocol):
         """Start showing the test, whose folder now has a history."""
 
     def install(self, meanwhile: Callable[[], None]) -> None:
-        """Install the shippers with empty destinations. `meanwhile` runs before their pods are created."""
+        """Install the shippers with empty destinations; `meanwhile` runs before their pods do."""
 
     def uninstall(self) -> None:
         """Remove the shippers, also after a failed `install`."""
@@ -45,13 +49,13 @@ class ShipperTestRequest:
     """Describes what to test and where to store the results.
 
     Args:
-        plan: is stored as the first event.
+        plan: the first event of the history.
         rounds: the scenarios of each round.
         wait_s: how long to wait for late lines, or None to follow the shippers' configs.
-        out: folder of the run; None for `runs/UTC-shipper-test`.
-        state: folder of ledger and lock.
-        search: proposes further rounds after these.
-        search_s: the time for those rounds.
+        out: the folder of the run, or None for `runs/UTC-shipper-test`.
+        state: the folder of the ledger and the lock.
+        search: proposes further rounds after the planned ones, for `--explore`.
+        search_s: the time for the further rounds.
     """
 
     plan: Plan
@@ -63,11 +67,16 @@ class ShipperTestRequest:
     search_s: float = 0.0
 
 
-def execute_shipper_test(request: ShipperTestRequest, lab: ShipperLab, progress: Progress, watchdog: Watchdog) -> RunOutcome:
-    """Run the test, and return how it ended. After any signal or error, all faults are healed and the shippers are removed.
+def execute_shipper_test(
+    request: ShipperTestRequest, lab: ShipperLab, progress: Progress, watchdog: Watchdog
+) -> RunOutcome:
+    """Run the test, and return how it ended.
+
+    After any signal or error, all faults are healed and the shippers are removed.
 
     Raises:
-        LabError: the cluster could not be prepared, or the test did not start; see `LifeCycle.claim_lab`.
+        LabError: the cluster could not be prepared, or the test did not start; see
+            `LifeCycle.claim_lab`.
     """
     cluster = lab.cluster
     life_cycle = LifeCycle(cluster, cluster.clock, progress, watchdog, request.state)
@@ -77,18 +86,23 @@ def execute_shipper_test(request: ShipperTestRequest, lab: ShipperLab, progress:
         injector = life_cycle.open_history()
         recorder = life_cycle.recorder
 
-        def run() -> None:
-            started = {"started_utc": cluster.clock.utc().isoformat(timespec="seconds")}
-            recorder.record(PLAN_EVENT, sync=True, **request.plan.model_dump(mode="json") | started)
+        def run_test() -> None:
+            plan = request.plan.model_dump(mode="json")
+            plan["started_utc"] = cluster.clock.utc().isoformat(timespec="seconds")
+            recorder.record(PLAN_EVENT, sync=True, **plan)
             life_cycle.lock.record_run_folder(life_cycle.folder)
             lab.opened(life_cycle.folder)
             watchdog.start()
+
             faults = ShipperFaults(injector, recorder, cluster.clock)
-            rounds = Rounds(cluster, testbed, progress, recorder, faults, life_cycle.check_for_abort, request.wait_s)
+            check_abort = life_cycle.check_for_abort
+            wait_s = request.wait_s
+            rounds = Rounds(cluster, testbed, progress, recorder, faults, check_abort, wait_s)
             recorder.record(STAGE_EVENT, title="Installing the shippers")
             lab.install(lambda: rounds.create_writers(request.rounds))
+
             rounds.run()
             if request.search:
                 explore(rounds, request.search, request.search_s)
 
-        return life_cycle.run_and_heal(run, injector.heal_all, lambda _: lab.uninstall())
+        return life_cycle.run_and_heal(run_test, injector.heal_all, lambda _: lab.uninstall())

@@ -1,4 +1,8 @@
-"""Injects the faults of a shipper test, and marks its outages in the charts."""
+"""Injects the faults of a shipper test, and marks its outages in the charts.
+
+An *outage* is a period in which the shippers cannot deliver, made of one or more faults. Each fault
+gets a deadline, at which the watchdog heals it if the test has not.
+"""
 
 import itertools
 from collections.abc import Iterator, Sequence
@@ -12,12 +16,13 @@ from lab.runner.injector import FaultInjector
 from lab.shippers.results import MARK_EVENT, Mark
 
 OVERRUN_S = 300.0
-"""A scenario can take this much longer than usual, such as with a long grace period, before the watchdog ends its outage."""
+"""A scenario can take this much longer than usual, such as with a long grace period, before the
+watchdog ends its outage."""
 
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """Holds an outage that has begun."""
+    """Holds what is needed to end an outage: its label in the charts, and its faults."""
 
     mark: Mark
     fault_numbers: Sequence[int]
@@ -25,7 +30,10 @@ class Outage:
 
 @dataclass(slots=True)
 class ShipperFaults:
-    """Numbers the faults of one test. `cause` is the event of the present stage."""
+    """Injects and heals the faults of one test, each under its own number.
+
+    `cause` is the event of the present stage, which the history names as the cause of a fault.
+    """
 
     injector: FaultInjector
     recorder: Recorder
@@ -36,28 +44,35 @@ class ShipperFaults:
     def inject(self, fault: Fault, at_most_s: float) -> int:
         """Inject a fault, wait for its effect, and return its number."""
         number = next(self._numbers)
-        self.injector.inject(number, fault, self.clock.now_s() + at_most_s, self.cause)
+        deadline_s = self.clock.now_s() + at_most_s
+        self.injector.inject(number, fault, deadline_s, self.cause)
         self.injector.await_effects()
         return number
 
     def heal(self, number: int) -> None:
-        """Heal a fault.
+        """Heal the fault with this number.
 
         Raises:
-            NotHealed: it remains.
+            NotHealed: the fault remains.
         """
-        if failure := self.injector.heal(number, None):
+        failure = self.injector.heal(number, None)
+        if failure:
             raise not_healed_error([failure])
 
-    def begin_outage(self, label: str, faults: Sequence[Fault], scenarios: Sequence[str], usual_s: float) -> Outage:
-        """Inject the faults of an outage, and label it in the charts of these scenarios."""
+    def begin_outage(
+        self, label: str, faults: Sequence[Fault], scenarios: Sequence[str], usual_s: float
+    ) -> Outage:
+        """Inject the faults of an outage of about `usual_s`, and label it in these scenarios."""
         mark = Mark(at_s=self.recorder.now_s(), label=label, scenarios=tuple(scenarios), lasts=True)
-        outage = Outage(mark, [self.inject(fault, usual_s + OVERRUN_S) for fault in faults])
-        self.recorder.record(MARK_EVENT, **mark.model_dump(mode="json"))
-        return outage
+        fault_numbers = [self.inject(fault, usual_s + OVERRUN_S) for fault in faults]
+        self._record(mark)
+        return Outage(mark, fault_numbers)
 
     def end_outage(self, outage: Outage) -> None:
-        """Heal the faults of an outage."""
+        """Heal the faults of an outage, and record its end."""
         for number in outage.fault_numbers:
             self.heal(number)
-        self.recorder.record(MARK_EVENT, **outage.mark.model_dump(mode="json") | {"until_s": self.recorder.now_s()})
+        self._record(outage.mark.model_copy(update={"until_s": self.recorder.now_s()}))
+
+    def _record(self, mark: Mark) -> None:
+        self.recorder.record(MARK_EVENT, **mark.model_dump(mode="json"))

@@ -1,4 +1,8 @@
-"""Runs a shipper test on the lab's kind cluster."""
+"""Runs a shipper test on the lab's kind cluster.
+
+A shipper test needs the cluster without a workload. This file starts or resets the lab, opens the
+connections to the destinations, and hands them to `execute_shipper_test`.
+"""
 
 import contextlib
 from collections.abc import Callable
@@ -33,42 +37,40 @@ from lab.shippers.testbed import Testbed
 
 
 class _KindLab:
-    """Implements `lab.shippers.run.execute.ShipperLab`. `resources` closes what it opens."""
+    """Implements `lab.shippers.run.execute.ShipperLab`. `resources` closes what the lab opens."""
 
-    def __init__(self, console: LabConsole, test: PlannedTest, resources: contextlib.ExitStack, *, live_page: bool) -> None:
+    def __init__(
+        self,
+        console: LabConsole,
+        test: PlannedTest,
+        resources: contextlib.ExitStack,
+        *,
+        live_page: bool,
+    ) -> None:
         self.cluster = open_clusters()[0]
         self._console = console
-        self._shippers, self._writers = test.deployments, test.request.writers
+        self._shippers = test.deployments
+        self._writers = test.request.writers
         self._resources = resources
         self._live_page = live_page
 
     def prepare(self) -> Testbed:
-        cluster, experiment = self.cluster, _kafka_only()
-        overlay = overlays.Overlay.from_experiment(experiment)
-        deployments.uninstall(self._console, cluster)
-        with contextlib.closing(cluster.kube()) as kube:
-            is_prepared = _is_prepared(kube, overlay)
-        if not is_prepared:
-            prepare.remove_temporary_clusters(self._console)
-            with priority.prioritized(cluster):
-                prepare.reset_cluster(prepare.Preparation(self._console, cluster, experiment, overlay))
-        cluster.mark_dirty()
-        kube = self._resources.enter_context(contextlib.closing(cluster.kube()))
-        destinations: list[Destination] = []
-        if uses_kafka(self._shippers):
-            reader = self._resources.enter_context(contextlib.closing(TopicReader(cluster.clock, port=cluster.endpoints.kafka)))
-            destinations.append(KafkaDestination(cluster, reader, self._shippers))
-        if (http := HttpDestination(kube, cluster.clock, self._shippers)).arrivals:
-            destinations.append(http)
-        return Testbed(cluster, kube, destinations, self._shippers, self._writers)
+        self._reset_if_needed()
+        self.cluster.mark_dirty()
+
+        kube = self._resources.enter_context(contextlib.closing(self.cluster.kube()))
+        destinations = self._open_destinations(kube)
+        return Testbed(self.cluster, kube, destinations, self._shippers, self._writers)
 
     def opened(self, folder: Path) -> None:
         if self._live_page:
             with contextlib.suppress(LabError):  # The test goes on without its live page.
-                self._resources.enter_context(monitor_run(folder, lambda _: None, render_live_scorecard))
+                monitor = monitor_run(folder, lambda _: None, render_live_scorecard)
+                self._resources.enter_context(monitor)
 
     def install(self, meanwhile: Callable[[], None]) -> None:
-        def with_priority() -> None:  # This runs once the images are there, so no compiler gets the priority.
+        def with_priority() -> None:
+            # The images are there by now, so no compiler gets the priority.
             cpu_limits.raise_priority(self.cluster)
             meanwhile()
 
@@ -80,9 +82,40 @@ class _KindLab:
         finally:
             cpu_limits.remove(self.cluster, Ledger(paths.FAULT_LEDGER_FILE))
 
+    def _reset_if_needed(self) -> None:
+        """Remove earlier shippers, and reset the cluster unless a shipper test has left it."""
+        cluster = self.cluster
+        experiment = _kafka_only()
+        overlay = overlays.Overlay.from_experiment(experiment)
+        deployments.uninstall(self._console, cluster)
 
-def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False) -> tuple[Path, int]:
-    """Start the lab if needed, run the test, write its files and print its scorecard. Return its folder and its exit code.
+        with contextlib.closing(cluster.kube()) as kube:
+            if _is_prepared(kube, overlay):
+                return
+
+        prepare.remove_temporary_clusters(self._console)
+        with priority.prioritized(cluster):
+            prepare.reset_cluster(prepare.Preparation(self._console, cluster, experiment, overlay))
+
+    def _open_destinations(self, kube: Kube) -> list[Destination]:
+        """Return the destinations that the shippers write to: Kafka, the HTTP servers, or both."""
+        cluster = self.cluster
+        destinations: list[Destination] = []
+        if uses_kafka(self._shippers):
+            reader = TopicReader(cluster.clock, port=cluster.endpoints.kafka)
+            self._resources.enter_context(contextlib.closing(reader))
+            destinations.append(KafkaDestination(cluster, reader, self._shippers))
+
+        http = HttpDestination(kube, cluster.clock, self._shippers)
+        if http.arrivals:
+            destinations.append(http)
+        return destinations
+
+
+def run(
+    test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False
+) -> tuple[Path, int]:
+    """Start the lab if needed, run the test, write its files and print its scorecard.
 
     Args:
         test: the checked inputs.
@@ -90,41 +123,67 @@ def run(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: 
         console: shows the test.
         live_page: whether the caller is inside `serve_live_page`.
 
+    Returns:
+        The test's folder and its exit code.
+
     Raises:
         LabError: the test was refused, aborted or not healed.
     """
     outcome = execute(test, out, console, live_page=live_page)
     if outcome.error is None:
         return outcome.folder, judge_folder(outcome.folder).finish(console)
+
     with contextlib.suppress(LabError):  # This must not hide the test's own error.
         judge_folder(outcome.folder).finish(console)
     raise outcome.error
 
 
-def execute(test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False) -> RunOutcome:
+def execute(
+    test: PlannedTest, out: Path | None, console: LabConsole, *, live_page: bool = False
+) -> RunOutcome:
     """Start the lab if needed, and run the test. Its folder then has only the history."""
     clock = SystemClock()
-    choose_folder(FOLDER_NAME, out, Path("runs"), clock)  # A folder that is taken is refused now, not after minutes.
+    # Refuse a folder that is taken now, and not after minutes.
+    choose_folder(FOLDER_NAME, out, Path("runs"), clock)
     local_lab.ensure_up_for_shippers(console, overlays.Overlay.from_experiment(_kafka_only()))
+
     with contextlib.ExitStack() as resources:
         lab = _KindLab(console, test, resources, live_page=live_page)
         engine = lab.cluster.docker.info()
-        host = {"cores": engine["NCPU"], "memory_gib": round(engine["MemTotal"] / 2**30, 1), "machine": engine["Architecture"]}
-        plan, search_s = test.stored_plan().model_copy(update={"host": host}), 60 * (test.request.explore_minutes or 0)
-        request = ShipperTestRequest(plan, test.rounds, test.request.wait_s, out, search=test.search(), search_s=search_s)
+        host = {
+            "cores": engine["NCPU"],
+            "memory_gib": round(engine["MemTotal"] / 2**30, 1),
+            "machine": engine["Architecture"],
+        }
+        request = ShipperTestRequest(
+            plan=test.stored_plan().model_copy(update={"host": host}),
+            rounds=test.rounds,
+            wait_s=test.request.wait_s,
+            out=out,
+            search=test.search(),
+            search_s=60 * (test.request.explore_minutes or 0),
+        )
         return execute_shipper_test(request, lab, console, Watchdog(KIND_WATCHDOG, clock))
 
 
 def _kafka_only() -> Experiment:
-    """Return an experiment whose cluster runs Kafka and nothing else. It is only used to start and to reset the lab."""
+    """Return an experiment whose cluster runs only Kafka, to start and to reset the lab with."""
     experiment = load_experiment("baseline")
     workload = experiment.workload.model_copy(update={"pods": 0, "consul_and_vault": False})
-    return experiment.model_copy(update={"workload": workload, "shape": experiment.shape.model_copy(update={"capped": False})})
+    shape = experiment.shape.model_copy(update={"capped": False})
+    return experiment.model_copy(update={"workload": workload, "shape": shape})
 
 
 def _is_prepared(kube: Kube, overlay: overlays.Overlay) -> bool:
-    """Return whether the cluster is as a shipper test leaves it. An experiment leaves its pods, so it is always followed by a reset."""
+    """Return whether the cluster is as a shipper test leaves it.
+
+    An experiment leaves its pods behind, so it is always followed by a reset.
+    """
     try:
-        return overlays.is_applied(kube, overlay) and not kube.pods(label_selector("app")) and not reset.unready_nodes(kube)
+        return (
+            overlays.is_applied(kube, overlay)
+            and not kube.pods(label_selector("app"))
+            and not reset.unready_nodes(kube)
+        )
     except LabError:
         return False

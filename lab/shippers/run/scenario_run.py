@@ -1,4 +1,10 @@
-"""Follows one scenario of a shipper test on its node: its steps, its lines, and the shippers' restarts, metrics and cost."""
+"""Follows one scenario of a shipper test on its node.
+
+`lab.shippers.run.rounds` drives a `ScenarioRun` through its phases: `advance` takes the steps,
+`begin_wait` starts the wait for late lines, and `finish` gives the result. In each tick, `observe`
+updates the counts and reads the shippers' metrics and cost. The steps add *proofs*, which say
+whether the scenario really happened to each shipper.
+"""
 
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
@@ -23,15 +29,18 @@ from lab.shippers.testbed import Order, ShipperPod, Testbed
 SAMPLE_INTERVAL_S = 2.0
 USAGE_INTERVAL_S = 1.0
 SCRAPE_INTERVAL_S = 30.0
-"""There are also scrapes at the start, before a restart and at the end, so this only limits what a crash takes with it."""
+"""There are also scrapes at the start, before a restart and at the end, so this interval only
+limits what a crash takes with it."""
 WAIT_MIN_S = 2.0
 """The writers read their orders five times a second, so their tallies are final after this time."""
 WAIT_EXTENSION_S = 180.0
-"""The wait is extended by up to this time while lines are still coming, or by the length of the node's own outage if that is more."""
+"""While lines are still coming, the wait is extended by up to this time, or by the length of the
+node's own outage if that is more."""
+
 Baselines = Mapping[tuple[str, Output], Baseline]
-"""This has the share that a sampler leaves out, by shipper and output."""
+"""Baselines have the share that a sampler leaves out, by shipper and output."""
 Counts = Mapping[str, Mapping[Output, Count]]
-"""This has the count of each counted output, by shipper."""
+"""Counts have the count of each counted output, by shipper."""
 
 
 class ScenarioRun:
@@ -40,62 +49,58 @@ class ScenarioRun:
     Attributes:
         context: what the scenario acts through.
         counts: follows the lines of each output, by shipper.
-        began_s: when it began, on the run clock.
-        is_over: whether its steps have ended. Its pod then writes only heartbeats.
+        began_s: when the scenario began, on the run clock.
+        is_over: whether the steps have ended. The pods then write only heartbeats.
         waits: the wait for each shipper's late lines, once it has begun.
     """
 
-    def __init__(self, scenario: Scenario, node: str, testbed: Testbed, faults: ShipperFaults) -> None:
+    def __init__(
+        self, scenario: Scenario, node: str, testbed: Testbed, faults: ShipperFaults
+    ) -> None:
         extra_pods = sum(step.extra_pods for step in scenario.steps)
-        pods = [f"app-{scenario.name}", *(f"app-{scenario.name}-{number + 1}" for number in range(extra_pods))]
-        self.scenario = scenario
-        self.context = context = ScenarioContext(testbed, faults.clock, node, pods, self)
-        self.counts = {
-            name: {
-                output: ScenarioCount(
-                    lines,
-                    pods,
-                    context.line_bytes,
-                    one.flush_s,
-                    one.samples,
-                    one.rate_limit,
-                    SERVERS[output.kind].line_bytes_max,
-                    context.rejected_lines,
-                )
-                for output, lines in testbed.arrivals[name].by_output.items()
-            }
-            for name, one in testbed.deployments.items()
-        }
-        self.waits: dict[str, Wait] = {}
-        self.began_s = 0.0
-        self.is_over = False
+        pods = [f"app-{scenario.name}"]
+        pods += [f"app-{scenario.name}-{number}" for number in range(1, extra_pods + 1)]
+
         self._testbed = testbed
         self._faults = faults
         self._recorder = faults.recorder
+        self.scenario = scenario
+        self.context = ScenarioContext(testbed, faults.clock, node, pods, self)
+        self.counts = {name: self._counters_for(name) for name in testbed.deployments}
+        self.waits: dict[str, Wait] = {}
+        self.began_s = 0.0
+        self.is_over = False
+
         self._steps: Waiting | None = None
         self._outage: Outage | None = None
-        self._meters = {name: CostMeter() for name in testbed.deployments}
-        self._returned_s: float | None = None
         self._is_counted = False
+        self._meters = {name: CostMeter() for name in testbed.deployments}
         self._proofs: dict[str, list[Proof]] = {name: [] for name in testbed.deployments}
         self._pods_seen: dict[str, list[ShipperPod]] = {name: [] for name in testbed.deployments}
-        self._sampled_s = self._scraped_s = self._usage_read_s = self._ended_s = self._wait_began_s = 0.0
+
+        self._sampled_s = self._scraped_s = self._usage_read_s = self._ended_s = 0.0
+        self._returned_s: float | None = None
+        self._wait_began_s = 0.0
 
     @property
     def written(self) -> int:
-        """Return the lines that its pods have written."""
-        return max(lines.written for own in self.counts.values() for lines in own.values())
+        """Return the lines that the scenario's pods have written."""
+        return max(counter.written for counter in self._all_counters())
 
     def order_all(self, order: Order) -> None:
-        """Give all its pods the same order."""
+        """Give all the scenario's pods the same order."""
         for pod in self.context.pods:
             self._testbed.order(self.context.node, pod, order)
 
     def is_drained(self, tallies: Mapping[str, int]) -> bool:
-        """Return whether the last heartbeat of each pod has arrived from each shipper that does not filter."""
-        arrivals = [lines for name, lines in self._testbed.arrivals.items() if not self._testbed.deployments[name].filters]
+        """Return whether each shipper without filters has delivered each pod's last heartbeat."""
         streams = [pod + HEARTBEAT_SUFFIX for pod in self.context.pods]
-        return all(lines.highest_number(stream) >= tallies[stream] for lines in arrivals for stream in streams)
+        for name, arrivals in self._testbed.arrivals.items():
+            if self._testbed.deployments[name].filters:
+                continue
+            if any(arrivals.highest_number(stream) < tallies[stream] for stream in streams):
+                return False
+        return True
 
     def advance(self) -> None:
         """Take the scenario's steps up to its next wait."""
@@ -103,11 +108,13 @@ class ScenarioRun:
             self.scrape()
             self.began_s = self._recorder.now_s()
             self._steps = self.scenario.run(self.context)
+
         try:
             next(self._steps)
         except StopIteration:
             self.order_all(Order(heartbeats_per_s=HEARTBEATS_PER_S))
-            self.is_over, self._ended_s = True, self._recorder.now_s()
+            self.is_over = True
+            self._ended_s = self._recorder.now_s()
 
     def mark(self, label: str) -> None:
         """Label the present moment in the charts."""
@@ -115,11 +122,13 @@ class ScenarioRun:
 
     def inject(self, fault: Fault) -> Callable[[], None]:
         """Inject a fault, and return the function that heals it."""
-        return partial(self._faults.heal, self._faults.inject(fault, OVERRUN_S))
+        number = self._faults.inject(fault, OVERRUN_S)
+        return partial(self._faults.heal, number)
 
     def begin_outage(self, label: str, faults: Sequence[Fault]) -> None:
         """Inject the faults of an outage of this node."""
-        self._outage = self._faults.begin_outage(label, faults, [self.scenario.name], 2 * self.scenario.duration_s)
+        usual_s = 2 * self.scenario.duration_s
+        self._outage = self._faults.begin_outage(label, faults, [self.scenario.name], usual_s)
 
     def end_outage(self) -> None:
         """End the outage of this node."""
@@ -139,13 +148,11 @@ class ScenarioRun:
         for name, pods in self._testbed.shipper_pods(self.context.node).items():
             self._pods_seen[name] += pods
             for pod in pods:
-                if values := self._testbed.scrape(name, self.context.node, pod):
-                    process = f"{pod.name}/{pod.restarts}"
-                    self._recorder.record(results.SCRAPE_EVENT, scenario=self.scenario.name, shipper=name, process=process, values=values)
+                self._record_metrics(name, pod)
         self._read_disk()
 
     def add_proof(self, proof: Proofs) -> None:
-        """Add a proof for all shippers, or one for each. The scenario has happened if all its proofs say so."""
+        """Add a proof for all shippers, or one for each. A scenario needs all its proofs."""
         for name, proofs in self._proofs.items():
             proofs.append(proof if isinstance(proof, Proof) else proof[name])
 
@@ -154,11 +161,13 @@ class ScenarioRun:
         self._proofs[shipper].append(Proof(happened=False, evidence=evidence))
 
     def observe(self, tallies: Mapping[str, int]) -> None:
-        """Update the counts, and take the readings that are due. This does nothing before the start or after the count."""
+        """Update the counts and take the readings that are due, from the start until the count."""
         if self._steps is None or self._is_counted:
             return
-        for lines in (lines for own in self.counts.values() for lines in own.values()):
-            lines.update(tallies, self.context.clock.now_s())
+
+        for counter in self._all_counters():
+            counter.update(tallies, self.context.clock.now_s())
+
         if self._recorder.now_s() - self._sampled_s >= SAMPLE_INTERVAL_S:
             self._sample()
         if self._recorder.now_s() - self._usage_read_s >= USAGE_INTERVAL_S:
@@ -167,68 +176,70 @@ class ScenarioRun:
             self.scrape()
 
     def begin_wait(self, outage_s: float, asked_s: float | None) -> None:
-        """Note that its steps and its outage are over. `asked_s` is the wait that the user has chosen."""
-        tallies, self._wait_began_s = self._testbed.written(), self.context.clock.now_s()
-        for name, own in self.counts.items():
-            self.waits[name] = plan_wait(self.scenario, outage_s, self._testbed.deployments[name], asked_s)
-            for lines in own.values():
-                lines.begin_wait(tallies, self._wait_began_s, self.waits[name].pause_s)
+        """Note that the steps and the outage are over. `asked_s` is the user's choice of wait."""
+        tallies = self._testbed.written()
+        self._wait_began_s = self.context.clock.now_s()
+
+        for name, counters in self.counts.items():
+            wait = plan_wait(self.scenario, outage_s, self._testbed.deployments[name], asked_s)
+            self.waits[name] = wait
+            for counter in counters.values():
+                counter.begin_wait(tallies, self._wait_began_s, wait.pause_s)
 
     def is_decided(self, counts: Counts) -> bool:
         """Return whether a longer wait would not change these counts."""
-        name = self.scenario.decided_by if self.context.clock.now_s() - self._wait_began_s >= OUTAGE_WAIT_S else ""
-        if name and self._is_final(name, counts[name]) and not any(count.missing or count.stuck for count in counts[name].values()):
-            return True
-        return all(self._is_final(name, own) for name, own in counts.items())
-
-    def _is_final(self, name: str, by_output: Mapping[Output, Count]) -> bool:
-        now_s = self.context.clock.now_s()
-        waited_s = now_s - self._wait_began_s
-
-        def is_final(lines: ScenarioCount, count: Count) -> bool:
-            if count.still_arriving or lines.is_repeating(now_s):
-                return False
-            wait = self.waits[name]
-            if count.lost and lines.since_last_line_s(now_s) < wait.next_retry_s:
-                return False
-            return waited_s >= (wait.at_most_s if count.stuck else wait.retries_over_s if count.missing else WAIT_MIN_S)
-
-        return all(is_final(self.counts[name][output], count) for output, count in by_output.items())
+        # If one shipper decides the scenario and has all its lines, the others get no longer wait.
+        decider = self.scenario.decided_by
+        if decider and self._waited_s() >= OUTAGE_WAIT_S:
+            has_problem = any(count.missing or count.stuck for count in counts[decider].values())
+            if self._is_final(decider, counts[decider]) and not has_problem:
+                return True
+        return all(self._is_final(name, by_output) for name, by_output in counts.items())
 
     def is_overdue(self) -> bool:
         """Return whether the wait must end, although lines may still be coming."""
-        extension_s = max(WAIT_EXTENSION_S, 0.0 if self.scenario.frozen else self.scenario.outage_s)
-        return self.context.clock.now_s() - self._wait_began_s >= max(wait.at_most_s for wait in self.waits.values()) + extension_s
+        own_outage_s = 0.0 if self.scenario.frozen else self.scenario.outage_s
+        planned_s = max(wait.at_most_s for wait in self.waits.values())
+        return self._waited_s() >= planned_s + max(WAIT_EXTENSION_S, own_outage_s)
 
     def sampled_out_by_output(self) -> Baselines:
         """Return what the samplers have left out in this scenario."""
-        return {(name, output): lines.baseline() for name, own in self.counts.items() for output, lines in own.items()}
+        baselines = {}
+        for name, counters in self.counts.items():
+            for output, counter in counters.items():
+                baselines[name, output] = counter.baseline()
+        return baselines
 
     def count(self, baselines: Baselines) -> Counts:
         """Return the counts as they stand."""
         now_s = self.context.clock.now_s()
-        return {
-            name: {
-                output: own[output].count(baselines.get((name, output), Baseline()), now_s, self.waits[name].at_most_s)
-                for output in self._testbed.arrivals[name].counted
-            }
-            for name, own in self.counts.items()
-        }
+        counts: dict[str, dict[Output, Count]] = {}
+        for name, counters in self.counts.items():
+            counts[name] = {}
+            for output in self._testbed.arrivals[name].counted:
+                baseline = baselines.get((name, output), Baseline())
+                wait_s = self.waits[name].at_most_s
+                counts[name][output] = counters[output].count(baseline, now_s, wait_s)
+        return counts
 
     def finish(self, counts: Counts, waited_s: float, idle: IdleCpu) -> ScenarioResult:
         """Record a last sample and scrape, and return the result with these counts."""
         if self.scenario.decided_by and not self.is_overdue():
-            late = {"still_arriving": True, "stuck": False}
-            counts = {
-                name: own if self._is_final(name, own) else {output: count.model_copy(update=late) for output, count in own.items()}
-                for name, own in counts.items()
-            }
+            counts = {name: self._late_unless_final(name, counts[name]) for name in counts}
+
         self._sample()
         self.scrape()
         self._is_counted = True
+
         for name, arrivals in self._testbed.arrivals.items():
-            if others := arrivals.describe_other_senders(self.context.pods, self.context.node):
-                self.fail_proof(name, f"{others}, which can hide a loss here. Let each shipper read only the pods of its own node.")
+            other_senders = arrivals.describe_other_senders(self.context.pods, self.context.node)
+            if other_senders:
+                self.fail_proof(
+                    name,
+                    f"{other_senders}, which can hide a loss here. "
+                    "Let each shipper read only the pods of its own node.",
+                )
+
         return ScenarioResult(
             at_s=self._recorder.now_s(),
             scenario=self.scenario.name,
@@ -241,36 +252,105 @@ class ScenarioRun:
         )
 
     def remove_pods(self) -> None:
-        """Delete its pods and their logs."""
+        """Delete the scenario's pods and their logs."""
         for pod in self.context.pods:
             self._testbed.delete_writer(pod)
         self._testbed.remove_logs(self.context.node, self.context.pods)
 
+    def _counters_for(self, name: str) -> dict[Output, ScenarioCount]:
+        deployment = self._testbed.deployments[name]
+        return {
+            output: ScenarioCount(
+                arrivals=arrivals,
+                pods=self.context.pods,
+                line_bytes=self.context.line_bytes,
+                flush_s=deployment.flush_s,
+                samples=deployment.samples,
+                rate_limit=deployment.rate_limit,
+                line_bytes_max=SERVERS[output.kind].line_bytes_max,
+                rejected=self.context.rejected_lines,
+            )
+            for output, arrivals in self._testbed.arrivals[name].by_output.items()
+        }
+
+    def _all_counters(self) -> list[ScenarioCount]:
+        return [counter for counters in self.counts.values() for counter in counters.values()]
+
+    def _waited_s(self) -> float:
+        return self.context.clock.now_s() - self._wait_began_s
+
+    def _is_final(self, name: str, by_output: Mapping[Output, Count]) -> bool:
+        """Return whether a longer wait would not change the counts of this shipper."""
+        now_s = self.context.clock.now_s()
+        wait = self.waits[name]
+        for output, count in by_output.items():
+            counter = self.counts[name][output]
+            if count.still_arriving or counter.is_repeating(now_s):
+                return False
+            if count.lost and counter.since_last_line_s(now_s) < wait.next_retry_s:
+                return False
+            if now_s - self._wait_began_s < _wait_needed_s(count, wait):
+                return False
+        return True
+
+    def _late_unless_final(
+        self, name: str, by_output: Mapping[Output, Count]
+    ) -> Mapping[Output, Count]:
+        """Mark a shipper's lines as still arriving if the deciding shipper cut its wait short."""
+        if self._is_final(name, by_output):
+            return by_output
+        late = {"still_arriving": True, "stuck": False}
+        return {output: count.model_copy(update=late) for output, count in by_output.items()}
+
     def _outcome(self, name: str, by_output: Mapping[Output, Count]) -> ShipperOutcome:
-        count, outputs = max(by_output.values(), key=_severity), self.counts[name]
-        proofs, seen = self._proofs[name], self._pods_seen[name]
-        pause_s = self.waits[name].unlikely_pause_s  # The other scenarios of the round can make the wait longer than planned.
-        before = seen[0].restarts if seen else 0
-        restarts = sum({pod.uid: pod.restarts for pod in seen}.values()) - before
+        worst = max(by_output.values(), key=_severity)
+        all_outputs = self.counts[name]
+        counts_by_title = {}
+        if len(all_outputs) > 1:
+            counts_by_title = {output.title: count for output, count in by_output.items()}
+
+        pods = self._pods_seen[name]
+        log_tail = ""
+        if pods and (worst.missing or worst.stuck):
+            log_tail = self._testbed.log_tail(name, pods[-1])
+
+        # The other scenarios of the round can make the wait longer than planned.
+        pause_s = self.waits[name].unlikely_pause_s
+        longer_pause_s = pause_s if self._waited_s() < pause_s else 0.0
+
         return ShipperOutcome(
-            count=count,
-            proof=Proof.of_steps(proofs),
-            restarts=max(0, restarts - self.context.restarts),
-            oom_killed=any(pod.oom_killed and (pod.uid != seen[0].uid or pod.restarts > before) for pod in seen),
-            log_tail=self._testbed.log_tail(name, seen[-1]) if seen and (count.missing or count.stuck) else "",
-            outputs={output.title: one for output, one in by_output.items() if len(outputs) > 1},
-            silent_outputs=tuple(output.title for output in outputs if output not in by_output),
+            count=worst,
+            proof=Proof.of_steps(self._proofs[name]),
+            restarts=max(0, _restarts_since_first(pods) - self.context.restarts),
+            oom_killed=_was_oom_killed_since_first(pods),
+            log_tail=log_tail,
+            outputs=counts_by_title,
+            silent_outputs=tuple(output.title for output in all_outputs if output not in by_output),
             cost=self._meters[name].cost(self._ended_s, self._returned_s),
-            longer_pause_s=pause_s if self.context.clock.now_s() - self._wait_began_s < pause_s else 0.0,
+            longer_pause_s=longer_pause_s,
         )
 
     def _sample(self) -> None:
+        """Record the written lines, and those that each shipper's slowest output has delivered."""
         self._sampled_s = self._recorder.now_s()
-        arrived = {
-            name: min(self.written, *(own[output].arrived for output in self._testbed.arrivals[name].counted))
-            for name, own in self.counts.items()
-        }
-        self._recorder.record(results.LINES_EVENT, scenario=self.scenario.name, written=self.written, arrived=arrived)
+        arrived = {}
+        for name, counters in self.counts.items():
+            outputs = self._testbed.arrivals[name].counted
+            arrived[name] = min(self.written, *(counters[output].arrived for output in outputs))
+        self._recorder.record(
+            results.LINES_EVENT, scenario=self.scenario.name, written=self.written, arrived=arrived
+        )
+
+    def _record_metrics(self, name: str, pod: ShipperPod) -> None:
+        values = self._testbed.scrape(name, self.context.node, pod)
+        if values:
+            self._recorder.record(
+                results.SCRAPE_EVENT,
+                scenario=self.scenario.name,
+                shipper=name,
+                process=f"{pod.name}/{pod.restarts}",
+                values=values,
+            )
 
     def _read_usage(self) -> None:
         self._usage_read_s = self._recorder.now_s()
@@ -284,6 +364,39 @@ class ScenarioRun:
                 self._meters[name].add_disk(size_bytes)
 
 
+def _wait_needed_s(count: Count, wait: Wait) -> float:
+    """Return how long the wait must have lasted before this count is final."""
+    if count.stuck:
+        return wait.at_most_s
+    if count.missing:
+        return wait.retries_over_s
+    return WAIT_MIN_S
+
+
+def _restarts_since_first(sightings: Sequence[ShipperPod]) -> int:
+    """Return how often a shipper's containers have restarted since its pod was first seen."""
+    if not sightings:
+        return 0
+    latest_restarts_by_pod = {pod.uid: pod.restarts for pod in sightings}
+    return sum(latest_restarts_by_pod.values()) - sightings[0].restarts
+
+
+def _was_oom_killed_since_first(sightings: Sequence[ShipperPod]) -> bool:
+    """Return whether a container ran out of memory after the shipper's pod was first seen."""
+    for pod in sightings:
+        is_new_process = pod.uid != sightings[0].uid or pod.restarts > sightings[0].restarts
+        if pod.oom_killed and is_new_process:
+            return True
+    return False
+
+
 def _severity(count: Count) -> tuple[int, ...]:
     """Rank the count of an output. A certain loss is worse than lines that may only be late."""
-    return count.is_certain_loss, count.missing, count.stuck, count.duplicates, count.joined, count.filtered
+    return (
+        count.is_certain_loss,
+        count.missing,
+        count.stuck,
+        count.duplicates,
+        count.joined,
+        count.filtered,
+    )
