@@ -1,9 +1,14 @@
-"""Finds the shipper's config and container in an input as the user wrote it, before the lab adapts anything."""
+"""Finds the shipper's config and container in an input, as the user wrote them.
 
-import copy
+A *draft* is an input that has been rendered into Kubernetes objects. For a test, the lab goes on to
+adapt these objects to its own cluster. A patch is for the user's cluster, so the fixes look at the
+draft before that.
+"""
+
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 
-from lab.logs.deployment import Object, ShipperInput
+from lab.logs.deployment import ShipperInput
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.text import TextFile
 from lab.logs.formats.tree import Setting
@@ -18,17 +23,17 @@ from lab.logs.inputs.variables import ContainerVariables
 
 @dataclass(frozen=True, slots=True)
 class ShipperConfig:
-    """Holds what a fix looks at.
+    """Holds the shipper of one deployment, with all that a fix looks at.
 
     Args:
         program: a key of `lab.logs.formats.table.FORMATS`, or `OTHER_PROGRAM`.
-        container: the shipper's container, in a copy of the draft whose objects all have a namespace.
+        container: the shipper's container, in a copy of the draft whose objects have namespaces.
         files: the config files that the program reads, with the main file first.
-        settings: what they say, with the lab's values for variables that are not set.
+        settings: what the files say, with the lab's values for variables that are not set.
         variables: the variables that the program sees, with those of `--set`.
         tree: the merged settings, or None if the lab cannot edit this program's config.
-        image: the image that the user deploys. For a config file alone, it is that of `--image`, or empty.
-        is_named: whether the input says under which name and in which namespace it is installed. Otherwise the lab has chosen them.
+        image: the image that the user deploys. A config file alone has that of `--image`, or none.
+        is_named: whether the input gives its name and its namespace. Otherwise the lab chose them.
     """
 
     program: str
@@ -48,28 +53,61 @@ class ShipperConfig:
 
 
 def copy_draft(draft: Draft) -> Draft:
-    """Return a draft that can be changed without changing this one."""
-    lists = {name: copy.deepcopy(getattr(draft, name)) for name in ("objects", "supplied", "substitutions", "left_out", "secrets")}
-    return replace(draft, **lists)
+    """Return a draft that can be changed without changing the given one."""
+    return replace(
+        draft,
+        objects=deepcopy(draft.objects),
+        supplied=deepcopy(draft.supplied),
+        substitutions=deepcopy(draft.substitutions),
+        left_out=deepcopy(draft.left_out),
+        secrets=deepcopy(draft.secrets),
+    )
 
 
 def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
-    """Return the shipper of a draft from `read_input`, which stays unchanged.
+    """Return the shipper of a draft from `read_input`. The draft stays unchanged.
 
     Raises:
         Refused: the lab cannot test this input.
     """
-    own = copy_draft(draft)
-    selection.remove_generated_objects(own)
-    selection.assign_namespaces(own, source.namespace)
-    searched = copy_draft(own)  # The search supplies variables and files.
-    for workload in (item for item in searched.objects if item["kind"] in WORKLOAD_KINDS and draft.kind != "chart"):
-        for spec in pod_spec(workload)["containers"]:
-            set_variables(Container(searched, workload, spec), source.set_values)
-    found = find_shipper(searched, source, kafka_only=False)
-    daemonset: Object = next(item for item in own.objects if identity(item) == identity(found.container.workload))
-    spec = next(one for one in pod_spec(daemonset)["containers"] if one["name"] == found.container.spec["name"])
-    container, is_config = Container(own, daemonset, spec), draft.kind == "config"
-    has_name = not is_config and not (draft.release and draft.release.is_name_guessed)
-    image, is_named = source.image if is_config else spec["image"], has_name and container.namespace != f"shipper-{draft.name}"
-    return ShipperConfig(found.program, container, found.files, found.settings, found.variables, found.tree, image, is_named)
+    as_written = copy_draft(draft)
+    selection.remove_generated_objects(as_written)
+    selection.assign_namespaces(as_written, source.namespace)
+
+    # The search supplies missing variables and files, so it gets a copy of its own.
+    searched = copy_draft(as_written)
+    if draft.kind != "chart":
+        _set_variables_everywhere(searched, source)
+    shipper = find_shipper(searched, source, kafka_only=False)
+    container = _same_container_in(as_written, shipper.container)
+
+    is_config_alone = draft.kind == "config"
+    is_name_guessed = is_config_alone or (draft.release and draft.release.is_name_guessed)
+    is_namespace_guessed = container.namespace == f"shipper-{draft.name}"
+    return ShipperConfig(
+        program=shipper.program,
+        container=container,
+        files=shipper.files,
+        settings=shipper.settings,
+        variables=shipper.variables,
+        tree=shipper.tree,
+        image=source.image if is_config_alone else container.spec["image"],
+        is_named=not (is_name_guessed or is_namespace_guessed),
+    )
+
+
+def _set_variables_everywhere(draft: Draft, source: ShipperInput) -> None:
+    """Give the variables of `--set` to each container, since the shipper's is not yet known."""
+    for workload in draft.objects:
+        if workload["kind"] in WORKLOAD_KINDS:
+            for spec in pod_spec(workload)["containers"]:
+                set_variables(Container(draft, workload, spec), source.set_values)
+
+
+def _same_container_in(draft: Draft, container: Container) -> Container:
+    workload = next(
+        item for item in draft.objects if identity(item) == identity(container.workload)
+    )
+    specs = pod_spec(workload)["containers"]
+    spec = next(spec for spec in specs if spec["name"] == container.spec["name"])
+    return Container(draft, workload, spec)

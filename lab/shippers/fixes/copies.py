@@ -1,4 +1,8 @@
-"""Gives a deployment its own names, topics and state on the nodes, so that several versions of it can run side by side."""
+"""Separates a deployment from its other versions, so that they can run side by side.
+
+The proof of a patch runs the original, the patched deployment, and one version without each fix,
+all on the same nodes. Each copy gets its own topics, state, namespaces and cluster-wide objects.
+"""
 
 from dataclasses import replace
 
@@ -11,9 +15,9 @@ from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.rules.state import separate_state
 from lab.shippers.fixes.rules.topics import prefix_topics
 
-_RENAMED_KINDS = ("ClusterRole", "ClusterRoleBinding", "PriorityClass")
+_CLUSTER_WIDE_KINDS = ("ClusterRole", "ClusterRoleBinding", "PriorityClass")
 _FOLDERS_OF_THE_NODE = ("/var/log/pods", "/var/lib/kubelet")
-"""A volume that contains one of these is not the shipper's own."""
+"""A volume that contains one of these folders is not the shipper's own."""
 
 
 def separate_copy(draft: Draft, source: ShipperInput, name: str) -> Draft:
@@ -22,48 +26,83 @@ def separate_copy(draft: Draft, source: ShipperInput, name: str) -> Draft:
     Raises:
         Refused: the topics cannot be told from those of another copy.
     """
-    config = read_config(draft, source)
-    config = read_config(apply_edits(draft, source, [*prefix_topics(config, f"{name}."), *separate_state(config, name)]), source)
+    original = read_config(draft, source)
+    edits = prefix_topics(original, f"{name}.") + separate_state(original, name)
+    config = read_config(apply_edits(draft, source, edits), source)
+
     copy = config.container.draft
-    _separate_host_paths(config, name)
-    _leave_host_network(config.container.pod, copy.substitutions)
-    _rename_cluster_objects(copy.objects, config.container.pod, name)
-    _move_to_own_namespaces(copy.objects, config.container.namespace, name)
-    copy.substitutions.append("It has its own namespace, topics and folders on the nodes, because its other versions run beside it.")
+    pod = config.container.pod
+    _rename_state_volumes(config, name)
+    _free_host_ports(pod, copy.substitutions)
+    _rename_cluster_objects(copy.objects, pod, name)
+    _rename_namespaces(copy.objects, config.container.namespace, name)
+
+    copy.substitutions.append(
+        "It has its own namespace, topics and folders on the nodes, "
+        "because its other versions run beside it."
+    )
     return replace(copy, name=name, namespace="")
 
 
-def _separate_host_paths(config: ShipperConfig, name: str) -> None:
-    state = state_on_node(config.container, config.settings)
-    for volume in (volume["hostPath"] for volume in config.container.pod.get("volumes", ()) if "hostPath" in volume):
-        path = volume["path"].rstrip("/")
-        is_state = any(is_within(one, path) or is_within(path, one) for one in state)
-        if is_state and not any(is_within(one, path) for one in _FOLDERS_OF_THE_NODE):
-            volume["path"] = f"{path}-{name}"
+def _rename_state_volumes(config: ShipperConfig, name: str) -> None:
+    state_paths = state_on_node(config.container, config.settings)
+    for volume in config.container.pod.get("volumes", ()):
+        if "hostPath" not in volume:
+            continue
+        path = volume["hostPath"]["path"].rstrip("/")
+        has_state = any(is_within(state, path) or is_within(path, state) for state in state_paths)
+        has_node_files = any(is_within(folder, path) for folder in _FOLDERS_OF_THE_NODE)
+        if has_state and not has_node_files:
+            volume["hostPath"]["path"] = f"{path}-{name}"
 
 
-def _leave_host_network(pod: Object, substitutions: list[str]) -> None:
-    """Free the node's ports, which only one copy could have."""
-    host_ports = [port.pop("hostPort", None) for spec in containers(pod) for port in spec.get("ports", ())]
-    if pod.pop("hostNetwork", False) or any(host_ports):
+def _free_host_ports(pod: Object, substitutions: list[str]) -> None:
+    """Remove the pod's use of the node's ports, which only one copy could have."""
+    used_host_ports = bool(pod.pop("hostNetwork", False))
+    for spec in containers(pod):
+        for port in spec.get("ports", ()):
+            if port.pop("hostPort", None):
+                used_host_ports = True
+
+    if used_host_ports:
         substitutions.append("Its pods use no port of the node.")
 
 
 def _rename_cluster_objects(objects: list[Object], pod: Object, name: str) -> None:
+    """Rename the objects that have no namespace, and the references to them."""
     new_names = {}
-    for item in (item for item in objects if item["kind"] in _RENAMED_KINDS):
-        old = item["metadata"]["name"]
-        new_names[item["kind"], old] = item["metadata"]["name"] = f"{old}-{name}"
-    for role in (item["roleRef"] for item in objects if item["kind"].endswith("RoleBinding") and "roleRef" in item):
-        role["name"] = new_names.get((role.get("kind"), role["name"]), role["name"])
-    if priority := new_names.get(("PriorityClass", pod.get("priorityClassName"))):
-        pod["priorityClassName"] = priority
+    for item in objects:
+        if item["kind"] in _CLUSTER_WIDE_KINDS:
+            old_name = item["metadata"]["name"]
+            item["metadata"]["name"] = f"{old_name}-{name}"
+            new_names[item["kind"], old_name] = item["metadata"]["name"]
+
+    for binding in _role_bindings(objects):
+        if "roleRef" in binding:
+            role = binding["roleRef"]
+            role["name"] = new_names.get((role.get("kind"), role["name"]), role["name"])
+    if priority_class := new_names.get(("PriorityClass", pod.get("priorityClassName"))):
+        pod["priorityClassName"] = priority_class
 
 
-def _move_to_own_namespaces(objects: list[Object], main: str, name: str) -> None:
-    subjects = [subject for item in objects if item["kind"].endswith("RoleBinding") for subject in item.get("subjects", ())]
-    places = [(holder, "namespace") for holder in [*(item["metadata"] for item in objects), *subjects] if holder.get("namespace")]
-    places += [(item["metadata"], "name") for item in objects if item["kind"] == "Namespace"]
-    new_names = {main: f"shipper-{name}"}
-    for holder, key in places:
-        holder[key] = new_names.setdefault(holder[key], f"shipper-{name}-{len(new_names)}")
+def _rename_namespaces(objects: list[Object], shipper_namespace: str, name: str) -> None:
+    """Move the shipper to the namespace `shipper-NAME`, and the others to numbered ones."""
+    new_names = {shipper_namespace: f"shipper-{name}"}
+
+    def new_name(namespace: str) -> str:
+        return new_names.setdefault(namespace, f"shipper-{name}-{len(new_names)}")
+
+    references = [item["metadata"] for item in objects]
+    for binding in _role_bindings(objects):
+        references += binding.get("subjects", ())
+    for reference in references:
+        if reference.get("namespace"):
+            reference["namespace"] = new_name(reference["namespace"])
+
+    for item in objects:
+        if item["kind"] == "Namespace":
+            item["metadata"]["name"] = new_name(item["metadata"]["name"])
+
+
+def _role_bindings(objects: list[Object]) -> list[Object]:
+    return [item for item in objects if item["kind"].endswith("RoleBinding")]

@@ -1,4 +1,8 @@
-"""Describes the edits of a fix in short lines, under the names that the user gave the components."""
+"""Describes edits in short lines for the user, such as `input tail (k8s-logs): refresh_interval 1`.
+
+A line names the component as the user knows it, and not by its index in a list. The lines may quote
+secrets of the config, which the caller must hide.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
@@ -17,28 +21,41 @@ _NAMED_BY_KEY = ("receivers", "processors", "exporters", "extensions", "connecto
 
 
 def edit_lines(config: ShipperConfig, edit: Edit) -> list[str]:
-    """Return lines such as `input tail (k8s-logs): refresh_interval 1`. They may quote secrets of the config."""
+    """Return a line for each setting that an edit changes."""
     match edit:
         case ConfigEdit():
             text = next(file.text for file in config.files if file.path == edit.file)
-            component, keys = _split_path(_parse(config.program, text, is_list=isinstance(edit.path[0], int)), edit.path)
-            return [f"{component}: {change}" for change in _changes(edit.action, keys, edit.value)]
+            tree = _parse(config.program, text, is_list=isinstance(edit.path[0], int))
+            component, keys = _split_off_component(tree, edit.path)
+            return [f"{component}: {change}" for change in _describe(edit.action, keys, edit.value)]
         case AddVolume():
-            part = f", subPathExpr {edit.subfolder}" if edit.subfolder else ""
-            return [f"pod: {kind} volume at {edit.mount_path} {_plain(source)}{part}" for kind, source in edit.source.items()]
+            subfolder = f", subPathExpr {edit.subfolder}" if edit.subfolder else ""
+            return [
+                f"pod: {kind} volume at {edit.mount_path} {_one_line(source)}{subfolder}"
+                for kind, source in edit.source.items()
+            ]
         case AddArgument():
             return [f"pod: argument {edit.argument}"]
         case AddVariable():
-            return [f"pod: variable {_plain(edit.entry)}"]
+            return [f"pod: variable {_one_line(edit.entry)}"]
         case SetSecurityContext():
-            return [f"pod: securityContext.{edit.field} {_plain(edit.value)}"]
+            return [f"pod: securityContext.{edit.field} {_one_line(edit.value)}"]
 
 
 def changed_settings(config: ShipperConfig, edits: Sequence[Edit]) -> list[str]:
     """Return the lines of all edits, without those whose value a later edit replaces."""
-    places = [(edit.file, edit.path) if isinstance(edit, ConfigEdit) and edit.action == "set" else None for edit in edits]
-    final = [edit for index, edit in enumerate(edits) if places[index] is None or places[index] not in places[index + 1 :]]
-    return [line for edit in final for line in edit_lines(config, edit)]
+    lines = []
+    for index, edit in enumerate(edits):
+        if not any(_set_same_setting(edit, later) for later in edits[index + 1 :]):
+            lines += edit_lines(config, edit)
+    return lines
+
+
+def _set_same_setting(first: Edit, second: Edit) -> bool:
+    if not (isinstance(first, ConfigEdit) and isinstance(second, ConfigEdit)):
+        return False
+    is_same_place = first.file == second.file and first.path == second.path
+    return is_same_place and first.action == second.action == "set"
 
 
 @lru_cache(maxsize=8)
@@ -46,41 +63,71 @@ def _parse(program: str, text: str, *, is_list: bool) -> Any:
     return parse_yaml(text) if is_list else parse_config(program, text)
 
 
-def _split_path(tree: Any, path: KeyPath) -> tuple[str, KeyPath]:
+def _split_off_component(tree: Any, path: KeyPath) -> tuple[str, KeyPath]:
     """Return the title of the component into which a path leads, and the rest of the path."""
-    for place, key in enumerate(path):
-        parent = str(path[place - 1]) if place else "inputs"  # A further file of Filebeat is a list of inputs.
-        kind = parent.rpartition(".")[2].lower().removesuffix("s")
-        if isinstance(key, str) and parent in _NAMED_BY_KEY:
-            return f"{kind} {key}", path[place + 1 :]
-        siblings, tree = tree, value_at(tree, (key,))
-        if isinstance(key, int) and isinstance(tree, dict):
-            settings = {str(name).lower(): value for name, value in tree.items()}
-            plugin, own = _plugin(tree) or key + 1, settings.get("alias") or settings.get("id")
-            if sum(_plugin(one) == plugin for one in siblings) > 1:
-                own = own or settings.get("tag") or settings.get("match")
-            return f"{kind} {plugin}" + (f" ({own})" if own else ""), path[place + 1 :]
-    return ("service", path[1:]) if path[0] == "service" else ("config", path)
+    parent = tree
+    parent_key = "inputs"  # A further file of Filebeat is a list of inputs.
+    for depth, key in enumerate(path, start=1):
+        # Both "Inputs" and "filebeat.inputs" give "input".
+        kind = parent_key.rpartition(".")[2].lower().removesuffix("s")
+        if isinstance(key, str) and parent_key in _NAMED_BY_KEY:
+            return f"{kind} {key}", path[depth:]
+
+        child = value_at(parent, (key,))
+        if isinstance(key, int) and isinstance(child, dict):
+            return f"{kind} {_name_of_item(parent, key)}", path[depth:]
+        parent = child
+        parent_key = str(key)
+
+    if path[0] == "service":
+        return "service", path[1:]
+    return "config", path
 
 
-def _plugin(settings: Any) -> Any:
-    return next((value for key, value in section(settings).items() if str(key).lower() in ("name", "type")), None)
+def _name_of_item(components: list[Any], index: int) -> str:
+    """Return a component's plugin, with what tells it from the others: "tail (k8s-logs)"."""
+    settings = {str(key).lower(): value for key, value in components[index].items()}
+    plugin = _plugin_of(components[index]) or index + 1
+
+    label = settings.get("alias") or settings.get("id")
+    has_namesake = sum(_plugin_of(component) == plugin for component in components) > 1
+    if has_namesake and not label:
+        label = settings.get("tag") or settings.get("match")
+    return f"{plugin} ({label})" if label else f"{plugin}"
 
 
-def _changes(action: str, keys: KeyPath, value: Any) -> Iterator[str]:
-    name = ".".join(map(str, keys))
+def _plugin_of(component: Any) -> Any:
+    for key, value in section(component).items():
+        if str(key).lower() in ("name", "type"):
+            return value
+    return None
+
+
+def _describe(action: str, keys: KeyPath, value: Any) -> Iterator[str]:
+    """Yield the words for an edit within a component. A mapping gives one entry for each key."""
     if action == "set" and isinstance(value, Mapping) and value:
-        yield from (change for key, item in value.items() for change in _changes(action, (*keys, key), item))
+        for key, item in value.items():
+            yield from _describe(action, (*keys, key), item)
+        return
+
+    name = ".".join(map(str, keys))
+    if action == "set":
+        words = f"{name} {_one_line(value)}"
+    elif action == "remove":
+        words = f"remove {name}"
+    elif action == "append":
+        words = f"add {_one_line(value)} to {name}"
     else:
-        shown = _plain(value)
-        forms = {"set": f"{name} {shown}", "remove": f"remove {name}", "append": f"add {shown} to {name}"}
-        yield forms.get(action, f"remove {shown} from {name}").strip()
+        words = f"remove {_one_line(value)} from {name}"
+    yield words.strip()
 
 
-def _plain(value: Any) -> str:
-    """Return a value on one line. Nothing is escaped, because a secret could not be found and hidden afterwards."""
+def _one_line(value: Any) -> str:
+    """Return a value as text. Nothing is escaped, since an escaped secret could not be hidden."""
     if isinstance(value, Mapping):
-        return "{" + ", ".join(f"{key}: {_plain(item)}" for key, item in value.items()) + "}"
+        return "{" + ", ".join(f"{key}: {_one_line(item)}" for key, item in value.items()) + "}"
     if isinstance(value, list | tuple):
-        return f"[{', '.join(map(_plain, value))}]"
-    return "null" if value is None else str(value).lower() if isinstance(value, bool) else str(value)
+        return "[" + ", ".join(map(_one_line, value)) + "]"
+    if isinstance(value, bool):
+        return str(value).lower()
+    return "null" if value is None else str(value)

@@ -1,4 +1,9 @@
-"""Defines a fix: the edits of a shipper's config and pod that remove one cause of lost lines."""
+"""Defines fixes and their edits.
+
+An *edit* changes one setting of a shipper's config (`ConfigEdit`), or one field of its pod. A *fix*
+holds the edits that remove one cause of lost lines. A *choice* is a cost that some fixes have, and
+that the user must accept with `--allow`.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -10,13 +15,26 @@ from lab.logs.formats.tree import ConfigEdit
 Choice = Literal["root", "alpha-gate", "old-protocol", "resend", "change-limits", "block-outputs"]
 CHOICES: Mapping[Choice, str] = {
     "root": "The shipper runs as root, so that it can write its state to a folder of the node.",
-    "alpha-gate": "The shipper runs with an alpha feature gate, which a later version may change or remove.",
-    "old-protocol": "The shipper speaks an old version of Kafka's protocol, which later brokers may refuse.",
-    "resend": "Every restart sends each container's current log file again: about 500 MiB for 100 half-full logs.",
-    "change-limits": "The patch changes a limit that your config sets, such as the number of retries or the size of a queue.",
-    "block-outputs": "While one output is down, Fluent Bit also stops sending to the other outputs that get the same lines.",
+    "alpha-gate": (
+        "The shipper runs with an alpha feature gate, which a later version may change or remove."
+    ),
+    "old-protocol": (
+        "The shipper speaks an old version of Kafka's protocol, which later brokers may refuse."
+    ),
+    "resend": (
+        "Every restart sends each container's current log file again: "
+        "about 500 MiB for 100 half-full logs."
+    ),
+    "change-limits": (
+        "The patch changes a limit that your config sets, "
+        "such as the number of retries or the size of a queue."
+    ),
+    "block-outputs": (
+        "While one output is down, "
+        "Fluent Bit also stops sending to the other outputs that get the same lines."
+    ),
 }
-"""A fix with one of these costs is made only if the user allows it."""
+"""These sentences tell the user what each choice costs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +43,7 @@ class AddVolume:
 
     Args:
         name: the volume's name.
-        mount_path: its path in the container.
+        mount_path: the volume's path in the container.
         source: the volume without its name, such as `{"hostPath": {...}}`.
         subfolder: the mount's `subPathExpr`, if only a folder of the volume is mounted.
     """
@@ -37,8 +55,11 @@ class AddVolume:
 
     @property
     def mount(self) -> dict[str, str]:
-        """Return its entry in `volumeMounts`."""
-        return {"name": self.name, "mountPath": self.mount_path} | ({"subPathExpr": self.subfolder} if self.subfolder else {})
+        """Return the volume's entry in `volumeMounts`."""
+        entry = {"name": self.name, "mountPath": self.mount_path}
+        if self.subfolder:
+            entry["subPathExpr"] = self.subfolder
+        return entry
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,26 +103,34 @@ class OutageLimit:
     lifted_by: str = ""
 
 
-LOKI_LIMIT = OutageLimit(3600, "Loki by default rejects lines that are more than an hour older than the newest line of their stream")
+LOKI_LIMIT = OutageLimit(
+    3600,
+    "Loki by default rejects lines that are more than an hour older "
+    "than the newest line of their stream",
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Fix:
     """Holds the edits against one cause of lost lines, in one deployment.
 
-    Any subset of a deployment's fixes is a valid config. An edit that two fixes need is therefore in both.
+    Any subset of a deployment's fixes gives a valid config. An edit that two fixes need is
+    therefore in both.
 
     Args:
-        name: identifies it among the fixes of its program.
+        name: identifies the fix among those of its program.
         scenarios: the scenarios in which this cause can lose lines.
         cause: the cause, in one sentence.
         edits: the changes. There are none if no setting helps.
-        note: its price or its limit, or what to do if no setting helps. It names a batching step that the fix removes.
+        note: the fix's price or limit, or what to do if no setting helps. It also names any
+            batching step that the fix removes.
         choices: what the user must allow.
-        buffer_bytes: the limit of the buffer that it adds or enlarges, or 0.
+        buffer_bytes: the limit of the buffer that the fix adds or enlarges, or 0.
         outage_limits: what else ends the outage that this buffer can hold.
-        version_min: the oldest version of the program that has its settings. If the image is older, the fix has no edits.
-        untested: further edits that no test line passes, or that no scenario can prove, as short lines. No patch has them.
+        version_min: the oldest version of the program that has these settings. If the image is
+            older, the fix has no edits.
+        untested: short lines for further edits that no test line passes, or that no scenario can
+            prove. No patch has these edits.
         is_manual: whether a setting helps that the lab cannot write. The note names it.
     """
 
@@ -129,28 +158,49 @@ def merge_fixes(fixes: Sequence[Fix]) -> Fix:
 
 
 def describe_choices(choices: Iterable[str]) -> list[str]:
-    """Return the cost of each choice. A stored result may name a choice that this version does not have."""
-    return [cost for name in choices for choice, cost in CHOICES.items() if choice == name]
+    """Return the cost of each choice. A stored result may name one that this version lacks."""
+    costs = {str(choice): cost for choice, cost in CHOICES.items()}
+    return [costs[name] for name in choices if name in costs]
 
 
 def edits_of(fixes: Iterable[Fix]) -> list[Edit]:
     """Return the edits of the fixes in order, each once."""
     edits: list[Edit] = []
-    for edit in (edit for fix in fixes for edit in fix.edits):
-        if edit not in edits:
-            edits.append(edit)
+    for fix in fixes:
+        for edit in fix.edits:
+            if edit not in edits:
+                edits.append(edit)
     return edits
 
 
+def only_config_edits(edits: Iterable[Edit]) -> list[ConfigEdit]:
+    """Return the edits that change a config file."""
+    return [edit for edit in edits if isinstance(edit, ConfigEdit)]
+
+
+def only_pod_edits(edits: Iterable[Edit]) -> list[PodEdit]:
+    """Return the edits that change the shipper's pod."""
+    return [edit for edit in edits if not isinstance(edit, ConfigEdit)]
+
+
 def untested_of(fixes: Iterable[Fix]) -> list[str]:
-    """Return the untested edits of the fixes in order, each once."""
+    """Return the lines for the untested edits of the fixes in order, each once."""
     return list(dict.fromkeys(line for fix in fixes for line in fix.untested))
 
 
 def longest_outage(fixes: Sequence[Fix], rate_bytes_per_s: float) -> OutageLimit | None:
-    """Return the first limit that an outage reaches with these fixes, on a node that logs at this rate, or None if they add no buffer."""
-    names, sizes = {fix.name for fix in fixes}, [fix.buffer_bytes for fix in fixes if fix.buffer_bytes]
+    """Return the first limit that an outage reaches on a node that logs at this rate.
+
+    The result is None if the fixes add no buffer.
+    """
     rate = number(rate_bytes_per_s, "B/s")
-    limits = [OutageLimit(size / rate_bytes_per_s, f"the buffer of {number(size, 'B')} is full, at {rate} on one node") for size in sizes]
-    limits += [limit for fix in fixes for limit in fix.outage_limits if limit.lifted_by not in names]
+    limits = []
+    for fix in fixes:
+        if fix.buffer_bytes:
+            reason = f"the buffer of {number(fix.buffer_bytes, 'B')} is full, at {rate} on one node"
+            limits.append(OutageLimit(fix.buffer_bytes / rate_bytes_per_s, reason))
+
+    fix_names = {fix.name for fix in fixes}
+    for fix in fixes:
+        limits += [limit for limit in fix.outage_limits if limit.lifted_by not in fix_names]
     return min(limits, key=lambda limit: limit.seconds, default=None)

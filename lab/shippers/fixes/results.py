@@ -1,12 +1,24 @@
-"""Defines fix.json, which `lab shipper fix` stores beside the folders of its shipper tests."""
+"""Defines fix.json, which `lab shipper fix` stores beside the folders of its shipper tests.
+
+The file says which fixes the lab has tried, what each one proved, and which patch it offers.
+`lab.shippers.proof` writes it, and builds the terminal's result and the report from it.
+"""
 
 from typing import Literal
 
 from pydantic import BaseModel, ConfigDict
 
-RESULT_FILE, PATCH_FILE = "fix.json", "fix.patch"
+RESULT_FILE = "fix.json"
+PATCH_FILE = "fix.patch"
+
 FixOutcome = Literal["fixed", "partly fixed", "no fix", "no loss", "unknown"]
-EXIT_CODES: dict[FixOutcome, int] = {"fixed": 0, "no loss": 0, "partly fixed": 1, "unknown": 3, "no fix": 6}
+EXIT_CODES: dict[FixOutcome, int] = {
+    "fixed": 0,
+    "no loss": 0,
+    "partly fixed": 1,
+    "unknown": 3,
+    "no fix": 6,
+}
 
 
 class _Stored(BaseModel):
@@ -14,10 +26,17 @@ class _Stored(BaseModel):
 
 
 class Pair(_Stored):
-    """Holds the missing lines in one scenario of two deployments that ran side by side, and differ in one fix alone.
+    """Compares two deployments in one scenario. They ran side by side, and differ in one fix.
 
-    `saturated` says that the machine had no CPU to spare for a while, so that a faster one might have lost less. `harm_without` names
-    the harm that only the deployment without the fix did.
+    Args:
+        scenario: the scenario's name.
+        missing_with: the missing lines of the deployment with the fix.
+        missing_without: the missing lines of the deployment without the fix.
+        stuck_without: whether the deployment without the fix was stuck.
+        harm_without: the harm that only the deployment without the fix did.
+        saturated: whether the machine had no CPU to spare for a while, so that a faster one might
+            have lost less.
+        test: the subfolder with the test in which the two ran.
     """
 
     scenario: str
@@ -30,18 +49,22 @@ class Pair(_Stored):
 
 
 class TriedFix(_Stored):
-    """Describes a fix that the lab has considered.
+    """Describes a `Fix` that the lab has considered, and what became of it.
 
     Args:
-        name: as in `Fix`.
-        state: `offered` if it is in the patch, `not needed` if no loss was larger without it, `harmful` if it made a scenario worse,
-            `not allowed` if it needs a choice that the user has not made, and `no setting` if the program has none against this cause.
-        cause: as in `Fix`.
-        note: as in `Fix`.
-        choices: as in `Fix`.
-        scenarios: as in `Fix`.
-        pairs: the scenarios that lost more without it.
-        worse: the scenarios that it made worse than the original.
+        name: the fix's name.
+        state: one of these:
+            `offered`: the fix is in the patch.
+            `not needed`: no loss was larger without the fix.
+            `harmful`: the fix made a scenario worse.
+            `not allowed`: the fix needs a choice that the user has not made.
+            `no setting`: the program has no setting against this cause.
+        cause: the cause of the lost lines.
+        note: the fix's price or limit, or what to do if no setting helps.
+        choices: what the user must allow.
+        scenarios: the scenarios in which this cause can lose lines.
+        pairs: the scenarios that lost more without the fix.
+        worse: the scenarios that the fix made worse than the original.
     """
 
     name: str
@@ -63,23 +86,25 @@ class FixResult(_Stored):
         reason: a sentence that says why no patch is offered, or why the outcome is unknown.
         name: the deployment's name.
         command: the command that repeats the fix.
-        test: the subfolder with the test in which the original and the patched deployment ran side by side.
-        busy_test: the subfolder with the test in which these two met a busy node, if that is another one.
+        test: the subfolder with the test of the original beside the patched deployment.
+        busy_test: the subfolder with the test of these two on a busy node, if that is another one.
         original: the original deployment's name in that test.
         patched: the patched deployment's name in that test, or empty if none ran.
         diff: the text of the patch without secrets, or empty if none is offered.
         settings: a short line for each setting that the patch changes.
         notes: sentences about the patch, such as that it is a kustomize patch, and why.
         fixes: the fixes that the lab has considered.
-        worse: the scenarios in which the patched deployment lost more than the original, or did harm.
+        worse: the scenarios in which the patched deployment lost more, or did harm.
         buffer_bytes: the smallest limit of a buffer that the patch adds, or 0.
-        rate_bytes_per_s: the rate of records on one node for which the result states the longest outage.
-        outage_s: the longest outage through which the patched deployment keeps its lines at that rate, if there is a known limit.
+        rate_bytes_per_s: the rate of records on one node for which `outage_s` holds.
+        outage_s: the longest outage through which the patched deployment keeps its lines, if there
+            is a known limit.
         outage_limit: a clause that says what happens after that time.
-        version_note: a sentence that names the version that the patch needs, unless the image's tag and the test show that it fits.
-        untested: the edits that the lab has left out of the patch, because no test line passes them.
-        has_cpu_limit: whether the shipper's container has a CPU limit, or None if the input does not say.
-        edge_command: the command that tests the return in the cascade, unless the container has a CPU limit.
+        version_note: a sentence that names the version that the patch needs, unless the image's
+            tag and the test show that it fits.
+        untested: the edits that are not in the patch, because no test line passes them.
+        has_cpu_limit: whether the shipper has a CPU limit, or None if the input does not say.
+        edge_command: the command that tests the return in the cascade, unless there is a CPU limit.
         written: whether the user's files were changed.
     """
 

@@ -1,4 +1,8 @@
-"""Tells the user's own files from a vendor's chart, so that a chart's default does not count as a limit that the user chose."""
+"""Tells what the user wrote from what a vendor's chart brings.
+
+A patch keeps each limit that the user chose, but may change a chart's default. The rendered config
+does not show where a limit came from, so the lab looks for it in the user's own lines.
+"""
 
 import re
 from collections.abc import Sequence
@@ -17,46 +21,73 @@ _CHART_SUFFIXES = (".yaml", ".yml", ".tpl", ".conf")
 
 
 def own_chart_folder(release: Release) -> Path | None:
-    """Return the chart's folder if it is the user's own. An archive and a download are a vendor's."""
+    """Return the chart's folder if it is the user's own. An archive or a download is a vendor's."""
     folder = real_path(Path(release.chart))
-    return folder if release.is_local and folder.is_dir() and not folder.is_relative_to(real_path(paths.cache())) else None
+    if not release.is_local or not folder.is_dir():
+        return None
+    is_download = folder.is_relative_to(real_path(paths.cache()))
+    return None if is_download else folder
 
 
 def read_user_lines(source: ShipperInput, draft: Draft, read: Sequence[Path]) -> list[str] | None:
     """Return the lines of the user's files and options around a vendor's chart, without comments.
 
-    The result is None if the input has no such chart, or if the lab cannot read all the user's files again.
+    The result is None if the input has no such chart, or if the lab cannot read all the user's
+    files again.
 
     Args:
         source: the input with the user's options.
-        draft: its objects.
-        read: the files that were read for it.
+        draft: the input's objects.
+        read: the files that were read for the input.
     """
-    if (release := draft.release) is None or "-" in (source.path, *source.values):
+    release = draft.release
+    if release is None or "-" in (source.path, *source.values):
         return None
-    files = [file for file in read if not file.is_relative_to(real_path(Path(release.chart))) and file.exists() and not file.is_dir()]
+
+    chart_path = real_path(Path(release.chart))
+    outside_chart = [file for file in read if not file.is_relative_to(chart_path)]
+    files = [file for file in outside_chart if file.exists() and not file.is_dir()]
     if folder := own_chart_folder(release):
-        if not any(folder.glob("charts/*.tgz")):
+        has_vendors_subchart = any(folder.glob("charts/*.tgz"))
+        if not has_vendors_subchart:
             return None
-        files += [file for file in folder.rglob("*") if file.suffix in _CHART_SUFFIXES and file.is_file()]
+        chart_files = [file for file in folder.rglob("*") if file.suffix in _CHART_SUFFIXES]
+        files += [file for file in chart_files if file.is_file()]
+
     try:
-        texts = [*map(read_exact, files), *(file.text for file in release.values), *(entry for _, entry in release.settings)]
+        texts = [read_exact(file) for file in files]
     except NotExpressible:
         return None
-    texts += strings([item.get("stringData") for item in draft.objects])  # A file has a Secret's config in base64.
-    return [line for text in texts for line in text.splitlines() if not line.lstrip().startswith("#")]
+    texts += [file.text for file in release.values]
+    texts += [entry for _, entry in release.settings]
+    # A file has a Secret's config in base64, whereas the draft has it as text.
+    texts += strings([item.get("stringData") for item in draft.objects])
+
+    lines = [line for text in texts for line in text.splitlines()]
+    return [line for line in lines if not line.lstrip().startswith("#")]
 
 
 def sets_limit(lines: Sequence[str], limit: Setting) -> bool:
-    """Return whether one of the lines may set a limit. It has the limit's name in any spelling, or gives its number to some value."""
+    """Return whether one of the user's lines may be the source of a limit.
+
+    A line counts if it has the limit's name in any spelling, such as "retryLimit" for
+    "Retry_Limit", or if it gives the limit's number to any key.
+    """
     if "${" in str(limit.value):  # The variable's value can come from anywhere.
         return True
+
+    # The only switches that count as limits are those of retries.
     key = str(limit.path[-1]).removeprefix("rdkafka.")
-    name = "retr" if key == "enabled" else _letters(key)  # The only switches that count as limits are those of retries.
+    name = "retr" if key == "enabled" else _only_letters(key)
+    if any(name in _only_letters(line) for line in lines):
+        return True
+
     number = re.match(r"[0-9]+", limit.text("tuning"))
-    value = re.compile(rf"""(?::\s|=)\s*["']?{number[0]}(?![0-9.])""") if number else None
-    return any(name in _letters(line) or (value and value.search(line)) for line in lines)
+    if not number:
+        return False
+    assigns_number = re.compile(rf"""(?::\s|=)\s*["']?{number[0]}(?![0-9.])""")
+    return any(assigns_number.search(line) for line in lines)
 
 
-def _letters(text: str) -> str:
+def _only_letters(text: str) -> str:
     return re.sub(r"[^a-z]", "", text.lower())

@@ -1,4 +1,8 @@
-"""Knows the oldest version of a shipper that has each setting of the fixes."""
+"""Knows since which version a shipper has each setting that the fixes use.
+
+A fix for an image that is too old loses its edits. If the lab cannot tell the user's version, or
+has tested another one, the result names the version that the patch needs.
+"""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -9,35 +13,39 @@ from lab.logs.image_versions import Version, image_version, is_lower_bound, pars
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddArgument, Edit, Fix
 
-CONTAINER_OPERATOR, MULTILINE_PARSER, FILESTREAM_PARSERS = "0.101.0", "1.8.0", "7.17.0"
-"""Advice on joining long lines needs these versions of the Collector, Fluent Bit and Filebeat."""
+# To join long lines, the Collector, Fluent Bit and Filebeat need these versions.
+CONTAINER_OPERATOR = "0.101.0"
+MULTILINE_PARSER = "1.8.0"
+FILESTREAM_PARSERS = "7.17.0"
 
-_SINCE: Mapping[str, Mapping[str, str]] = {
+_ANY_EDIT = ""
+_VERSION_BY_PATTERN: Mapping[str, Mapping[str, str]] = {
     "fluent-bit": {
-        "": "1.6.0",
+        _ANY_EDIT: "1.6.0",
         r"retry_limit no_limits|multiline\.parser": MULTILINE_PARSER,
         r"scheduler\.cap": "1.8.7",
         r"rdkafka\.batch\.size": "1.9.0",
         r"emitter_storage\.type": "1.9.10",
     },
     "otel-collector": {
-        "": "0.96.0",
+        _ANY_EDIT: "0.96.0",
         r"operators": CONTAINER_OPERATOR,
         r"stanza\.synchronouslogemitter": "0.122.0",
         r"block_on_overflow": "0.123.0",
         r"sending_queue\.(?:sizer|batch)": "0.130.0",
     },
-    "filebeat": {"": FILESTREAM_PARSERS},
+    "filebeat": {_ANY_EDIT: FILESTREAM_PARSERS},
 }
-"""Each pattern matches edits in the form `path.of.key value`. The empty one has the oldest version for which the rules are written."""
+"""Each pattern is searched in an edit of the form `path.of.key value`, in lower case. `_ANY_EDIT`
+has the oldest version for which the rules are written."""
 
 
 def describe_version(config: ShipperConfig) -> str:
-    """Return the version in the user's image, which must be known. For an old image of AWS, the lab knows only a lower bound."""
-    own = image_version(config.program, config.image)
-    if is_lower_bound(config.image):
-        return f"at least {_dotted(own)}"
-    return _dotted(own)
+    """Return the version in the user's image, which must be known, such as "3.1.7"."""
+    version = _format(image_version(config.program, config.image))
+    if is_lower_bound(config.image):  # The lab knows no more about an old image of AWS.
+        return f"at least {version}"
+    return version
 
 
 def newest(versions: Iterable[str]) -> str:
@@ -46,28 +54,38 @@ def newest(versions: Iterable[str]) -> str:
 
 
 def version_needed(program: str, edits: Iterable[Edit], at_least: str = "") -> str:
-    """Return the oldest version that has all these edits."""
-    texts = [_as_text(edit).lower() for edit in edits]
-    versions = [version for pattern, version in _SINCE[program].items() if any(re.search(pattern, text) for text in texts)]
-    return newest([at_least, *versions])
+    """Return the oldest version of a program that understands all these edits."""
+    texts = [_searchable_text(edit).lower() for edit in edits]
+    versions = [at_least]
+    for pattern, version in _VERSION_BY_PATTERN[program].items():
+        if any(re.search(pattern, text) for text in texts):
+            versions.append(version)
+    return newest(versions)
 
 
-def _as_text(edit: Edit) -> str:
+def _searchable_text(edit: Edit) -> str:
     if isinstance(edit, ConfigEdit):
-        return f"{'.'.join(map(str, edit.path))} {edit.value}"
+        key = ".".join(map(str, edit.path))
+        return f"{key} {edit.value}"
     return edit.argument if isinstance(edit, AddArgument) else ""
 
 
 def version_note(config: ShipperConfig, fixes: Iterable[Fix], tested_image: str) -> str:
-    """Return a sentence with the version that these fixes need, unless the lab has run the version that the user deploys."""
+    """Return a note on the version that the fixes need, unless the lab has run the user's own."""
     needed = newest(fix.version_min for fix in fixes if fix.edits)
-    own, tested = image_version(config.program, config.image), image_version(config.program, tested_image)
-    if not needed or (own and own == tested):
+    deployed = image_version(config.program, config.image)
+    tested = image_version(config.program, tested_image)
+    if not needed or (deployed and deployed == tested):
         return ""
-    yours = f"Your image has {describe_version(config)}" if own else "The input does not say which version you run"
-    lab = f", and the lab's has {_dotted(tested)}" if tested else ""
-    return f"These settings need {FORMATS[config.program].title} {needed} or later. {yours}{lab}."
+
+    if deployed:
+        comparison = f"Your image has {describe_version(config)}"
+    else:
+        comparison = "The input does not say which version you run"
+    if tested:
+        comparison += f", and the lab's has {_format(tested)}"
+    return f"These settings need {FORMATS[config.program].title} {needed} or later. {comparison}."
 
 
-def _dotted(version: Version) -> str:
+def _format(version: Version) -> str:
     return ".".join(map(str, version))

@@ -22,7 +22,7 @@ from lab.logs.inputs.manifests import shown_path
 from lab.logs.inputs.overlay import overlaid
 from lab.logs.inputs.release import Release
 from lab.logs.inputs.wrappers.renderer import FindProgram
-from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact, render_with
+from lab.shippers.fixes.changes import FindDifferences, Changes, NotExpressible, read_exact, render_with
 from lab.shippers.fixes.charts.chart_values import read_chart_values
 from lab.shippers.fixes.charts.config_ways import ConfigChange
 from lab.shippers.fixes.charts.layers import Layer, ValueChange, Values, Way
@@ -59,7 +59,7 @@ class _Step:
 
 
 def edit_chart(
-    source: ShipperInput, config: ShipperConfig, edits: Sequence[Edit], accepts: Accepts, *, helm: FindProgram, kubectl: FindProgram
+    source: ShipperInput, config: ShipperConfig, edits: Sequence[Edit], accepts: FindDifferences, *, helm: FindProgram, kubectl: FindProgram
 ) -> Changes:
     """Return the changes with which a chart renders the edits. The chart may be given directly or through a wrapper.
 
@@ -112,7 +112,7 @@ def _render_with_texts(values: Values, render: _Render, texts: dict[KeyPath, str
     return render(values.after(way).changes)
 
 
-def _find_changes(values: Values, steps: Sequence[_Step], edits: Sequence[Edit], accepts: Accepts, render: _Render) -> Values:
+def _find_changes(values: Values, steps: Sequence[_Step], edits: Sequence[Edit], accepts: FindDifferences, render: _Render) -> Values:
     for switch in _state_switches(values, edits):
         with contextlib.suppress(NotExpressible, Refused):
             switched = values.after([switch])
@@ -193,9 +193,9 @@ def _steps(config: ShipperConfig, edits: Sequence[Edit], *, pod_may_use_values: 
             if parse_config(config.program, before) != parse_config(config.program, texts[edit.file]):
                 config_changes.append(ConfigChange(config.program, edit, before, texts[edit.file]))
             continue
-        for action, path, value in pod_changes(config, edit):
-            of_pod.append(PodChange(action, path, value, pod_may_use_values))
-            workload = edit_tree(workload, action, path, value)
+        for change in pod_changes(config, edit):
+            of_pod.append(PodChange(change.action, change.path, change.value, pod_may_use_values))
+            workload = edit_tree(workload, change.action, change.path, change.value)
     trees = {path: parse_config(config.program, texts[path]) for path in {change.edit.file for change in config_changes}}
     return [
         *(

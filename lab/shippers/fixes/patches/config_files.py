@@ -14,7 +14,7 @@ from lab.logs.inputs.config import wrap_config
 from lab.logs.inputs.draft import Draft
 from lab.logs.inputs.globs import fixed_folder, is_within
 from lab.logs.inputs.overlay import exists, overlaid
-from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, read_exact, unused_path
+from lab.shippers.fixes.changes import Changes, NotExpressible, encode_for, read_exact, unused_path
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, Edit, PodEdit
 from lab.shippers.fixes.objects import apply_edits
@@ -52,7 +52,7 @@ def edit_config_files(
         elif own:
             path = paths.expand_user(file.label)
             changes[path] = edit_config(config.program, read_exact(path), own)
-    contents = {path: encoded(path, text) for path, text in changes.items()}
+    contents = {path: encode_for(path, text) for path, text in changes.items()}
     content = contents.get(place if is_own_file else new_file, main.text.encode())
     with overlaid(contents):
         rendered = wrap_config(TextFile("", main.label, decode(content, main.label)), place.parent, source, original.name)

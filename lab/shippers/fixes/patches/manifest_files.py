@@ -12,7 +12,7 @@ from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, listed, section, yaml_documents
 from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.logs.inputs.draft import text_field, title
-from lab.shippers.fixes.changes import Accepts, Changes, NotExpressible, read_exact
+from lab.shippers.fixes.changes import FindDifferences, Changes, NotExpressible, read_exact
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Edit, PodEdit
 from lab.shippers.fixes.objects import pod_changes
@@ -35,7 +35,7 @@ class _Place:
     path: KeyPath | None = None
 
 
-def edit_manifests(files: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit], accepts: Accepts) -> Changes:
+def edit_manifests(files: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit], accepts: FindDifferences) -> Changes:
     """Return the changes of the first places that give the intended objects.
 
     Args:
@@ -144,7 +144,7 @@ def _with_config_edits(text: str, place: _Place, program: str, edits: Sequence[C
 def _with_pod_edits(text: str, place: _Place, config: ShipperConfig, edits: Sequence[PodEdit]) -> str:
     # An overlay may have added containers, so the shipper's position in the file can differ from the rendered one.
     position, depth = _container_names(_value_at(text, place)).index(config.container.spec["name"]), len(_CONTAINERS)
-    for action, path, value in (change for edit in edits for change in pod_changes(config, edit)):
+    for action, path, value in ((change.action, change.path, change.value) for edit in edits for change in pod_changes(config, edit)):
         written = (*_CONTAINERS, position, *path[depth + 1 :]) if path[:depth] == _CONTAINERS else path
         text = edit_yaml(text, action, (*(place.path or ()), *written), value, document=place.document)
     return text

@@ -18,7 +18,7 @@ from lab.logs.inputs.draft import Draft
 from lab.logs.inputs.manifests import shown_path
 from lab.logs.inputs.overlay import overlaid, real_path
 from lab.logs.inputs.wrappers.renderer import FindProgram
-from lab.shippers.fixes.changes import Changes, NotExpressible, encoded, new_values_files, read_exact, render_with
+from lab.shippers.fixes.changes import Changes, NotExpressible, encode_for, new_values_files, read_exact, render_with
 from lab.shippers.fixes.charts.values import edit_chart
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.edit_lines import changed_settings
@@ -141,7 +141,7 @@ def make_patch(
         raise Refused(f"patch {original.label}", redact(error.reason, secrets), "make the changes by hand") from None
     except Refused as error:
         raise Refused(*(redact(text, secrets) for text in (error.tried, error.cause, error.next_step))) from None
-    files = [ChangedFile(real_path(path), _content(path), encoded(path, text)) for path, text in edited.changes.items()]
+    files = [ChangedFile(real_path(path), _content(path), encode_for(path, text)) for path, text in edited.changes.items()]
     files = sorted((file for file in files if file.old != file.new), key=lambda file: file.path)
     notes, settings = (tuple(redact(text, secrets) for text in texts) for texts in (edited.notes, changed_settings(config, edited.edits)))
     return Patch(tuple(files), apply_folder(files), notes, edited.draft, frozenset(secrets), settings, edited.is_kustomization)
