@@ -34,7 +34,7 @@ _SHELLS = ("sh", "ash", "bash", "dash")
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class PodChange:
+class PodFieldChange:
     """Changes one field of the shipper's pod. The path starts at the DaemonSet."""
 
     action: Action
@@ -119,7 +119,7 @@ def config_place(config: ShipperConfig, file: str) -> ConfigPlace:
     raise Refused(f"change {file}", cause, "add the object that holds it to the input")
 
 
-def pod_changes(config: ShipperConfig, edit: PodEdit) -> list[PodChange]:
+def pod_changes(config: ShipperConfig, edit: PodEdit) -> list[PodFieldChange]:
     """Return the changes of the DaemonSet that make an edit, or none if the pod already has it.
 
     Raises:
@@ -138,10 +138,10 @@ def pod_changes(config: ShipperConfig, edit: PodEdit) -> list[PodChange]:
             keys = ("securityContext", edit.field)
             if are_equal(value_at(container.spec, keys), edit.value):
                 return []
-            return [PodChange("set", _path_in(container, *keys), edit.value)]
+            return [PodFieldChange("set", _path_in(container, *keys), edit.value)]
 
 
-def _add_volume(container: Container, edit: AddVolume) -> list[PodChange]:
+def _add_volume(container: Container, edit: AddVolume) -> list[PodFieldChange]:
     source = plain_copy(edit.source)
     addition = f"the volume {edit.name}"
 
@@ -153,17 +153,20 @@ def _add_volume(container: Container, edit: AddVolume) -> list[PodChange]:
         cause = f"another volume is mounted at {mount_path}"
         raise _cannot_add(container, addition, cause, "mount that volume at another path")
 
-    add_mount = PodChange("append", _path_in(container, "volumeMounts"), edit.mount)
+    add_mount = PodFieldChange("append", _path_in(container, "volumeMounts"), edit.mount)
     for volume in container.pod.get("volumes") or ():
         if volume["name"] == edit.name:
             if _has_fields(volume, source):
                 return [add_mount]
             cause = "another volume has this name"
             raise _cannot_add(container, addition, cause, "rename that volume")
-    return [PodChange("append", (*POD_PATH, "volumes"), {"name": edit.name, **source}), add_mount]
+    return [
+        PodFieldChange("append", (*POD_PATH, "volumes"), {"name": edit.name, **source}),
+        add_mount,
+    ]
 
 
-def _add_argument(container: Container, argument: str) -> list[PodChange]:
+def _add_argument(container: Container, argument: str) -> list[PodFieldChange]:
     addition = f"the argument {argument}"
     words = [*(container.spec.get("command") or ()), *(container.spec.get("args") or ())]
     if argument in words:
@@ -183,15 +186,15 @@ def _add_argument(container: Container, argument: str) -> list[PodChange]:
             "so a new argument would replace the image's own arguments"
         )
         raise _cannot_add(container, addition, cause, "copy the image's arguments into `args`")
-    return [PodChange("append", _path_in(container, "args"), argument)]
+    return [PodFieldChange("append", _path_in(container, "args"), argument)]
 
 
-def _add_variable(container: Container, entry: Object) -> list[PodChange]:
+def _add_variable(container: Container, entry: Object) -> list[PodFieldChange]:
     name = entry["name"]
     variables = container.spec.get("env") or ()
     namesakes = [variable for variable in variables if variable["name"] == name]
     if not namesakes:
-        return [PodChange("append", _path_in(container, "env"), entry)]
+        return [PodFieldChange("append", _path_in(container, "env"), entry)]
     if _has_fields(namesakes[-1], entry):
         return []
 

@@ -46,7 +46,8 @@ def read_user_lines(source: ShipperInput, draft: Draft, read: Sequence[Path]) ->
 
     chart_path = real_path(Path(release.chart))
     outside_chart = [file for file in read if not file.is_relative_to(chart_path)]
-    files = [file for file in outside_chart if file.exists() and not file.is_dir()]
+    existing = [file for file in outside_chart if file.exists()]
+    files = [file for file in existing if not file.is_dir()]
     if folder := own_chart_folder(release):
         has_vendors_subchart = any(folder.glob("charts/*.tgz"))
         if not has_vendors_subchart:

@@ -20,7 +20,7 @@ from lab.logs.formats.settings import LogPath
 from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import AddArgument, Edit, Fix, merge_fixes
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, OUTAGES, UPDATES_IN_OUTAGE
-from lab.shippers.fixes.rules.scope import Scope, log_paths
+from lab.shippers.fixes.rules.scope import EditScope, log_paths
 from lab.shippers.fixes.rules.storage import (
     DISK_BUFFER_BYTES,
     DISK_BUFFER_BYTES_MIN,
@@ -34,7 +34,7 @@ FINGERPRINTS = "9.0.0"
 """Since this version, Filebeat by default identifies a file by its first bytes."""
 
 
-def find_fixes(scope: Scope) -> Iterator[Fix]:
+def find_fixes(scope: EditScope) -> Iterator[Fix]:
     """Yield the fixes that this config lacks."""
     file_inputs = [source for source in scope.config.root[INPUTS] if _type(source) in FILE_INPUTS]
     inputs = scope.tested_inputs(file_inputs, _paths_of)
@@ -57,7 +57,7 @@ def enabled_outputs(root: Setting, *kinds: str) -> list[Setting]:
     return [output for output in outputs if output["enabled"].flag(default=True)]
 
 
-def _queue(scope: Scope) -> Setting:
+def _queue(scope: EditScope) -> Setting:
     """Return the settings of the queue, which may be below the output or at the top level."""
     for output in enabled_outputs(scope.config.root, "kafka", "elasticsearch"):
         if output["queue"].exists:
@@ -78,7 +78,7 @@ def _paths_of(source: Setting) -> list[LogPath]:
     return log_paths(re.sub(r"\$\{[^}]*\}", "*", path) for path in source["paths"].texts("logs"))
 
 
-def _disk_queue(scope: Scope, inputs: list[Setting], storage: Storage) -> Iterator[Fix]:
+def _disk_queue(scope: EditScope, inputs: list[Setting], storage: Storage) -> Iterator[Fix]:
     root = scope.config.root
     queue = _queue(scope)
     size = queue["disk"]["max_size"]
@@ -119,7 +119,7 @@ def _disk_queue(scope: Scope, inputs: list[Setting], storage: Storage) -> Iterat
     yield storage.add_to(fix) if move_edits else fix
 
 
-def _move_queue(scope: Scope, queue: Setting, storage: Storage) -> list[Edit]:
+def _move_queue(scope: EditScope, queue: Setting, storage: Storage) -> list[Edit]:
     """Return the edit that moves the queue into the storage, unless its folder is as durable."""
     root = scope.config.root
     path = queue["disk"]["path"]
@@ -134,7 +134,7 @@ def _move_queue(scope: Scope, queue: Setting, storage: Storage) -> list[Edit]:
     return [*root["path"]["data"].set(storage.folder)]
 
 
-def _state_as_root(scope: Scope, inputs: list[Setting]) -> Iterator[Fix]:
+def _state_as_root(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
     """Yield the queue that Filebeat could have as root, in place of one in an emptyDir."""
     cause = "The queue ends with the pod, so an update loses the waiting lines whose file is gone."
     for fix in _disk_queue(scope, inputs, storage_as_root(scope)):
@@ -152,7 +152,7 @@ def _keep_files_open(inputs: list[Setting]) -> list[ConfigEdit]:
     return edits
 
 
-def _frequent_scan(scope: Scope, inputs: list[Setting]) -> Iterator[Fix]:
+def _frequent_scan(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
     """Yield the fix for the scan, which includes a shorter fingerprint if the user allows that."""
     has_fingerprints = scope.has_version(FINGERPRINTS)
     interval_edits = []

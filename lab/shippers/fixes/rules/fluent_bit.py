@@ -18,7 +18,7 @@ from lab.shippers.fixes.rules.fluent_bit_buffers import (
 )
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, entries_of
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, UPDATES_AFTER_FILE_IS_GONE
-from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import choose_storage
 from lab.shippers.fixes.versions import MULTILINE_PARSER
 
@@ -28,7 +28,7 @@ _LIBRDKAFKA_DEFAULT_BYTES = 1_000_000
 """This is the default of both the largest message and the largest batch."""
 
 
-def find_fixes(scope: Scope) -> Iterator[Fix]:
+def find_fixes(scope: EditScope) -> Iterator[Fix]:
     """Yield the fixes that this config lacks."""
     route = find_route(scope)
     storage = choose_storage(scope, image_is_root=True, buffers_bytes=route.disk_bytes_max())

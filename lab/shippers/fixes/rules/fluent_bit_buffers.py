@@ -33,7 +33,7 @@ from lab.shippers.fixes.rules.fluent_bit_retries import (
     shorten_pauses,
 )
 from lab.shippers.fixes.rules.scenario_groups import FULL_BUFFER, OUTAGES, REJECTIONS, RESTARTS
-from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import (
     DISK_BUFFER_BYTES,
     DISK_BUFFER_BYTES_MIN,
@@ -83,7 +83,7 @@ class FluentBitRoute:
         remote_outputs: all outputs that get the lines and send them to a server.
     """
 
-    scope: Scope
+    scope: EditScope
     whole: Pipeline
     tested: Pipeline
     remote_outputs: list[Setting]
@@ -118,7 +118,7 @@ class _RetryPlan:
     pause_edits: list[ConfigEdit]
 
 
-def find_route(scope: Scope) -> FluentBitRoute:
+def find_route(scope: EditScope) -> FluentBitRoute:
     """Follow the test's lines through a config."""
     whole = read_pipeline(scope.config)
     reached = tested_pipeline(scope, whole)

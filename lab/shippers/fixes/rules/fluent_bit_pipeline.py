@@ -16,7 +16,7 @@ from lab.logs.inputs.globs import matches
 from lab.logs.inputs.logs import writer_files
 from lab.logs.topics import patterns_overlap
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.rules.scope import Scope, log_paths
+from lab.shippers.fixes.rules.scope import EditScope, log_paths
 
 _LITERAL_START = re.compile(r"\^?((?:(?:[\w-]|\\\.)(?![*?{]))*)")
 """This finds the characters with which every match of a regular expression starts."""
@@ -59,7 +59,7 @@ def entries_of(setting: Setting) -> list[str]:
     return [entry.strip() for entry in entries if entry.strip()]
 
 
-def tested_pipeline(scope: Scope, whole: Pipeline) -> Pipeline:
+def tested_pipeline(scope: EditScope, whole: Pipeline) -> Pipeline:
     """Return the inputs that get the test's lines, and the sections that those can reach."""
     tails = [source for source in whole.inputs if plugin_of(source) == "tail"]
     inputs = scope.tested_inputs(tails, _paths_of)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, plugin_of
-from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.scope import EditScope
 
 PAUSE_S_MAX = 60
 """Chosen: retries start within a minute of a server's return, and do not flood one that is down."""
@@ -83,14 +83,14 @@ def has_ids(output: Setting) -> bool:
     return output["generate_id"].flag() or output["id_key"].exists
 
 
-def makes_duplicates(scope: Scope, output: Setting) -> bool:
+def makes_duplicates(scope: EditScope, output: Setting) -> bool:
     """Return whether an output indexes a whole chunk again whenever the server rejects one line."""
     plugin = plugin_of(output)
     is_old_es = plugin == "es" and not scope.has_version(ES_KEEPS_TAKEN_ITEMS)
     return (plugin == "opensearch" or is_old_es) and not has_ids(output)
 
 
-def shorten_pauses(scope: Scope, whole: Pipeline, edited: list[Setting]) -> list[ConfigEdit]:
+def shorten_pauses(scope: EditScope, whole: Pipeline, edited: list[Setting]) -> list[ConfigEdit]:
     """Return the edit that caps the pauses, unless it would harm an output that is not edited."""
     schedule = schedule_of(whole.service)
     if schedule.cap_s <= PAUSE_S_MAX:

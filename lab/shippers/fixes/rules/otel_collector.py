@@ -34,7 +34,7 @@ from lab.shippers.fixes.rules.otel_collector_state import (
     state_as_root,
 )
 from lab.shippers.fixes.rules.scenario_groups import RESTARTS
-from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import choose_storage
 from lab.shippers.fixes.versions import CONTAINER_OPERATOR, newest
 
@@ -60,7 +60,7 @@ class _BatchStep:
         return ConfigEdit(processors.file, "drop", processors.path, self.name)
 
 
-def find_fixes(scope: Scope) -> Iterator[Fix]:
+def find_fixes(scope: EditScope) -> Iterator[Fix]:
     """Yield the fixes that this config lacks.
 
     The order matters: a later fix overrides an earlier one's size of a queue or unit of a batch.

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 from lab.logs.formats.settings import LogPath
 from lab.logs.formats.tree import Setting
-from lab.shippers.fixes.rules.scope import Scope, log_paths
+from lab.shippers.fixes.rules.scope import EditScope, log_paths
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -23,7 +23,7 @@ class CollectorRoute:
         exporters: the exporters that get the lines, by name.
     """
 
-    scope: Scope
+    scope: EditScope
     root: Setting
     receivers: list[Setting]
     pipelines: list[Setting]
@@ -45,7 +45,7 @@ def storage_folder(extension: Setting) -> str:
     return extension["directory"].state_path() or "/var/lib/otelcol/file_storage"
 
 
-def find_route(scope: Scope) -> CollectorRoute:
+def find_route(scope: EditScope) -> CollectorRoute:
     """Follow the test's lines through a config."""
     root = scope.config.root
     used_names = dict.fromkeys(_component_names(_log_pipelines(root), "receivers"))

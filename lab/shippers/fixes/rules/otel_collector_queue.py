@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from lab.core.formatting import join_with_and
 from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, signals_of, type_of
-from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN
 
 MEMORY_QUEUE_BYTES = 64_000_000
@@ -56,7 +56,7 @@ class Queue:
         may_block: false if another exporter gets the same lines, and must go on.
     """
 
-    scope: Scope
+    scope: EditScope
     name: str
     exporter: Setting
     may_block: bool

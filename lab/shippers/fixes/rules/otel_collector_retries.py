@@ -16,7 +16,7 @@ from lab.shippers.fixes.rules.otel_collector_queue import (
     has_several_servers,
 )
 from lab.shippers.fixes.rules.scenario_groups import OUTAGES, REJECTIONS
-from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.versions import newest
 
 _RETRIES_FIX = "endless-retries"
@@ -70,7 +70,7 @@ def _exporter_retry_edits(queue: Queue) -> list[ConfigEdit]:
 
 
 def _common_retry_edits(
-    scope: Scope, component: Setting, *, is_on_by_default: bool
+    scope: EditScope, component: Setting, *, is_on_by_default: bool
 ) -> list[ConfigEdit]:
     retry = component["retry_on_failure"]
     edits = []
@@ -87,7 +87,7 @@ def _common_retry_edits(
     return edits
 
 
-def _elasticsearch_retry_edits(scope: Scope, exporter: Setting) -> list[ConfigEdit]:
+def _elasticsearch_retry_edits(scope: EditScope, exporter: Setting) -> list[ConfigEdit]:
     retry = exporter["retry"]
     is_on = retry["enabled"].flag(default=True)
     if scope.must_keep(retry["enabled"], is_default=is_on) or scope.must_keep(

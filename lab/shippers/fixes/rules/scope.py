@@ -28,7 +28,7 @@ _EXAMPLE_POD_LOGS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Scope:
+class EditScope:
     """Holds a config and the user's terms for its fixes.
 
     Args:

@@ -25,7 +25,7 @@ from lab.shippers.fixes.edits import (
     PodEdit,
     SetSecurityContext,
 )
-from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.scope import EditScope
 
 DISK_BUFFER_BYTES = 1_000_000_000
 """Chosen: this lasts 2.5 hours at 100 KB a second, and is a small part of a node's disk."""
@@ -84,7 +84,7 @@ def _is_in_writable_volume(container: Container, path: str, kind: str) -> bool:
 
 
 def choose_storage(
-    scope: Scope, *, image_is_root: bool, buffers_bytes: float = DISK_BUFFER_BYTES
+    scope: EditScope, *, image_is_root: bool, buffers_bytes: float = DISK_BUFFER_BYTES
 ) -> Storage:
     """Return the best folder for new state. An emptyDir gets room for `buffers_bytes`."""
     config = scope.config
@@ -122,7 +122,7 @@ def choose_storage(
     return replace(storage, edits=(*storage.edits, *root_edits), choices=("root",))
 
 
-def storage_as_root(scope: Scope) -> Storage:
+def storage_as_root(scope: EditScope) -> Storage:
     """Return the folder that the shipper could have as root, which may still be an emptyDir."""
     image_is_root = scope.config.program == "fluent-bit"
     return choose_storage(replace(scope, allowed=["root"]), image_is_root=image_is_root)
@@ -134,7 +134,7 @@ def _security_context(container: Container) -> Object:
     return {**of_pod, **of_container}
 
 
-def _why_not_on_node(scope: Scope) -> str:
+def _why_not_on_node(scope: EditScope) -> str:
     """Return the words after "because" if new state must not be on the node, or an empty text."""
     update = section(scope.config.container.workload, "spec", "updateStrategy", "rollingUpdate")
     surge = update.get("maxSurge") or 0

@@ -17,10 +17,10 @@ from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edit_lines import edit_lines
 from lab.shippers.fixes.edits import Choice, Fix, edits_of
 from lab.shippers.fixes.rules import filebeat, fluent_bit, otel_collector
-from lab.shippers.fixes.rules.scope import Scope
+from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.versions import describe_version, version_needed
 
-RULES: Mapping[str, Callable[[Scope], Iterable[Fix]]] = {
+RULES: Mapping[str, Callable[[EditScope], Iterable[Fix]]] = {
     "fluent-bit": fluent_bit.find_fixes,
     "otel-collector": otel_collector.find_fixes,
     "filebeat": filebeat.find_fixes,
@@ -35,7 +35,7 @@ def find_fixes(
     empty_dir: bool = False,
     user_lines: Sequence[str] | None = None,
 ) -> list[Fix]:
-    """Return the fixes that a deployment lacks. `Scope` describes the arguments.
+    """Return the fixes that a deployment lacks. `EditScope` describes the arguments.
 
     Any subset of the allowed fixes gives a valid config, but they must be applied in this order,
     because a later fix may raise an earlier one's limit. The list also has the fixes that need a
@@ -43,7 +43,7 @@ def find_fixes(
     """
     if config.program not in RULES:
         return []
-    scope = Scope(config, allowed, writers.namespace, empty_dir, user_lines)
+    scope = EditScope(config, allowed, writers.namespace, empty_dir, user_lines)
     fixes = list(_fixes_with_marked_limits(scope))
 
     rules = RULES[config.program]
@@ -60,7 +60,7 @@ def find_fixes(
     return results
 
 
-def _fixes_with_marked_limits(scope: Scope) -> Iterator[Fix]:
+def _fixes_with_marked_limits(scope: EditScope) -> Iterator[Fix]:
     """Yield the fixes, and give the choice `change-limits` to those that change a user's limit.
 
     If that choice is not allowed, such edits form a fix of their own, such as "disk-buffer-limits".
@@ -88,7 +88,7 @@ def _fixes_with_marked_limits(scope: Scope) -> Iterator[Fix]:
             yield marked
 
 
-def _fit_to_version(scope: Scope, fix: Fix) -> Fix:
+def _fit_to_version(scope: EditScope, fix: Fix) -> Fix:
     """Return the fix with the version that it needs, and without edits if the image is older."""
     if not fix.edits and not fix.version_min:
         return fix

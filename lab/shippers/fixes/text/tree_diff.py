@@ -14,7 +14,7 @@ from lab.shippers.fixes.text.trees import are_equal
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class TreeStep:
     """Changes one entry of a mapping or a list. `insert` moves a list's later items back."""
 
     action: Literal["set", "insert", "remove"]
@@ -30,29 +30,29 @@ class ChangedRange:
     new: slice
 
 
-def steps_between(old: Any, new: Any, path: KeyPath = ()) -> Iterator[Step]:
+def steps_between(old: Any, new: Any, path: KeyPath = ()) -> Iterator[TreeStep]:
     """Yield the steps that turn one tree into another, and leave their common parts alone."""
     if isinstance(old, dict) and isinstance(new, dict) and old:
         yield from _mapping_steps(old, new, path)
     elif isinstance(old, list) and isinstance(new, list) and old:
         yield from _list_steps(old, new, path)
     elif not are_equal(old, new):
-        yield Step("set", path, new)
+        yield TreeStep("set", path, new)
 
 
-def _mapping_steps(old: dict[str, Any], new: dict[str, Any], path: KeyPath) -> Iterator[Step]:
+def _mapping_steps(old: dict[str, Any], new: dict[str, Any], path: KeyPath) -> Iterator[TreeStep]:
     for key, value in new.items():
         if key in old:
             yield from steps_between(old[key], value, (*path, key))
         else:
-            yield Step("set", (*path, key), value)
+            yield TreeStep("set", (*path, key), value)
 
     for key in old:
         if key not in new:
-            yield Step("remove", (*path, key))
+            yield TreeStep("remove", (*path, key))
 
 
-def _list_steps(old: list[Any], new: list[Any], path: KeyPath) -> Iterator[Step]:
+def _list_steps(old: list[Any], new: list[Any], path: KeyPath) -> Iterator[TreeStep]:
     if len(old) == len(new):
         changes = [ChangedRange(old=slice(0, len(old)), new=slice(0, len(new)))]
     else:
@@ -65,10 +65,10 @@ def _list_steps(old: list[Any], new: list[Any], path: KeyPath) -> Iterator[Step]
             if index < change.old.stop:
                 yield from steps_between(old[index], item, (*path, index))
             else:
-                yield Step("insert", (*path, index), item)
+                yield TreeStep("insert", (*path, index), item)
 
         for index in reversed(range(change.old.start + len(new_items), change.old.stop)):
-            yield Step("remove", (*path, index))
+            yield TreeStep("remove", (*path, index))
 
 
 def changed_ranges(old: list[str], new: list[str]) -> list[ChangedRange]:

@@ -25,7 +25,7 @@ _COLON = re.compile(r"[ \t]*:")
 
 
 @dataclass(slots=True, repr=False)
-class Node:
+class YamlNode:
     """Holds a value and its place in the text.
 
     Args:
@@ -45,8 +45,8 @@ class Node:
     style: str = ""
     text: str = ""
     anchor: str = ""
-    entries: list["Entry"] = field(default_factory=list)
-    target: "Node | None" = None
+    entries: list["YamlEntry"] = field(default_factory=list)
+    target: "YamlNode | None" = None
 
     @property
     def is_omitted(self) -> bool:
@@ -68,7 +68,7 @@ class Node:
         indexes = {entry.key.text: index for index, entry in enumerate(self.entries) if entry.key}
         return indexes.get(key)
 
-    def inherited(self, key: str | int) -> "Node | None":
+    def inherited(self, key: str | int) -> "YamlNode | None":
         """Return the value that a mapping gets for this key through its merge key, `<<`."""
         merge_index = self.index_of("<<")
         if merge_index is None:
@@ -85,7 +85,7 @@ class Node:
                 return value
         return None
 
-    def walk(self) -> Iterator["Node"]:
+    def walk(self) -> Iterator["YamlNode"]:
         """Yield this node and all values below it, in the order of the text."""
         yield self
         for entry in self.entries:
@@ -93,7 +93,7 @@ class Node:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Entry:
+class YamlEntry:
     """Holds a key of a mapping with its value, or an item of a list.
 
     Args:
@@ -105,8 +105,8 @@ class Entry:
 
     start: int
     indicator_end: int
-    key: Node | None
-    value: Node
+    key: YamlNode | None
+    value: YamlNode
 
 
 def line_start(text: str, position: int) -> int:
@@ -141,12 +141,12 @@ def skip_properties(text: str, position: int) -> int:
     return skip(_PROPERTIES, text, position)
 
 
-def content_start(text: str, node: Node) -> int:
+def content_start(text: str, node: YamlNode) -> int:
     """Return the position at which a value starts, not counting its anchor and its tag."""
     return next_token(text, skip_properties(text, node.start))
 
 
-def read_roots(text: str) -> list[Node]:
+def read_roots(text: str) -> list[YamlNode]:
     """Return the root of each document of a text with Unix line ends.
 
     Raises:
@@ -167,18 +167,18 @@ class _DocumentReader:
 
     text: str
     events: Iterator[Any]
-    anchors: dict[str, Node] = field(default_factory=dict)
+    anchors: dict[str, YamlNode] = field(default_factory=dict)
 
-    def read_node(self, event: Any) -> Node:
+    def read_node(self, event: Any) -> YamlNode:
         """Read the value that starts with this event."""
         start = event.start_mark.index
         end = event.end_mark.index
         anchor = event.anchor or ""
         if isinstance(event, yaml.AliasEvent):
-            return Node("alias", start, end, anchor=anchor, target=self.anchors.get(anchor))
+            return YamlNode("alias", start, end, anchor=anchor, target=self.anchors.get(anchor))
 
         if isinstance(event, yaml.ScalarEvent):
-            scalar = Node("scalar", start, end, event.style or "", event.value, anchor)
+            scalar = YamlNode("scalar", start, end, event.style or "", event.value, anchor)
             self.anchors[anchor] = scalar
             if scalar.is_block_scalar:
                 scalar.end = _block_scalar_end(self.text, scalar)
@@ -186,7 +186,7 @@ class _DocumentReader:
 
         is_mapping = isinstance(event, yaml.MappingStartEvent)
         style = "flow" if event.flow_style else ""
-        collection = Node("mapping" if is_mapping else "list", start, end, style, anchor=anchor)
+        collection = YamlNode("mapping" if is_mapping else "list", start, end, style, anchor=anchor)
         self.anchors[anchor] = collection
 
         while not isinstance(event := next(self.events), yaml.CollectionEndEvent):
@@ -196,25 +196,25 @@ class _DocumentReader:
         collection.end = event.end_mark.index if style else collection.entries[-1].value.end
         return collection
 
-    def _read_pair(self, key: Node) -> Entry:
+    def _read_pair(self, key: YamlNode) -> YamlEntry:
         colon_end = skip(_COLON, self.text, key.end)
         value = self.read_node(next(self.events))
         if value.is_omitted:  # In a flow mapping, the parser puts such a value at the next token.
             value.start = value.end = colon_end
-        return Entry(key.start, colon_end, key, value)
+        return YamlEntry(key.start, colon_end, key, value)
 
-    def _list_entry(self, parent: Node, item: Node) -> Entry:
+    def _list_entry(self, parent: YamlNode, item: YamlNode) -> YamlEntry:
         if parent.style == "flow":
-            return Entry(item.start, item.start, None, item)
+            return YamlEntry(item.start, item.start, None, item)
 
         if parent.entries:
             dash = next_token(self.text, parent.entries[-1].value.end)
         else:
             dash = content_start(self.text, parent)
-        return Entry(dash, dash + 1, None, item)
+        return YamlEntry(dash, dash + 1, None, item)
 
 
-def _block_scalar_end(text: str, scalar: Node) -> int:
+def _block_scalar_end(text: str, scalar: YamlNode) -> int:
     """Return the end of a block's last line. The parser's end includes the empty lines after it."""
     start = content_start(text, scalar)
     visible_length = len(text[start : scalar.end].rstrip(" \n"))

@@ -10,8 +10,8 @@ from typing import Any
 from lab.shippers.fixes.text.tree_diff import changed_ranges
 from lab.shippers.fixes.text.yaml_nodes import (
     BLOCK_HEADER,
-    Entry,
-    Node,
+    YamlEntry,
+    YamlNode,
     column_of,
     content_start,
     line_end,
@@ -39,7 +39,7 @@ _END_OF_FLOW_LINE = re.compile(r"[ \t]*(?P<comma>,?)[ \t]*(?:#.*)?(?=\n)")
 """This matches after an entry in brackets if only a comma and a comment follow on its line."""
 
 
-def replace_value(text: str, parent: Node, entry: Entry, value: Any, style: Style) -> str:
+def replace_value(text: str, parent: YamlNode, entry: YamlEntry, value: Any, style: Style) -> str:
     """Return the text with another value in an entry. The entry's anchor and comment stay."""
     old = entry.value
     if parent.style == "flow":
@@ -69,12 +69,12 @@ def replace_value(text: str, parent: Node, entry: Entry, value: Any, style: Styl
     return text[: entry.indicator_end] + "\n".join([first_line, *further_lines]) + text[end:]
 
 
-def _anchor_prefix(node: Node) -> str:
+def _anchor_prefix(node: YamlNode) -> str:
     """Return "&name " if a node defines an anchor, and else an empty string."""
     return f"&{node.anchor} " if node.anchor and node.kind != "alias" else ""
 
 
-def _replace_in_flow(text: str, entry: Entry, value: Any, style: Style) -> str:
+def _replace_in_flow(text: str, entry: YamlEntry, value: Any, style: Style) -> str:
     old = entry.value
     new_text = _anchor_prefix(old) + style.inline(value, in_flow=True, old_style=old.style)
     if not old.is_omitted:
@@ -86,7 +86,7 @@ def _replace_in_flow(text: str, entry: Entry, value: Any, style: Style) -> str:
     return text[: old.start] + separator + new_text + text[end:]
 
 
-def _comment_of(text: str, entry: Entry) -> str:
+def _comment_of(text: str, entry: YamlEntry) -> str:
     """Return the comments that follow an entry's colon, and its block header or inline value."""
     positions = [skip_properties(text, entry.indicator_end)]
     if entry.value.is_block_scalar:
@@ -96,7 +96,7 @@ def _comment_of(text: str, entry: Entry) -> str:
     return "".join(text[start : skip(_COMMENT, text, start)] for start in dict.fromkeys(positions))
 
 
-def _rewrite_literal_block(text: str, block: Node, column: int, value: str) -> str:
+def _rewrite_literal_block(text: str, block: YamlNode, column: int, value: str) -> str:
     """Put another value into a `|` block. The header changes only if the value needs that."""
     header_start = content_start(text, block)
     header_end = skip(BLOCK_HEADER, text, header_start)
@@ -123,7 +123,7 @@ def _rewrite_literal_block(text: str, block: Node, column: int, value: str) -> s
     return text[:header_start] + new_block + text[block.end :]
 
 
-def insert_entry(text: str, parent: Node, place: str | int, value: Any, style: Style) -> str:
+def insert_entry(text: str, parent: YamlNode, place: str | int, value: Any, style: Style) -> str:
     """Add a key at the end of a mapping, or an item at an index of a list. Neither is empty."""
     key = place if isinstance(place, str) else None
     index = len(parent.entries) if isinstance(place, str) else place
@@ -144,7 +144,7 @@ def insert_entry(text: str, parent: Node, place: str | int, value: Any, style: S
     return f"{text[:end]}\n{new_entry}{text[end:]}"
 
 
-def _insert_in_flow(text: str, parent: Node, index: int, new_entry: str) -> str:
+def _insert_in_flow(text: str, parent: YamlNode, index: int, new_entry: str) -> str:
     """Add an entry between brackets. It gets a line of its own if its neighbour has one."""
     neighbour = parent.entries[max(index - 1, 0)]
     start = neighbour.start
@@ -170,7 +170,7 @@ def _insert_in_flow(text: str, parent: Node, index: int, new_entry: str) -> str:
     return f"{text[:end]}, {new_entry}{text[end:]}"
 
 
-def remove_entry(text: str, parent: Node, index: int, parent_indicator_end: int | None) -> str:
+def remove_entry(text: str, parent: YamlNode, index: int, parent_indicator_end: int | None) -> str:
     """Return the text without an entry.
 
     `parent_indicator_end` is the position after the colon or the dash that introduces `parent`. It
@@ -202,7 +202,7 @@ def remove_entry(text: str, parent: Node, index: int, parent_indicator_end: int 
     return text[: entry.start] + text[next_start:]
 
 
-def _remove_in_flow(text: str, parent: Node, index: int) -> str:
+def _remove_in_flow(text: str, parent: YamlNode, index: int) -> str:
     """Remove an entry between brackets with its comma, and with its line if it has its own."""
     entry = parent.entries[index]
     start = entry.start

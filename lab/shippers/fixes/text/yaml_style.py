@@ -12,7 +12,7 @@ from typing import Any, Self
 
 import yaml
 
-from lab.shippers.fixes.text.yaml_nodes import Entry, Node, column_of
+from lab.shippers.fixes.text.yaml_nodes import YamlEntry, YamlNode, column_of
 
 _SAFE_WITHOUT_QUOTES = re.compile(
     r"(?:--)?[A-Za-z_/](?:[\w./@=+*-]|[: ](?=[\w/]))*(?<! )", re.ASCII
@@ -27,7 +27,7 @@ class Verbatim(str):
     __slots__ = ()
 
 
-def verbatim_copy(node: Node) -> Any:
+def verbatim_copy(node: YamlNode) -> Any:
     """Return a node's value for writing. Unquoted scalars keep their spelling, such as `0644`."""
     if node.kind == "mapping":
         pairs = [(entry.key, entry.value) for entry in node.entries if entry.key]
@@ -100,9 +100,9 @@ class Style:
     uses_blocks: bool = True
 
     @classmethod
-    def detect(cls, text: str, root: Node, *, uses_blocks: bool) -> Self:
+    def detect(cls, text: str, root: YamlNode, *, uses_blocks: bool) -> Self:
         """Return the style that most of a document has."""
-        entries: list[Entry] = []
+        entries: list[YamlEntry] = []
         for node in root.walk():
             if node.is_block_collection:
                 entries += node.entries
@@ -201,7 +201,7 @@ class Style:
         return [space + self.inline(value)]
 
 
-def _follows_its_dash(text: str, entry: Entry) -> bool:
+def _follows_its_dash(text: str, entry: YamlEntry) -> bool:
     """Return whether an item of a list starts on the line of its dash."""
     gap = text[entry.indicator_end : entry.value.start]
     return not entry.value.is_omitted and not gap.strip(" ")

@@ -16,11 +16,11 @@ from lab.core.errors import Refused
 from lab.logs.formats.text import TextFile, yaml_documents
 from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.text.line_ends import restore_line_ends, to_unix
-from lab.shippers.fixes.text.tree_diff import Step, steps_between
+from lab.shippers.fixes.text.tree_diff import TreeStep, steps_between
 from lab.shippers.fixes.text.trees import Action, are_equal, cannot_change, edit_tree
 from lab.shippers.fixes.text.yaml_nodes import (
     BLOCK_HEADER,
-    Node,
+    YamlNode,
     content_start,
     line_end,
     read_roots,
@@ -78,7 +78,7 @@ def _parse_documents(text: str) -> list[Any]:
     return yaml_documents(TextFile("", "the YAML text", text))
 
 
-def _read_root(text: str, document: int) -> Node | None:
+def _read_root(text: str, document: int) -> YamlNode | None:
     """Return the root of a document, or the last empty root if all documents are empty."""
     roots = read_roots(text)
     filled_roots = [root for root in roots if not _is_null(root)]
@@ -87,11 +87,11 @@ def _read_root(text: str, document: int) -> Node | None:
     return roots[-1] if roots else None
 
 
-def _is_null(node: Node) -> bool:
+def _is_null(node: YamlNode) -> bool:
     return node.kind == "scalar" and not node.style and node.text in _NULL_SPELLINGS
 
 
-def _candidate_texts(text: str, steps: list[Step], document: int) -> Iterator[str]:
+def _candidate_texts(text: str, steps: list[TreeStep], document: int) -> Iterator[str]:
     """Yield the texts that may be the result of the steps, beginning with the neatest.
 
     A literal block's value depends on what follows the block. It can therefore need a final line
@@ -130,7 +130,7 @@ def _with_last_block_stripped(text: str) -> str:
     return text[:start] + without_chomping(text[start:end]) + "-" + text[end:]
 
 
-def _apply_step(text: str, step: Step, document: int, *, uses_blocks: bool) -> str:
+def _apply_step(text: str, step: TreeStep, document: int, *, uses_blocks: bool) -> str:
     """Return the text after one step, with a final line break.
 
     A step that does not fit changes nothing, so that the check in `edit_yaml` fails.
@@ -169,7 +169,7 @@ def _with_final_break(text: str) -> str:
 
 
 def _splice_entry(
-    text: str, parent: Node, parent_indicator_end: int | None, step: Step, style: Style
+    text: str, parent: YamlNode, parent_indicator_end: int | None, step: TreeStep, style: Style
 ) -> str:
     key = step.path[-1]
     index = parent.index_of(key)
@@ -182,7 +182,7 @@ def _splice_entry(
     return text
 
 
-def _replace_root(text: str, root: Node | None, value: Any, style: Style) -> str:
+def _replace_root(text: str, root: YamlNode | None, value: Any, style: Style) -> str:
     if has_entries(value):
         new_root = "\n".join(style.block_collection(value, column=0))
     else:
@@ -197,7 +197,7 @@ def _replace_root(text: str, root: Node | None, value: Any, style: Style) -> str
     return _with_final_break(head) + new_root + text[end:]
 
 
-def _explain_failure(text: str, path: KeyPath, steps: list[Step], document: int) -> Refused:
+def _explain_failure(text: str, path: KeyPath, steps: list[TreeStep], document: int) -> Refused:
     """Return the error for an edit at `path` whose steps gave no right text."""
     root = _read_root(text, document)
     if root:
@@ -210,7 +210,9 @@ def _explain_failure(text: str, path: KeyPath, steps: list[Step], document: int)
     return cannot_change(path, cause)
 
 
-def _find_obstacle(root: Node, step: Step, shared_ids: set[int], path: KeyPath) -> Refused | None:
+def _find_obstacle(
+    root: YamlNode, step: TreeStep, shared_ids: set[int], path: KeyPath
+) -> Refused | None:
     """Follow a step's path, and look for a merge key, a repeated key or a shared value."""
     touched = [root]
     for depth, key in enumerate(step.path, start=1):
