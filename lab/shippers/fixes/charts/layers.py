@@ -1,33 +1,39 @@
-"""Writes a change of a chart's values into the right one of the user's values files."""
+"""Writes a change of a chart's values into the right one of the user's files.
+
+A release gets its values in *layers*, such as values files or the `values` of a HelmRelease. A
+later layer overrides an earlier one, and Helm's --set overrides them all. A change therefore goes
+into the last layer that defines the value. Helm merges mappings but replaces lists, so a change
+within a list that the layer lacks must copy the whole list.
+"""
 
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, Self
 
 from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
 from lab.shippers.fixes.charts.chart_values import ChartValues
-from lab.shippers.fixes.charts.overrides import Override
-from lab.shippers.fixes.charts.text_hooks import TextHook
-from lab.shippers.fixes.charts.tree_search import dotted, has_path
-from lab.shippers.fixes.text.trees import Action, edit_tree, value_at
+from lab.shippers.fixes.charts.hooks import Hook
+from lab.shippers.fixes.charts.tree_search import has_path
+from lab.shippers.fixes.text.trees import Action, dotted, edit_tree, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
 
 
 @dataclass(frozen=True, slots=True)
 class Layer:
-    """Locates one set of values. Later layers override earlier ones.
+    """Locates one set of values.
 
     Args:
-        label: its name in messages.
-        file: the file that has it, or None if the lab cannot change it.
-        document: the number of its YAML document in the file.
-        path: its place in the document.
+        label: the layer's name in messages.
+        file: the file that has the values, or None if the lab cannot change them.
+        document: the number of their YAML document in the file.
+        path: their place in that document.
         is_text: whether the place has the values as a text, and not as a mapping.
         content: the values, if there is no file.
-        is_secret: whether its content must not be copied into another layer.
+        is_secret: whether the values must not be copied into another layer.
     """
 
     label: str
@@ -43,7 +49,8 @@ class Layer:
 class ValueChange:
     """Changes the values that a chart's templates see, with an action of `ConfigEdit`.
 
-    `repeats_template` says that it names a part of the config that only a template creates, and that other values may turn off.
+    `repeats_template` says that the path names a part of the config that only a template creates,
+    and that other values may turn off.
     """
 
     action: Action
@@ -54,108 +61,144 @@ class ValueChange:
 
 @dataclass(frozen=True, slots=True)
 class FileChange:
-    """Replaces the text of a file."""
+    """Replaces the text of a file, such as a template of the user's own chart."""
 
     file: Path
     text: str = field(repr=False)
 
 
-Way = Sequence[ValueChange | FileChange]
-"""This is one way in which a chart may express an edit. Only a rendering shows whether it does."""
+Proposal = Sequence[ValueChange | FileChange]
+"""These changes together may express one edit. Only a rendering shows whether they do."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Values:
-    """Holds the values of a release while they are edited.
+class ReleaseValues:
+    """Holds a release's values during the search. `apply` returns a new state, and writes no file.
 
     Args:
         chart: the chart before any change.
-        layers: the user's values.
-        settings: Helm's options for single values, each with its `KEY=VALUE`.
-        files: the user's other files that may have the config or the pod, such as the templates of their own chart.
+        layers: the user's values, from the weakest to the strongest.
+        set_options: Helm's options for single values, such as `("--set", "a.b=1")`.
+        files: the user's other files that may have the config or the pod, such as templates.
         effective: the values that the templates see after the changes so far.
         changes: the changes so far.
-        overrides: returns the values that the chart merges into the config. It may render the chart.
-        text_hooks: returns the text values that it prints into the config. It may render it too.
-        only_overrides: whether the config may be edited only through those.
+        map_hooks: returns the chart's map hooks. It is a function because it renders the chart.
+        text_hooks: does the same for the text hooks.
+        only_map_hooks: whether the config may be edited only through map hooks.
         repeating_files: the files that have got a change with `repeats_template`.
     """
 
     chart: ChartValues
     layers: Sequence[Layer]
-    settings: Sequence[tuple[str, str]]
+    set_options: Sequence[tuple[str, str]]
     files: Sequence[Path]
     effective: dict[str, Any]
     changes: Changes = field(default_factory=dict)
-    overrides: Callable[[], Sequence[Override]] = list
-    text_hooks: Callable[[], Sequence[TextHook]] = list
-    only_overrides: bool = False
+    map_hooks: Callable[[], Sequence[Hook]] = list
+    text_hooks: Callable[[], Sequence[Hook]] = list
+    only_map_hooks: bool = False
     repeating_files: frozenset[Path] = frozenset()
 
     def text_of(self, file: Path) -> str:
         """Return the text of a file after the changes so far."""
-        return self.changes[file] if file in self.changes else read_exact(file) if file.exists() else ""
+        if file in self.changes:
+            return self.changes[file]
+        return read_exact(file) if file.exists() else ""
 
-    def written(self, path: KeyPath) -> Any:
-        """Return a value as the user wrote it, or else the chart's default. Flux's variables are not filled in."""
-        found = (value_at(self._content(layer), path) for layer in reversed(self.layers))
-        return next((value for value in found if value is not None), value_at(self.effective, path))
+    def as_written(self, path: KeyPath) -> Any:
+        """Return a value as the user wrote it, with any variables of Flux, or else the default."""
+        for layer in reversed(self.layers):
+            value = value_at(self._content(layer), path)
+            if value is not None:
+                return value
+        return value_at(self.effective, path)
 
-    def is_users(self, path: KeyPath) -> bool:
-        """Return whether the user's values have something at this path."""
+    def is_set_by_user(self, path: KeyPath) -> bool:
+        """Return whether one of the layers has a value at this path that is not empty."""
         return any(value_at(self._content(layer), path) for layer in self.layers)
 
-    def after(self, way: Way) -> Self:
-        """Return the values after some changes.
+    def apply(self, proposal: Proposal) -> Self:
+        """Return the values after a proposal's changes.
 
         Raises:
-            NotExpressible: an option or a layer that the lab cannot change has the last word on one of the values.
+            NotExpressible: a value comes from an option or a layer that the lab cannot change.
         """
         values = self
-        for change in way:
-            values = values._with_text(change.file, change.text) if isinstance(change, FileChange) else values._with_value(change)
+        for change in proposal:
+            if isinstance(change, FileChange):
+                values = values._with_text(change.file, change.text)
+            else:
+                values = values._with_value(change)
         return values
 
-    def without_file(self, file: Path) -> Self:
-        """Return the values with a file that the lab must not change."""
-        layers = [Layer(layer.label, content=self._content(layer)) if layer.file == file else layer for layer in self.layers]
+    def with_read_only(self, file: Path) -> Self:
+        """Return the same values, of which those in this file can no longer be changed."""
+        layers = [
+            Layer(layer.label, content=self._content(layer)) if layer.file == file else layer
+            for layer in self.layers
+        ]
         return replace(self, layers=layers)
 
     def _with_text(self, file: Path, text: str) -> Self:
         return replace(self, changes=self.changes | {file: text})
 
     def _with_value(self, change: ValueChange) -> Self:
-        action, path = change.action, change.path
-        whole = next((path[:index] for index, key in enumerate(path) if isinstance(key, int)), path)  # Helm does not merge lists.
-        for option, key in _set_keys(self.settings):
-            if key[: len(whole)] == whole[: len(key)]:
-                raise NotExpressible(f"{option} sets {dotted(key)}, which overrides every values file; move it into one")
-        defining = [layer for layer in self.layers if has_path(self._content(layer), whole)]
-        values = replace(self, effective=edit_tree(self.effective, action, path, change.value))
-        if action == "remove" and whole == path:
+        # Helm merges only as far as the first list, so that is the value that a layer defines.
+        outer_path = tuple(takewhile(lambda key: not isinstance(key, int), change.path))
+        inner_path = change.path[len(outer_path) :]
+        self._check_set_options(outer_path)
+        defining = [layer for layer in self.layers if has_path(self._content(layer), outer_path)]
+
+        effective = edit_tree(self.effective, change.action, change.path, change.value)
+        values = replace(self, effective=effective)
+
+        if change.action == "remove" and not inner_path:
             if not defining:
-                raise NotExpressible(f"the chart itself sets {dotted(path)}")
+                raise NotExpressible(f"the chart itself sets {dotted(change.path)}")
             for layer in defining:
                 values = values._write(layer, change)
             return values
-        layer = self._target(defining, whole)
+
+        layer = self._layer_to_change(defining, outer_path)
         if change.repeats_template and layer.file:
             values = replace(values, repeating_files=self.repeating_files | {layer.file})
-        if value_at(self._content(layer), whole) is not None or (action == "set" and whole == path):
-            return values._write(layer, change)
-        current, default = value_at(self.effective, whole), value_at(self.chart.defaults, whole)
-        copy = edit_tree(default if default == current else current, action, path[len(whole) :], change.value)
-        return values._write(layer, ValueChange("set", whole, copy))
 
-    def _target(self, defining: Sequence[Layer], path: KeyPath) -> Layer:
-        """Return the last layer that defines a value, or else the last one that is in use."""
-        if defining and (defining[-1].file or defining[-1].is_secret):
-            return defining[-1]
-        later = self.layers[self.layers.index(defining[-1]) :] if defining else self.layers
-        writable = [layer for layer in later if layer.file]
+        layer_has_value = value_at(self._content(layer), outer_path) is not None
+        if layer_has_value or (change.action == "set" and not inner_path):
+            return values._write(layer, change)
+
+        # The layer needs the whole list. The chart's default has the keys in their written order.
+        current = value_at(self.effective, outer_path)
+        default = value_at(self.chart.defaults, outer_path)
+        old_list = default if default == current else current
+        new_list = edit_tree(old_list, change.action, inner_path, change.value)
+        return values._write(layer, ValueChange("set", outer_path, new_list))
+
+    def _check_set_options(self, path: KeyPath) -> None:
+        """Refuse a path if an option sets the same value, or one above or below it."""
+        for option, entry in self.set_options:
+            for set_path in _paths_set_by(option, entry):
+                if set_path[: len(path)] == path[: len(set_path)]:
+                    raise NotExpressible(
+                        f"{option} sets {dotted(set_path)}, which overrides every values file; "
+                        "move it into one"
+                    )
+
+    def _layer_to_change(self, defining: Sequence[Layer], path: KeyPath) -> Layer:
+        """Return the last layer that defines a value, or else a later one that is in use."""
+        candidates = self.layers
+        if defining:
+            last = defining[-1]
+            # A secret layer has no file. `_write` then refuses, so that no secret is copied.
+            if last.file or last.is_secret:
+                return last
+            candidates = self.layers[self.layers.index(last) :]
+
+        writable = [layer for layer in candidates if layer.file]
         if not writable:
             raise NotExpressible(f"the lab found no file in which it can set {dotted(path)}")
-        return ([layer for layer in writable if self._content(layer)] or writable)[-1]
+        in_use = [layer for layer in writable if self._content(layer)]
+        return in_use[-1] if in_use else writable[-1]
 
     def _content(self, layer: Layer) -> Any:
         if layer.file is None:
@@ -165,19 +208,26 @@ class Values:
 
     def _write(self, layer: Layer, change: ValueChange) -> Self:
         if layer.file is None:
-            raise NotExpressible(f"{dotted(change.path)} comes from {layer.label}, which the lab cannot change")
+            name = dotted(change.path)
+            raise NotExpressible(f"{name} comes from {layer.label}, which the lab cannot change")
+
         text = self.text_of(layer.file)
-        action, path, value = change.action, (*layer.path, *change.path), change.value
         if layer.is_text:
-            inner = value_at(parse_yaml(text, layer.document), layer.path)
-            action, path, value = "set", layer.path, edit_yaml(inner, action, change.path, value)
-        return self._with_text(layer.file, edit_yaml(text, action, path, value, document=layer.document))
+            old_values = value_at(parse_yaml(text, layer.document), layer.path)
+            new_values = edit_yaml(old_values, change.action, change.path, change.value)
+            text = edit_yaml(text, "set", layer.path, new_values, document=layer.document)
+        else:
+            path = layer.path + change.path
+            text = edit_yaml(text, change.action, path, change.value, document=layer.document)
+        return self._with_text(layer.file, text)
 
 
-def _set_keys(settings: Sequence[tuple[str, str]]) -> Iterator[tuple[str, KeyPath]]:
-    """Yield the option and the path of each value that Helm's options set. A path ends at its first list."""
-    for option, entry in settings:
-        for assignment in [entry] if option == "--set-file" else re.split(r"(?<!\\),", entry):
-            name, equals, _ = assignment.partition("=")
-            if equals:
-                yield option, tuple(key.replace("\\.", ".") for key in re.split(r"(?<!\\)\.", name.partition("[")[0]))
+def _paths_set_by(option: str, entry: str) -> Iterator[KeyPath]:
+    """Yield each path up to its first list: `("a", "b")` and `("c",)` for `a.b=1,c[0].d=2`."""
+    # A backslash escapes a comma or a dot.
+    assignments = [entry] if option == "--set-file" else re.split(r"(?<!\\),", entry)
+    for assignment in assignments:
+        name, equals, _ = assignment.partition("=")
+        if equals:
+            keys = re.split(r"(?<!\\)\.", name.partition("[")[0])
+            yield tuple(key.replace("\\.", ".") for key in keys)

@@ -1,9 +1,13 @@
-"""Finds a chart's other values files, and checks that an edit of the chart's own files also works with them."""
+"""Checks that an edit of the user's own chart also works with values that were not tested.
 
-import contextlib
+A team often installs one chart with several values files, such as one for each environment. An
+edit of the chart's templates or defaults reaches all of them, although the lab has tested only one.
+"""
+
 import difflib
 import re
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 import yaml
@@ -14,105 +18,172 @@ from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.manifests import shown_path
 from lab.logs.inputs.overlay import real_path
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
+from lab.shippers.fixes.charts.template_text import BLOCK_KEYWORD, has_own_text, indent_of
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import PodEdit
 from lab.shippers.fixes.objects import pod_changes
 
-_KEY = re.compile(r"( *)([\w./-]+)(?::|\s|$)")
-_ONLY_ACTIONS = re.compile(r"\s*(?:\{\{(?:(?!\}\}).)*\}\}\s*)+")
-_BLOCK = re.compile(r"\{\{-?\s*(if|with|range|define|block|end)\b")
-_VALUES_FILES = ("*values*.y*ml", "values/*.y*ml", "ci/*.y*ml")
-_Render = Callable[[Changes, Path], ShipperConfig]
+RenderWithFile = Callable[[Changes, Path], ShipperConfig]
+"""This renders the chart with changes, and with one values file in place of the input's."""
+
+_KEY_OF_LINE = re.compile(r" *([\w./-]+)(?::|\s|$)")
+_VALUES_FILE_PATTERNS = ("*values*.y*ml", "values/*.y*ml", "ci/*.y*ml")
 
 
 def values_files_in(chart: Path | None) -> list[Path]:
     """Return the values files in the folder of the user's own chart, apart from its defaults."""
-    return sorted({file for pattern in _VALUES_FILES for file in chart.glob(pattern)} - {chart / "values.yaml"}) if chart else []
+    if not chart:
+        return []
+    files = {file for pattern in _VALUES_FILE_PATTERNS for file in chart.glob(pattern)}
+    return sorted(files - {chart / "values.yaml"})
+
+
+def given_values_names(source: ShipperInput) -> list[str]:
+    """Return what may name a values file: each entry of -f, and its parts between commas."""
+    return [name for entry in source.values for name in (entry, *entry.split(","))]
 
 
 def untested_values_files(source: ShipperInput, chart: Path | None) -> list[Path]:
-    """Return the values files that the input leaves out: those in the chart's folder, and those like its last one beside that."""
-    given = [real_path(paths.expand_user(name)) for entry in source.values for name in (entry, *entry.split(",")) if name]
-    found = values_files_in(chart)
-    for last in given[-1:]:
-        pattern = "*.y*ml" if last.parent.name == "values" else "values*.y*ml" if last.name.startswith("values") else ""
-        found += sorted(last.parent.glob(pattern)) if pattern else []
-    left_out = (*given, chart and chart / "values.yaml")
-    return [file for file in dict.fromkeys(found) if real_path(file) not in left_out and file.is_file()]
+    """Return the values files that the input leaves out: in the chart, or beside its last one."""
+    tested = [real_path(paths.expand_user(name)) for name in given_values_names(source) if name]
+    files = values_files_in(chart)
+    if tested:
+        files += _similar_files_beside(tested[-1])
+    if chart:
+        tested.append(chart / "values.yaml")
+
+    untested = [file for file in dict.fromkeys(files) if real_path(file) not in tested]
+    return [file for file in untested if file.is_file()]
+
+
+def _similar_files_beside(file: Path) -> list[Path]:
+    if file.parent.name == "values":
+        return sorted(file.parent.glob("*.y*ml"))
+    if file.name.startswith("values"):
+        return sorted(file.parent.glob("values*.y*ml"))
+    return []
 
 
 def check_branches(changes: Changes) -> None:
-    """Refuse a new key in a template if a branch or a loop of the same group can set it too.
+    """Refuse a new key in a template if a branch or a loop beside it can set that key too.
 
     Raises:
         NotExpressible: some values would render the key twice.
     """
-    for path in (path for path in changes if path.is_file()):
-        old, new = read_exact(path).splitlines(), changes[path].splitlines()
-        opcodes = difflib.SequenceMatcher(None, old, new, autojunk=False).get_opcodes()
-        for number in (number for tag, _, _, start, end in opcodes if tag != "equal" for number in range(start, end)):
-            if (key := _KEY.match(new[number])) and key[2] != "-" and (condition := _rival(new, number, len(key[1]), key[2])):
-                raise NotExpressible(f"with other values, `{condition}` in {shown_path(path)} can set `{key[2]}` too")
+    for path, text in changes.items():
+        if not path.is_file():
+            continue
+        lines = text.splitlines()
+        for index in _changed_indexes(read_exact(path).splitlines(), lines):
+            key = _KEY_OF_LINE.match(lines[index])
+            if not key or key[1] == "-":
+                continue
+            if action := _block_that_may_set(key[1], lines, index):
+                raise NotExpressible(
+                    f"with other values, `{action}` in {shown_path(path)} can set `{key[1]}` too"
+                )
 
 
-def _is_content(line: str) -> bool:
-    return bool(line.strip()) and not line.lstrip().startswith("#") and not _ONLY_ACTIONS.fullmatch(line)
+def _changed_indexes(old_lines: list[str], new_lines: list[str]) -> Iterator[int]:
+    matcher = difflib.SequenceMatcher(None, old_lines, new_lines, autojunk=False)
+    for tag, _, _, start, end in matcher.get_opcodes():
+        if tag != "equal":
+            yield from range(start, end)
 
 
-def _rival(lines: Sequence[str], number: int, indent: int, key: str) -> str:
-    """Return the action that opens a block in which the same group gets this key or keys from the values, or an empty text."""
-    borders = [at for at, line in enumerate(lines) if _is_content(line) and len(line) - len(line.lstrip(" ")) < indent]
-    start, end = max((at for at in borders if at < number), default=-1), min((at for at in borders if at > number), default=len(lines))
-    same = re.compile(rf"(?i) {{{indent}}}(?:{re.escape(key)}(?::|\s|$)|\{{\{{[^}}]*\}}\}}(?::| +\S))|.*toYaml.*\bn?indent {indent}\b")
-    blocks: list[str] = []
-    for at in range(start + 1, end):
-        for match in _BLOCK.finditer(lines[at]):
-            blocks = blocks[:-1] if match[1] == "end" else [*blocks, lines[at][match.start() :].partition("}}")[0] + "}}"]
-        if at != number and blocks and same.match(lines[at]):
-            return blocks[0]
-    return ""
+def _block_that_may_set(key: str, lines: list[str], key_index: int) -> str | None:
+    """Return the opening action, such as `{{ if .Values.tls }}`, of a block that may set a key."""
+    indent = indent_of(lines[key_index])
+    same_key = rf"{re.escape(key)}(?::|\s|$)"
+    computed_key = r"\{\{[^}]*\}\}(?::| +\S)"
+    printed_mapping = rf".*toYaml.*\bn?indent {indent}\b"
+    may_set_key = re.compile(rf"(?i) {{{indent}}}(?:{same_key}|{computed_key})|{printed_mapping}")
+
+    open_blocks: list[str] = []
+    for index in _lines_of_same_group(lines, key_index):
+        line = lines[index]
+        for keyword in BLOCK_KEYWORD.finditer(line):
+            if keyword[1] == "end":
+                open_blocks = open_blocks[:-1]
+            else:
+                open_blocks.append(line[keyword.start() :].partition("}}")[0] + "}}")
+
+        if index != key_index and open_blocks and may_set_key.match(line):
+            return open_blocks[0]
+    return None
 
 
-def check_values_files(files: Sequence[Path], changes: Changes, render: _Render) -> None:
-    """Render the chart with each of these values files, before and after the changes.
+def _lines_of_same_group(lines: list[str], key_index: int) -> range:
+    """Return the mapping or section around a line, which ends at lines with less indentation."""
+    indent = indent_of(lines[key_index])
+    start = 0
+    for index, line in enumerate(lines):
+        is_content = has_own_text(line) and not line.lstrip().startswith("#")
+        if is_content and indent_of(line) < indent:
+            if index > key_index:
+                return range(start, index)
+            start = index + 1
+    return range(start, len(lines))
 
-    Raises:
-        NotExpressible: one of them gave a valid config before, and does not afterwards.
-    """
+
+def file_without_pod_edits(
+    files: Sequence[Path], changes: Changes, edits: Sequence[PodEdit], render: RenderWithFile
+) -> Path | None:
+    """Return a values file that gets the changed config, but not the pod that this config needs."""
+    if not edits:
+        return None
     for file in files:
-        if not _is_valid(render, changes, file) and _is_valid(render, {}, file):
-            raise NotExpressible(f"the edited chart gives no valid config with {shown_path(file)}")
-
-
-def file_without_pod_edits(files: Sequence[Path], changes: Changes, edits: Sequence[PodEdit], render: _Render) -> Path | None:
-    """Return a values file with which the changed chart has the new config, but not the pod that this config needs."""
-    for file in files if edits else ():
-        with contextlib.suppress(Refused):
-            before, after = render({}, file), render(changes, file)
-            is_changed = [one.text for one in before.files] != [one.text for one in after.files]
-            if is_changed and any(pod_changes(after, edit) for edit in edits):
+        with suppress(Refused):
+            before = render({}, file)
+            after = render(changes, file)
+            has_new_config = _config_texts(before) != _config_texts(after)
+            if has_new_config and any(pod_changes(after, edit) for edit in edits):
                 return file
     return None
 
 
-def _is_valid(render: _Render, changes: Changes, values: Path) -> bool:
+def _config_texts(config: ShipperConfig) -> list[str]:
+    return [file.text for file in config.files]
+
+
+def check_values_files(files: Sequence[Path], changes: Changes, render: RenderWithFile) -> None:
+    """Render the chart with each of these values files, before and after the changes.
+
+    Raises:
+        NotExpressible: one of the files gave a valid config before, and does not afterwards.
+    """
+    for file in files:
+        if not _gives_valid_config(render, changes, file) and _gives_valid_config(render, {}, file):
+            raise NotExpressible(f"the edited chart gives no valid config with {shown_path(file)}")
+
+
+def _gives_valid_config(render: RenderWithFile, changes: Changes, values_file: Path) -> bool:
     try:
-        return not any(key for file in render(changes, values).files for key in _repeated_keys(file.text))
+        config = render(changes, values_file)
     except Refused:
         return False
+    return not any(map(_has_repeated_key, _config_texts(config)))
 
 
-def _repeated_keys(text: str) -> Iterator[str]:
-    """Yield the keys that a mapping has twice, which the programs refuse. A text that is no YAML has none."""
-    with contextlib.suppress(yaml.YAMLError):
-        nodes, seen = list(yaml.compose_all(text, yaml.SafeLoader)), set()
-        while nodes:
-            if id(node := nodes.pop()) in seen:
-                continue
-            seen.add(id(node))
-            if isinstance(node, yaml.MappingNode):
-                keys = [str(key.value) for key, _ in node.value]
-                yield from (key for key in keys if key != "<<" and keys.count(key) > 1)
-                nodes += [value for _, value in node.value]
-            elif isinstance(node, yaml.SequenceNode):
-                nodes += node.value
+def _has_repeated_key(text: str) -> bool:
+    """Return whether a YAML mapping has a key twice, which the programs refuse."""
+    try:
+        pending = list(yaml.compose_all(text, yaml.SafeLoader))
+    except yaml.YAMLError:
+        return False
+
+    seen_ids = set()  # An alias leads to a node again.
+    while pending:
+        node = pending.pop()
+        if id(node) in seen_ids:
+            continue
+        seen_ids.add(id(node))
+
+        if isinstance(node, yaml.SequenceNode):
+            pending += node.value
+        elif isinstance(node, yaml.MappingNode):
+            keys = [str(key.value) for key, _ in node.value]
+            if any(key not in ("", "<<") and keys.count(key) > 1 for key in keys):
+                return True
+            pending += [value for _, value in node.value]
+    return False

@@ -1,218 +1,146 @@
-"""Carries a change of a rendered text over to the Go templates and the text values that it was rendered from."""
+"""Edits the lines of a Go template, which is not valid YAML until it is rendered.
+
+An *action* is a template's `{{ ... }}`, and a *block* reaches from an action such as `if` to its
+`end`. A *hunk* replaces a range of lines, as in a diff.
+"""
 
 import difflib
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from pathlib import Path
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 
-from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.changes import NotExpressible
+from lab.shippers.fixes.text.line_ends import byte_order_mark_of, to_unix
 
-Source = KeyPath | Path
-"""This names a text: a value of a chart, or a file."""
-_ACTION = re.compile(r"\{\{.*?\}\}")
-_FILLED_IN = re.compile(r"\{\{.*?\}\}|\$?\$\{[^}]*\}")
-"""Helm fills in the first form, and Flux may change the second."""
-_ONLY_ACTIONS = re.compile(r"\s*(?:\{\{(?:(?!\}\}).)*\}\}\s*)+")
-_VALUE = re.compile(r"\{\{-?\s*\$?\.Values\.([\w.]+)\s*(?:\|\s*(?:quote|int|int64)\s*)?-?\}\}")
-_LINES_MIN = 2
-"""One equal line, such as `[OUTPUT]`, does not show that a text is a source."""
+ACTION = re.compile(r"\{\{.*?\}\}")
+ONLY_ACTIONS = re.compile(r"\s*(?:\{\{(?:(?!\}\}).)*\}\}\s*)+")
+"""This matches a whole line that has no text of its own, such as `{{- end }}`."""
+BLOCK_KEYWORD = re.compile(r"\{\{-?\s*(if|with|range|define|block|end)\b")
+
+_COMMENT_PREFIX = "#lab-comment "
 
 
 @dataclass(frozen=True, slots=True)
-class _Hunk:
-    """Replaces the lines from `start` up to `end`."""
+class Hunk:
+    """Replaces the lines from `start` up to `end`. If the two are equal, it only inserts."""
 
     start: int
     end: int
     lines: Sequence[str]
 
 
-@dataclass(slots=True)
-class Transfer:
-    """Holds the new text of each changed source, and for a source the new texts of the `.Values` that it prints."""
-
-    texts: dict[Source, str] = field(default_factory=dict)
-    values: dict[tuple[Source, KeyPath], str] = field(default_factory=dict)
+def split_lines(text: str) -> list[str]:
+    """Return a text's lines without their ends. A final line break gives an empty last line."""
+    return to_unix(text).split("\n")
 
 
-def transfer(before: str, after: str, sources: Mapping[Source, str], *, through_values: bool) -> Transfer:
-    """Return the changes of the sources after which they render `after` in place of `before`.
-
-    Args:
-        before: the rendered text.
-        after: the intended text.
-        sources: the texts that may have produced some of its lines.
-        through_values: whether to keep a line such as `Flush {{ .Values.flush }}`, and to change its value.
-
-    Raises:
-        NotExpressible: a changed line comes from none of the sources.
-    """
-    rendered = before.split("\n")
-    lines = {source: _split(text) for source, text in sources.items()}
-    origins = _origins(rendered, lines)
-    result, placed = Transfer(), list[tuple[Sequence[str], Sequence[str]]]()
-    hunks: dict[Source, list[_Hunk]] = {}
-    for hunk in _hunks(rendered, after.split("\n")):
-        old = [number for number in range(hunk.start, hunk.end) if rendered[number].strip()]
-        anchor = _line_locating_hunk(hunk, old, rendered, origins)
-        content = (rendered[hunk.start : hunk.end], hunk.lines)
-        if anchor is None and content in placed:  # A loop has rendered the same line again.
-            continue
-        if anchor is None:
-            raise NotExpressible("the chart's templates compute a part of the config that must change")
-        placed.append(content)
-        source, line = origins[anchor]
-        if through_values and len(old) == len(hunk.lines) == 1 and (value := _printed_value(lines[source][line], hunk.lines[0])):
-            result.values[source, value[0]] = value[1]
-            continue
-        for number in old:
-            _check_replaceable(lines[source][origins[number][1]], rendered[number], hunk.lines)
-        new = [_shifted(text, _indent(lines[source][line]) - _indent(rendered[anchor])) for text in hunk.lines]
-        start = line + (anchor < hunk.start)
-        own = [_Hunk(start, start + bool(old), new), *(_Hunk(origins[number][1], origins[number][1] + 1, ()) for number in old[1:])]
-        hunks.setdefault(source, []).extend(own)
-    result.texts = {source: _applied(sources[source], own) for source, own in hunks.items()}
-    return result
-
-
-def edit_object(template: str, kind: str, edit: Callable[[str], str]) -> str:
-    """Return a template after an edit of its object of one kind. `edit` gets plain YAML, in which words and comments hide the actions."""
-    lines = _split(template)
-    middle = next((number for number, line in enumerate(lines) if re.fullmatch(rf"kind:\W+{kind}\W*", line)), None)
-    if middle is None:
-        raise NotExpressible(f"the template has no {kind}")
-    separators = [-1, *(number for number, line in enumerate(lines) if line.startswith("---")), len(lines)]
-    start, end = max(number for number in separators if number < middle) + 1, min(number for number in separators if number > middle)
-    actions = list(dict.fromkeys(_ACTION.findall(template)))
-
-    def hidden(line: str) -> str:
-        comment = "#lab-comment " if _ONLY_ACTIONS.fullmatch(line) else ""
-        return comment + _ACTION.sub(lambda match: f"lab-action-{actions.index(match[0])}-x", line)
-
-    def shown(line: str) -> str:
-        return re.sub(r"lab-action-(\d+)-x", lambda match: actions[int(match[1])], line.removeprefix("#lab-comment "))
-
-    plain = [hidden(line) for line in lines[start:end]]
-    hunks = _hunks([*plain, ""], edit("\n".join([*plain, ""])).split("\n"))
-    return _applied(template, [_Hunk(start + hunk.start, start + hunk.end, [*map(shown, hunk.lines)]) for hunk in hunks])
-
-
-def _split(text: str) -> list[str]:
-    return text.removeprefix("\ufeff").replace("\r\n", "\n").split("\n")
-
-
-def _indent(line: str) -> int:
+def indent_of(line: str) -> int:
+    """Return the number of spaces at the start of a line."""
     return len(line) - len(line.lstrip(" "))
 
 
-def _shifted(line: str, columns: int) -> str:
-    return " " * (_indent(line) + columns) + line.lstrip(" ") if line.strip() else ""
+def has_own_text(line: str) -> bool:
+    """Return whether a line of a template has anything besides actions and white space."""
+    return bool(line.strip()) and not ONLY_ACTIONS.fullmatch(line)
 
 
-def _hunks(before: Sequence[str], after: Sequence[str]) -> Iterator[_Hunk]:
-    for tag, start, end, new_start, new_end in difflib.SequenceMatcher(None, before, after, autojunk=False).get_opcodes():
-        if tag != "equal" and "".join([*before[start:end], *after[new_start:new_end]]).strip():
-            yield _Hunk(start, end, after[new_start:new_end])
+def hunks_between(old: Sequence[str], new: Sequence[str]) -> Iterator[Hunk]:
+    """Yield the hunks that turn some lines into others, except those with only blank lines."""
+    matcher = difflib.SequenceMatcher(None, old, new, autojunk=False)
+    for tag, start, end, new_start, new_end in matcher.get_opcodes():
+        new_lines = new[new_start:new_end]
+        if tag != "equal" and any(line.strip() for line in [*old[start:end], *new_lines]):
+            yield Hunk(start, end, new_lines)
 
 
-def _origins(rendered: Sequence[str], sources: Mapping[Source, Sequence[str]]) -> dict[int, tuple[Source, int]]:
-    """Return the source and its line for each rendered line that has one. Values come first, because files may quote them."""
-    origins: dict[int, tuple[Source, int]] = {}
-    remaining = {
-        source: {number: line.strip() for number, line in enumerate(lines) if line.strip() and not _ONLY_ACTIONS.fullmatch(line)}
-        for source, lines in sources.items()
-    }
-    while remaining:
-        free = {number: line.strip() for number, line in enumerate(rendered) if line.strip() and number not in origins}
-        pairs = {source: _paired(free, lines) for source, lines in remaining.items()}
-        remaining = {source: lines for source, lines in remaining.items() if len(pairs[source]) >= _LINES_MIN}
-        shares = {source: len(pairs[source]) / len(lines) for source, lines in remaining.items()}
-        ranks = {source: (isinstance(source, tuple) and share > 0.5, share == 1, len(pairs[source])) for source, share in shares.items()}
-        if ranks:
-            best = max(ranks, key=ranks.__getitem__)
-            origins |= {number: (best, line) for number, line in pairs[best].items()}
-            del remaining[best]
-    return origins
+def edit_templated_object(template: str, kind: str, edit: Callable[[str], str]) -> str:
+    """Return a template after an edit of its Kubernetes object of one kind.
+
+    `edit` gets that object as plain YAML, in which a word stands for each action, and a line with
+    only actions is a comment. The lines that it changes get their actions back afterwards.
+    """
+    lines = split_lines(template)
+    document = _find_document(lines, kind)
+    actions = list(dict.fromkeys(ACTION.findall(template)))
+
+    plain_lines = [_hide_actions(line, actions) for line in lines[document]]
+    plain_lines.append("")  # The text ends with a line break.
+    edited_lines = edit("\n".join(plain_lines)).split("\n")
+
+    hunks = []
+    for hunk in hunks_between(plain_lines, edited_lines):
+        new_lines = [_restore_actions(line, actions) for line in hunk.lines]
+        hunks.append(Hunk(document.start + hunk.start, document.start + hunk.end, new_lines))
+    return apply_hunks(template, hunks)
 
 
-def _paired(rendered: Mapping[int, str], source: Mapping[int, str]) -> dict[int, int]:
-    """Return the source's line for each rendered line that it can have produced, in the same order. Both have lines by number."""
-    numbers, lines, pairs = list(rendered), list(source), dict[int, int]()
-    matcher = difflib.SequenceMatcher(None, list(rendered.values()), list(source.values()), autojunk=False)
-    for tag, start, end, source_start, source_end in matcher.get_opcodes():
-        if tag == "equal":
-            pairs.update(zip(numbers[start:end], lines[source_start:source_end], strict=True))
-            continue
-        order = -1 if start == 0 and end < len(numbers) else 1  # Before the first equal line, the nearest lines are the last ones.
-        candidates = numbers[start:end][::order]
-        for line in (line for line in lines[source_start:source_end][::order] if _FILLED_IN.search(source[line])):
-            pattern = _pattern(source[line])
-            if (index := next((index for index, each in enumerate(candidates) if pattern.fullmatch(rendered[each])), None)) is not None:
-                pairs[candidates[index]] = line
-                candidates = candidates[index + 1 :]
-    return pairs
+def _find_document(lines: list[str], kind: str) -> slice:
+    """Return the lines of the first YAML document of this kind, without the `---` around it."""
+    kind_line = re.compile(rf"kind:\W+{kind}\W*")
+    position = next((index for index, line in enumerate(lines) if kind_line.fullmatch(line)), None)
+    if position is None:
+        raise NotExpressible(f"the template has no {kind}")
+
+    separators = [index for index, line in enumerate(lines) if line.startswith("---")]
+    start = max((index + 1 for index in separators if index < position), default=0)
+    end = min((index for index in separators if index > position), default=len(lines))
+    return slice(start, end)
 
 
-def _pattern(line: str) -> re.Pattern[str]:
-    return re.compile("(.*?)".join(map(re.escape, _FILLED_IN.split(line.strip()))))
+def _hide_actions(line: str, actions: list[str]) -> str:
+    hidden = ACTION.sub(lambda action: f"lab-action-{actions.index(action[0])}-x", line)
+    return _COMMENT_PREFIX + hidden if ONLY_ACTIONS.fullmatch(line) else hidden
 
 
-def _line_locating_hunk(hunk: _Hunk, old: Sequence[int], rendered: Sequence[str], origins: Mapping[int, tuple[Source, int]]) -> int | None:
-    """Return the rendered line at whose origin a hunk goes: its first old line, or else a neighbour."""
-    if old:
-        return old[0] if all(number in origins and origins[number][0] == origins[old[0]][0] for number in old) else None
-    above = next((number for number in range(hunk.start - 1, -1, -1) if rendered[number].strip()), None)
-    below = next((number for number in range(hunk.end, len(rendered)) if rendered[number].strip()), None)
-    return next((number for number in (above, below) if number in origins), None)
+def _restore_actions(line: str, actions: list[str]) -> str:
+    line = line.removeprefix(_COMMENT_PREFIX)
+    return re.sub(r"lab-action-(\d+)-x", lambda word: actions[int(word[1])], line)
 
 
-def _printed_value(line: str, intended: str) -> tuple[KeyPath, str] | None:
-    """Return the only value that a line prints, and the text that it needs for the intended line."""
-    value, match = _VALUE.search(line), _pattern(line).fullmatch(intended.strip())
-    if not (value and match and len(match.groups()) == 1):
-        return None
-    word = re.fullmatch(r"[\"']?([\w./-]+)[\"']?", match[1])  # More than a word could hide further settings in the value.
-    return (tuple(value[1].split(".")), word[1]) if word else None
+def apply_hunks(template: str, hunks: Sequence[Hunk]) -> str:
+    """Return a template after these hunks, with its byte order mark and its line ends."""
+    bare_lines = split_lines(template)
+    placed = [_place_outside_blocks(bare_lines, hunk) for hunk in hunks]
+    placed.sort(key=lambda hunk: (hunk.start, hunk.end))
 
-
-def _check_replaceable(line: str, rendered: str, new: Sequence[str]) -> None:
-    """Refuse to copy what Helm has filled in, because it may be a secret or differ between clusters."""
-    match = _pattern(line).fullmatch(rendered.strip()) if _ACTION.search(line) else None
-    if match and any(text and re.search(rf"(?<!\w){re.escape(text)}(?!\w)", "\n".join(new)) for text in match.groups()):
-        raise NotExpressible("a line of the config that must change also has a value that the chart fills in")
-
-
-def _applied(text: str, hunks: Sequence[_Hunk]) -> str:
-    """Return a text after these hunks, with its byte order mark and its line ends."""
-    mark, ending = "\ufeff" * text.startswith("\ufeff"), "\r\n" if "\r\n" in text else "\n"
-    plain, lines = _split(text), re.findall(r"[^\n]*\n", text.removeprefix(mark) + ending)
-    moved = [_Hunk(at := _outside_blocks(plain, hunk), at, hunk.lines) if hunk.start == hunk.end else hunk for hunk in hunks]
-    for hunk in sorted(moved, key=lambda hunk: (hunk.start, hunk.end))[::-1]:
+    mark = byte_order_mark_of(template)
+    ending = "\r\n" if "\r\n" in template else "\n"
+    lines = re.findall(r"[^\n]*\n", template.removeprefix(mark) + ending)
+    for hunk in reversed(placed):
         lines[hunk.start : hunk.end] = [line + ending for line in hunk.lines]
     return mark + "".join(lines).removesuffix(ending)
 
 
-def _outside_blocks(lines: Sequence[str], hunk: _Hunk) -> int:
-    """Return where to insert lines, so that they are not a part of an `if` or an `include` that belongs to the line above."""
-    indent = next((_indent(line) for line in hunk.lines if line.strip()), 0)
-    depth = 0
+def _place_outside_blocks(lines: Sequence[str], hunk: Hunk) -> Hunk:
+    """Move an insertion past any `if` or `include` that belongs to the line above it."""
+    if hunk.start != hunk.end:
+        return hunk
+    indent = next((indent_of(line) for line in hunk.lines if line.strip()), 0)
+
+    # Count the blocks that were opened since the YAML parent of the new lines.
+    open_blocks = 0
     for line in reversed(lines[: hunk.start]):
-        if line.strip() and _indent(line) < indent and not _ONLY_ACTIONS.fullmatch(line):
+        if has_own_text(line) and indent_of(line) < indent:
             break
-        depth += _opened_blocks(line)
+        open_blocks += _net_opened_blocks(line)
+
     position = hunk.start
-    while position < len(lines) and ((indent and depth > 0) or _prints_below(lines[position], indent)):
-        depth += _opened_blocks(lines[position])
+    for line in lines[hunk.start :]:
+        is_inside_block = indent > 0 and open_blocks > 0
+        if not is_inside_block and not _prints_deeper_lines(line, indent):
+            break
+        open_blocks += _net_opened_blocks(line)
         position += 1
-    return position
+    return Hunk(position, position, hunk.lines)
 
 
-def _opened_blocks(line: str) -> int:
-    return len(re.findall(r"\{\{-?\s*(?:if|with|range|define|block)\b", line)) - len(re.findall(r"\{\{-?\s*end\b", line))
+def _net_opened_blocks(line: str) -> int:
+    return sum(-1 if keyword == "end" else 1 for keyword in BLOCK_KEYWORD.findall(line))
 
 
-def _prints_below(line: str, indent: int) -> bool:
-    match = re.search(r"indent (\d+)", line)
-    return bool(match and _ONLY_ACTIONS.fullmatch(line) and int(match[1]) > indent)
+def _prints_deeper_lines(line: str, indent: int) -> bool:
+    """Return whether a line such as `{{ toYaml . | nindent 12 }}` prints deeper than `indent`."""
+    printed_indent = re.search(r"indent (\d+)", line)
+    if not printed_indent or not ONLY_ACTIONS.fullmatch(line):
+        return False
+    return int(printed_indent[1]) > indent

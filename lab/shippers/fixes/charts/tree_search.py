@@ -1,4 +1,7 @@
-"""Searches and compares trees of plain mappings and lists."""
+"""Searches and compares trees of dicts and lists.
+
+With these functions, the lab recognizes a part of the rendered config in a chart's values.
+"""
 
 from collections.abc import Iterator
 from typing import Any
@@ -8,38 +11,62 @@ from lab.shippers.fixes.text.trees import has_key, value_at
 
 
 def has_path(tree: Any, path: KeyPath) -> bool:
-    """Return whether a tree has a value at this path, even if it is null."""
+    """Return whether a tree has a value at this path, even if the value is null."""
     return has_key(value_at(tree, path[:-1]), path[-1])
 
 
-def existing_part(tree: Any, path: KeyPath) -> KeyPath:
-    """Return the longest start of a path that leads to a value other than null."""
-    return next((path[:length] for length in range(len(path), 0, -1) if value_at(tree, path[:length]) is not None), ())
+def has_no_index(path: KeyPath) -> bool:
+    """Return whether a path leads only through mappings."""
+    return all(isinstance(key, str) for key in path)
 
 
-def nodes(tree: Any, path: KeyPath = ()) -> Iterator[tuple[KeyPath, Any]]:
+def existing_depth(tree: Any, path: KeyPath) -> int:
+    """Return how many keys of a path can be followed to a value other than null."""
+    for depth in range(len(path), 0, -1):
+        if value_at(tree, path[:depth]) is not None:
+            return depth
+    return 0
+
+
+def walk(tree: Any, path: KeyPath = ()) -> Iterator[tuple[KeyPath, Any]]:
     """Yield the path and the value of a tree and of everything in it, parents first."""
     yield path, tree
-    for key, value in tree.items() if isinstance(tree, dict) else enumerate(tree) if isinstance(tree, list) else ():
-        yield from nodes(value, (*path, key))
+    if isinstance(tree, dict):
+        for key, value in tree.items():
+            yield from walk(value, (*path, key))
+    elif isinstance(tree, list):
+        for index, item in enumerate(tree):
+            yield from walk(item, (*path, index))
 
 
 def as_texts(tree: Any) -> Any:
-    """Return a tree in which keys and scalars are lower-case texts, because charts and parsers change their types."""
+    """Return a tree whose keys and scalars are lower-case texts.
+
+    Charts and parsers change the types of values, so only this form can be compared. For example,
+    `{"Daemon": False}` becomes `{"daemon": "false"}`.
+    """
     if isinstance(tree, dict):
         return {str(key).lower(): as_texts(value) for key, value in tree.items()}
-    return [as_texts(item) for item in tree] if isinstance(tree, list) else str(tree).lower()
+    if isinstance(tree, list):
+        return [as_texts(item) for item in tree]
+    return str(tree).lower()
 
 
-def shared_scalars(one: Any, other: Any) -> int:
-    """Return how many scalars two trees have in common. An item of a list may be at any index."""
-    if isinstance(one, dict) and isinstance(other, dict):
-        return sum(shared_scalars(value, other[key]) for key, value in one.items() if key in other)
-    if isinstance(one, list) and isinstance(other, list):
-        return sum(max((shared_scalars(item, each) for each in other), default=0) for item in one)
-    return int(as_texts(one) == as_texts(other))
+def text_at(tree: Any, path: KeyPath) -> Any:
+    """Return the part of `as_texts(tree)` at a path, whose keys may have any letter case."""
+    lower_path = tuple(key.lower() if isinstance(key, str) else key for key in path)
+    return value_at(as_texts(tree), lower_path)
 
 
-def dotted(path: KeyPath) -> str:
-    """Return a path as Helm's --set writes it."""
-    return "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in path).removeprefix(".")
+def count_shared_scalars(left: Any, right: Any) -> int:
+    """Return how many scalars two trees have at the same keys, ignoring the order of lists."""
+    if isinstance(left, dict) and isinstance(right, dict):
+        return sum(count_shared_scalars(left[key], right[key]) for key in left if key in right)
+
+    if isinstance(left, list) and isinstance(right, list):
+        total = 0
+        for item in left:
+            total += max((count_shared_scalars(item, match) for match in right), default=0)
+        return total
+
+    return int(as_texts(left) == as_texts(right))

@@ -1,6 +1,10 @@
-"""Finds the file and the place of each set of a release's values, also inside a wrapper such as a HelmRelease."""
+"""Finds the file and the place of each layer of a release's values.
 
-import contextlib
+A *wrapper* installs a chart and carries its values: Flux's HelmRelease, Argo CD's Application, a
+helmfile, or a kustomization with `helmCharts`. Reading the input gives the values and the name of
+the object that holds them, but not the file. This module searches the user's files for that object.
+"""
+
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -11,114 +15,186 @@ from lab.logs.deployment import ShipperInput
 from lab.logs.formats.text import TextFile, decode, section, sections, strings, yaml_documents
 from lab.logs.formats.tree import KeyPath
 from lab.logs.inputs.detect import chart_reference
-from lab.logs.inputs.manifests import KUSTOMIZATION_NAMES, YAML_SUFFIXES, kustomization_file, read_text_file, shown_path
+from lab.logs.inputs.manifests import (
+    KUSTOMIZATION_NAMES,
+    YAML_SUFFIXES,
+    kustomization_file,
+    read_text_file,
+    shown_path,
+)
 from lab.logs.inputs.overlay import exists, real_path
 from lab.logs.inputs.release import Origin, Release, WrappedValues
 from lab.logs.inputs.wrappers.kustomization import refers_to
 from lab.shippers.fixes.charts.layers import Layer
+from lab.shippers.fixes.charts.other_values import given_values_names
 from lab.shippers.fixes.text.trees import value_at
 
-_RELEASE_LISTS = {"helmfile": "releases", "kustomization": "helmCharts"}
-_KUSTOMIZATION_FIELDS = ("resources", "bases", "configMapGenerator", "generators", "components", "patchesStrategicMerge", "patches")
-"""Kustomize applies these in this order."""
+_RELEASES_FIELD_BY_KIND = {"helmfile": "releases", "kustomization": "helmCharts"}
+_KUSTOMIZATION_FIELDS = (
+    "resources",
+    "bases",
+    "configMapGenerator",
+    "generators",
+    "components",
+    "patchesStrategicMerge",
+    "patches",
+)
+"""Kustomize applies the files of these fields in this order."""
+_STANDARD_INPUT = "standard input"
 
 
 def wrapper_files(source: ShipperInput) -> list[Path]:
-    """Return the files of the input that may hold a wrapper or its values. A kustomization's patches come after its bases."""
-    names = [source.path] * (not chart_reference(source.path)) + [name for entry in source.values for name in (entry, *entry.split(","))]
-    files: list[Path] = []
-    for path in (real_path(paths.expand_user(name)) for name in names if name and exists(paths.expand_user(name))):
-        kustomization = kustomization_file(path if path.is_dir() else path.parent)
-        if kustomization and (path.is_dir() or path.name in KUSTOMIZATION_NAMES or refers_to(kustomization, path)):
-            files += _kustomization_files(kustomization, set())
-        elif path.is_dir():
-            files += sorted(real_path(file) for file in path.iterdir() if file.suffix.lower() in YAML_SUFFIXES)
-        else:
-            files.append(path)
+    """Return the input's files that may hold a wrapper or its values, with patches after bases."""
+    names = given_values_names(source)
+    if not chart_reference(source.path):
+        names.insert(0, source.path)
+
+    files = []
+    for name in names:
+        if name and exists(paths.expand_user(name)):
+            files += _files_at(real_path(paths.expand_user(name)))
     return [file for file in dict.fromkeys(files) if file.is_file()]
 
 
+def _files_at(path: Path) -> list[Path]:
+    """Return the files of the kustomization that a path belongs to, or else the path's own."""
+    is_folder = path.is_dir()
+    kustomization = kustomization_file(path if is_folder else path.parent)
+    if kustomization and (
+        is_folder or path.name in KUSTOMIZATION_NAMES or refers_to(kustomization, path)
+    ):
+        return list(_kustomization_files(kustomization, seen=set()))
+
+    if not is_folder:
+        return [path]
+    yaml_files = [file for file in path.iterdir() if file.suffix.lower() in YAML_SUFFIXES]
+    return sorted(map(real_path, yaml_files))
+
+
+def _kustomization_files(file: Path, seen: set[Path]) -> Iterator[Path]:
+    """Yield the files that a kustomization names, also through its bases, and last its own."""
+    seen.add(file)
+    documents = _documents(file)
+    tree = section(documents[0]) if documents else {}
+
+    for entry in strings([tree.get(field) for field in _KUSTOMIZATION_FIELDS]):
+        name = entry.rpartition("=")[2]  # A generator's entry may be KEY=FILE.
+        if not name or not exists(file.parent / name):
+            continue
+        path = real_path(file.parent / name)
+        if not path.is_dir():
+            yield path
+        elif (base := kustomization_file(path)) and base not in seen:
+            yield from _kustomization_files(base, seen)
+    yield real_path(file)
+
+
 def find_layers(release: Release, files: Sequence[Path], read: Sequence[Path]) -> list[Layer]:
-    """Return the layers of a release's values, in the order in which they override each other.
+    """Return the layers of a release's values, from the weakest to the strongest.
 
     Args:
         release: the shipper's release.
         files: the result of `wrapper_files`.
-        read: all files that were read for the input, including those that were searched for an object.
+        read: all files that were read for the input, also those that were only searched.
     """
+    all_files = list(dict.fromkeys([*files, *read]))
     layers = []
     for values in release.values:
         origin = values.origin if isinstance(values, WrappedValues) else None
-        if origin and origin.kind != "ConfigMap":
-            found = [] if origin.kind == "Secret" else _inline_layers(origin, files)
+        if origin is None or origin.kind == "ConfigMap":
+            writable = _layers_with_text(values, origin, all_files)
+        elif origin.kind == "Secret":
+            writable = []
         else:
-            found = _file_layers(values, origin, list(dict.fromkeys([*files, *read])))
-        is_piped = values.label == "standard input" or (exists(Path(values.label)) and not Path(values.label).is_file())
-        is_secret = is_piped or (origin is not None and origin.kind == "Secret")
-        layers += found or [Layer(values.label, content=next(iter(yaml_documents(values)), None), is_secret=is_secret)]
+            writable = _layers_in_objects(origin, files)
+        layers += writable or [_read_only_layer(values, origin)]
     return layers
 
 
-def _kustomization_files(file: Path, seen: set[Path]) -> Iterator[Path]:
-    seen.add(file)
-    tree = section(next(iter(_documents(file)), None))
-    for name in (text.rpartition("=")[2] for field in _KUSTOMIZATION_FIELDS for text in strings(tree.get(field))):
-        if name and exists(file.parent / name):
-            path = real_path(file.parent / name)
-            if not path.is_dir():
-                yield path
-            elif (base := kustomization_file(path)) and base not in seen:
-                yield from _kustomization_files(base, seen)
-    yield real_path(file)
+def _read_only_layer(values: TextFile, origin: Origin | None) -> Layer:
+    path = Path(values.label)
+    is_piped = values.label == _STANDARD_INPUT or (exists(path) and not path.is_file())
+    is_in_secret = origin is not None and origin.kind == "Secret"
+
+    content = next(iter(yaml_documents(values)), None)
+    return Layer(values.label, content=content, is_secret=is_piped or is_in_secret)
 
 
-def _documents(file: Path) -> list[Any]:
-    """Return the documents of a file, or none if it is no YAML."""
-    with contextlib.suppress(Refused):
-        return yaml_documents(read_text_file(file, str(file)))
-    return []
+def _layers_in_objects(origin: Origin, files: Sequence[Path]) -> list[Layer]:
+    """Return the layers in the object that an origin names, and in the patches of that object."""
+    layers_by_name: dict[str, list[Layer]] = {}
+    for file in files:
+        for document, tree in enumerate(_documents(file)):
+            for name, holder_path in _find_holders(section(tree), origin.kind):
+                path = holder_path + origin.path
+                is_text = isinstance(value_at(tree, path), str)
+                layer = Layer(shown_path(file), file, document, path, is_text)
+                layers_by_name.setdefault(name, []).append(layer)
+
+    # A kustomization may have added a prefix or a suffix to the name in the file.
+    names = [name for name in layers_by_name if name in origin.name]
+    return layers_by_name[max(names, key=len)] if names else []
 
 
-def _inline_layers(origin: Origin, files: Sequence[Path]) -> list[Layer]:
-    """Return the layers in a wrapper and in its patches. A kustomization may have added a prefix or a suffix to its name."""
-    found = [
-        (name, Layer(shown_path(file), file, number, (*path, *origin.path), isinstance(value_at(tree, (*path, *origin.path)), str)))
-        for file in files
-        for number, tree in enumerate(_documents(file))
-        for name, path in _holders(section(tree), origin.kind)
-    ]
-    longest = max((name for name, _ in found if name in origin.name), key=len, default=None)
-    return [layer for name, layer in found if name == longest]
-
-
-def _holders(tree: dict[str, Any], kind: str) -> Iterator[tuple[str, KeyPath]]:
-    """Yield the name and the place of each object or release of one kind in a document."""
-    if field := _RELEASE_LISTS.get(kind):
-        for index, entry in enumerate(sections(tree.get(field))):
-            if entry.get("installed") is not False:
-                yield str(entry.get("releaseName") or entry.get("name")), (field, index)
+def _find_holders(tree: dict[str, Any], kind: str) -> Iterator[tuple[str, KeyPath]]:
+    """Yield the name and the path of each object or release of one kind in a document."""
+    if field := _RELEASES_FIELD_BY_KIND.get(kind):
+        for index, release in enumerate(sections(tree.get(field))):
+            if release.get("installed") is not False:
+                yield str(release.get("releaseName") or release.get("name")), (field, index)
     elif tree.get("kind") == kind:
         yield str(section(tree, "metadata").get("name")), ()
 
 
-def _file_layers(values: TextFile, origin: Origin | None, files: Sequence[Path]) -> list[Layer]:
-    """Return the layer of a values file, or of a ConfigMap's entry, which may be generated from a file."""
-    if origin is None and exists(named := paths.expand_user(values.label)):
-        return [Layer(values.label, real_path(named))] if named.is_file() else []
-    for layer in (layer for file in files if origin and file.is_file() for layer in _inline_layers(origin, [file])):
-        if layer.file and layer.is_text and _is_same(value_at(_documents(layer.file)[layer.document], layer.path), values.text):
-            return [layer]
-    same = (file for file in files if file.is_file() and _is_same(_text(file), values.text))
-    return [Layer(shown_path(file), file) for file in same if values.label != "standard input"][:1]
+def _layers_with_text(values: TextFile, origin: Origin | None, files: list[Path]) -> list[Layer]:
+    """Return the one layer of a values file or of a ConfigMap's entry, if the lab finds it."""
+    if origin is None:
+        named_file = paths.expand_user(values.label)
+        if exists(named_file):
+            return [Layer(values.label, real_path(named_file))] if named_file.is_file() else []
+
+    regular_files = [file for file in files if file.is_file()]
+    if origin and (layer := _find_config_map_entry(values.text, origin, regular_files)):
+        return [layer]
+    if values.label == _STANDARD_INPUT:
+        return []
+
+    # A ConfigMap may be generated from a file.
+    for file in regular_files:
+        if _is_same_text(_read_text(file), values.text):
+            return [Layer(shown_path(file), file)]
+    return []
 
 
-def _text(file: Path) -> str:
-    with contextlib.suppress(Refused, OSError):
+def _find_config_map_entry(text: str, origin: Origin, files: list[Path]) -> Layer | None:
+    for file in files:
+        for layer in _layers_in_objects(origin, [file]):
+            written = value_at(_documents(file)[layer.document], layer.path)
+            if layer.is_text and _is_same_text(written, text):
+                return layer
+    return None
+
+
+def _is_same_text(written: str, used: str) -> bool:
+    """Compare two texts, apart from the lines in which Flux may have replaced a variable."""
+    written_lines = written.strip().split("\n")
+    used_lines = used.strip().split("\n")
+    if not used.strip() or len(written_lines) != len(used_lines):
+        return False
+    pairs = zip(written_lines, used_lines, strict=True)
+    return all(line == used_line or "${" in line for line, used_line in pairs)
+
+
+def _documents(file: Path) -> list[Any]:
+    """Return the documents of a file, or none if it is not YAML."""
+    try:
+        return yaml_documents(read_text_file(file, str(file)))
+    except Refused:
+        return []
+
+
+def _read_text(file: Path) -> str:
+    try:
         return decode(file.read_bytes(), str(file))
-    return ""
-
-
-def _is_same(written: str, used: str) -> bool:
-    """Return whether two texts are equal, apart from the lines in which Flux may have replaced a variable."""
-    one, other = written.strip().split("\n"), used.strip().split("\n")
-    return bool(used.strip()) and len(one) == len(other) and all(a == b or "${" in a for a, b in zip(one, other, strict=True))
+    except (Refused, OSError):
+        return ""

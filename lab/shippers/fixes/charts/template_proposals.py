@@ -1,4 +1,8 @@
-"""Lists the ways to edit a part of the config that a template writes, with the values alone."""
+"""Proposes changes of the values for a part of the config that a template writes.
+
+A vendor's template cannot be edited, but it may take a value for the setting, as in
+`Retry_Limit {{ .Values.retries }}`. Or it may print a text hook (see `hooks`) into the section.
+"""
 
 import re
 import textwrap
@@ -7,8 +11,8 @@ from typing import Any
 
 from lab.logs.formats.fluent_bit import FLUENT_BIT
 from lab.logs.formats.tree import ConfigEdit
-from lab.shippers.fixes.charts.layers import ValueChange, Values, Way
-from lab.shippers.fixes.charts.tree_search import as_texts
+from lab.shippers.fixes.charts.layers import Proposal, ReleaseValues, ValueChange
+from lab.shippers.fixes.charts.tree_search import as_texts, text_at
 from lab.shippers.fixes.text.classic_sections import is_classic, scalar_text
 from lab.shippers.fixes.text.classic_text import edit_classic
 from lab.shippers.fixes.text.config_text import edit_config, parse_config
@@ -18,17 +22,18 @@ _CLASSIC_HEADER = "[SERVICE]\n"
 """The editor of classic files needs a section around the settings. Any kind of section will do."""
 
 
-def printed_value_ways(program: str, edit: ConfigEdit, tree: Any, values: Values) -> Iterator[Way]:
-    """Yield a way for each line like `Retry_Limit {{ .Values.retries }}` with the edit's key."""
+def printed_value_proposals(
+    program: str, edit: ConfigEdit, config_tree: Any, values: ReleaseValues
+) -> Iterator[Proposal]:
+    """Yield a proposal for each template line that has the edit's key and prints a value."""
     if edit.action != "set" or not isinstance(edit.value, str | int):
         return
 
     key = re.escape(str(edit.path[-1]))
-    line = rf"(?m)^[ \t]*(?i:{key}):?[ \t]+\"?\{{\{{-?\s*\$?\.Values\.([\w.]+)"
-    lower_path = tuple(part.lower() if isinstance(part, str) else part for part in edit.path)
-    rendered = value_at(as_texts(tree), lower_path)
+    key_with_value = rf"(?m)^[ \t]*(?i:{key}):?[ \t]+\"?\{{\{{-?\s*\$?\.Values\.([\w.]+)"
+    rendered = text_at(config_tree, edit.path)
 
-    for name in re.findall(line, values.chart.templates):
+    for name in re.findall(key_with_value, values.chart.templates):
         path = tuple(name.split("."))
         current = value_at(values.effective, path)
         # A set value that differs from the rendered one belongs to another section.
@@ -43,20 +48,21 @@ def _as_printed(program: str, value: str | int) -> str:
     return scalar_text(value)
 
 
-def text_hook_ways(program: str, edit: ConfigEdit, config: str, values: Values) -> Iterator[Way]:
-    """Yield a way for each text value that the chart prints into the edit's section of `config`."""
-    tree = parse_config(program, config)
-    is_classic_file = program == FLUENT_BIT.name and is_classic(config)
+def text_hook_proposals(
+    program: str, edit: ConfigEdit, config_text: str, values: ReleaseValues
+) -> Iterator[Proposal]:
+    """Yield a proposal for each text hook that the chart prints into the edited section."""
+    config_tree = parse_config(program, config_text)
+    is_classic_file = program == FLUENT_BIT.name and is_classic(config_text)
 
     for hook in values.text_hooks():
-        depth = len(hook.place)
-        keys = edit.path[depth:]
-        if hook.file != edit.file or hook.place != edit.path[:depth] or not keys:
+        keys = edit.path[len(hook.config_path) :]
+        if not hook.covers(edit.file, edit.path) or not keys:
             continue
 
-        old_text = str(values.written(hook.value) or "")
+        old_text = str(values.as_written(hook.value_path) or "")
         key = str(keys[0])
-        is_in_section = has_key(as_texts(value_at(tree, hook.place)), key.lower())
+        is_in_section = has_key(as_texts(value_at(config_tree, hook.config_path)), key.lower())
         is_in_hook = re.search(rf"(?im)^{re.escape(key)}[:\s]", old_text)
         if is_in_section and not is_in_hook:
             continue  # The template writes this key, and a second one would not replace it.
@@ -70,4 +76,4 @@ def text_hook_ways(program: str, edit: ConfigEdit, config: str, values: Values) 
             inner_edit = ConfigEdit("hook.yaml", edit.action, keys, edit.value)
             new_text = edit_config(program, old_text, [inner_edit])
 
-        yield [ValueChange("set", hook.value, new_text)]
+        yield [ValueChange("set", hook.value_path, new_text)]

@@ -1,0 +1,103 @@
+"""Proposes how a chart may express a change of the shipper's pod.
+
+Most charts have a value for each field of the pod, such as `extraVolumes`. The lab recognizes these
+values by their names. If the chart is the user's own, its DaemonSet template can be edited too.
+"""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from lab.logs.formats.tree import KeyPath
+from lab.shippers.fixes.charts.layers import FileChange, Proposal, ReleaseValues, ValueChange
+from lab.shippers.fixes.charts.template_text import edit_templated_object
+from lab.shippers.fixes.charts.tree_search import has_no_index, walk
+from lab.shippers.fixes.objects import PodFieldChange
+from lab.shippers.fixes.text.trees import dotted, value_at
+from lab.shippers.fixes.text.yaml_text import edit_yaml
+
+_VALUE_NAME_BY_FIELD = {
+    "volumes": r".*volumes",
+    "volumeMounts": r".*mounts",
+    "args": r".*(?:args|arguments)|command",
+    "command": r".*(?:args|arguments)|command",
+    "env": r".*(?:envs?|envvars|environment)",
+    "securityContext": r"(?!pod).*securitycontext",
+}
+"""Charts give names like these, here in lower case, to their values for a field of the pod."""
+_OTHER_CONTAINERS = re.compile(r"(?i)init|sidecar|reload|test|deployment|statefulset")
+_VALUE_PROPOSALS_MAX = 4
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class PodProposer:
+    """Makes the proposals for one change. Without `may_use_values`, it edits only templates."""
+
+    change: PodFieldChange
+    may_use_values: bool
+
+    def proposals(self, values: ReleaseValues) -> Iterator[Proposal]:
+        """Yield the proposals, beginning with the most likely one."""
+        if self.may_use_values:
+            yield from self._in_values(values)[:_VALUE_PROPOSALS_MAX]
+
+        for file in values.files:
+            if "templates" not in file.parts:
+                continue
+            template = values.text_of(file)
+            if re.search(r"(?m)^kind:\W+DaemonSet", template):
+                edited = edit_templated_object(template, "DaemonSet", self._edit_daemon_set)
+                yield [FileChange(file, edited)]
+
+    def _edit_daemon_set(self, text: str) -> str:
+        return edit_yaml(text, self.change.action, self.change.path, self.change.value)
+
+    def _in_values(self, values: ReleaseValues) -> list[Proposal]:
+        change = self.change
+        fields = [str(key) for key in change.path if key in _VALUE_NAME_BY_FIELD]
+        if not fields:
+            return []
+        field = fields[0]
+        keys_in_field = change.path[change.path.index(field) + 1 :]
+        field_type = dict if field == "securityContext" else list
+
+        proposals: list[Proposal] = []
+        for path in _values_for_field(field, values):
+            current = value_at(values.effective, path)
+            is_map_of_variables = field == "env" and isinstance(current, dict)
+            if is_map_of_variables and set(change.value) == {"name", "value"}:
+                variable_path = (*path, change.value["name"])
+                proposals.append([ValueChange("set", variable_path, change.value["value"])])
+            elif current is None or isinstance(current, field_type):
+                proposals.append([ValueChange(change.action, path + keys_in_field, change.value)])
+        return proposals
+
+
+def _values_for_field(field: str, values: ReleaseValues) -> list[KeyPath]:
+    """Return the values whose name fits a field of the pod, the most likely first."""
+    set_paths = [path for path, _ in walk(values.effective)]
+    paths = []
+    for path in dict.fromkeys([*set_paths, *values.chart.references()]):
+        name = str(path[-1]).lower() if path else ""
+        if has_no_index(path) and re.fullmatch(_VALUE_NAME_BY_FIELD[field], name):
+            paths.append(path)
+    return sorted(paths, key=lambda path: _drawbacks(path, values))
+
+
+def _drawbacks(path: KeyPath, values: ReleaseValues) -> tuple[int, ...]:
+    """Return what speaks against a value, from the weightiest point on, as a key for sorting."""
+    name = str(path[-1]).lower()
+    current = value_at(values.effective, path)
+
+    is_for_other_container = bool(_OTHER_CONTAINERS.search(dotted(path)))
+    is_meant_for_additions = name.startswith(("extra", "additional", "container"))
+    has_items = isinstance(current, list) and bool(current)
+    return (
+        is_for_other_container,
+        current is None,
+        not is_meant_for_additions,
+        name == "command",
+        not values.is_set_by_user(path),
+        has_items,
+        len(path),
+    )

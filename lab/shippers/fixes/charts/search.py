@@ -1,0 +1,191 @@
+"""Searches for the changes of a chart's values that render a list of edits.
+
+Each edit becomes a *goal*, which has a series of proposals and a test of the rendered shipper. A
+round applies the current proposal of every goal, and renders the chart once. Each goal that fails
+its test moves on to its next proposal. If the chart does not render at all, a bisection finds the
+first goal that breaks it. The search ends when all goals are met, or when one has no proposal left.
+"""
+
+import bisect
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from lab.core.errors import Refused
+from lab.logs.deployment import Object
+from lab.logs.formats.tree import ConfigEdit
+from lab.shippers.fixes.changes import Changes, NotExpressible
+from lab.shippers.fixes.charts.config_proposals import ConfigProposer
+from lab.shippers.fixes.charts.layers import Proposal, ReleaseValues
+from lab.shippers.fixes.charts.pod_proposals import PodProposer
+from lab.shippers.fixes.charts.tree_search import text_at
+from lab.shippers.fixes.config import ShipperConfig
+from lab.shippers.fixes.edits import Edit, PodEdit, only_config_edits, only_pod_edits
+from lab.shippers.fixes.objects import POD_PATH, PodFieldChange, pod_changes
+from lab.shippers.fixes.text.config_text import edit_config, parse_config
+from lab.shippers.fixes.text.trees import dotted, edit_tree, value_at
+
+Render = Callable[[Changes], ShipperConfig]
+"""This renders the input with changes, or raises `Refused`."""
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class Goal:
+    """Holds one change that the rendered shipper must have.
+
+    Args:
+        title: the change's name in messages.
+        proposals: yields the proposals for the change, beginning with the most likely one.
+        is_met: returns whether a rendered shipper has the change.
+    """
+
+    title: str
+    proposals: Callable[[ReleaseValues], Iterator[Proposal]]
+    is_met: Callable[[ShipperConfig], bool]
+
+
+def meet_goals(values: ReleaseValues, goals: Sequence[Goal], render: Render) -> ReleaseValues:
+    """Return the values with which the rendered shipper meets all goals.
+
+    Raises:
+        NotExpressible: no proposal meets one of the goals.
+    """
+    failures = [0] * len(goals)
+    while True:  # Each round uses up a proposal, and `_apply_proposal` raises after the last one.
+        states = [values]
+        for goal, failure_count in zip(goals, failures, strict=True):
+            states.append(_apply_proposal(states[-1], goal, skip=failure_count))
+
+        if rendered := _try_to_render(states[-1], render):
+            failed = [index for index, goal in enumerate(goals) if not goal.is_met(rendered)]
+        else:
+            failed = [_first_breaking_goal(states, render)]
+        if not goals or not failed:
+            return states[-1]
+
+        for index in failed:
+            failures[index] += 1
+
+
+def _try_to_render(values: ReleaseValues, render: Render) -> ShipperConfig | None:
+    try:
+        return render(values.changes)
+    except Refused:
+        return None
+
+
+def _first_breaking_goal(states: list[ReleaseValues], render: Render) -> int:
+    """Return the index of the goal that breaks the chart, given the state before and after each."""
+
+    def is_broken(state: ReleaseValues) -> bool:
+        return _try_to_render(state, render) is None
+
+    # The first state is before any goal, and the last is known to be broken.
+    return bisect.bisect_left(states[1:-1], True, key=is_broken)
+
+
+def _apply_proposal(values: ReleaseValues, goal: Goal, *, skip: int) -> ReleaseValues:
+    """Apply a goal's next proposal that can be written, after skipping those that have failed."""
+    seen: list[Proposal] = []
+    obstacles = []
+
+    # The proposals end with an error if the remaining texts lack the lines, or are not plain YAML.
+    with suppress(NotExpressible, Refused):
+        for proposal in goal.proposals(values):
+            if proposal in seen:
+                continue
+            seen.append(proposal)
+
+            try:
+                changed = values.apply(proposal)
+            except NotExpressible as error:
+                obstacles.append(error.reason)
+            except Refused as error:
+                obstacles.append(f"the lab cannot {error.tried} in the values ({error.cause})")
+            else:
+                if skip == 0:
+                    return changed
+                skip -= 1
+
+    if obstacles:
+        raise NotExpressible(obstacles[0])
+    raise NotExpressible(f"no value of the chart changes {goal.title}")
+
+
+def make_goals(
+    config: ShipperConfig, edits: Sequence[Edit], *, pod_may_use_values: bool
+) -> list[Goal]:
+    """Return a goal for each change that the shipper lacks, with those of the config first."""
+    config_goals = _config_goals(config, only_config_edits(edits))
+    pod_goals = _pod_goals(config, only_pod_edits(edits), may_use_values=pod_may_use_values)
+    return config_goals + pod_goals
+
+
+def _config_goals(config: ShipperConfig, edits: list[ConfigEdit]) -> list[Goal]:
+    texts = {file.path: file.text for file in config.files}
+    final_trees = {}
+    proposers = []
+    for edit in edits:
+        old_text = texts[edit.file]
+        new_text = edit_config(config.program, old_text, [edit])
+        old_tree = parse_config(config.program, old_text)
+        new_tree = parse_config(config.program, new_text)
+        if old_tree != new_tree:
+            proposers.append(
+                ConfigProposer(config.program, edit, old_text, new_text, old_tree, new_tree)
+            )
+        texts[edit.file] = new_text
+        final_trees[edit.file] = new_tree
+
+    # A later edit may change the same setting again, so each test compares with the final tree.
+    goals = []
+    for proposer in proposers:
+        is_met = partial(_has_setting, proposer.edit, final_trees[proposer.edit.file])
+        goals.append(Goal(dotted(proposer.edit.path), proposer.proposals, is_met))
+    return goals
+
+
+def _pod_goals(config: ShipperConfig, edits: list[PodEdit], *, may_use_values: bool) -> list[Goal]:
+    changes = [change for edit in edits for change in pod_changes(config, edit)]
+    final_workload = config.container.workload
+    for change in changes:
+        final_workload = edit_tree(final_workload, change.action, change.path, change.value)
+
+    return [
+        Goal(
+            title=f"the pod's {dotted(change.path[len(POD_PATH) :])}",
+            proposals=PodProposer(change, may_use_values).proposals,
+            is_met=partial(_has_pod_field, change, final_workload),
+        )
+        for change in changes
+    ]
+
+
+def _has_setting(edit: ConfigEdit, intended_tree: Any, rendered: ShipperConfig) -> bool:
+    texts = [file.text for file in rendered.files if file.path == edit.file]
+    tree = parse_config(rendered.program, texts[0]) if texts else None
+    return bool(text_at(tree, edit.path) == text_at(intended_tree, edit.path))
+
+
+def _has_pod_field(
+    change: PodFieldChange, intended_workload: Object, rendered: ShipperConfig
+) -> bool:
+    workload = rendered.container.workload
+    if change.path[-1] in ("command", "args"):
+        # A chart may put an argument into either field.
+        container = value_at(workload, change.path[:-1])
+        intended_container = value_at(intended_workload, change.path[:-1])
+        return _command_line(container) == _command_line(intended_container)
+
+    actual = value_at(workload, change.path)
+    intended = value_at(intended_workload, change.path)
+    if change.action == "append":
+        # The order does not count, and the names of generated ConfigMaps may have changed.
+        return isinstance(actual, list) and change.value in actual and len(actual) == len(intended)
+    return bool(actual == intended)
+
+
+def _command_line(container: Object) -> list[str]:
+    return [*container.get("command", ()), *container.get("args", ())]
