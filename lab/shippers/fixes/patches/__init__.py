@@ -1,1 +1,1 @@
-"""Turns edits into a checked patch for the user's files."""
+"""Turns edits into a checked patch for the user's files. Start at `patch`."""

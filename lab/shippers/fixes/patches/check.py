@@ -1,8 +1,15 @@
-"""Compares the objects of a patched input with the intended ones."""
+"""Compares the objects of a patched input with the intended ones.
 
-import contextlib
+Two renderings may differ in ways that do not matter: the style of a config, the order of volumes,
+or a hash that follows the config's text. Both sides are therefore first brought into a normal form.
+A *place* is a path into the objects: `("DaemonSet", "logging", "agent", "spec", ...)`.
+"""
+
 import re
+from collections import Counter
 from collections.abc import Collection, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any
 
 from lab.core.errors import Refused
@@ -11,21 +18,38 @@ from lab.logs.formats.text import section, sections
 from lab.logs.formats.tree import KeyPath
 from lab.logs.inputs.credentials import secret_values
 from lab.logs.inputs.draft import Draft, identity, text_field
-from lab.shippers.fixes.config import ShipperConfig, read_config
+from lab.shippers.fixes.config import read_config
 from lab.shippers.fixes.text.config_text import parse_config
+from lab.shippers.fixes.text.trees import dotted
 
 _HASHED_NAME = re.compile(r"(.+)-(?:[24-9bcdfghkmt]{10}|[0-9a-f]{8,64})")
-"""Kustomize ends a generated name with ten of these characters, and charts use the start of a hexadecimal digest."""
+"""Kustomize ends a generated name with ten such characters, and charts use a hexadecimal digest."""
 _CHECKSUM_KEY = re.compile(r"(?i)checksum|hash|sha(?:1|256)")
 _DIGEST = re.compile(r"(?:sha256:)?[0-9a-f]{8,128}")
-_UNORDERED_LISTS = {"volumes": "name", "env": "name", "volumeMounts": "mountPath"}
-_SAME_IF_EMPTY = (*_UNORDERED_LISTS, "annotations", "args", "securityContext")
-_OBJECT_PARTS = 3
-"""A place starts with an object's kind, namespace and name."""
+
+_KEY_BY_UNORDERED_LIST = {"volumes": "name", "env": "name", "volumeMounts": "mountPath"}
+_SAME_IF_EMPTY = (*_KEY_BY_UNORDERED_LIST, "annotations", "args", "securityContext")
+"""To leave one of these fields out means the same as to leave it empty."""
 
 
-def differences(expected: Draft, actual: Draft, source: ShipperInput, generated: Collection[KeyPath] = ()) -> list[str]:
-    """Return a sentence for each place at which the objects differ from the expected ones. No sentence quotes a value.
+@dataclass(frozen=True, slots=True)
+class _Difference:
+    """Holds a place, and the words for what is wrong there, such as "is missing"."""
+
+    place: KeyPath
+    problem: str
+
+    def describe(self) -> str:
+        kind, _namespace, name, *keys = self.place
+        if keys:
+            return f"In the {kind} {name}, {dotted(tuple(keys))} {self.problem}."
+        return f"The {kind} {name} {self.problem}."
+
+
+def differences(
+    expected: Draft, actual: Draft, source: ShipperInput, generated: Collection[KeyPath] = ()
+) -> list[str]:
+    """Return a sentence for each place at which the objects differ. No sentence quotes a value.
 
     Args:
         expected: the original input after `apply_edits`.
@@ -35,89 +59,147 @@ def differences(expected: Draft, actual: Draft, source: ShipperInput, generated:
     """
     secrets = expected.secrets | actual.secrets | secret_values(expected) | secret_values(actual)
     try:
-        trees = [_comparable(draft, read_config(draft, source)) for draft in (expected, actual)]
+        expected_objects = _comparable_objects(expected, source)
+        actual_objects = _comparable_objects(actual, source)
     except Refused as error:
         return [redact(f"The lab {error.failure}: {error.cause}.", secrets)]
-    renamed_kinds = {place[0] for place in generated if len(place) == _OBJECT_PARTS}
-    return [
-        redact(_sentence(place, state), secrets)
-        for place, state in _compare(trees[0], trees[1])
-        if place not in generated and not (len(place) == _OBJECT_PARTS and place[0] in renamed_kinds)
-    ]
+
+    # An object with a generated name is missing under one name, and unexpected under another.
+    renamed_kinds = {place[0] for place in generated if _is_whole_object(place)}
+
+    sentences = []
+    for difference in _compare(expected_objects, actual_objects):
+        place = difference.place
+        is_renamed = _is_whole_object(place) and place[0] in renamed_kinds
+        if place not in generated and not is_renamed:
+            sentences.append(redact(difference.describe(), secrets))
+    return sentences
 
 
 def generated_places(first: Draft, second: Draft, source: ShipperInput) -> set[KeyPath]:
-    """Return the places at which two renderings of the same input differ, such as random passwords and times."""
-    trees = [_comparable(draft, read_config(draft, source)) for draft in (first, second)]
-    return {place for place, _ in _compare(trees[0], trees[1])}
+    """Return where two renderings of the same input differ, as in a random password or a time."""
+    first_objects = _comparable_objects(first, source)
+    second_objects = _comparable_objects(second, source)
+    return {difference.place for difference in _compare(first_objects, second_objects)}
 
 
-def _comparable(draft: Draft, config: ShipperConfig) -> dict[KeyPath, Object]:
-    """Return the objects by kind, namespace and name, with parsed configs and without anything that does not count."""
-    names = [item["metadata"]["name"] for item in draft.objects if item["kind"] in ("ConfigMap", "Secret")]
-    stems = {name: match[1] for name in names if (match := _HASHED_NAME.fullmatch(name))}
-    stems = {name: f"{stem}-HASH" for name, stem in stems.items() if [*stems.values()].count(stem) == 1}
-    keys = config.container.keys()
-    config_keys = {keys[file.path] for file in config.files if file.path in keys}
+def _is_whole_object(place: KeyPath) -> bool:
+    return len(place) == 3  # The kind, the namespace and the name.
+
+
+def _compare(expected: Any, actual: Any, place: KeyPath = ()) -> Iterator[_Difference]:
+    if isinstance(expected, list) and isinstance(actual, list):
+        expected = dict(enumerate(expected))
+        actual = dict(enumerate(actual))
+
+    if not (isinstance(expected, dict) and isinstance(actual, dict)):
+        # In Python, True equals 1.
+        if expected != actual or isinstance(expected, bool) != isinstance(actual, bool):
+            yield _Difference(place, "has another value than intended")
+        return
+
+    for key in expected | actual:
+        child_place = (*place, key) if place else key  # At the top, a key is an object's place.
+        if key not in actual:
+            yield _Difference(child_place, "is missing")
+        elif key not in expected:
+            yield _Difference(child_place, "is not intended")
+        else:
+            yield from _compare(expected[key], actual[key], child_place)
+
+
+def _comparable_objects(draft: Draft, source: ShipperInput) -> dict[KeyPath, Object]:
+    """Return the objects in their normal form and with parsed configs, by their places."""
+    config = read_config(draft, source)
+    key_by_file = config.container.keys()
+    config_keys = {key_by_file[file.path] for file in config.files if file.path in key_by_file}
+    stable_names = _names_without_hashes(draft)
+
     objects: dict[KeyPath, Object] = {}
     for item in draft.objects:
         kind, namespace, name = identity(item)
-        plain = _normalised(item, stems)
-        for key in (key for key in config_keys if (key.kind, key.name) == (kind, name) and namespace in ("", config.container.namespace)):
-            with contextlib.suppress(Refused):  # A script or another file that is no config compares as text.
+        normal = _normal_form(item, stable_names)
+
+        is_beside_shipper = namespace in ("", config.container.namespace)
+        for key in config_keys:
+            if is_beside_shipper and key.kind == kind and key.name == name:
                 text = item[text_field(kind)][key.key]
-                tree = parse_config(config.program, text)
-                plain[text_field(kind)][key.key] = (_with_lower_case_keys(tree) if config.program == "fluent-bit" else tree) or text
-        objects[kind, namespace, stems.get(name, name)] = plain
+                with suppress(Refused):  # A script, or another file that is no config, stays text.
+                    normal[text_field(kind)][key.key] = _parse(config.program, text) or text
+
+        objects[kind, namespace, stable_names.get(name, name)] = normal
     return objects
 
 
-def _with_lower_case_keys(tree: dict[str, Any]) -> dict[str, Any]:
-    """Return a config of Fluent Bit with the settings of its inputs in one letter case, which it ignores."""
-    for plugin in sections(section(tree, "pipeline").get("inputs")):
-        for key in [key for key in plugin if key.lower() not in plugin]:
-            plugin[key.lower()] = plugin.pop(key)
+def _names_without_hashes(draft: Draft) -> dict[str, str]:
+    """Return "agent-HASH" for a name like "agent-5b8d9", unless two names have the same stem."""
+    stem_by_name = {}
+    for item in draft.objects:
+        if item["kind"] in ("ConfigMap", "Secret"):
+            name = item["metadata"]["name"]
+            if match := _HASHED_NAME.fullmatch(name):
+                stem_by_name[name] = match[1]
+
+    counts = Counter(stem_by_name.values())
+    return {name: f"{stem}-HASH" for name, stem in stem_by_name.items() if counts[stem] == 1}
+
+
+def _parse(program: str, text: str) -> dict[str, Any]:
+    tree = parse_config(program, text)
+    if program == "fluent-bit":
+        # Fluent Bit ignores the letter case, and a patch may write an input's key in upper case.
+        for settings in sections(section(tree, "pipeline").get("inputs")):
+            other_spellings = [key for key in settings if key.lower() not in settings]
+            for key in other_spellings:
+                settings[key.lower()] = settings.pop(key)
     return tree
 
 
-def _normalised(tree: Any, stems: dict[str, str]) -> Any:
+def _normal_form(tree: Any, stable_names: dict[str, str]) -> Any:
+    """Return a copy of a part of an object, without anything that does not count."""
+    if isinstance(tree, str):
+        return stable_names.get(tree, tree)
     if isinstance(tree, list):
-        return [_normalised(item, stems) for item in tree]
+        return [_normal_form(item, stable_names) for item in tree]
     if not isinstance(tree, dict):
-        return stems.get(tree, tree) if isinstance(tree, str) else tree
-    plain = {key: _normalised(value, stems) for key, value in tree.items()}
-    if isinstance(annotations := plain.get("annotations"), dict):
-        checksums = [key for key, text in annotations.items() if _CHECKSUM_KEY.search(key) and _DIGEST.fullmatch(str(text).strip())]
-        plain["annotations"] = {key: text for key, text in annotations.items() if key not in checksums}
-    for field, key in _UNORDERED_LISTS.items():
-        entries = plain.get(field)
-        if isinstance(entries, list) and all(isinstance(entry, dict) and key in entry for entry in entries):
-            names = [str(entry[key]) for entry in entries]
-            # Of two entries with the same name, the later one wins, so their order counts.
-            plain[field] = {name + "+" * names[:index].count(name): entries[index] for index, name in enumerate(names)}
-    if plain.get("command") and isinstance(plain["command"], list) and isinstance(plain.get("args"), list):
-        plain["command"] += plain.pop("args")
-    return {key: value for key, value in plain.items() if not (key in _SAME_IF_EMPTY and value in ({}, []))}
+        return tree
+    fields = {key: _normal_form(value, stable_names) for key, value in tree.items()}
+
+    if isinstance(fields.get("annotations"), dict):
+        fields["annotations"] = _without_checksums(fields["annotations"])
+    for field, key in _KEY_BY_UNORDERED_LIST.items():
+        if isinstance(fields.get(field), list):
+            fields[field] = _by_key(fields[field], key)
+
+    # The container gets the command and the arguments as one list.
+    command = fields.get("command")
+    if command and isinstance(command, list) and isinstance(fields.get("args"), list):
+        fields["command"] = command + fields.pop("args")
+
+    for field in _SAME_IF_EMPTY:
+        if fields.get(field) in ({}, []):
+            del fields[field]
+    return fields
 
 
-def _compare(expected: Any, actual: Any, place: KeyPath = ()) -> Iterator[tuple[KeyPath, str]]:
-    if isinstance(expected, list) and isinstance(actual, list):
-        expected, actual = dict(enumerate(expected)), dict(enumerate(actual))
-    elif isinstance(expected, list) or isinstance(actual, list):
-        yield place, "has another value than intended"
-        return
-    if isinstance(expected, dict) and isinstance(actual, dict):
-        for key in {**expected, **actual}:
-            below = (*place, key) if place else key
-            if key in expected and key in actual:
-                yield from _compare(expected[key], actual[key], below)
-            else:
-                yield below, "is missing" if key in expected else "is not intended"
-    elif expected != actual or isinstance(expected, bool) != isinstance(actual, bool):
-        yield place, "has another value than intended"
+def _without_checksums(annotations: Object) -> Object:
+    return {key: text for key, text in annotations.items() if not _is_checksum(key, str(text))}
 
 
-def _sentence(place: KeyPath, state: str) -> str:
-    kind, _, name, *keys = place
-    path = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in keys).removeprefix(".")
-    return f"In the {kind} {name}, {path} {state}." if keys else f"The {kind} {name} {state}."
+def _is_checksum(key: str, text: str) -> bool:
+    return bool(_CHECKSUM_KEY.search(key) and _DIGEST.fullmatch(text.strip()))
+
+
+def _by_key(entries: list[Any], key: str) -> Object | list[Any]:
+    """Turn a list into a mapping by the entries' names, if each entry has one."""
+    if not all(isinstance(entry, dict) and key in entry for entry in entries):
+        return entries
+
+    # Of two entries with the same name, the later one wins, so their order still counts.
+    by_name = {}
+    seen: Counter[str] = Counter()
+    for entry in entries:
+        name = str(entry[key])
+        by_name[name + "+" * seen[name]] = entry
+        seen[name] += 1
+    return by_name

@@ -1,11 +1,15 @@
-"""Writes changed files as a diff that `git apply` accepts, and as a text for reports."""
+"""Writes changed files as a diff, in two forms.
 
-import contextlib
+The diff for `git apply` is exact to the byte, so its context lines may have the user's secrets. The
+diff for reports hides them, and is only for reading.
+"""
+
 import difflib
 import io
 import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -19,70 +23,112 @@ from lab.logs.inputs.overlay import exists
 
 @dataclass(frozen=True, slots=True)
 class ChangedFile:
-    """Holds a file's content before and after a patch. `path` is absolute and has no links, and `old` is None for a new file."""
+    """Holds a file's content before and after a patch.
+
+    `path` is absolute and has no links. `old` is None for a new file.
+    """
 
     path: Path
     old: bytes | None = field(repr=False)
     new: bytes = field(repr=False)
 
+    def decoded(self) -> tuple[str, str]:
+        """Return the old and the new text, with Unix line ends."""
+        return decode(self.old or b"", str(self.path)), decode(self.new, str(self.path))
 
-def apply_folder(files: Sequence[ChangedFile]) -> Path:
-    """Return the root of the git repository that has all files, or else the current folder or the files' common parent."""
-    here = Path.cwd()
-    common = Path(os.path.commonpath([file.path.parent for file in files] or [here]))
-    root = next((folder for folder in (common, *common.parents) if exists(folder / ".git")), None)
-    return root or (here if common.is_relative_to(here) else common)
+
+def folder_to_apply_in(files: Sequence[ChangedFile]) -> Path:
+    """Return the files' git repository, or else the current folder or their common parent."""
+    current = Path.cwd()
+    parents = [file.path.parent for file in files]
+    common = Path(os.path.commonpath(parents or [current]))
+
+    for folder in (common, *common.parents):
+        if exists(folder / ".git"):
+            return folder
+    return current if common.is_relative_to(current) else common
 
 
 def git_diff(files: Sequence[ChangedFile], folder: Path) -> bytes:
     """Return the exact diff, with paths relative to the folder."""
-    parts: list[bytes] = []
+    parts = []
     for file in files:
-        parts += [_header(file, folder, in_ascii=True).encode(), *_hunks(file.old or b"", file.new)]
+        parts.append(_header(file, folder, in_ascii=True).encode())
+        parts += _hunk_lines(file.old or b"", file.new)
     return b"".join(parts)
 
 
 def readable_diff(files: Sequence[ChangedFile], folder: Path, secrets: Iterable[str]) -> str:
-    """Return the diff with Unix line ends, and with `***` for these secrets and for the credentials that the files have."""
-    texts = [[decode(content, str(file.path)) for content in (file.old or b"", file.new)] for file in files]
-    hidden = {*secrets, *(secret for pair in texts for text in pair for secret in _secrets_in(text))}
+    """Return the diff with `***` for these secrets, and for any credential in the files."""
+    texts = [file.decoded() for file in files]
+    hidden = set(secrets)
+    for old_text, new_text in texts:
+        hidden |= _secrets_in(old_text) | _secrets_in(new_text)
+
     # A diff may show only some lines of a secret, and a YAML block indents them.
-    hidden |= {line.strip() for secret in hidden for line in secret.splitlines() if len(line.strip()) >= SECRET_LENGTH_MIN}
-    parts: list[str] = []
-    for file, (old, new) in zip(files, texts, strict=True):
-        lines = (line.decode() for line in _hunks(old.encode(), new.encode()))
+    secret_lines = {line.strip() for secret in hidden for line in secret.splitlines()}
+    hidden |= {line for line in secret_lines if len(line) >= SECRET_LENGTH_MIN}
+
+    parts = []
+    for file, (old_text, new_text) in zip(files, texts, strict=True):
         parts.append(_header(file, folder, in_ascii=False))
-        parts += (line if line.startswith(("@", "\\")) else line[0] + redact(line[1:-1], hidden) + "\n" for line in lines)
+        lines = _hunk_lines(old_text.encode(), new_text.encode())
+        parts += [_redact_line(line.decode(), hidden) for line in lines]
     return "".join(parts)
 
 
+def _redact_line(line: str, secrets: set[str]) -> str:
+    """Hide secrets in a line of a hunk, but not in its sign or in the diff's own lines."""
+    if line.startswith(("@", "\\")):
+        return line
+    sign = line[0]
+    return sign + redact(line[1:-1], secrets) + "\n"
+
+
 def _secrets_in(text: str) -> set[str]:
-    """Return the credentials in a file, also those of objects and values that are not the shipper's."""
-    found = set(inline_credentials(text))
-    with contextlib.suppress(Refused):  # A classic config is no YAML.
-        items = objects_in(TextFile("", "", text))
-        found |= set(credentials_in_tree(items))
-        values = [section(item, key) for item in items if item.get("kind") == "Secret" for key in ("data", "stringData")]
-        found |= {value for value in strings(values) if len(value.strip()) >= SECRET_LENGTH_MIN}
-    return found
+    """Return the credentials in a file, also those that are not the shipper's."""
+    secrets = set(inline_credentials(text))
+    with suppress(Refused):  # A classic config is not YAML.
+        objects = objects_in(TextFile("", "", text))
+        secrets.update(credentials_in_tree(objects))
+        for item in objects:
+            if item.get("kind") == "Secret":
+                values = strings([section(item, "data"), section(item, "stringData")])
+                secrets.update(value for value in values if len(value.strip()) >= SECRET_LENGTH_MIN)
+    return secrets
 
 
 def _header(file: ChangedFile, folder: Path, *, in_ascii: bool) -> str:
     name = file.path.relative_to(folder).as_posix()
-    old, new = (_quoted(f"{side}/{name}") if in_ascii or not name.isprintable() else f"{side}/{name}" for side in "ab")
-    start = f"new file mode 100644\n--- {os.devnull}" if file.old is None else f"--- {old}"
-    return f"diff --git {old} {new}\n{start}\n+++ {new}\n"
+    old_name = f"a/{name}"
+    new_name = f"b/{name}"
+    if in_ascii or not name.isprintable():
+        old_name = _quote_like_git(old_name)
+        new_name = _quote_like_git(new_name)
+
+    first_line = f"diff --git {old_name} {new_name}\n"
+    if file.old is None:
+        return f"{first_line}new file mode 100644\n--- {os.devnull}\n+++ {new_name}\n"
+    return f"{first_line}--- {old_name}\n+++ {new_name}\n"
 
 
-def _quoted(name: str) -> str:
-    """Quote a name as git does, with octal escapes for its bytes."""
+def _quote_like_git(name: str) -> str:
+    """Put quotes around an unusual name, with an octal escape for each byte that needs one."""
     if re.fullmatch(r"[\w./+@=,-]+", name, flags=re.ASCII):
         return name
-    return '"' + re.sub(rb'[^ -~]|["\\]', lambda match: b"\\%03o" % match[0][0], os.fsencode(name)).decode() + '"'
+    escaped = re.sub(rb'[^ -~]|["\\]', lambda byte: b"\\%03o" % ord(byte[0]), os.fsencode(name))
+    return f'"{escaped.decode()}"'
 
 
-def _hunks(old: bytes, new: bytes) -> Iterator[bytes]:
+def _hunk_lines(old: bytes, new: bytes) -> Iterator[bytes]:
     # Git ends a line only at a line feed, unlike `splitlines`.
-    lines = list(difflib.diff_bytes(difflib.unified_diff, io.BytesIO(old).readlines(), io.BytesIO(new).readlines()))
-    for line in lines[2:]:
-        yield from [line] if line.endswith(b"\n") else [line + b"\n", b"\\ No newline at end of file\n"]
+    old_lines = io.BytesIO(old).readlines()
+    new_lines = io.BytesIO(new).readlines()
+    lines = list(difflib.diff_bytes(difflib.unified_diff, old_lines, new_lines))
+
+    for line in lines[2:]:  # The first two lines would name the files.
+        if line.endswith(b"\n"):
+            yield line
+        else:
+            yield line + b"\n"
+            yield b"\\ No newline at end of file\n"

@@ -1,11 +1,16 @@
-"""Writes edits as a kustomize patch for the rendered objects, for an input whose own files cannot express them."""
+"""Writes edits as a kustomize patch for the rendered objects.
+
+This is the last resort, for an input whose own files cannot express the edits. The patch is a new
+folder with a kustomization, and with a patch file for each object that changes. The user renders
+the input into that folder, and applies what kustomize makes of it.
+"""
 
 import json
 import re
 import shlex
 import tempfile
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -28,104 +33,195 @@ from lab.shippers.fixes.text.yaml_text import edit_yaml
 RENDERED_FILE = "rendered.yaml"
 
 
-def kustomize_patch(source: ShipperInput, original: Draft, expected: Draft, config: ShipperConfig) -> Changes:
-    """Return the files of a kustomization, in a new folder, that turns the original objects into the expected ones.
+@dataclass(frozen=True, slots=True, repr=False)
+class _PatchFile:
+    """Holds a strategic merge patch, which is an object, or a JSON patch, which is a list."""
 
-    Kustomize fails if an object is missing, but it skips a patch that has a `target`. Only two kinds of patch therefore get one: a JSON
-    patch, and one for an object whose namespace is unknown. If an object has no other patch, a replacement fails in their place.
+    name: str
+    content: Object | list[Object]
+
+
+def kustomize_patch(
+    source: ShipperInput, original: Draft, expected: Draft, config: ShipperConfig
+) -> Changes:
+    """Return the files of a kustomization that turns the original objects into the expected ones.
+
+    Kustomize fails if a patched object is missing, but it silently skips a patch with a `target`.
+    So a patch gets one only if it must: if it is a JSON patch, or if the namespace is unknown. An
+    object with only such patches also gets a *guard*, a replacement that fails in their place.
 
     Raises:
         Refused: a file would have a secret.
     """
-    files: dict[str, Any] = {}
-    patches: list[Object] = []
-    guards: list[Object] = []
+    guessed_namespace = guessed_names(source, original).get("namespace")
+    contents = {}
+    entries = []
+    guards = []
     for item in expected.objects:
         kind, namespace, name = identity(item)
         before = original.find(kind, namespace, name)
         if before is None or before == item:
             continue
-        has_any_namespace, target, own = namespace == guessed_names(source, original).get("namespace"), _target(original, item), []
-        for prefix, patch in _patches(before, item, "" if has_any_namespace else namespace):
-            file = re.sub(r"[^\w.-]", "-", f"{prefix}-{name}.yaml")
-            files[file] = patch
-            own.append({"path": file, "target": target} if has_any_namespace or isinstance(patch, list) else {"path": file})
-        patches += own
-        if own and all("target" in entry for entry in own):
-            guards.append({"source": target, "targets": [{"select": target, "fieldPaths": ["metadata.name"]}]})
+
+        is_namespace_known = namespace != guessed_namespace
+        target = _selector(original, item)
+        item_entries: list[Object] = []
+        for file in _patch_files(before, item, namespace if is_namespace_known else ""):
+            contents[file.name] = file.content
+            if is_namespace_known and not isinstance(file.content, list):
+                item_entries.append({"path": file.name})
+            else:
+                item_entries.append({"path": file.name, "target": target})
+
+        entries += item_entries
+        if item_entries and all("target" in entry for entry in item_entries):
+            copy_to_itself = {"select": target, "fieldPaths": ["metadata.name"]}
+            guards.append({"source": target, "targets": [copy_to_itself]})
+
     secrets = secrets_to_keep_out(source, original, config)
-    if any(has_secret(text, secrets) for text in strings(files)):
-        cause = "only a kustomize patch can express the edits, and it would copy a credential or a value of a Secret into a file"
-        raise Refused(f"patch {original.label}", cause, "let the config read that value from a variable, which a Secret sets")
-    start = {"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization", "resources": [RENDERED_FILE]}
-    kustomization = edit_yaml("", "set", (), start | {"patches": patches})
-    if guards:
-        kustomization += "# These change nothing, but make kustomize fail if a patched object is missing.\n"
-        kustomization += edit_yaml("", "set", (), {"replacements": guards})
+    if any(has_secret(text, secrets) for text in strings(contents)):
+        raise Refused(
+            f"patch {original.label}",
+            "only a kustomize patch can express the edits, "
+            "and it would copy a credential or a value of a Secret into a file",
+            "let the config read that value from a variable, which a Secret sets",
+        )
+
     folder = unused_path(f"{original.name}-fix")
-    return {folder / "kustomization.yaml": kustomization} | {folder / name: edit_yaml("", "set", (), tree) for name, tree in files.items()}
+    changes = {folder / "kustomization.yaml": _kustomization_text(entries, guards)}
+    return changes | {folder / name: _to_yaml(content) for name, content in contents.items()}
 
 
-def _target(original: Draft, item: Object) -> dict[str, str]:
-    """Return the selector of an object. It has the namespace only if another object has the same kind and name."""
+def _kustomization_text(patch_entries: list[Object], guards: list[Any]) -> str:
+    kustomization = {
+        "apiVersion": "kustomize.config.k8s.io/v1beta1",
+        "kind": "Kustomization",
+        "resources": [RENDERED_FILE],
+        "patches": patch_entries,
+    }
+    text = _to_yaml(kustomization)
+    if guards:
+        text += "# These change nothing, but make kustomize fail if a patched object is missing.\n"
+        text += _to_yaml({"replacements": guards})
+    return text
+
+
+def _to_yaml(tree: Any) -> str:
+    return edit_yaml("", "set", (), tree)
+
+
+def _selector(original: Draft, item: Object) -> dict[str, str]:
+    """Return an object's `target`, which has the namespace only if kind and name are not enough."""
     kind, namespace, name = identity(item)
-    has_twin = sum((other["kind"], other["metadata"]["name"]) == (kind, name) for other in original.objects) > 1
-    return {"kind": kind, "name": name} | ({"namespace": namespace or "default"} if has_twin else {})
+    selector = {"kind": kind, "name": name}
+    names = [other["metadata"]["name"] for other in original.objects if other["kind"] == kind]
+    if names.count(name) > 1:
+        selector["namespace"] = namespace or "default"
+    return selector
 
 
-def _patches(before: Object, after: Object, namespace: str) -> Iterator[tuple[str, Any]]:
-    """Yield the patches of one object, each with the start of its file's name."""
+def _patch_files(before: Object, after: Object, namespace: str) -> Iterator[_PatchFile]:
+    """Yield the patches of one ConfigMap, Secret or workload."""
     kind = after["kind"]
-    start = new_object(kind, namespace, after["metadata"]["name"], after["apiVersion"])
+    name = after["metadata"]["name"]
+    merge_patch = new_object(kind, namespace, name, after["apiVersion"])
+
     if kind in ("ConfigMap", "Secret"):
-        changed = _changed_fields(before[text_field(kind)], after[text_field(kind)])
-        yield kind.lower(), start | ({"data": dict.fromkeys(changed)} if kind == "Secret" else {}) | {text_field(kind): changed}
+        field = text_field(kind)
+        changed_texts = _changed_fields(before[field], after[field])
+        if kind == "Secret":  # The new text is in `stringData`, and null deletes the encoded one.
+            merge_patch["data"] = dict.fromkeys(changed_texts)
+        merge_patch[field] = changed_texts
+        yield _PatchFile(_file_name(kind.lower(), name), merge_patch)
         return
-    old_pod, new_pod = pod_spec(before), pod_spec(after)
-    pod = {"volumes": added} if (added := _added(old_pod, new_pod, "volumes")) else {}
-    operations: list[Object] = []
-    for index, (old, new) in enumerate(zip(old_pod["containers"], new_pod["containers"], strict=True)):
-        fields: Object = {key: _added(old, new, key) for key in ("env", "volumeMounts")}
-        fields["securityContext"] = _changed_fields(old.get("securityContext", {}), new.get("securityContext", {}))
-        if any(fields.values()):
-            pod["containers"] = [{"name": new["name"]} | {key: value for key, value in fields.items() if value}]
-        operations += _argument_operations(old, new, f"/spec/template/spec/containers/{index}")
-    if operations:  # They come first, because a strategic merge may reorder the containers.
-        yield "arguments", operations
-    if pod:
-        yield kind.lower(), start | {"spec": {"template": {"spec": pod}}}
+
+    # The JSON patch comes first, because a strategic merge may reorder the containers.
+    if operations := _argument_operations(pod_spec(before), pod_spec(after)):
+        yield _PatchFile(_file_name("arguments", name), operations)
+    if pod := _pod_additions(pod_spec(before), pod_spec(after)):
+        merge_patch["spec"] = {"template": {"spec": pod}}
+        yield _PatchFile(_file_name(kind.lower(), name), merge_patch)
 
 
-def _argument_operations(old: Object, new: Object, path: str) -> list[Object]:
-    """Return a JSON patch, because a strategic merge would have to repeat all arguments."""
-    operations: list[Object] = []
-    for key in ("command", "args"):
-        added = new.get(key, [])[len(old.get(key, [])) :]
-        if old.get(key):
-            operations += [{"op": "add", "path": f"{path}/{key}/-", "value": word} for word in added]
-        elif added:
-            operations.append({"op": "add", "path": f"{path}/{key}", "value": added})
-    return [{"op": "test", "path": f"{path}/name", "value": new["name"]}, *operations] if operations else []
+def _file_name(prefix: str, object_name: str) -> str:
+    return re.sub(r"[^\w.-]", "-", f"{prefix}-{object_name}.yaml")
 
 
-def _added(old: Object, new: Object, key: str) -> list[Any]:
-    return [entry for entry in new.get(key, ()) if entry not in old.get(key, ())]
+def _pod_additions(old_pod: Object, new_pod: Object) -> Object:
+    """Return the new volumes, mounts, variables and security settings, for a strategic merge."""
+    additions = {}
+    if volumes := _added_entries(old_pod, new_pod, "volumes"):
+        additions["volumes"] = volumes
+
+    for old, new in zip(old_pod["containers"], new_pod["containers"], strict=True):
+        context = _changed_fields(old.get("securityContext", {}), new.get("securityContext", {}))
+        fields = {
+            "env": _added_entries(old, new, "env"),
+            "volumeMounts": _added_entries(old, new, "volumeMounts"),
+            "securityContext": context,
+        }
+        changed = {key: value for key, value in fields.items() if value}
+        if changed:
+            additions["containers"] = [{"name": new["name"], **changed}]
+    return additions
+
+
+def _argument_operations(old_pod: Object, new_pod: Object) -> list[Object]:
+    """Return a JSON patch for new arguments, since a strategic merge would repeat all of them."""
+    operations = []
+    containers = zip(old_pod["containers"], new_pod["containers"], strict=True)
+    for index, (old, new) in enumerate(containers):
+        path = f"/spec/template/spec/containers/{index}"
+        additions = []
+        for field in ("command", "args"):
+            old_words = old.get(field, [])
+            words = new.get(field, [])[len(old_words) :]
+            if old_words:
+                additions += [_add_operation(f"{path}/{field}/-", word) for word in words]
+            elif words:
+                additions.append(_add_operation(f"{path}/{field}", words))
+
+        if additions:
+            is_same_container = {"op": "test", "path": f"{path}/name", "value": new["name"]}
+            operations += [is_same_container, *additions]
+    return operations
+
+
+def _add_operation(path: str, value: Any) -> Object:
+    return {"op": "add", "path": path, "value": value}
+
+
+def _added_entries(old: Object, new: Object, field: str) -> list[Any]:
+    return [entry for entry in new.get(field, ()) if entry not in old.get(field, ())]
 
 
 def _changed_fields(old: Object, new: Object) -> Object:
-    return {key: value for key, value in new.items() if key not in old or old[key] != value}
+    return {key: value for key, value in new.items() if (key, value) not in old.items()}
 
 
-def render_kustomize_patch(source: ShipperInput, original: Draft, changes: Changes, *, helm: FindProgram, kubectl: FindProgram) -> Draft:
-    """Return what kubectl kustomize makes of the original objects with the files from `kustomize_patch`."""
+def render_kustomize_patch(
+    source: ShipperInput,
+    original: Draft,
+    changes: Changes,
+    *,
+    helm: FindProgram,
+    kubectl: FindProgram,
+) -> Draft:
+    """Return what kustomize makes of the original objects and the files of `kustomize_patch`."""
     label = f"the kustomize patch for {original.label}"
-    objects = [with_encoded_values(item) if item["kind"] == "Secret" else item for item in original.objects]
-    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as temporary:
-        folder = Path(temporary)
-        (folder / RENDERED_FILE).write_text(yaml.safe_dump_all(json.loads(json.dumps(objects))), encoding="utf-8")
+    objects = [
+        with_encoded_values(item) if item["kind"] == "Secret" else item for item in original.objects
+    ]
+    plain_objects = json.loads(json.dumps(objects))
+
+    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder_name:
+        folder = Path(folder_name)
+        (folder / RENDERED_FILE).write_text(yaml.safe_dump_all(plain_objects), encoding="utf-8")
         for path, text in changes.items():
             (folder / path.name).write_text(text, encoding="utf-8")
-        output = render_kustomization(folder, label, Renderer(source, helm, kubectl, "", Repository(folder)))
+        renderer = Renderer(source, helm, kubectl, "", Repository(folder))
+        output = render_kustomization(folder, label, renderer)
+
     content = [*original.content, *(text.encode() for text in changes.values())]
     return replace(original, objects=draft_of_files([output], label).objects, content=content)
 
@@ -133,15 +229,35 @@ def render_kustomize_patch(source: ShipperInput, original: Draft, changes: Chang
 def kustomize_notes(original: Draft, changes: Changes, reason: str) -> list[str]:
     """Return the sentences that say why the patch is a kustomize patch, and how to use it."""
     folder = shlex.quote(next(iter(changes)).parent.name)
-    command = "helm template ..." if original.kind == "chart" else "kubectl kustomize ..."
+    if original.kind == "chart":
+        command = "helm template ..."
+        overridden = "other values and later changes of the chart"
+    else:
+        command = "kubectl kustomize ..."
+        overridden = "later changes of the original"
+
     notes = [
-        f"This is a kustomize patch for the rendered objects, in the new folder {folder}, because {reason}.",
-        f"To use it, save the rendered objects, for example with `{command} > {folder}/{RENDERED_FILE}`.",
-        f"Then apply the output of `kubectl kustomize {folder}`. Or add its patches to your kustomization or to Helm's post-renderer.",
+        (
+            f"This is a kustomize patch for the rendered objects, in the new folder {folder}, "
+            f"because {reason}."
+        ),
+        (
+            "To use it, save the rendered objects, "
+            f"for example with `{command} > {folder}/{RENDERED_FILE}`."
+        ),
+        (
+            f"Then apply the output of `kubectl kustomize {folder}`. "
+            "Or add its patches to your kustomization or to Helm's post-renderer."
+        ),
     ]
     if any(path.name.startswith(("configmap-", "secret-")) for path in changes):
-        overridden = "other values and later changes of the chart" if original.kind == "chart" else "later changes of the original"
-        notes.append(f"The patch has the whole config, so it overrides {overridden}. Restart the pods after applying it.")
+        notes.append(
+            f"The patch has the whole config, so it overrides {overridden}. "
+            "Restart the pods after applying it."
+        )
     if any(path.name.startswith("secret-") for path in changes):
-        notes.append("The config comes from a Secret, and the patch has it as plain text. Review it before you commit it.")
+        notes.append(
+            "The config comes from a Secret, and the patch has it as plain text. "
+            "Review it before you commit it."
+        )
     return notes

@@ -1,8 +1,13 @@
-"""Puts edits into the manifests and the generator files from which the shipper's ConfigMap and DaemonSet come."""
+"""Puts edits into the manifests and generator files from which the shipper's objects come.
 
-import contextlib
+With kustomize, a base and its overlays may each have a copy of the config or of the DaemonSet, and
+only one of them takes effect. The lab lists the possible places of each. It then tries their
+combinations, beginning with the most likely one, until the input renders the intended objects.
+"""
+
 import itertools
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -12,139 +17,192 @@ from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, listed, section, yaml_documents
 from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.logs.inputs.draft import text_field, title
-from lab.shippers.fixes.changes import FindDifferences, Changes, NotExpressible, read_exact
+from lab.shippers.fixes.changes import Changes, FindDifferences, NotExpressible, read_exact
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edits import Edit, PodEdit
-from lab.shippers.fixes.objects import pod_changes
+from lab.shippers.fixes.edits import Edit, PodEdit, only_config_edits, only_pod_edits
+from lab.shippers.fixes.objects import POD_PATH, pod_changes
 from lab.shippers.fixes.text.config_text import edit_config
 from lab.shippers.fixes.text.line_ends import to_unix
 from lab.shippers.fixes.text.trees import value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
 
 ATTEMPTS_MAX = 8
-"""Chosen: a base and a few overlays may each have a copy of an object, and each attempt renders the input."""
-_CONTAINERS = ("spec", "template", "spec", "containers")
+"""Chosen: a base and a few overlays may each have a copy, and each attempt renders the input."""
+_CONTAINERS_PATH = (*POD_PATH, "containers")
 
 
-@dataclass(frozen=True, slots=True)
-class _Place:
-    """Locates a value in a document of a file. Without a `path`, it is the file's whole text."""
+@dataclass(frozen=True, slots=True, repr=False)
+class _WrittenObject:
+    """Holds a Kubernetes object as a file has it, at `path` in one of the file's documents."""
 
+    file: Path
+    document: int
+    path: KeyPath
+    content: Object
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class _ConfigTarget:
+    """Says where the edits of a config may go: to `path` in a document, or to the whole file."""
+
+    program: str
+    edits: Sequence[ConfigEdit]
     file: Path
     document: int = 0
     path: KeyPath | None = None
 
+    def edit(self, text: str) -> str:
+        if self.path is None:
+            return edit_config(self.program, text, self.edits)
+        old_config = value_at(parse_yaml(text, self.document), self.path)
+        new_config = edit_config(self.program, old_config, self.edits)
+        return edit_yaml(text, "set", self.path, new_config, document=self.document)
 
-def edit_manifests(files: Sequence[Path], config: ShipperConfig, edits: Sequence[Edit], accepts: FindDifferences) -> Changes:
-    """Return the changes of the first places that give the intended objects.
+
+def edit_manifests(
+    files: Sequence[Path],
+    config: ShipperConfig,
+    edits: Sequence[Edit],
+    find_differences: FindDifferences,
+) -> Changes:
+    """Return the changes at the first places that give the intended objects.
 
     Args:
         files: the files that were read for the input.
         config: the shipper in the rendered input.
         edits: the edits of its config and its pod.
-        accepts: renders and checks changes.
+        find_differences: renders and checks the changes.
 
     Raises:
-        NotExpressible: the files lack the config or the DaemonSet, or something overrides the edits.
+        NotExpressible: the files lack the config or the DaemonSet, or something overrides an edit.
     """
-    texts = _texts(files)
-    objects = [entry for file, text in texts.items() for entry in _objects(file, text)]
-    pod_edits = [edit for edit in edits if not isinstance(edit, ConfigEdit)]
-    by_file = [(file, [edit for edit in edits if isinstance(edit, ConfigEdit) and edit.file == file.path]) for file in config.files]
-    groups = [(_config_places(file, texts, objects), own) for file, own in by_file if own]
-    daemon_sets: Sequence[_Place | None] = _daemon_set_places(config, objects) if pod_edits else [None]
+    texts = _read_texts(files)
+    objects = [item for file, text in texts.items() for item in _objects_in(file, text)]
+
+    targets_by_config = []
+    for file in config.files:
+        file_edits = [edit for edit in only_config_edits(edits) if edit.file == file.path]
+        if file_edits:
+            targets_by_config.append(_find_config(config.program, file, file_edits, texts, objects))
+    pod_edits = only_pod_edits(edits)
+    daemon_sets = _find_daemon_sets(config, objects) if pod_edits else [None]
+
     errors = []
-    for daemon_set, places in itertools.islice(
-        itertools.product(daemon_sets, itertools.product(*(found for found, _ in groups))), ATTEMPTS_MAX
-    ):
+    attempts = itertools.product(daemon_sets, itertools.product(*targets_by_config))
+    for daemon_set, targets in itertools.islice(attempts, ATTEMPTS_MAX):
         edited = dict(texts)
         try:
-            for place, (_, own) in zip(places, groups, strict=True):
-                edited[place.file] = _with_config_edits(edited[place.file], place, config.program, own)
+            for target in targets:
+                edited[target.file] = target.edit(edited[target.file])
             if daemon_set:
-                edited[daemon_set.file] = _with_pod_edits(edited[daemon_set.file], daemon_set, config, pod_edits)
+                text = edited[daemon_set.file]
+                edited[daemon_set.file] = _edit_pod(text, daemon_set, config, pod_edits)
         except Refused as error:
             errors.append(NotExpressible(f"the lab {error.failure}: {error.cause}"))
             continue
+
         changes = {file: text for file, text in edited.items() if text != texts[file]}
-        if not (found := accepts(changes)):
+        differences = find_differences(changes)
+        if not differences:
             return changes
-        errors.append(NotExpressible.of_differences(found))
+        errors.append(NotExpressible.of_differences(differences))
     raise errors[0]
 
 
-def _texts(files: Sequence[Path]) -> dict[Path, str]:
+def _read_texts(files: Sequence[Path]) -> dict[Path, str]:
     texts = {}
     for file in files:
-        with contextlib.suppress(NotExpressible):  # A kustomization also names folders and binary files.
+        with suppress(NotExpressible):  # A kustomization also names folders and binary files.
             texts[file] = read_exact(file)
     return texts
 
 
-def _objects(file: Path, text: str) -> list[tuple[_Place, Object]]:
-    def walk(tree: Any, document: int, path: KeyPath) -> Iterator[tuple[_Place, Object]]:
-        if isinstance(tree, list):
-            yield from (entry for index, item in enumerate(tree) for entry in walk(item, document, (*path, index)))
-        elif isinstance(tree, dict) and str(tree.get("kind")).endswith("List"):
-            yield from walk(tree.get("items"), document, (*path, "items"))
-        elif isinstance(tree, dict):
-            yield _Place(file, document, path), tree
-
+def _objects_in(file: Path, text: str) -> Iterator[_WrittenObject]:
     try:
         documents = yaml_documents(TextFile("", str(file), to_unix(text)))
     except Refused:  # A generator's file need not be YAML.
-        return []
-    return [entry for number, tree in enumerate(documents) for entry in walk(tree, number, ())]
+        return
+    for document, tree in enumerate(documents):
+        for path, content in _unwrap_lists(tree):
+            yield _WrittenObject(file, document, path, content)
 
 
-def _plain(text: str) -> str:
-    return to_unix(text).strip()
+def _unwrap_lists(tree: Any, path: KeyPath = ()) -> Iterator[tuple[KeyPath, Object]]:
+    """Yield each object of a document, also from plain lists and from objects of the kind List."""
+    if isinstance(tree, list):
+        for index, item in enumerate(tree):
+            yield from _unwrap_lists(item, (*path, index))
+    elif isinstance(tree, dict) and str(tree.get("kind")).endswith("List"):
+        yield from _unwrap_lists(tree.get("items"), (*path, "items"))
+    elif isinstance(tree, dict):
+        yield path, tree
 
 
-def _config_places(file: TextFile, texts: dict[Path, str], objects: Sequence[tuple[_Place, Object]]) -> list[_Place]:
+def _find_config(
+    program: str,
+    config_file: TextFile,
+    edits: Sequence[ConfigEdit],
+    texts: dict[Path, str],
+    objects: Sequence[_WrittenObject],
+) -> list[_ConfigTarget]:
     """Find a config by its text, because a kustomization may have renamed its ConfigMap."""
-    places = [_Place(path) for path, text in texts.items() if _plain(text) == _plain(file.text)]
-    for place, item in objects:
-        field = text_field(str(item.get("kind")))
-        keys = [key for key, text in section(item, field).items() if isinstance(text, str) and _plain(text) == _plain(file.text)]
-        places += [_Place(place.file, place.document, (*(place.path or ()), field, key)) for key in keys]
-    if not places:
-        raise NotExpressible(f"none of your files has {file.label} as plain text")
-    return places
+    wanted = to_unix(config_file.text).strip()
+
+    def is_config(text: Any) -> bool:
+        return isinstance(text, str) and to_unix(text).strip() == wanted
+
+    targets = [_ConfigTarget(program, edits, file) for file in texts if is_config(texts[file])]
+    for item in objects:
+        field = text_field(str(item.content.get("kind")))
+        for key, text in section(item.content, field).items():
+            if is_config(text):
+                path = (*item.path, field, key)
+                targets.append(_ConfigTarget(program, edits, item.file, item.document, path))
+
+    if not targets:
+        raise NotExpressible(f"none of your files has {config_file.label} as plain text")
+    return targets
 
 
-def _container_names(daemon_set: Any) -> list[Any]:
-    return [section(spec).get("name") for spec in listed(section(daemon_set, *_CONTAINERS[:-1]).get("containers"))]
-
-
-def _daemon_set_places(config: ShipperConfig, objects: Sequence[tuple[_Place, Object]]) -> list[_Place]:
-    """Return the DaemonSets with the shipper's container. Whole ones come before patches, and the closest name comes first."""
+def _find_daemon_sets(
+    config: ShipperConfig, objects: Sequence[_WrittenObject]
+) -> Sequence[_WrittenObject | None]:
+    """Return the DaemonSets with the shipper's container: whole ones first, then by name."""
     workload = config.container.workload
-    found = [
-        (not section(item, "spec", "selector"), name not in workload["metadata"]["name"], -len(name), index)
-        for index, (_, item) in enumerate(objects)
-        if item.get("kind") == "DaemonSet" and config.container.spec["name"] in _container_names(item)
-        for name in [str(section(item, "metadata").get("name"))]
-    ]
-    if not found:
+    container_name = config.container.spec["name"]
+
+    def rank(daemon_set: _WrittenObject) -> tuple[bool, bool, int]:
+        is_patch = not section(daemon_set.content, "spec", "selector")
+        name = str(section(daemon_set.content, "metadata").get("name"))
+        # A kustomization may have added a prefix or a suffix, so the longest part is the closest.
+        is_part_of_name = name in workload["metadata"]["name"]
+        return is_patch, not is_part_of_name, -len(name)
+
+    daemon_sets = [item for item in objects if item.content.get("kind") == "DaemonSet"]
+    matching = [item for item in daemon_sets if container_name in _container_names(item.content)]
+    if not matching:
         raise NotExpressible(f"none of your files has the {title(workload)}")
-    return [objects[rank[-1]][0] for rank in sorted(found)]
+    return sorted(matching, key=rank)
 
 
-def _value_at(text: str, place: _Place) -> Any:
-    return value_at(parse_yaml(text, place.document), place.path or ())
+def _container_names(daemon_set: Object) -> list[Any]:
+    containers = listed(section(daemon_set, *POD_PATH).get("containers"))
+    return [section(container).get("name") for container in containers]
 
 
-def _with_config_edits(text: str, place: _Place, program: str, edits: Sequence[ConfigEdit]) -> str:
-    if place.path is None:
-        return edit_config(program, text, edits)
-    return edit_yaml(text, "set", place.path, edit_config(program, _value_at(text, place), edits), document=place.document)
+def _edit_pod(
+    text: str, daemon_set: _WrittenObject, config: ShipperConfig, edits: Sequence[PodEdit]
+) -> str:
+    # An overlay may have added containers, so the shipper's index in the file can differ from the
+    # rendered one.
+    written_index = _container_names(daemon_set.content).index(config.container.spec["name"])
+    depth = len(_CONTAINERS_PATH)
 
-
-def _with_pod_edits(text: str, place: _Place, config: ShipperConfig, edits: Sequence[PodEdit]) -> str:
-    # An overlay may have added containers, so the shipper's position in the file can differ from the rendered one.
-    position, depth = _container_names(_value_at(text, place)).index(config.container.spec["name"]), len(_CONTAINERS)
-    for action, path, value in ((change.action, change.path, change.value) for edit in edits for change in pod_changes(config, edit)):
-        written = (*_CONTAINERS, position, *path[depth + 1 :]) if path[:depth] == _CONTAINERS else path
-        text = edit_yaml(text, action, (*(place.path or ()), *written), value, document=place.document)
+    for edit in edits:
+        for change in pod_changes(config, edit):
+            path = change.path
+            if path[:depth] == _CONTAINERS_PATH:
+                path = (*_CONTAINERS_PATH, written_index, *path[depth + 1 :])
+            path = daemon_set.path + path
+            text = edit_yaml(text, change.action, path, change.value, document=daemon_set.document)
     return text

@@ -1,4 +1,9 @@
-"""Checks that a chart's patch does not depend on a release name or a namespace that the lab has made up."""
+"""Checks that a chart's patch does not depend on a name that the lab has made up.
+
+Helm needs a release name and a namespace, and the lab guesses them if the input gives none. A patch
+that contains such a guess would match nothing in the user's cluster. The patch is therefore tried
+again under other names.
+"""
 
 from collections.abc import Callable, Iterable
 
@@ -8,44 +13,65 @@ from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.detect import is_plain_chart
 from lab.logs.inputs.draft import Draft, dns_label
 
-_SECOND_NAMES = {"release": "second-name", "namespace": "second-namespace"}
+_OTHER_NAMES = {"release": "second-name", "namespace": "second-namespace"}
 """Each key is a field of `ShipperInput`, and the name of its option."""
 _TITLES = {"release": "the release's name", "namespace": "the namespace"}
 
 
 def guessed_names(source: ShipperInput, draft: Draft) -> dict[str, str]:
-    """Return the `release` and the `namespace` with which the lab has rendered a chart, as far as the input does not give them."""
-    if (release := draft.release) is None:
+    """Return the `release` and the `namespace` of a chart, as far as the lab has guessed them."""
+    release = draft.release
+    if release is None:
         return {}
-    names = {"release": release.name} if release.is_name_guessed else {}
+
+    names = {}
+    if release.is_name_guessed:
+        names["release"] = release.name
     if not source.namespace and release.namespace == f"shipper-{dns_label(release.name)}":
         names["namespace"] = release.namespace
     return names
 
 
-def check_names(source: ShipperInput, draft: Draft, fits: Callable[[ShipperInput], bool]) -> list[str]:
-    """Try a patch under a second release name and namespace, and return a note if it fits only the names that the user gave.
+def check_names(
+    source: ShipperInput, draft: Draft, fits: Callable[[ShipperInput], bool]
+) -> list[str]:
+    """Try a patch under other names, and return a note if it fits only those that the user gave.
 
     Args:
         source: the input with the user's options.
-        draft: its objects before the patch.
+        draft: the input's objects before the patch.
         fits: returns whether the patch gives the intended objects with other options.
 
     Raises:
         Refused: the patch depends on a name that the lab has guessed.
     """
-
-    def fits_other(fields: Iterable[str]) -> bool:
-        return fits(source.model_copy(update=guessed | {name: _SECOND_NAMES[name] for name in fields}))
-
-    guessed = guessed_names(source, draft)
-    # In a wrapper, --release selects a release and cannot rename it.
-    if draft.release is None or fits_other(_SECOND_NAMES if is_plain_chart(source) else ["namespace"]):
+    if draft.release is None:
         return []
-    if guessed and not fits_other(guessed):
-        needed = [name for name in guessed if not fits_other([name])] or list(guessed)
-        cause = f"the patch depends on {join_with_and([_TITLES[name] for name in needed])}, which the input does not give"
-        options = " ".join(f"--{name} {name.upper()}" for name in needed)
-        raise Refused(f"patch {draft.label}", cause, f"add {options} as in your cluster; to see them: helm list --all-namespaces")
-    given = {"release": draft.release.name, "namespace": draft.release.namespace}
-    return [f"The patch fits only {join_with_and([f'the {key} {name}' for key, name in given.items() if key not in guessed])}."]
+    guessed = guessed_names(source, draft)
+
+    def survives_renaming(fields: Iterable[str]) -> bool:
+        other_names = {field: _OTHER_NAMES[field] for field in fields}
+        return fits(source.model_copy(update=guessed | other_names))
+
+    # In a wrapper, --release selects a release and cannot rename it.
+    renamable = ["release", "namespace"] if is_plain_chart(source) else ["namespace"]
+    if survives_renaming(renamable):
+        return []
+
+    if guessed and not survives_renaming(guessed):
+        needed = [field for field in guessed if not survives_renaming([field])]
+        raise _ask_for_names(draft, needed or list(guessed))
+
+    names = {"release": draft.release.name, "namespace": draft.release.namespace}
+    given = [f"the {field} {name}" for field, name in names.items() if field not in guessed]
+    return [f"The patch fits only {join_with_and(given)}."]
+
+
+def _ask_for_names(draft: Draft, fields: list[str]) -> Refused:
+    titles = join_with_and([_TITLES[field] for field in fields])
+    options = " ".join(f"--{field} {field.upper()}" for field in fields)
+    return Refused(
+        f"patch {draft.label}",
+        f"the patch depends on {titles}, which the input does not give",
+        f"add {options} as in your cluster; to see them: helm list --all-namespaces",
+    )

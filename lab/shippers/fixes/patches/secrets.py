@@ -1,4 +1,8 @@
-"""Finds the values that a patch must not copy into a new file."""
+"""Finds the values that a patch must not copy into a file.
+
+A patch is meant to be committed. A password that today comes from a Secret, a pipe or `--set` must
+not reach the repository that way.
+"""
 
 import re
 from collections.abc import Iterable
@@ -17,19 +21,42 @@ def config_credentials(config: ShipperConfig) -> set[str]:
 
 
 def secrets_to_keep_out(source: ShipperInput, draft: Draft, config: ShipperConfig) -> set[str]:
-    """Return the values of Secrets, and the credentials that are in none of the user's plain files, such as those of `--set`."""
+    """Return the values of Secrets, and the credentials that none of the user's plain files has."""
+    secrets = draft.secrets | secret_values(draft) | _credentials_in_set_options(source)
+    configs_in_secrets = _config_texts_in_secrets(config)
+    is_piped = any(
+        name == "-" or name.startswith("/dev/") for name in (source.path, *source.values)
+    )
+    set_entries = [entry.replace("\\", "") for entry in source.set_values]
+
+    for credential in config_credentials(config):
+        if configs_in_secrets or is_piped or any(credential in entry for entry in set_entries):
+            secrets.add(credential)
+
+    # A config as a whole may be copied even from a Secret, as long as it has no credential.
+    return secrets - configs_in_secrets
+
+
+def _config_texts_in_secrets(config: ShipperConfig) -> set[str]:
     keys = config.container.keys()
-    in_secret = {file.text.strip() for file in config.files if file.path in keys and keys[file.path].kind == "Secret"}
-    settings = [dict([piece.partition("=")[::2]]) for entry in source.set_values for piece in (entry, *entry.split(","))]
-    is_piped = "-" in (source.path, *source.values) or any(name.startswith("/dev/") for name in (source.path, *source.values))
-    given = {
-        secret
-        for secret in config_credentials(config)
-        if in_secret or is_piped or any(secret in entry.replace("\\", "") for entry in source.set_values)
-    }
-    return (draft.secrets | secret_values(draft) | set(credentials_in_tree(settings)) | given) - in_secret
+    paths = {path for path, key in keys.items() if key.kind == "Secret"}
+    return {file.text.strip() for file in config.files if file.path in paths}
+
+
+def _credentials_in_set_options(source: ShipperInput) -> set[str]:
+    settings = []
+    for entry in source.set_values:
+        # A comma may separate two settings, or be a part of one value.
+        for assignment in (entry, *entry.split(",")):
+            name, _, value = assignment.partition("=")
+            settings.append({name: value})
+    return set(credentials_in_tree(settings))
 
 
 def has_secret(text: str, secrets: Iterable[str]) -> bool:
-    """Return whether a text has one of the secrets as a whole word. A Secret's user `elastic` is not in `elasticsearch`."""
-    return any(re.search(rf"(?<![A-Za-z0-9]){re.escape(secret)}(?![A-Za-z0-9])", text) for secret in secrets if secret in text)
+    """Return whether a text has a secret as a whole word: `elastic` is not in `elasticsearch`."""
+    return any(
+        re.search(rf"(?<![A-Za-z0-9]){re.escape(secret)}(?![A-Za-z0-9])", text)
+        for secret in secrets
+        if secret in text
+    )

@@ -1,0 +1,228 @@
+"""Decides which files get the edits of an input with Kubernetes objects.
+
+The user's own files come first: the manifests, or a chart's values and templates. If a chart takes
+no variables, the edits are tried again in a simpler form. The last resort is a kustomize patch.
+Each attempt is rendered, and counts only if it gives exactly the intended objects.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Self
+
+from lab.core.errors import Refused
+from lab.logs.deployment import ShipperInput
+from lab.logs.inputs.detect import read_input
+from lab.logs.inputs.draft import Draft
+from lab.logs.inputs.manifests import shown_path
+from lab.logs.inputs.wrappers.renderer import FindProgram
+from lab.shippers.fixes.changes import (
+    Changes,
+    FindDifferences,
+    NotExpressible,
+    new_values_files,
+    read_exact,
+    render_with,
+)
+from lab.shippers.fixes.charts.values import edit_chart
+from lab.shippers.fixes.config import ShipperConfig
+from lab.shippers.fixes.edits import AddVariable, AddVolume, Edit, only_config_edits, only_pod_edits
+from lab.shippers.fixes.objects import apply_edits
+from lab.shippers.fixes.patches import kustomize
+from lab.shippers.fixes.patches.check import differences, generated_places
+from lab.shippers.fixes.patches.edited_input import EditedInput
+from lab.shippers.fixes.patches.manifest_files import edit_manifests
+from lab.shippers.fixes.patches.secrets import has_secret, secrets_to_keep_out
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class OriginalInput:
+    """Holds an input before the patch, and the programs that render it.
+
+    Args:
+        source: the input with the user's options.
+        draft: the input's objects.
+        config: the shipper in these objects.
+        files: the files that were read for the input.
+        helm: finds the program helm.
+        kubectl: finds the program kubectl.
+    """
+
+    source: ShipperInput
+    draft: Draft
+    config: ShipperConfig
+    files: Sequence[Path]
+    helm: FindProgram
+    kubectl: FindProgram
+
+    def render_with(self, changes: Changes) -> Draft:
+        """Return the objects that the input has after changes of its files."""
+        return render_with(self.source, changes, helm=self.helm, kubectl=self.kubectl)
+
+    def render_kustomized(self, changes: Changes) -> Draft:
+        """Return the input's objects after a kustomize patch with these files."""
+        return kustomize.render_kustomize_patch(
+            self.source, self.draft, changes, helm=self.helm, kubectl=self.kubectl
+        )
+
+
+@dataclass(slots=True, repr=False)
+class PatchCheck:
+    """Tests whether changes give the expected objects, and remembers the changes that do."""
+
+    original: OriginalInput
+    expected: Draft
+    _accepted: list[tuple[Changes, Draft]] = field(default_factory=list)
+
+    @classmethod
+    def for_edits(cls, original: OriginalInput, edits: Sequence[Edit]) -> Self:
+        return cls(original, apply_edits(original.draft, original.source, edits))
+
+    def find_differences(self, changes: Changes) -> list[str]:
+        """Render the input with the changes, and describe each difference in a sentence."""
+        if any(changes == accepted for accepted, _ in self._accepted):
+            return []
+        original = self.original
+        try:
+            actual = original.render_with(changes)
+        except Refused as error:
+            return [f"The lab {error.failure}: {error.cause}."]
+        sentences = differences(self.expected, actual, original.source)
+
+        # A chart may print a random value or the time. To learn where, it is rendered unchanged
+        # once more, and only now, so that the time has changed too.
+        if sentences and original.draft.kind == "chart":
+            again = read_input(original.source, original.helm, original.kubectl)
+            if generated := generated_places(original.draft, again, original.source):
+                sentences = differences(self.expected, actual, original.source, generated)
+
+        if not sentences:
+            self._accepted.append((dict(changes), actual))
+        return sentences
+
+    def checked_draft(self, changes: Changes) -> Draft:
+        """Return the rendered input, or raise `NotExpressible` if it is not the expected one."""
+        if sentences := self.find_differences(changes):
+            raise NotExpressible.of_differences(sentences)
+        return next(draft for accepted, draft in self._accepted if accepted == changes)
+
+
+def place_edits(original: OriginalInput, edits: Sequence[Edit]) -> EditedInput:
+    """Return the changes of files that make the edits, and none if the input already has them.
+
+    Raises:
+        NotExpressible: not even a kustomize patch gives the intended objects.
+        Refused: an edit does not fit, or a kustomize patch would have a secret.
+    """
+    check = PatchCheck.for_edits(original, edits)
+    if not differences(check.expected, original.draft, original.source):
+        return EditedInput({}, [], original.draft, ())
+
+    try:
+        return _in_users_files(check, edits)
+    except NotExpressible as error:
+        reason = error.reason
+
+    volumes = [edit for edit in edits if isinstance(edit, AddVolume)]
+    with_subfolder = [volume for volume in volumes if volume.subfolder]
+    if with_subfolder and original.draft.kind == "chart":
+        with suppress(NotExpressible):
+            return _without_subfolder(original, edits, with_subfolder[0])
+
+    return _as_kustomization(check, edits, reason)
+
+
+def _in_users_files(check: PatchCheck, edits: Sequence[Edit]) -> EditedInput:
+    original = check.original
+    changes = _find_changes(check, edits)
+
+    secrets = secrets_to_keep_out(original.source, original.draft, original.config)
+    for path, text in changes.items():
+        old_text = read_exact(path) if path.exists() else ""
+        if has_secret(text, [secret for secret in secrets if secret not in old_text]):
+            raise NotExpressible(f"the edits would copy a secret into {shown_path(path)}")
+
+    notes = [
+        f"The patch has the new values file {name}. "
+        f"Give it to Helm after your other values: -f {name}"
+        for name in map(shown_path, new_values_files(original.source, changes))
+    ]
+    return EditedInput(changes, notes, check.checked_draft(changes), edits)
+
+
+def _find_changes(check: PatchCheck, edits: Sequence[Edit]) -> Changes:
+    original = check.original
+    if original.source.path == "-":
+        raise NotExpressible("the input came from standard input")
+    if original.draft.kind != "chart":
+        return edit_manifests(original.files, original.config, edits, check.find_differences)
+
+    try:
+        return _edit_chart(original, edits, check.find_differences)
+    except NotExpressible:
+        with suppress(NotExpressible):
+            return _edit_config_beside_chart(check, edits)
+        raise  # The user is told why the chart could not take the edits.
+
+
+def _edit_chart(
+    original: OriginalInput, edits: Sequence[Edit], find_differences: FindDifferences
+) -> Changes:
+    programs = {"helm": original.helm, "kubectl": original.kubectl}
+    return edit_chart(original.source, original.config, edits, find_differences, **programs)
+
+
+def _edit_config_beside_chart(check: PatchCheck, edits: Sequence[Edit]) -> Changes:
+    """Edit a config that is in the user's own ConfigMap or file, while the chart has the pod."""
+    original = check.original
+    config_edits = only_config_edits(edits)
+    if not config_edits:
+        raise NotExpressible("the edits concern only the pod")
+
+    config_check = PatchCheck.for_edits(original, config_edits)
+    config_changes = edit_manifests(
+        original.files, original.config, config_edits, config_check.find_differences
+    )
+    pod_edits = only_pod_edits(edits)
+    if not pod_edits:
+        return config_changes
+
+    def find_differences(chart_changes: Changes) -> list[str]:
+        return check.find_differences(config_changes | chart_changes)
+
+    return config_changes | _edit_chart(original, pod_edits, find_differences)
+
+
+def _without_subfolder(
+    original: OriginalInput, edits: Sequence[Edit], volume: AddVolume
+) -> EditedInput:
+    """Edit a chart that cannot take the variables which give each release its own subfolder."""
+    simpler_edits: list[Edit] = []
+    for edit in edits:
+        if isinstance(edit, AddVariable) and f"$({edit.entry['name']})" in volume.subfolder:
+            continue
+        simpler_edits.append(replace(volume, subfolder="") if edit == volume else edit)
+
+    edited = _in_users_files(PatchCheck.for_edits(original, simpler_edits), simpler_edits)
+    edited.notes.append(
+        "The chart has no value for environment variables, "
+        f"so the state is directly in the node's {volume.source['hostPath']['path']}. "
+        "Two releases must not share it; with --release and --namespace, each gets its own."
+    )
+    return edited
+
+
+def _as_kustomization(check: PatchCheck, edits: Sequence[Edit], reason: str) -> EditedInput:
+    """Write a kustomize patch. `reason` says why the user's own files cannot take the edits."""
+    original = check.original
+    source = original.source
+    changes = kustomize.kustomize_patch(source, original.draft, check.expected, original.config)
+
+    draft = original.render_kustomized(changes)
+    if sentences := differences(check.expected, draft, source):
+        second_reason = NotExpressible.of_differences(sentences).reason
+        raise NotExpressible(f"{reason}, and with a kustomize patch {second_reason}")
+
+    notes = kustomize.kustomize_notes(original.draft, changes, reason)
+    return EditedInput(changes, notes, draft, edits, is_kustomization=True)
