@@ -5,11 +5,8 @@ conflict that it finds. The message must begin with the field to correct, becaus
 `lab.experiments.explain` looks up that field's line in the file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
 from lab.core.series_types import Need
 from lab.experiments.clusters import (
@@ -20,14 +17,12 @@ from lab.experiments.clusters import (
 )
 from lab.experiments.fault_times import check_same_kind, check_stopped_programs
 from lab.experiments.links import LINKS_THAT_NEED_CONSUL
+from lab.experiments.model import ExperimentFields
 from lab.experiments.runbook import check_steps, is_possible
 from lab.experiments.shipper import DEFAULT_SHIPPER
 from lab.experiments.shipper_checks import check_shipper
 from lab.experiments.time_lapse import check_backlog
 from lab.experiments.traits import iter_settings
-
-if TYPE_CHECKING:
-    from lab.experiments.experiment import Experiment
 
 _SCALING_FAULTS = frozenset({"churn-pods", "rolling-update"})
 """The faults that change the app's number of replicas."""
@@ -43,7 +38,7 @@ _FIELDS_THAT_NEED_RECOVERY = (
 """If one of these fields is set, `stop_early` must not cut the recovery phase short."""
 
 
-def check_consistency(experiment: Experiment, known_links: Collection[int] | None) -> None:
+def check_consistency(experiment: ExperimentFields, known_links: Collection[int] | None) -> None:
     """Raise ValueError for the first conflict between the fields of an experiment.
 
     Args:
@@ -76,11 +71,11 @@ def check_consistency(experiment: Experiment, known_links: Collection[int] | Non
         _check_hypothesis_is_measured(experiment)
 
 
-def _recovery_end_s(experiment: Experiment) -> float:
+def _recovery_end_s(experiment: ExperimentFields) -> float:
     return experiment.outage_s + experiment.flood_s + experiment.recovery_s
 
 
-def _check_faults(experiment: Experiment) -> None:
+def _check_faults(experiment: ExperimentFields) -> None:
     pods = experiment.workload.pods
     for index, fault in enumerate(experiment.faults):
         if fault.heal_at_s > experiment.outage_s:
@@ -96,7 +91,7 @@ def _check_faults(experiment: Experiment) -> None:
     check_same_kind(experiment.faults)
 
 
-def _check_remedies(experiment: Experiment) -> None:
+def _check_remedies(experiment: ExperimentFields) -> None:
     for index, remedy in enumerate(experiment.remedies):
         if remedy.heal_at_s > _recovery_end_s(experiment):
             raise ValueError(
@@ -105,7 +100,7 @@ def _check_remedies(experiment: Experiment) -> None:
             )
 
 
-def _check_logging(experiment: Experiment) -> None:
+def _check_logging(experiment: ExperimentFields) -> None:
     workload = experiment.workload
     runtime = experiment.shape.runtime
     if workload.shipper == "docker-fluentd" and runtime != "dockerd":
@@ -139,7 +134,7 @@ def _check_logging(experiment: Experiment) -> None:
             )
 
 
-def _check_consul(experiment: Experiment) -> None:
+def _check_consul(experiment: ExperimentFields) -> None:
     if experiment.workload.consul_and_vault:
         return
 
@@ -148,7 +143,7 @@ def _check_consul(experiment: Experiment) -> None:
         raise ValueError(f"{field} has a value that needs workload.consul_and_vault")
 
 
-def _fields_that_need_consul(experiment: Experiment) -> Iterator[str]:
+def _fields_that_need_consul(experiment: ExperimentFields) -> Iterator[str]:
     workload = experiment.workload
     if workload.through == "balancer":
         yield "workload.through"
@@ -168,7 +163,7 @@ def _fields_that_need_consul(experiment: Experiment) -> Iterator[str]:
             yield f"faults.{index}.fault"
 
 
-def _check_neighbour(experiment: Experiment) -> None:
+def _check_neighbour(experiment: ExperimentFields) -> None:
     expected_state = experiment.expected.neighbour
     if expected_state != "unasked" and not experiment.neighbour.pods:
         raise ValueError(
@@ -189,7 +184,7 @@ def _check_neighbour(experiment: Experiment) -> None:
         )
 
 
-def _check_clusters(experiment: Experiment) -> None:
+def _check_clusters(experiment: ExperimentFields) -> None:
     clusters = experiment.clusters
     if clusters == Clusters():
         return
@@ -215,7 +210,7 @@ def _check_clusters(experiment: Experiment) -> None:
             )
 
 
-def _check_faults_of_first_cluster(experiment: Experiment) -> None:
+def _check_faults_of_first_cluster(experiment: ExperimentFields) -> None:
     clusters = experiment.clusters
     nodes_max = min(STRESSED_NODES_MAX, clusters.app_nodes // clusters.count)
 
@@ -232,7 +227,7 @@ def _check_faults_of_first_cluster(experiment: Experiment) -> None:
             )
 
 
-def _check_limits(experiment: Experiment) -> None:
+def _check_limits(experiment: ExperimentFields) -> None:
     length_s_by_phase = {
         "steady": experiment.steady_s,
         "outage": experiment.outage_s,
@@ -256,7 +251,7 @@ def _check_limits(experiment: Experiment) -> None:
         used_names.add(limit.name)
 
 
-def _check_recovery_length(experiment: Experiment) -> None:
+def _check_recovery_length(experiment: ExperimentFields) -> None:
     recovery_s = experiment.recovery_s
     metastable_after_s = experiment.metastable_after_s
     if recovery_s < metastable_after_s and not experiment.expected.limits_only:
@@ -267,14 +262,14 @@ def _check_recovery_length(experiment: Experiment) -> None:
         )
 
 
-def _check_scaling_faults(experiment: Experiment) -> None:
+def _check_scaling_faults(experiment: ExperimentFields) -> None:
     if _SCALING_FAULTS.issubset(fault.fault for fault in experiment.faults):
         raise ValueError(
             "faults cannot have both churn-pods and rolling-update, because each scales the app"
         )
 
 
-def _check_cpu_requests(experiment: Experiment) -> None:
+def _check_cpu_requests(experiment: ExperimentFields) -> None:
     if experiment.kubernetes.cpu_requests == "honest" and not experiment.shape.capped:
         raise ValueError(
             "kubernetes.cpu_requests (honest) needs shape.capped: "
@@ -282,7 +277,7 @@ def _check_cpu_requests(experiment: Experiment) -> None:
         )
 
 
-def _check_runbook(experiment: Experiment, known_links: Collection[int] | None) -> None:
+def _check_runbook(experiment: ExperimentFields, known_links: Collection[int] | None) -> None:
     check_steps(experiment.runbook, known_links)
 
     scaling_faults = [fault.fault for fault in experiment.faults if fault.fault in _SCALING_FAULTS]
@@ -296,7 +291,7 @@ def _check_runbook(experiment: Experiment, known_links: Collection[int] | None) 
             )
 
 
-def _check_stop_early(experiment: Experiment) -> None:
+def _check_stop_early(experiment: ExperimentFields) -> None:
     has_shortest_recovery = experiment.recovery_s_min is not None
     if not experiment.stop_early:
         if has_shortest_recovery:
@@ -316,7 +311,7 @@ def _check_stop_early(experiment: Experiment) -> None:
             )
 
 
-def _check_limits_are_measured(experiment: Experiment) -> None:
+def _check_limits_are_measured(experiment: ExperimentFields) -> None:
     end_s = _recovery_end_s(experiment)
 
     for index, limit in enumerate(experiment.limits):
@@ -336,7 +331,7 @@ def _check_limits_are_measured(experiment: Experiment) -> None:
             )
 
 
-def _check_hypothesis_is_measured(experiment: Experiment) -> None:
+def _check_hypothesis_is_measured(experiment: ExperimentFields) -> None:
     # `_check_consul` has refused the links that need Consul, so only one cause is left.
     unmeasured = experiment.unmeasured_links.intersection(experiment.hypothesis_links)
     if unmeasured:

@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from itertools import accumulate
 from typing import Any
 
-from lab.experiments.experiment import Experiment, Workload
+from lab.experiments.experiment import Experiment
 from lab.experiments.locations import Location
+from lab.experiments.model import Workload
 from lab.faults.fault import Action
 
 Fields = Mapping[str, Any]

@@ -18,9 +18,10 @@ from ruamel.yaml.comments import CommentedMap
 
 from lab.core.errors import Refused
 from lab.core.paths import project
-from lab.experiments.experiment import NAME_PATTERN, Experiment
+from lab.experiments.experiment import Experiment
 from lab.experiments.load import SCHEMA_PATH, ExperimentSource, read_source, validate_experiment
 from lab.experiments.locations import Location
+from lab.experiments.model import NAME_PATTERN
 from lab.experiments.overrides import apply_overrides
 from lab.experiments.yaml_source import scalars_as_text_parser
 

@@ -24,24 +24,11 @@ from lab.experiments.explain import PROBLEM_SEPARATOR, explain_errors
 from lab.experiments.fault_times import short_fault_warnings
 from lab.experiments.hypothesis import bypassed_fault_warnings, with_default_hypothesis
 from lab.experiments.links import LINK_MODULES
-from lab.experiments.locations import Location, format_location, is_within, parse_location
+from lab.experiments.locations import Location, format_location, is_within
 from lab.experiments.overrides import apply_overrides
 from lab.experiments.relative_paths import resolve_relative_paths
 from lab.experiments.time_lapse import real_time_notice
 from lab.experiments.yaml_source import FILE_BYTES_MAX, decode_text, parse_fields, to_plain_data
-
-__all__ = [
-    "ALIASES",
-    "EXPERIMENTS",
-    "PACKAGE_FOLDER",
-    "SCHEMA_PATH",
-    "ExperimentSource",
-    "is_builtin",
-    "load_experiment",
-    "parse_location",
-    "read_source",
-    "validate_experiment",
-]
 
 PACKAGE_FOLDER = Path(__file__).resolve().parent
 SCHEMA_PATH = PACKAGE_FOLDER / "experiment.schema.json"

@@ -5,16 +5,10 @@ may replace (`lab.experiments.shipper`). Some of those combinations would only f
 so they are refused here. `lab.experiments.consistency` runs these checks with its own.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
-
+from lab.experiments.model import Workload
 from lab.experiments.shipper import ShipperDeployment
 from lab.logs.objects import read_shipper_config
 from lab.logs.table import DEFAULT_SHIPPER, SHIPPERS, Shipper
-
-if TYPE_CHECKING:
-    from lab.experiments.experiment import Workload
 
 
 def check_shipper(workload: Workload, *, is_stored: bool) -> None:

@@ -9,9 +9,10 @@ from typing import Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
 
-from lab.experiments.experiment import NAME_PATTERN, Expected, Experiment, Shape, Workload
+from lab.experiments.experiment import Experiment
 from lab.experiments.limits import Limit
 from lab.experiments.links import unmeasured_links
+from lab.experiments.model import NAME_PATTERN, Expected, Shape, Workload
 
 _Number = int | float
 """A whole number stays whole, so that a comparison of two runs shows it as it was stored."""

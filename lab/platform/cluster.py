@@ -25,7 +25,7 @@ from lab.core.files import write_atomically
 from lab.core.nodes import CAP_PERIOD_S, CONSUL_CAP_PERIOD_S, Nodes, in_parallel, pods_weight_ratio
 from lab.core.paths import STATE, VAULT_KEYS
 from lab.core.progress import Progress
-from lab.experiments.experiment import Shape
+from lab.experiments.model import Shape
 from lab.experiments.vault import Storage
 from lab.platform import overlays, vault
 from lab.platform.kube_status import pod_ready

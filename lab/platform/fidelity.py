@@ -8,8 +8,9 @@ cluster, and goes on with a note for each setting of the experiment that a reade
 from collections.abc import Iterator, Mapping
 
 from lab.core.formatting import long_duration
-from lab.experiments.experiment import Experiment, Shape, Workload
+from lab.experiments.experiment import Experiment
 from lab.experiments.kubernetes import Kubernetes
+from lab.experiments.model import Shape, Workload
 from lab.experiments.runtime import CONTAINERD, runtime_for
 from lab.experiments.vault import Storage
 from lab.faults.effects import Effect

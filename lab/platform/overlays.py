@@ -16,8 +16,9 @@ from typing import Any, Literal
 from lab.adapters.kube import NAMESPACE, NAMESPACES, Kube
 from lab.core import paths
 from lab.experiments.consul import CONNECTION_LIMIT_VERSIONS, DEFAULT_VERSION, Encryption
-from lab.experiments.experiment import LINES_PER_REQUEST, Experiment, Workload
+from lab.experiments.experiment import Experiment
 from lab.experiments.kubernetes import TOLERATION_S
+from lab.experiments.model import LINES_PER_REQUEST, Workload
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.logs import objects as shipper_objects
 from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS, Shipper

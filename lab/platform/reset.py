@@ -26,7 +26,6 @@ from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.gossip_pool import CONSUL_SERVERS, alive_members, compare_with_pods
 from lab.platform.kube_status import (
-    is_ready,
     is_terminating,
     pod_ready,
     uid_of,
@@ -36,20 +35,6 @@ from lab.platform.kube_status import (
 from lab.platform.overlays import Overlay
 from lab.platform.redeploy import restore_deployment
 from lab.platform.wait import Check, wait_until
-
-__all__ = [
-    "SETTLE_TIMEOUT_S",
-    "PlatformNotReady",
-    "delete_workload_pods",
-    "describe_missing_pods",
-    "is_ready",
-    "pod_ready",
-    "remove_workload",
-    "reset_platform",
-    "uid_of",
-    "unready_nodes",
-    "waiting_reasons",
-]
 
 SETTLE_TIMEOUT_S = 480.0
 """Starting 50 pods on new nodes takes up to 160 s on 2 cores."""

@@ -6,7 +6,7 @@ flood.
 """
 
 from lab.core.nodes import KUBELET, PODS_SLICE, RUNTIME
-from lab.experiments.experiment import Shape
+from lab.experiments.model import Shape
 
 # The default and the maximum of systemd's CPUWeight. Source: systemd.resource-control(5).
 WEIGHT_DEFAULT = 100

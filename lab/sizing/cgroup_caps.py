@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from lab.core.errors import Aborted, Unavailable
 from lab.core.nodes import CAP_PERIOD_S, CONSUL_CAP_PERIOD_S, CpuSettings
-from lab.experiments.experiment import Shape
+from lab.experiments.model import Shape
 from lab.history.sizing import CpuCaps, NodeLimits
 from lab.platform.cluster import ManagedCluster
 

@@ -5,7 +5,8 @@ The functions return new values by field, such as `{"workload.pods": 20}`, and
 same calibration always gives the same values.
 """
 
-from lab.experiments.experiment import WATCHES_MAX, Experiment
+from lab.experiments.experiment import Experiment
+from lab.experiments.model import WATCHES_MAX
 from lab.sizing import flood
 from lab.sizing.calibration import Calibration
 from lab.sizing.caps import CORE_MULTIPLE, cores_for_caps, nodes_per_core

@@ -6,7 +6,8 @@ Each function whose name begins with "values_for" returns two corrections, for e
 `{"workload.backlog_s": 900, "outage_s": 60}`.
 """
 
-from lab.experiments.experiment import BACKLOG_S_MAX, Experiment
+from lab.experiments.experiment import Experiment
+from lab.experiments.model import BACKLOG_S_MAX
 from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
 from lab.history.sizing import CpuCaps
 from lab.sizing.corrections import BACKLOG, OUTAGE, Corrections, reference

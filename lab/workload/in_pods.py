@@ -13,7 +13,7 @@ from pathlib import Path
 
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import read_log_tail
-from lab.experiments.experiment import Workload
+from lab.experiments.model import Workload
 from lab.workload.locust import (
     KILL_GRACE_S,
     LAST_REQUESTS_S,

@@ -18,7 +18,7 @@ from lab.adapters.shell import read_log_tail
 from lab.core.endpoints import DEFAULT_ENDPOINTS, HOST, Endpoints
 from lab.core.paths import project
 from lab.core.requests import REQUESTS_FILES, TIMEOUT_MS
-from lab.experiments.experiment import Workload
+from lab.experiments.model import Workload
 
 KILL_GRACE_S = 5.0
 """SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s, and waiting longer would

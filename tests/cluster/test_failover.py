@@ -7,7 +7,7 @@ import pytest
 from lab.adapters.kube import label_selector
 from lab.clusters.kind.cluster import open_main
 from lab.history.history import HISTORY_FILE, History
-from lab.platform.reset import unready_nodes
+from lab.platform.kube_status import unready_nodes
 from lab.report.run.failover import find_failovers
 from tests.cluster.background import EVENT_TIMEOUT_S, running_small
 from tests.cluster.command import CLEAN, status, verdict, wait_for

@@ -4,7 +4,7 @@ import pytest
 
 from lab.adapters.docker import Docker
 from lab.clusters.kind.cluster import open_main
-from lab.platform.reset import pod_ready
+from lab.platform.kube_status import pod_ready
 from tests.cluster.command import docker, lab, status, wait_for
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]

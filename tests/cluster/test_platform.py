@@ -25,7 +25,7 @@ from lab.experiments.load import load_experiment
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
 from lab.faults.table import ACTIONS
 from lab.platform import overlays
-from lab.platform.reset import pod_ready
+from lab.platform.kube_status import pod_ready
 from lab.platform.weights import cpu_weights
 from lab.runner.heal import HEAL_TIMEOUT_S
 from lab.workload.locust import LoadSettings, LocalLoadGenerator

@@ -13,7 +13,8 @@ from lab.backends.existing.world import ExistingWorld
 from lab.backends.kind.runner import judge_outcome
 from lab.clusters.existing.cluster import ExistingCluster
 from lab.core import paths
-from lab.experiments.experiment import Experiment, Shape
+from lab.experiments.experiment import Experiment
+from lab.experiments.model import Shape
 from lab.live.console import LabConsole
 from lab.live.view import live_view
 from lab.runner.run import Request, RunContext, run_experiment

@@ -25,7 +25,7 @@ from lab.core.protocols import LoadGenerator, Probe, Watch
 from lab.core.units import parse_size
 from lab.experiments.experiment import Experiment
 from lab.images import versions
-from lab.platform import fidelity, reset
+from lab.platform import fidelity, kube_status, reset
 from lab.platform.overlays import Overlay
 from lab.platform.wait import wait_until
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
@@ -164,7 +164,9 @@ class ExistingWorld:
 
     def _ready_locust_pods(self) -> Mapping[str, str]:
         """Return the IP address of each Locust pod that is ready, by the pod's name."""
-        pods = [pod for pod in self._kube.pods(label_selector("load")) if reset.pod_ready(pod)]
+        pods = [
+            pod for pod in self._kube.pods(label_selector("load")) if kube_status.pod_ready(pod)
+        ]
         return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in pods}
 
     def _describe_workers(self, wanted: int) -> str | None:
@@ -173,6 +175,6 @@ class ExistingWorld:
     def _describe_orphans(self) -> str | None:
         """Say how many pods still run on the nodes, although the API no longer has them."""
         running_uids = self.cluster.nodes.running_pod_uids(self.cluster.app_nodes)
-        known_uids = {reset.uid_of(pod) for pod in self._kube.pods()}
+        known_uids = {kube_status.uid_of(pod) for pod in self._kube.pods()}
         orphans = running_uids - known_uids
         return f"{len(orphans)} still run" if orphans else None

@@ -24,7 +24,7 @@ from lab.clusters.existing.objects import RUN_LABEL
 from lab.core.errors import Unavailable
 from lab.core.formatting import pluralize
 from lab.logs.pod_specs import pod_specs, pod_template
-from lab.platform.reset import is_ready
+from lab.platform.kube_status import is_ready
 
 NAMESPACE_PATH = f"{NAMESPACES}/{NAMESPACE}"
 PART_OF_LABEL = "app.kubernetes.io/part-of"

@@ -15,7 +15,7 @@ from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.existing.objects import RUN_LABEL, adapt_objects
 from lab.core.errors import TimedOut
 from lab.core.progress import Progress
-from lab.platform.reset import pod_ready, waiting_reasons
+from lab.platform.kube_status import pod_ready, waiting_reasons
 from lab.platform.wait import wait_until
 
 CONTROL_TIMEOUT_S = 60.0

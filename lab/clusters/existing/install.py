@@ -20,7 +20,7 @@ from lab.clusters.existing.objects import PULL_SECRET, RUN_LABEL, Installation, 
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
 from lab.core.progress import Progress
 from lab.platform import overlays
-from lab.platform.reset import pod_ready, waiting_reasons
+from lab.platform.kube_status import pod_ready, waiting_reasons
 from lab.platform.wait import wait_until
 
 INSTALLATION_CONFIGMAP = "installation"

@@ -33,9 +33,10 @@ from lab.core.progress import Progress
 from lab.experiments.load import load_experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
+from lab.platform.kube_status import unready_nodes
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import needs_recreate
-from lab.platform.reset import reset_platform, unready_nodes
+from lab.platform.reset import reset_platform
 from lab.platform.wait import wait_until
 
 READY_TIMEOUT_S = 180.0

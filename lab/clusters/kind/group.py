@@ -22,7 +22,7 @@ from lab.core.files import write_atomically
 from lab.core.progress import Progress
 from lab.experiments.clusters import Clusters
 from lab.experiments.runtime import CONTAINERD
-from lab.platform import further_clusters, reset
+from lab.platform import further_clusters, kube_status, reset
 from lab.platform.overlays import Overlay
 from lab.platform.wait import wait_until
 
@@ -164,7 +164,7 @@ class ClusterGroup(KindCluster):
         """
         for number, member in enumerate(self.members[1:], start=2):
             server_pods = kubes[0].pods(label_selector(further_clusters.server_label(number)))
-            if not any(map(reset.pod_ready, server_pods)):
+            if not any(map(kube_status.pod_ready, server_pods)):
                 return f"cluster {number}: its Consul server is not ready"
             if not member.app_nodes:
                 continue
@@ -212,5 +212,5 @@ def _create_further(progress: Progress, cluster: KindCluster) -> None:
 
 
 def _describe_unready_nodes(kubes: Sequence[Kube]) -> str | None:
-    descriptions = [reset.unready_nodes(kube) for kube in kubes]
+    descriptions = [kube_status.unready_nodes(kube) for kube in kubes]
     return ", ".join(filter(None, descriptions)) or None

@@ -24,7 +24,7 @@ from lab.logs.destinations.destination import Destination
 from lab.logs.destinations.http_servers.destination import HttpDestination
 from lab.logs.destinations.kafka.destination import KafkaDestination
 from lab.logs.destinations.kafka.installer import uses_kafka
-from lab.platform import overlays, priority, reset
+from lab.platform import kube_status, overlays, priority
 from lab.runner import cpu_limits
 from lab.runner.folder import choose_folder
 from lab.runner.life_cycle import RunOutcome
@@ -183,7 +183,7 @@ def _is_prepared(kube: Kube, overlay: overlays.Overlay) -> bool:
         return (
             overlays.is_applied(kube, overlay)
             and not kube.pods(label_selector("app"))
-            and not reset.unready_nodes(kube)
+            and not kube_status.unready_nodes(kube)
         )
     except LabError:
         return False

@@ -8,7 +8,7 @@ import math
 from dataclasses import dataclass
 
 from lab.core.nodes import CAP_PERIOD_S
-from lab.experiments.experiment import Shape
+from lab.experiments.model import Shape
 
 WAKEUP_CPU_SHARE = 0.065
 """Kubelet and runtime get this share of a full node's cap beyond their weights, because the

@@ -13,7 +13,7 @@ import numpy as np
 
 from lab.core.errors import Refused
 from lab.core.requests import find_requests, read_requests
-from lab.experiments.experiment import Shape
+from lab.experiments.model import Shape
 from lab.history.history import HISTORY_FILE, History
 from lab.sim.fit.windows import WINDOW_S, Floats, Mask, TimeWindows
 

@@ -17,7 +17,7 @@ from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import LabError
 from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import parse_location
+from lab.experiments.locations import parse_location
 from lab.live.console import LabConsole
 from lab.report.sweep.attempts import Attempt
 from lab.runner.folder import EXPERIMENT_FILE

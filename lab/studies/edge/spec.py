@@ -11,7 +11,7 @@ from typing import Any, Self
 from lab.core.errors import Refused
 from lab.core.units import unit_of_name
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import parse_location
+from lab.experiments.locations import parse_location
 from lab.experiments.time_lapse import only_outage, shortest_pause_s
 from lab.studies.edge.estimate import RUNS_MAX, SearchAxis
 from lab.studies.edge.result import BACKLOG_FIELD

@@ -18,8 +18,7 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from lab.core.errors import Refused
-from lab.experiments.load import parse_location
-from lab.experiments.locations import Location
+from lab.experiments.locations import Location, parse_location
 
 SLUG_CHARACTERS_MAX = 200
 """File names can have 255 bytes, including the number of the round and an extension."""

@@ -3,8 +3,8 @@
 import pytest
 
 from lab.core.errors import Refused
-from lab.experiments.experiment import Workload
 from lab.experiments.load import load_experiment
+from lab.experiments.model import Workload
 from lab.experiments.time_lapse import shortest_pause_s
 
 

@@ -4,9 +4,9 @@ import pytest
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import Refused
-from lab.experiments.experiment import Workload
 from lab.experiments.fields import all_fields
 from lab.experiments.load import load_experiment
+from lab.experiments.model import Workload
 from lab.experiments.traits import calibration_key, iter_settings
 
 

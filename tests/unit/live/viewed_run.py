@@ -5,7 +5,8 @@ from pathlib import Path
 
 from lab.adapters.clock import SystemClock
 from lab.core.errors import LabError
-from lab.experiments.experiment import Expected, Experiment, Workload
+from lab.experiments.experiment import Experiment
+from lab.experiments.model import Expected, Workload
 from lab.faults.pause_broker import PauseBroker
 from lab.live.console import LabConsole
 from lab.live.view import live_view

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.experiments.experiment import Workload
+from lab.experiments.model import Workload
 from lab.logs import counter
 from lab.logs.accounting import LineCounts, account_for_lines, missing_periods
 from lab.logs.arrivals import TopicFollower

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from lab.adapters.kafka_topic import Cursor, Partition
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import project
-from lab.experiments.experiment import Workload
+from lab.experiments.model import Workload
 from lab.logs.arrivals import LineArrivals, TopicFollower
 from lab.logs.table import SHIPPERS
 from tests.support.fakes import FakeClock

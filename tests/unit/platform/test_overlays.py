@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from lab.core import paths
-from lab.experiments.experiment import Workload
 from lab.experiments.load import load_experiment
+from lab.experiments.model import Workload
 from lab.images import versions
 from lab.logs.table import SHIPPERS
 from lab.platform import overlays

@@ -12,7 +12,7 @@ from ruamel.yaml import YAML
 
 from lab.clusters.kind.config import neighbour_config
 from lab.core import paths
-from lab.experiments.experiment import Workload
+from lab.experiments.model import Workload
 from lab.experiments.neighbour import Neighbour
 from lab.experiments.vault import INSTANCE_COUNTS
 from lab.images import versions

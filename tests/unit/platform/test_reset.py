@@ -5,7 +5,7 @@ import pytest
 from lab.adapters import shell
 from lab.core.errors import Aborted, Unavailable
 from lab.logs.table import SHIPPERS
-from lab.platform import overlays, reset
+from lab.platform import kube_status, overlays, reset
 from lab.platform.gossip_key import gossip_key
 from lab.platform.overlays import Overlay
 from tests.support.fakes import FakeProgress, silent
@@ -13,11 +13,11 @@ from tests.support.fakes import FakeProgress, silent
 
 def fresh(cluster, pods=2, **arm):
     """Reset the cluster, and return the number of old pods that are still there."""
-    before = set(map(reset.uid_of, cluster.api.pods()))
+    before = set(map(kube_status.uid_of, cluster.api.pods()))
     reset.reset_platform(cluster, cluster.api, FakeProgress(), pods, Overlay(**arm))
     assert overlays.is_applied(cluster.api, Overlay(**arm))
     assert (len(cluster.api.sets["app"]), cluster.pristine_pods()) == (pods, None)
-    return len(before & set(map(reset.uid_of, cluster.api.pods())))
+    return len(before & set(map(kube_status.uid_of, cluster.api.pods())))
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,8 @@ from probe_fakes import ignore, listed, pod, sampled
 
 from lab.backends import observation
 from lab.core.errors import Aborted, Refused
-from lab.experiments.experiment import Workload
 from lab.experiments.load import load_experiment
+from lab.experiments.model import Workload
 from lab.logs.arrivals import TopicFollower
 from lab.logs.containers import refuse_crashing_shipper
 from lab.probes.backlog import BacklogProbe

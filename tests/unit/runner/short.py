@@ -1,6 +1,7 @@
 """Builds an experiment that is short enough for real threads. It skips the validation that requires 10 s of steady state."""
 
-from lab.experiments.experiment import Expected, Experiment, Workload
+from lab.experiments.experiment import Experiment
+from lab.experiments.model import Expected, Workload
 from lab.faults.pause_broker import PauseBroker
 
 

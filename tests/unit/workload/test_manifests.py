@@ -5,7 +5,7 @@ from ruamel.yaml import YAML
 
 from lab.adapters.kube import NAME_LABEL
 from lab.clusters.kind.config import main_config
-from lab.experiments.experiment import Workload
+from lab.experiments.model import Workload
 from lab.logs.objects import COLLECTOR_NAME
 from lab.platform import overlays
 from lab.workload.locust import LoadSettings
