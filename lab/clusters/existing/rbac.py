@@ -1,7 +1,8 @@
 """Asks an existing cluster which of the RBAC permissions that the lab needs the user lacks.
 
-manifests/existing/rights.yaml is the only list of those permissions. An administrator applies that
-file, and this module turns its rules into one access review for each permission.
+manifests/existing/rights.yaml lists those permissions, except `NAMESPACE_PERMISSIONS`. An
+administrator applies that file, and this module turns its rules into one access review for each
+permission.
 """
 
 import contextlib
