@@ -1,4 +1,7 @@
-"""Chooses the advice for the scenarios in which a shipper lost lines."""
+"""Chooses the advice for the scenarios in which a shipper lost lines.
+
+The fixes for a config are found when the test is planned. Here they are matched with its losses.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -21,28 +24,34 @@ class Advice(VerdictPart):
     note: str = ""
 
 
-def advise(shipper: PlannedShipper, losses: Sequence[str], explainable: Sequence[str]) -> list[Advice]:
-    """Return advice for every loss. Where the lab knows no cause, it says so. A config that it has not read gets none.
+def advise(
+    shipper: PlannedShipper, losses: Sequence[str], explainable: Sequence[str]
+) -> list[Advice]:
+    """Return advice for every loss, or none if the lab has not read the shipper's config.
 
     Args:
         shipper: has the fixes that were found when the test was planned.
         losses: the scenarios with a loss.
-        explainable: those of them that happened as planned.
+        explainable: the scenarios with a loss that happened as planned.
     """
     if shipper.program == OTHER_PROGRAM:
         return []
+
     advice = list(_known_causes(shipper, explainable))
-    if rest := [name for name in losses if not any(name in each.scenarios for each in advice)]:
-        has_hardened = shipper.topics and shipper.program in (*PATCHED_PROGRAMS, syslog_ng.PROGRAM)
-        hardened = f"Compare yours with the hardened config in manifests/shippers/{shipper.program}. " if has_hardened else ""
-        cause = "The lab knows no cause of this loss in this config, and no setting that prevents it."
-        advice.append(Advice(scenarios=rest, cause=cause, instruction=hardened + _SEE_LOG))
+    explained = {name for entry in advice for name in entry.scenarios}
+    unexplained = [name for name in losses if name not in explained]
+    if unexplained:
+        advice.append(_advice_without_cause(shipper, unexplained))
     return advice
 
 
 def can_be_patched(shipper: PlannedShipper, advice: Sequence[Advice]) -> bool:
     """Return whether `lab shipper fix` may have a patch against the losses with this advice."""
-    return shipper.program in PATCHED_PROGRAMS and any(one.lines or _stored_fixes(shipper) is None for one in advice)
+    if shipper.program not in PATCHED_PROGRAMS:
+        return False
+    if _stored_fixes(shipper) is None:
+        return bool(advice)
+    return any(entry.lines for entry in advice)
 
 
 def _stored_fixes(shipper: PlannedShipper) -> Sequence[PlannedFix] | None:
@@ -51,32 +60,71 @@ def _stored_fixes(shipper: PlannedShipper) -> Sequence[PlannedFix] | None:
 
 def _known_causes(shipper: PlannedShipper, losses: Sequence[str]) -> Iterator[Advice]:
     if shipper.program == syslog_ng.PROGRAM:
-        yield from _printed_advice(shipper, losses)
-    elif (fixes := _stored_fixes(shipper)) is not None:
-        for fix in fixes:
-            if scenarios := [name for name in losses if name in fix.scenarios]:
-                yield Advice(scenarios=scenarios, cause=fix.cause, instruction=_instruction(fix), lines=fix.lines, note=fix.note)
+        yield from _syslog_ng_advice(shipper, losses)
+        return
+
+    fixes = _stored_fixes(shipper)
+    if fixes is not None:
+        yield from _advice_from_fixes(fixes, losses)
     elif shipper.program in PATCHED_PROGRAMS and losses:
-        instruction = "Run `lab shipper fix`, which looks for the causes, and makes and proves a patch."
-        yield Advice(scenarios=list(losses), cause="This test has stored no fixes for the config.", instruction=instruction)
+        yield Advice(
+            scenarios=list(losses),
+            cause="This test has stored no fixes for the config.",
+            instruction=(
+                "Run `lab shipper fix`, which looks for the causes, and makes and proves a patch."
+            ),
+        )
+
+
+def _advice_from_fixes(fixes: Sequence[PlannedFix], losses: Sequence[str]) -> Iterator[Advice]:
+    for fix in fixes:
+        scenarios = [name for name in losses if name in fix.scenarios]
+        if scenarios:
+            yield Advice(
+                scenarios=scenarios,
+                cause=fix.cause,
+                instruction=_instruction(fix),
+                lines=fix.lines,
+                note=fix.note,
+            )
 
 
 def _instruction(fix: PlannedFix) -> str:
     if not fix.lines:
         return "No setting that the lab can change prevents this."
+
     options = "".join(f" --allow {choice}" for choice in fix.choices)
-    sentence = f"`lab shipper fix{options}` tries these changes, and puts them into a patch if they help."
+    sentence = (
+        f"`lab shipper fix{options}` tries these changes, and puts them into a patch if they help."
+    )
     return " ".join([sentence, *describe_choices(fix.choices)])
 
 
-def _printed_advice(shipper: PlannedShipper, losses: Sequence[str]) -> Iterator[Advice]:
+def _syslog_ng_advice(shipper: PlannedShipper, losses: Sequence[str]) -> Iterator[Advice]:
+    """Yield settings to add by hand, because the lab does not patch syslog-ng."""
     for fix in syslog_ng.printed_fixes(kafka=bool(shipper.topics)):
-        if not (scenarios := [name for name in losses if name in fix.scenarios]):
+        scenarios = [name for name in losses if name in fix.scenarios]
+        if not scenarios:
             continue
+
         if fix.name in shipper.applied_fixes:
             cause = "The config already has the settings that the lab knows against this loss."
             yield Advice(scenarios=scenarios, cause=cause, instruction=_SEE_LOG, note=fix.note)
         else:
             yield Advice(
-                scenarios=scenarios, cause=fix.cause, instruction="Add these settings to the config.", lines=fix.lines, note=fix.note
+                scenarios=scenarios,
+                cause=fix.cause,
+                instruction="Add these settings to the config.",
+                lines=fix.lines,
+                note=fix.note,
             )
+
+
+def _advice_without_cause(shipper: PlannedShipper, scenarios: list[str]) -> Advice:
+    cause = "The lab knows no cause of this loss in this config, and no setting that prevents it."
+
+    instruction = _SEE_LOG
+    if shipper.topics and shipper.program in (*PATCHED_PROGRAMS, syslog_ng.PROGRAM):
+        folder = f"manifests/shippers/{shipper.program}"
+        instruction = f"Compare yours with the hardened config in {folder}. {_SEE_LOG}"
+    return Advice(scenarios=scenarios, cause=cause, instruction=instruction)

@@ -1,7 +1,11 @@
-"""Sums up what a shipper has cost in a test, and compares that with the user's limits."""
+"""Sums up what a shipper has cost in a test, and compares that with the user's limits.
+
+The cost has four figures for one node: the peak memory, the peak disk use, the duplicates at an
+update, and the burst. The burst is the highest CPU use after an outage, divided by the use at rest.
+"""
 
 from collections.abc import Callable, Mapping
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from pydantic import Field
 
@@ -9,69 +13,137 @@ from lab.checkers.result import VerdictPart
 from lab.core.formatting import number, pluralize
 from lab.shippers.results import Cost, PlannedShipper, ShipperOutcome, ShipperTest
 
-REST_SCENARIO, FULL_LOG_SCENARIO = "control", "update-full-log"
+REST_SCENARIO = "control"
+FULL_LOG_SCENARIO = "update-full-log"
 
 
 class CostVerdict(VerdictPart):
     """Holds one figure of a shipper's cost on one node."""
 
     name: Literal["memory", "disk", "duplicates", "burst"]
-    value: float | None = Field(None, description="bytes, lines, or for the burst a multiple of the CPU at rest; null if not measured")
+    value: float | None = Field(
+        None,
+        description=(
+            "bytes, lines, or for the burst a multiple of the CPU at rest; null if not measured"
+        ),
+    )
     text: str = Field(description="the figure and where it was measured, or why it was not")
     limit: float | None = None
-    outcome: Literal["failed", "unknown", "passed"] = Field(description="unknown if there is a limit, but no figure")
+    outcome: Literal["failed", "unknown", "passed"] = Field(
+        description="unknown if there is a limit, but no figure"
+    )
+
+
+class _Peak(NamedTuple):
+    value: float
+    scenario: str
 
 
 def judge_cost(test: ShipperTest, planned: PlannedShipper) -> list[CostVerdict]:
-    """Return the four figures, or none for a test that has measured no cost."""
-    applicable = {name: result for name, result in test.results.items() if name not in planned.not_applicable}
-    results = {name: result.shippers[planned.name] for name, result in applicable.items() if planned.name in result.shippers}
+    """Return the four figures, or none for a test that has no measured cost and no limit."""
+    outcomes = {}
+    for scenario, result in test.results.items():
+        if scenario not in planned.not_applicable and planned.name in result.shippers:
+            outcomes[scenario] = result.shippers[planned.name]
+
     limits = test.plan.limits
-    if all(outcome.cost == Cost() for outcome in results.values()) and not any(limit for _, limit in limits):
+    is_measured = any(outcome.cost != Cost() for outcome in outcomes.values())
+    if not is_measured and not any(limit for _, limit in limits):
         return []
-    rest, full_log = (
-        [results[one.name] for one in test.plan.scenarios if one.original == name and one.name in results]
-        for name in (REST_SCENARIO, FULL_LOG_SCENARIO)
-    )
+
+    at_rest = _outcomes_of_copies(test, outcomes, REST_SCENARIO)
+    rest_cores = [outcome.cost.cpu_cores for outcome in at_rest if outcome.cost.cpu_cores]
+    updates = _outcomes_of_copies(test, outcomes, FULL_LOG_SCENARIO)
+    proven_updates = [outcome for outcome in updates if outcome.proof.happened]
+
+    memory = _peak(outcomes, lambda cost: cost.memory_bytes)
+    disk = _peak(outcomes, lambda cost: cost.disk_bytes)
+    burst = _peak(outcomes, lambda cost: cost.burst_cores)
     return [
-        _bytes("memory", _peak(results, lambda cost: cost.memory_bytes), limits.memory_bytes),
-        _bytes("disk", _peak(results, lambda cost: cost.disk_bytes), limits.disk_bytes),
-        _duplicates([outcome for outcome in full_log if outcome.proof.happened], test.plan.duplicates_max),
-        _burst(_peak(results, lambda cost: cost.burst_cores), [one.cost.cpu_cores for one in rest if one.cost.cpu_cores], limits.burst),
+        _judge_bytes("memory", memory, limits.memory_bytes),
+        _judge_bytes("disk", disk, limits.disk_bytes),
+        _report_duplicates(proven_updates, test.plan.duplicates_max),
+        _judge_burst(burst, rest_cores, limits.burst),
     ]
 
 
-def _peak(results: Mapping[str, ShipperOutcome], figure: Callable[[Cost], float | None]) -> tuple[float, str] | None:
-    return max(((value, name) for name, one in results.items() if (value := figure(one.cost)) is not None), default=None)
+def _outcomes_of_copies(
+    test: ShipperTest, outcomes: Mapping[str, ShipperOutcome], original: str
+) -> list[ShipperOutcome]:
+    """Return the outcomes of a scenario. There are several if it ran on all nodes."""
+    copies = [scenario.name for scenario in test.plan.scenarios if scenario.original == original]
+    return [outcomes[name] for name in copies if name in outcomes]
 
 
-def _bytes(name: Literal["memory", "disk"], peak: tuple[float, str] | None, limit: int | None) -> CostVerdict:
-    value = peak[0] if peak else None
-    text = "not measured" if peak is None else number(value, "B") + (f" in scenario {peak[1]}" if value else "")
-    return _verdict(name, value, text, limit, number(limit, "B"))
+def _peak(
+    outcomes: Mapping[str, ShipperOutcome], figure: Callable[[Cost], float | None]
+) -> _Peak | None:
+    peaks = []
+    for scenario, outcome in outcomes.items():
+        value = figure(outcome.cost)
+        if value is not None:
+            peaks.append(_Peak(value, scenario))
+    return max(peaks, default=None)
 
 
-def _duplicates(outcomes: list[ShipperOutcome], limit: int | None) -> CostVerdict:
-    """Return the duplicates at an update. Their limit applies to every scenario, so it also has a meaning without this one."""
-    if not outcomes:
-        return CostVerdict(name="duplicates", text=f"not measured without {FULL_LOG_SCENARIO}", limit=limit, outcome="passed")
-    value = max(count.duplicates for one in outcomes for count in (one.count, *one.outputs.values()))
-    return CostVerdict(name="duplicates", value=value, text=f"{pluralize(value, 'line')} for each full log", limit=limit, outcome="passed")
+def _judge_bytes(
+    name: Literal["memory", "disk"], peak: _Peak | None, limit: int | None
+) -> CostVerdict:
+    limit_text = number(limit, "B")
+    if peak is None:
+        return _compare_with_limit(name, None, "not measured", limit, limit_text)
+
+    text = number(peak.value, "B")
+    if peak.value:
+        text += f" in scenario {peak.scenario}"
+    return _compare_with_limit(name, peak.value, text, limit, limit_text)
 
 
-def _burst(peak: tuple[float, str] | None, rest_cores: list[float], limit: float | None) -> CostVerdict:
-    value, text = None, "not measured without an outage"
-    if peak and rest_cores:
-        rest = sum(rest_cores) / len(rest_cores)
-        value = round(peak[0] / rest, 1)
-        text = f"{value:g} times the use at rest: {number(peak[0], 'cores')} in scenario {peak[1]}, and {number(rest)} in {REST_SCENARIO}"
-    elif peak:
-        text = f"{number(peak[0], 'cores')} in scenario {peak[1]}; the use at rest is not measured without {REST_SCENARIO}"
-    return _verdict("burst", value, text, limit, f"{number(limit)} times")
+def _report_duplicates(updates: list[ShipperOutcome], limit: int | None) -> CostVerdict:
+    """Return the duplicates at an update. They pass here, since each scenario checks the limit."""
+    if not updates:
+        text = f"not measured without {FULL_LOG_SCENARIO}"
+        return CostVerdict(name="duplicates", text=text, limit=limit, outcome="passed")
+
+    counts = []
+    for update in updates:
+        counts += [update.count, *update.outputs.values()]
+    value = max(count.duplicates for count in counts)
+    text = f"{pluralize(value, 'line')} for each full log"
+    return CostVerdict(name="duplicates", value=value, text=text, limit=limit, outcome="passed")
 
 
-def _verdict(name: Literal["memory", "disk", "burst"], value: float | None, text: str, limit: float | None, shown: str) -> CostVerdict:
+def _judge_burst(peak: _Peak | None, rest_cores: list[float], limit: float | None) -> CostVerdict:
+    multiple = None
+    if peak is None:
+        text = "not measured without an outage"
+    else:
+        burst = f"{number(peak.value, 'cores')} in scenario {peak.scenario}"
+        if rest_cores:
+            mean_rest_cores = sum(rest_cores) / len(rest_cores)
+            multiple = round(peak.value / mean_rest_cores, 1)
+            at_rest = f"{number(mean_rest_cores)} in {REST_SCENARIO}"
+            text = f"{multiple:g} times the use at rest: {burst}, and {at_rest}"
+        else:
+            text = f"{burst}; the use at rest is not measured without {REST_SCENARIO}"
+    return _compare_with_limit("burst", multiple, text, limit, f"{number(limit)} times")
+
+
+def _compare_with_limit(
+    name: Literal["memory", "disk", "burst"],
+    value: float | None,
+    text: str,
+    limit: float | None,
+    limit_text: str,
+) -> CostVerdict:
     if limit is None:
         return CostVerdict(name=name, value=value, text=text, outcome="passed")
-    outcome: Literal["failed", "unknown", "passed"] = "unknown" if value is None else "failed" if value > limit else "passed"
-    return CostVerdict(name=name, value=value, text=f"{text}; the limit is {shown}", limit=limit, outcome=outcome)
+
+    outcome: Literal["failed", "unknown", "passed"] = "passed"
+    if value is None:
+        outcome = "unknown"
+    elif value > limit:
+        outcome = "failed"
+
+    text += f"; the limit is {limit_text}"
+    return CostVerdict(name=name, value=value, text=text, limit=limit, outcome=outcome)

@@ -1,4 +1,7 @@
-"""Compares two shipper tests, as text tables and as a page."""
+"""Compares two shipper tests for `lab diff`, as text tables and as a page.
+
+The shippers are paired. Each pair gets a table of its settings, and one of its scenarios.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -6,7 +9,7 @@ from dataclasses import dataclass
 from lab.core import screen
 from lab.report.diff.rows import DiffRow, DiffTable
 from lab.shippers.results import Plan
-from lab.shippers.scorecard.judge import Scorecard
+from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard
 from lab.shippers.scorecard.wording import headline, short_result, summarize
 from lab.shippers.template import render_template
 
@@ -15,7 +18,7 @@ CAVEAT = "One test of each: the size of a loss varies from run to run."
 
 @dataclass(frozen=True, slots=True)
 class ComparedTest:
-    """Holds one of the two tests. `label` is its letter, and `name` that of its folder."""
+    """Holds one of the two tests. `label` is its letter, and `name` its folder's name."""
 
     label: str
     name: str
@@ -24,77 +27,139 @@ class ComparedTest:
 
 
 def format_text(first: ComparedTest, second: ComparedTest) -> list[str]:
-    """Format the comparison as text."""
-    output = [f"{side.label}: {side.name}: {summarize(side.card)}" for side in (first, second)]
+    """Return the whole comparison, including the equal rows."""
+    lines = [f"{side.label}: {side.name}: {summarize(side.card)}" for side in (first, second)]
+
     for table in _tables(first, second):
         rows = [DiffRow("", first.label, second.label, table.change), *table.rows]
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        output += ["", table.title, *("  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)]
-    return [*output, "", CAVEAT]
+        lines += ["", table.title]
+        for row in rows:
+            padded_cells = map(str.ljust, row, widths)
+            lines.append("  " + "  ".join(padded_cells).rstrip())
+    return [*lines, "", CAVEAT]
 
 
-def screen_lines(first: ComparedTest, second: ComparedTest, room: int, columns: int = screen.COLUMNS) -> list[str]:
+def screen_lines(
+    first: ComparedTest, second: ComparedTest, room: int, columns: int = screen.COLUMNS
+) -> list[str]:
     """Return both results and the rows that differ, in at most `room` lines."""
-    opening = screen.wrap("\n".join(f"{side.label}: {side.name}: {headline(side.card)}" for side in (first, second)), 2, columns)
+    headlines = [f"{side.label}: {side.name}: {headline(side.card)}" for side in (first, second)]
+    opening = screen.wrap("\n".join(headlines), 2, columns)
+    closing = ["", CAVEAT]
+
     body = []
     for table in _tables(first, second):
-        if rows := [row for row in table.rows if row.first != row.second]:
-            cells = [DiffRow("", first.label, second.label, table.change), *rows]
-            body += ["", screen.shorten(table.title, columns), *screen.table(cells, "  ", columns)]
-    body = body or ["", "The scorecards are the same."]
-    return [*opening, *screen.first_lines(body, room - len(opening) - 2), "", CAVEAT]
+        differing = [row for row in table.rows if row.first != row.second]
+        if differing:
+            head = DiffRow("", first.label, second.label, table.change)
+            body += ["", screen.shorten(table.title, columns)]
+            body += screen.table([head, *differing], "  ", columns)
+    if not body:
+        body = ["", "The scorecards are the same."]
+
+    body_room = room - len(opening) - len(closing)
+    return [*opening, *screen.first_lines(body, body_room), *closing]
 
 
 def render_page(first: ComparedTest, second: ComparedTest) -> str:
     """Render the page deterministically."""
     sides = [(side, headline(side.card)) for side in (first, second)]
-    return render_template("scorecard_diff.html.j2", None, sides=sides, tables=_tables(first, second), caveat=CAVEAT)
+    tables = _tables(first, second)
+    return render_template(
+        "scorecard_diff.html.j2", None, sides=sides, tables=tables, caveat=CAVEAT
+    )
 
 
 def _tables(first: ComparedTest, second: ComparedTest) -> list[DiffTable]:
+    names_a = [shipper.name for shipper in first.card.shippers]
+    names_b = [shipper.name for shipper in second.card.shippers]
+
     tables = []
-    for names in _pairs([one.name for one in first.card.shippers], [one.name for one in second.card.shippers]):
-        title = " and ".join(dict.fromkeys(filter(None, names)))
-        a, b = (_settings(side, name) for side, name in zip((first, second), names, strict=True))
-        if differing := [DiffRow(key, a[key], b[key]) for key in a if key in b and a[key] != b[key]]:
-            tables.append(DiffTable(f"Settings that differ for {title}", differing))
-        tables.append(DiffTable(f"Scorecard of {title}", _scenario_rows((first, second), names), "missing lines, B less A"))
+    for name_a, name_b in _pair_shippers(names_a, names_b):
+        distinct_names = dict.fromkeys(name for name in (name_a, name_b) if name)
+        title = " and ".join(distinct_names)
+
+        settings = _differing_settings(_settings(first, name_a), _settings(second, name_b))
+        if settings:
+            tables.append(DiffTable(f"Settings that differ for {title}", settings))
+
+        rows = _scenario_rows(_verdicts(first, name_a), _verdicts(second, name_b))
+        tables.append(DiffTable(f"Scorecard of {title}", rows, "missing lines, B less A"))
     return tables
 
 
-def _pairs(first: Sequence[str], second: Sequence[str]) -> list[tuple[str, str]]:
-    """Pair the shippers by name, and the remaining ones if each test has one. An empty name stands for no partner."""
-    only_first, only_second = [name for name in first if name not in second], [name for name in second if name not in first]
-    same = [(name, name) for name in first if name in second]
+def _pair_shippers(first: Sequence[str], second: Sequence[str]) -> list[tuple[str, str]]:
+    """Pair the shippers by name, and the remaining ones if each test has exactly one.
+
+    A shipper without a partner is paired with an empty name.
+    """
+    pairs = [(name, name) for name in first if name in second]
+    only_first = [name for name in first if name not in second]
+    only_second = [name for name in second if name not in first]
+
     if len(only_first) == len(only_second) == 1:
-        return [*same, (only_first[0], only_second[0])]
-    return [*same, *((name, "") for name in only_first), *(("", name) for name in only_second)]
+        pairs.append((only_first[0], only_second[0]))
+    else:
+        pairs += [(name, "") for name in only_first]
+        pairs += [("", name) for name in only_second]
+    return pairs
 
 
 def _settings(side: ComparedTest, name: str) -> dict[str, str]:
-    shipper = next((one for one in side.plan.shippers if one.name == name), None)
+    plan = side.plan
+    shipper = next((shipper for shipper in plan.shippers if shipper.name == name), None)
     if shipper is None:
         return {}
-    limit = side.plan.duplicates_max
-    return {
+
+    settings = {
         "input": shipper.source,
         "digest": shipper.digest,
         "images": ", ".join(shipper.images),
-        "accepted": ", ".join(side.plan.accepted) or "-",
-        "limit on duplicates": "-" if limit is None else f"{limit:,}",
-        **({"writers": side.plan.writers} if side.plan.writers else {}),
+        "accepted": ", ".join(plan.accepted) or "-",
+        "limit on duplicates": "-" if plan.duplicates_max is None else f"{plan.duplicates_max:,}",
     }
+    if plan.writers:
+        settings["writers"] = plan.writers
+    return settings
 
 
-def _scenario_rows(sides: Sequence[ComparedTest], names: Sequence[str]) -> list[DiffRow]:
-    a, b = (
-        {verdict.scenario: verdict for shipper in side.card.shippers if shipper.name == name for verdict in shipper.scenarios}
-        for side, name in zip(sides, names, strict=True)
-    )
+def _differing_settings(first: dict[str, str], second: dict[str, str]) -> list[DiffRow]:
+    shared = [key for key in first if key in second]
+    return [DiffRow(key, first[key], second[key]) for key in shared if first[key] != second[key]]
+
+
+def _verdicts(side: ComparedTest, name: str) -> dict[str, ScenarioVerdict]:
+    verdicts = {}
+    for shipper in side.card.shippers:
+        if shipper.name == name:
+            verdicts.update({verdict.scenario: verdict for verdict in shipper.scenarios})
+    return verdicts
+
+
+def _scenario_rows(
+    first: dict[str, ScenarioVerdict], second: dict[str, ScenarioVerdict]
+) -> list[DiffRow]:
     rows = []
-    for scenario in {**a, **b}:
-        verdicts = [a.get(scenario), b.get(scenario)]
-        first, second = [short_result(verdict) if verdict else "not run" for verdict in verdicts]
-        missing = [verdict.count.missing for verdict in verdicts if verdict and verdict.count and verdict.outcome != "unknown"]
-        rows.append(DiffRow(scenario, first, second, f"{missing[1] - missing[0]:+,}" if len(set(missing)) == 2 else ""))
+    for scenario in first | second:
+        verdict_a = first.get(scenario)
+        verdict_b = second.get(scenario)
+        change = _change_in_missing_lines(verdict_a, verdict_b)
+        rows.append(DiffRow(scenario, _cell(verdict_a), _cell(verdict_b), change))
     return rows
+
+
+def _cell(verdict: ScenarioVerdict | None) -> str:
+    return short_result(verdict) if verdict else "not run"
+
+
+def _change_in_missing_lines(first: ScenarioVerdict | None, second: ScenarioVerdict | None) -> str:
+    """Return a difference such as `-1,840`, or an empty text if it is 0 or not known."""
+    missing = []
+    for verdict in (first, second):
+        if verdict is None or verdict.count is None or verdict.outcome == "unknown":
+            return ""
+        missing.append(verdict.count.missing)
+
+    change = missing[1] - missing[0]
+    return f"{change:+,}" if change else ""

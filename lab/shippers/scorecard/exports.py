@@ -1,6 +1,6 @@
-"""Exports a shipper test as JUnit and as CSV."""
+"""Exports a shipper test as JUnit for a build server, and as CSV for a spreadsheet."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from lab.core.spreadsheet import csv_text
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
@@ -19,40 +19,69 @@ _JUNIT_OUTCOMES: Mapping[str, Outcome] = {
 
 
 def export_junit(test: ShipperTest, card: Scorecard) -> dict[str, bytes]:
-    """Return `junit.xml`, with a case for each scenario and each limit of each shipper, and one more if the test did not finish."""
-    cases = [_junit_case(test, shipper, verdict) for shipper in card.shippers for verdict in shipper.scenarios]
-    limited = [(shipper, cost) for shipper in card.shippers for cost in shipper.cost if cost.limit and cost.name != "duplicates"]
-    cases += [JunitCase(f"{one.name}: {COST_TITLES[cost.name]}", _JUNIT_OUTCOMES[cost.outcome], cost.text) for one, cost in limited]
+    """Return `junit.xml`, with a case for each scenario and each limit of each shipper.
+
+    A test that did not finish gets one more case, which is an error.
+    """
+    cases = []
+    for shipper in card.shippers:
+        cases += [_scenario_case(test, shipper, verdict) for verdict in shipper.scenarios]
+    for shipper in card.shippers:
+        cases += _limit_cases(shipper)
     if card.reasons:
         cases.append(JunitCase("the test finished", "error", "\n".join(card.reasons)))
-    facts = {"command": test.plan.command, "commit": str(test.plan.git.get("commit", "unknown")), "outcome": card.outcome}
-    times = {"time": f"{test.end_s:.3f}", **({"timestamp": test.plan.started_utc[:19]} if test.plan.started_utc else {})}
+
+    commit = str(test.plan.git.get("commit", "unknown"))
+    facts = {"command": test.plan.command, "commit": commit, "outcome": card.outcome}
+    times = {"time": f"{test.end_s:.3f}"}
+    if test.plan.started_utc:
+        times["timestamp"] = test.plan.started_utc[: len("YYYY-MM-DDThh:mm:ss")]
     return {"junit.xml": render_junit_xml("shipper-test", cases, facts, summarize(card), times)}
 
 
-def _junit_case(test: ShipperTest, shipper: ShipperVerdict, verdict: ScenarioVerdict) -> JunitCase:
-    name = verdict.copy_of or verdict.scenario
-    advice = [f"{one.cause} {one.instruction}\n{one.lines}{one.note}" for one in shipper.advice if name in one.scenarios]
-    message = "\n".join([("The loss is accepted. " if verdict.outcome == "accepted" else "") + " ".join(explain(verdict)), *advice])
+def _scenario_case(
+    test: ShipperTest, shipper: ShipperVerdict, verdict: ScenarioVerdict
+) -> JunitCase:
+    message = " ".join(explain(verdict))
+    if verdict.outcome == "accepted":
+        message = f"The loss is accepted. {message}"
+
+    original = verdict.copy_of or verdict.scenario
+    for advice in shipper.advice:
+        if original in advice.scenarios:
+            message += f"\n{advice.cause} {advice.instruction}\n{advice.lines}{advice.note}"
+
     result = test.results.get(verdict.scenario)
     took_s = max(result.at_s - result.began_s, 0.0) if result else 0.0
-    return JunitCase(f"{shipper.name}: {verdict.scenario}", _JUNIT_OUTCOMES[verdict.outcome], message, took_s)
+    name = f"{shipper.name}: {verdict.scenario}"
+    return JunitCase(name, _JUNIT_OUTCOMES[verdict.outcome], message, took_s)
+
+
+def _limit_cases(shipper: ShipperVerdict) -> Iterator[JunitCase]:
+    for cost in shipper.cost:
+        # The limit on duplicates is checked in the cases of the scenarios.
+        if cost.limit and cost.name != "duplicates":
+            name = f"{shipper.name}: {COST_TITLES[cost.name]}"
+            yield JunitCase(name, _JUNIT_OUTCOMES[cost.outcome], cost.text)
 
 
 def export_csv(test: ShipperTest, card: Scorecard) -> dict[str, bytes]:
-    """Return `scorecard.csv` with the counts, and `lines.csv` with the written and arrived lines over time."""
-    counts = [
-        (shipper.name, one.scenario, one.outcome, *(getattr(one.count, name, None) for name in Count.model_fields))
-        for shipper in card.shippers
-        for one in shipper.scenarios
-    ]
-    samples = [
-        (sample.at_s, shipper, scenario, sample.written, arrived)
-        for scenario, series in test.lines.items()
-        for sample in series
-        for shipper, arrived in sample.arrived.items()
-    ]
+    """Return `scorecard.csv` with the counts, and `lines.csv` with the lines over time."""
+    count_columns = ("shipper", "scenario", "outcome", *Count.model_fields)
+    count_rows = []
+    for shipper in card.shippers:
+        for verdict in shipper.scenarios:
+            figures = [getattr(verdict.count, name, None) for name in Count.model_fields]
+            count_rows.append((shipper.name, verdict.scenario, verdict.outcome, *figures))
+
+    sample_columns = ("at_s", "shipper", "scenario", "written", "arrived")
+    sample_rows = []
+    for scenario, samples in test.lines.items():
+        for sample in samples:
+            for shipper_name, arrived in sample.arrived.items():
+                sample_rows.append((sample.at_s, shipper_name, scenario, sample.written, arrived))
+
     return {
-        "scorecard.csv": csv_text(("shipper", "scenario", "outcome", *Count.model_fields), counts).encode(),
-        "lines.csv": csv_text(("at_s", "shipper", "scenario", "written", "arrived"), samples).encode(),
+        "scorecard.csv": csv_text(count_columns, count_rows).encode(),
+        "lines.csv": csv_text(sample_columns, sample_rows).encode(),
     }

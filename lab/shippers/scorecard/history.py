@@ -1,4 +1,7 @@
-"""Reads the history of a shipper test, finished or growing, into one object."""
+"""Reads the history of a shipper test, finished or growing, into one object.
+
+`lab.shippers.results` defines the events, and the `ShipperTest` that collects them.
+"""
 
 from pathlib import Path
 from typing import TypeVar
@@ -9,10 +12,23 @@ from lab.core.errors import Refused
 from lab.history.header import FORMAT
 from lab.history.history import HISTORY_FILE, Event, History
 from lab.shippers import results
-from lab.shippers.results import AddedRound, Exploration, LinesSample, Mark, Plan, ScenarioResult, Scrape, ShipperTest, Status
+from lab.shippers.results import (
+    AddedRound,
+    Exploration,
+    LinesSample,
+    Mark,
+    Plan,
+    ScenarioResult,
+    Scrape,
+    ShipperTest,
+    Status,
+)
 
 Model = TypeVar("Model", bound=BaseModel)
+
 _END_STATUSES: dict[str, Status] = {"completed": "completed", "interrupted": "interrupted"}
+_ACTION = "read the shipper test"
+_RESTORE_ADVICE = "restore the file, or run the test again"
 
 
 def read_shipper_test(folder: Path) -> ShipperTest:
@@ -30,37 +46,67 @@ def shipper_test_of(history: History) -> ShipperTest:
     Raises:
         Refused: an event is damaged, or the history is not that of a shipper test.
     """
-    first, end, stage = history.first_event(results.PLAN_EVENT), history.last_event("end"), history.last_event(results.STAGE_EVENT)
-    if first is None:
-        raise Refused("read the shipper test", "its history has no opening event", "restore the file, or run the test again")
-    if (form := first.get("format", FORMAT)) != FORMAT:
-        raise Refused("read the shipper test", f"it has format {form}; this lab reads format {FORMAT}", "install a newer lab")
+    opening = _opening_event(history)
+
     lines: dict[str, list[LinesSample]] = {}
-    for event in history.events_of(results.LINES_EVENT):
-        sample = _parse(LinesSample, event)
+    for sample in _parse_all(LinesSample, history, results.LINES_EVENT):
         lines.setdefault(sample.scenario, []).append(sample)
-    marks = [_parse(Mark, event) for event in history.events_of(results.MARK_EVENT)]
-    counted = [_parse(ScenarioResult, event) for event in history.events_of(results.SCENARIO_EVENT)]
-    plan, exploration = _parse(Plan, first), history.last_event(results.EXPLORATION_EVENT)
-    added = [one for event in history.events_of(results.ROUND_EVENT) for one in _parse(AddedRound, event).scenarios]
+    marks = _parse_all(Mark, history, results.MARK_EVENT)
+    scenario_results = _parse_all(ScenarioResult, history, results.SCENARIO_EVENT)
+
+    plan = _parse(Plan, opening)
+    scenarios = list(plan.scenarios)
+    for added_round in _parse_all(AddedRound, history, results.ROUND_EVENT):
+        scenarios += added_round.scenarios
+
+    end = history.last_event("end")
+    stage = history.last_event(results.STAGE_EVENT)
+    exploration = history.last_event(results.EXPLORATION_EVENT)
     return ShipperTest(
-        plan=plan.model_copy(update={"scenarios": (*plan.scenarios, *added)}),
+        plan=plan.model_copy(update={"scenarios": tuple(scenarios)}),
         status=_END_STATUSES.get(end["status"], "aborted") if end else "running",
-        reason=str(end.get("reason", "")) if end else "",
-        stage=str(stage.get("title", "")) if stage else "",
+        reason=_text_field(end, "reason"),
+        stage=_text_field(stage, "title"),
         end_s=history.end_s,
         lines=lines,
-        marks=sorted({(mark.at_s, mark.label, mark.scenarios): mark for mark in marks}.values(), key=lambda mark: mark.at_s),
-        results={result.scenario: result for result in counted},
-        scrapes=[_parse(Scrape, event) for event in history.events_of(results.SCRAPE_EVENT)],
+        marks=_latest_versions(marks),
+        results={result.scenario: result for result in scenario_results},
+        scrapes=_parse_all(Scrape, history, results.SCRAPE_EVENT),
         exploration=_parse(Exploration, exploration) if exploration else None,
     )
+
+
+def _opening_event(history: History) -> Event:
+    opening = history.first_event(results.PLAN_EVENT)
+    if opening is None:
+        raise Refused(_ACTION, "its history has no opening event", _RESTORE_ADVICE)
+
+    file_format = opening.get("format", FORMAT)
+    if file_format != FORMAT:
+        cause = f"it has format {file_format}; this lab reads format {FORMAT}"
+        raise Refused(_ACTION, cause, "install a newer lab")
+    return opening
+
+
+def _text_field(event: Event | None, name: str) -> str:
+    return str(event.get(name, "")) if event else ""
+
+
+def _latest_versions(marks: list[Mark]) -> list[Mark]:
+    """Return the marks in order of time. A mark that was written again replaces the earlier one."""
+    latest = {(mark.at_s, mark.label, mark.scenarios): mark for mark in marks}
+    return sorted(latest.values(), key=lambda mark: mark.at_s)
+
+
+def _parse_all(model: type[Model], history: History, kind: str) -> list[Model]:
+    return [_parse(model, event) for event in history.events_of(kind)]
 
 
 def _parse(model: type[Model], event: Event) -> Model:
     try:
         return model.model_validate({"at_s": event.at_s, **event.fields})
     except ValidationError as error:
-        first = error.errors()[0]
-        cause = f"{'.'.join(map(str, first['loc']))} in event {event.seq}: {first['msg']}"
-        raise Refused("read the shipper test", cause, "restore the file, or run the test again") from error
+        first_error = error.errors()[0]
+        field = ".".join(map(str, first_error["loc"]))
+        cause = f"{field} in event {event.seq}: {first_error['msg']}"
+        raise Refused(_ACTION, cause, _RESTORE_ADVICE) from error

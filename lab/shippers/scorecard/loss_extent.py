@@ -1,6 +1,11 @@
-"""Restates a loss in terms that hold outside the lab, because its percentage depends on the length of the scenario."""
+"""Restates a loss in terms that hold outside the lab, such as `2 s of logs at each update`.
+
+The percentage of lost lines depends on the length of the scenario. The missing lines are therefore
+divided by the rate at which the pods wrote, and related to an occasion or to the outages.
+"""
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from itertools import pairwise
 from statistics import median
 
@@ -19,43 +24,93 @@ _OCCASIONS = {
 }
 DELETED_LINES = 5000
 """The pods of the step delete-pods write this many."""
-OLDEST_SHARE_MIN, IN_FLIGHT_S_MAX = 0.9, 5.0
-"""A loss is that of the oldest lines if this share of it is one gap that begins this early. A frozen server's socket takes the first."""
+OLDEST_SHARE_MIN = 0.9
+"""A loss is that of the oldest lines only if this share of it is one gap."""
+IN_FLIGHT_S_MAX = 5.0
+"""That gap may begin this late, because the socket of a frozen server takes the first lines."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Loss:
+    """Holds a loss in seconds of logs: in all, in its longest gap, and before that gap."""
+
+    lost_s: float
+    gap_s: float
+    before_gap_s: float
+
+    @property
+    def is_of_oldest_lines(self) -> bool:
+        is_one_gap = self.gap_s >= OLDEST_SHARE_MIN * self.lost_s
+        return is_one_gap and self.before_gap_s <= IN_FLIGHT_S_MAX
+
+    @property
+    def amount(self) -> str:
+        return f"{self.lost_s:.0f} s of logs" if self.lost_s >= 1 else "under 1 s of logs"
 
 
 def describe_extent(test: ShipperTest, planned: PlannedScenario, count: Count) -> str:
-    """Return a phrase such as `2 s of logs at each update`, or an empty text if the count itself is the best figure."""
-    scenario, lines_per_s = planned.original, _lines_per_s(test.lines.get(planned.name, ()))
+    """Return the phrase for a loss, or an empty text if the count says it best."""
+    lines_per_s = _lines_per_s(test.lines.get(planned.name, ()))
     kept_per_s = lines_per_s * (1 - count.filtered / max(1, count.written))
     if count.stuck or count.cut or not count.missing or not kept_per_s:
         return ""
-    lost_s = count.missing / kept_per_s
-    logs = f"{lost_s:.0f} s of logs" if lost_s >= 1 else "under 1 s of logs"
-    before_gap_s, gap_s = count.lines_before_gap / lines_per_s, count.longest_gap / lines_per_s
-    are_oldest = gap_s >= OLDEST_SHARE_MIN * lost_s and before_gap_s <= IN_FLIGHT_S_MAX
+
+    loss = _Loss(
+        lost_s=count.missing / kept_per_s,
+        gap_s=count.longest_gap / lines_per_s,
+        before_gap_s=count.lines_before_gap / lines_per_s,
+    )
+
+    scenario = planned.original
     if scenario in _OCCASIONS:
-        is_held = are_oldest and scenario.endswith("-in-outage")
-        return f"all that it held {_OCCASIONS[scenario]}" if is_held else f"{logs} {_OCCASIONS[scenario]}"
-    if scenario == "deleted-pods" or not {"delete-pods", "run-short-lived-pods"}.isdisjoint(planned.steps):
-        of_other_pods = count.missing - count.longest_gap  # The pods of these steps write at another rate.
-        return (
-            "all that deleted pods wrote in the outage" if planned.steps.count("delete-pods") * DELETED_LINES == of_other_pods > 0 else ""
-        )
+        if loss.is_of_oldest_lines and scenario.endswith("-in-outage"):
+            return f"all that it held {_OCCASIONS[scenario]}"
+        return f"{loss.amount} {_OCCASIONS[scenario]}"
+
+    # The pods of these steps write at another rate, so their lines cannot be turned into seconds.
+    adds_pods = "delete-pods" in planned.steps or "run-short-lived-pods" in planned.steps
+    if scenario == "deleted-pods" or adds_pods:
+        return _describe_loss_of_deleted_pods(planned, count)
+
+    return _describe_loss_in_outages(test, planned, loss)
+
+
+def _describe_loss_of_deleted_pods(planned: PlannedScenario, count: Count) -> str:
+    written = planned.steps.count("delete-pods") * DELETED_LINES
+    missing_outside_gap = count.missing - count.longest_gap
+    if written > 0 and missing_outside_gap == written:
+        return "all that deleted pods wrote in the outage"
+    return ""
+
+
+def _describe_loss_in_outages(test: ShipperTest, planned: PlannedScenario, loss: _Loss) -> str:
     began_s = test.results[planned.name].began_s
-    outages = [(max(mark.at_s, began_s), mark.until_s) for mark in test.marks if mark.until_s and planned.name in mark.scenarios]
-    outages_s = [until_s - from_s for from_s, until_s in outages]
-    if len(outages_s) != 1:
-        return f"{logs} in {len(outages_s)} outages of {sum(outages_s):.0f} s in all" if outages_s else ""
-    if (
-        (scenario in ("outage", "refused") or planned.steps == ("reject-requests",))
-        and are_oldest
-        and (age_s := outages[0][1] - began_s - before_gap_s - gap_s) >= 10
-    ):
-        return f"what is older than about {round(age_s, -1):.0f} s"
-    return f"{logs} in an outage of {outages_s[0]:.0f} s"
+    marks = [mark for mark in test.marks if planned.name in mark.scenarios]
+    outages = [(max(mark.at_s, began_s), mark.until_s) for mark in marks if mark.until_s]
+    if not outages:
+        return ""
+
+    total_s = sum(until_s - from_s for from_s, until_s in outages)
+    if len(outages) > 1:
+        return f"{loss.amount} in {len(outages)} outages of {total_s:.0f} s in all"
+
+    is_plain_outage = planned.original in ("outage", "refused")
+    only_rejects = planned.steps == ("reject-requests",)
+    if (is_plain_outage or only_rejects) and loss.is_of_oldest_lines:
+        # The first line after the gap is the oldest that the shipper kept until the outage ended.
+        _, until_s = outages[0]
+        kept_age_s = until_s - began_s - loss.before_gap_s - loss.gap_s
+        if kept_age_s >= 10:
+            return f"what is older than about {round(kept_age_s, -1):.0f} s"
+    return f"{loss.amount} in an outage of {total_s:.0f} s"
 
 
 def _lines_per_s(samples: Sequence[LinesSample]) -> float:
-    """Return the usual rate while the pods wrote, or 0."""
-    steps = [(after.written - before.written, after.at_s - before.at_s) for before, after in pairwise(samples)]
-    return median([lines / seconds for lines, seconds in steps if lines > 0 and seconds > 0] or [0.0])
+    """Return the median rate while the pods wrote, or 0 if they never did."""
+    rates = []
+    for before, after in pairwise(samples):
+        lines = after.written - before.written
+        seconds = after.at_s - before.at_s
+        if lines > 0 and seconds > 0:
+            rates.append(lines / seconds)
+    return median(rates) if rates else 0.0

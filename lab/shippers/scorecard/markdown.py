@@ -1,4 +1,7 @@
-"""Writes the Markdown summary of a shipper test, for a pull request or a job summary."""
+"""Writes the Markdown summary of a shipper test, for a pull request or a job summary.
+
+Names and messages come from the user's files, so all text is escaped before it is written.
+"""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -7,118 +10,149 @@ from pathlib import Path
 from lab.core.formatting import NBSP, join_with_and
 from lab.report.markdown import table_row
 from lab.shippers.results import Plan
+from lab.shippers.scorecard import wording
 from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict
-from lab.shippers.scorecard.wording import (
-    COST_TITLES,
-    FIX_COMMAND_INTRO,
-    OUTCOME_TITLES,
-    describe_loss,
-    explain,
-    fix_commands,
-    remarks,
-    short_result,
-    summarize,
-)
 
 _MARKUP = re.compile(r"[\\`*\[\]|~$]|(?<![^\W_])_|_(?![^\W_])")
-_ENTITIES = {"&": "&amp;", "<": "&lt;", ">": "&gt;", "@": "@&#8203;", "#": "#&#8203;", "://": ":&#8203;//", "www.": "www&#8203;."}
-"""A space without width keeps GitHub from making a mention or a link of the text."""
+"""These characters need a backslash. An underscore needs none inside a word."""
+_ENTITIES = {
+    "&": "&amp;",
+    "<": "&lt;",
+    ">": "&gt;",
+    # A space without width keeps GitHub from making a mention or a link of the text.
+    "@": "@&#8203;",
+    "#": "#&#8203;",
+    "://": ":&#8203;//",
+    "www.": "www&#8203;.",
+}
 
 
 def render_markdown(plan: Plan, card: Scorecard, folder: Path) -> str:
-    """Return the verdict, a table with a column for each shipper, and the details of each shipper in a folded section."""
-    lines = [f"## Shipper test: {OUTCOME_TITLES[card.outcome].lower()}", "", f"Result: {escape(summarize(card))}", ""]
-    lines += scenario_rows(card.shippers)
-    if any(verdict.metrics for shipper in card.shippers for verdict in shipper.scenarios):
-        lines.append(table_row("losses that its metrics admitted", *map(_admitted_cell, card.shippers)))
-    lines += _cost_and_remarks(card)
+    """Return the verdict, a table with a column for each shipper, and their folded details."""
+    title = wording.OUTCOME_TITLES[card.outcome].lower()
+    lines = [f"## Shipper test: {title}", "", f"Result: {escape(wording.summarize(card))}", ""]
+    lines += _table(card.shippers)
+
+    for sentence in wording.remarks(card):
+        lines += ["", escape(sentence)]
+    if card.exploration and card.exploration.shortest:
+        lines += ["", *code_block(card.exploration.shortest.rstrip(), "yaml")]
     for planned in plan.shippers:
         if planned.untested:
-            lines += ["", f"Not tested in {escape(planned.name)}: {escape(' '.join(planned.untested))}"]
-    commands = fix_commands(plan, card, folder)
+            untested = escape(" ".join(planned.untested))
+            lines += ["", f"Not tested in {escape(planned.name)}: {untested}"]
+
+    fix_commands = wording.fix_commands(plan, card, folder)
     for shipper in card.shippers:
-        if details := list(_detail_lines(shipper, commands.get(shipper.name, ""))):
-            title = _escape_html(shipper.name)
-            lines += ["", f"<details><summary>{title}: what happened, and what to change</summary>", "", *details, "", "</details>"]
+        details = list(_detail_lines(shipper, fix_commands.get(shipper.name, "")))
+        if details:
+            summary = f"{_escape_html(shipper.name)}: what happened, and what to change"
+            lines += ["", f"<details><summary>{summary}</summary>", "", *details, "", "</details>"]
+
     if plan.command:
         lines += ["", *code_block(plan.command, "sh")]
     return "\n".join(lines) + "\n"
 
 
-def escape(text: str) -> str:
-    """Return text that Markdown shows as it is, on one line. It must not stand at the start of a line."""
-    return _MARKUP.sub(r"\\\g<0>", _escape_html(text))
-
-
-def with_code(text: str) -> str:
-    """Return the same as `escape`, except that the parts between backticks become code. It must not stand in a table."""
-    return "".join(_one_line(part) if place % 2 else escape(part) for place, part in enumerate(re.split("(`[^`]+`)", text)))
-
-
-def _escape_html(text: str) -> str:
-    return re.sub("|".join(map(re.escape, _ENTITIES)), lambda found: _ENTITIES[found[0]], _one_line(text))
-
-
-def _one_line(text: str) -> str:
-    return "".join(character if character.isprintable() or character == NBSP else " " for character in text)
+def _table(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
+    yield from scenario_rows(shippers)
+    if any(verdict.metrics for shipper in shippers for verdict in shipper.scenarios):
+        yield table_row("losses that its metrics admitted", *map(_admitted_cell, shippers))
+    yield from cost_rows(shippers)
+    if any(shipper.servers for shipper in shippers):
+        yield table_row("server", *(escape("; ".join(shipper.servers)) for shipper in shippers))
 
 
 def scenario_rows(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
     """Yield the head of a table with a column for each shipper, and a row for each scenario."""
-    yield from (table_row("scenario", *(escape(shipper.name) for shipper in shippers)), "|---" * (len(shippers) + 1) + "|")
+    yield table_row("scenario", *(escape(shipper.name) for shipper in shippers))
+    yield "|---" * (len(shippers) + 1) + "|"
+
     for verdicts in zip(*(shipper.scenarios for shipper in shippers), strict=True):
-        yield table_row(escape(verdicts[0].scenario), *map(_cell, verdicts))
+        yield table_row(escape(verdicts[0].scenario), *map(_scenario_cell, verdicts))
 
 
 def cost_rows(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
-    """Yield a row of that table for each figure of the cost, or nothing if it was not measured."""
+    """Yield a table row for each figure of the cost, or nothing if no cost was measured."""
     if any(shipper.cost for shipper in shippers):
-        yield from (table_row(title, *(_cost_cell(shipper, name) for shipper in shippers)) for name, title in COST_TITLES.items())
+        for name, title in wording.COST_TITLES.items():
+            yield table_row(title, *(_cost_cell(shipper, name) for shipper in shippers))
 
 
-def _cell(verdict: ScenarioVerdict) -> str:
-    text = escape(short_result(verdict))
-    loss = escape(describe_loss(verdict))
-    return (f"**{text}**" if verdict.outcome == "failed" else text) + (f": {loss}" if loss else "")
-
-
-def _cost_and_remarks(card: Scorecard) -> Iterator[str]:
-    """Yield the last rows of the table, and the sentences below it."""
-    yield from cost_rows(card.shippers)
-    if any(shipper.servers for shipper in card.shippers):
-        yield table_row("server", *(escape("; ".join(shipper.servers)) for shipper in card.shippers))
-    for sentence in remarks(card):
-        yield from ("", escape(sentence))
-    if card.exploration and card.exploration.shortest:
-        yield from ("", *code_block(card.exploration.shortest.rstrip(), "yaml"))
+def _scenario_cell(verdict: ScenarioVerdict) -> str:
+    text = _bold_if_failed(wording.short_result(verdict), verdict.outcome)
+    loss = escape(wording.describe_loss(verdict))
+    return f"{text}: {loss}" if loss else text
 
 
 def _cost_cell(shipper: ShipperVerdict, name: str) -> str:
-    cost = next((one for one in shipper.cost if one.name == name), None)
-    return "-" if cost is None else f"**{escape(cost.text)}**" if cost.outcome == "failed" else escape(cost.text)
+    for cost in shipper.cost:
+        if cost.name == name:
+            return _bold_if_failed(cost.text, cost.outcome)
+    return "-"
+
+
+def _bold_if_failed(text: str, outcome: str) -> str:
+    escaped = escape(text)
+    return f"**{escaped}**" if outcome == "failed" else escaped
 
 
 def _admitted_cell(shipper: ShipperVerdict) -> str:
+    """Return how many losses the shipper's metrics admitted, such as `2 of 5, 1 partly`."""
     answers = [verdict.metrics.admitted for verdict in shipper.scenarios if verdict.metrics]
-    if set(answers) <= {"unknown"}:
-        return "unknown" if answers else "-"
-    return f"{answers.count('yes')} of {len(answers)}" + (f", {answers.count('partly')} partly" if "partly" in answers else "")
+    if not answers:
+        return "-"
+    if set(answers) == {"unknown"}:
+        return "unknown"
+
+    text = f"{answers.count('yes')} of {len(answers)}"
+    if "partly" in answers:
+        text += f", {answers.count('partly')} partly"
+    return text
 
 
 def _detail_lines(shipper: ShipperVerdict, fix_command: str) -> Iterator[str]:
     for verdict in shipper.scenarios:
         if verdict.count and (verdict.outcome != "passed" or verdict.notes):
-            yield f"- **{escape(verdict.scenario)}** ({verdict.outcome}): {escape(' '.join(explain(verdict)))}"
+            explanation = escape(" ".join(wording.explain(verdict)))
+            yield f"- **{escape(verdict.scenario)}** ({verdict.outcome}): {explanation}"
+
     for advice in shipper.advice:
+        scenarios = escape(join_with_and(advice.scenarios))
         sentences = with_code(f"{advice.cause} {advice.instruction} {advice.note}".rstrip())
-        yield from ("", f"**For {escape(join_with_and(advice.scenarios))}:** {sentences}")
+        yield from ("", f"**For {scenarios}:** {sentences}")
         if advice.lines:
             yield from ("", *code_block(advice.lines.rstrip()))
+
     if fix_command:
-        yield from ("", FIX_COMMAND_INTRO, "", *code_block(fix_command, "sh"))
+        yield from ("", wording.FIX_COMMAND_INTRO, "", *code_block(fix_command, "sh"))
+
+
+def escape(text: str) -> str:
+    """Return text that Markdown shows as it is, on one line. It must not begin a line."""
+    return _MARKUP.sub(r"\\\g<0>", _escape_html(text))
+
+
+def with_code(text: str) -> str:
+    """Escape the text, but keep the parts between backticks as code. Not for use in a table."""
+    pieces = []
+    for place, part in enumerate(re.split("(`[^`]+`)", text)):
+        is_code = place % 2 == 1
+        pieces.append(_on_one_line(part) if is_code else escape(part))
+    return "".join(pieces)
 
 
 def code_block(text: str, language: str = "") -> list[str]:
     """Return the lines of a block that shows the text as it is, even if it has backticks."""
-    fence = "`" * max(3, 1 + max(map(len, re.findall("`+", text)), default=0))
+    longest_backticks = max(map(len, re.findall("`+", text)), default=0)
+    fence = "`" * max(3, longest_backticks + 1)
     return [fence + language, text, fence]
+
+
+def _escape_html(text: str) -> str:
+    pattern = "|".join(map(re.escape, _ENTITIES))
+    return re.sub(pattern, lambda match: _ENTITIES[match[0]], _on_one_line(text))
+
+
+def _on_one_line(text: str) -> str:
+    return "".join(char if char.isprintable() or char == NBSP else " " for char in text)

@@ -1,4 +1,7 @@
-"""Lays out the result of a shipper test for one screen: the answer, the scenarios that did not pass, the cost, and what to change."""
+"""Lays out the result of a shipper test so that it fits on one screen.
+
+`room` is the number of lines that a part may use. With `--verbose`, `terminal` prints everything.
+"""
 
 import os
 import shlex
@@ -11,7 +14,7 @@ from lab.core.formatting import join_with_and, pluralize
 from lab.shippers.results import Plan
 from lab.shippers.scorecard import wording
 from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict
-from lab.shippers.scorecard.terminal import MARKS, STYLES, StyledLine
+from lab.shippers.scorecard.terminal import MARKS, STYLES, StyledLine, cost_mark
 
 SHIPPER_COLUMNS_MAX = 7
 """The counts of this many shippers fit side by side."""
@@ -22,64 +25,125 @@ METRICS_PHRASES = {
     "no": "counted no loss in",
     "unknown": "were not read in",
 }
+_HEADING_LINES = 2
 
 
 def overview_lines(card: Scorecard, room: int, columns: int = screen.COLUMNS) -> list[StyledLine]:
     """Return at most `room` lines. The advice gives way first, because the report has all of it."""
     title = f"{wording.OUTCOME_TITLES[card.outcome]}:"
-    first, *more = screen.first_lines(screen.wrap(f"{title} {wording.headline(card)}", 0, columns), room // 4, "")
-    remarks = [line for sentence in wording.remarks(card) for line in screen.wrap(sentence, 0, columns)]
-    remarks += [screen.shorten(f"    {line}", columns) for line in card.exploration.shortest.splitlines()] if card.exploration else []
-    remarks = ["", *screen.first_lines(remarks, room // 3)] if remarks else []
-    room -= 2 + len(more) + len(remarks)
-    body = _single_shipper_lines(card.shippers[0], room, columns) if len(card.shippers) == 1 else list(_comparison_lines(card, columns))
-    lines = [*more, "", *screen.first_lines(body, room), *remarks]
-    return [[(title, STYLES[card.outcome]), (first.removeprefix(title), "bold")], *map(_style_by_mark, lines)]
+    answer = screen.wrap(f"{title} {wording.headline(card)}", 0, columns)
+    answer = screen.first_lines(answer, room // 4, "")
+    remarks = _remark_lines(card, room // 3, columns)
+
+    body_room = room - len(answer) - 1 - len(remarks)
+    if len(card.shippers) == 1:
+        body = _single_shipper_lines(card.shippers[0], body_room, columns)
+    else:
+        body = list(_comparison_lines(card, columns))
+
+    first_line = [(title, STYLES[card.outcome]), (answer[0].removeprefix(title), "bold")]
+    later_lines = [*answer[1:], "", *screen.first_lines(body, body_room), *remarks]
+    return [first_line, *map(_colour_mark, later_lines)]
 
 
-def next_steps(plan: Plan, card: Scorecard, folder: Path, *, verbose: bool) -> list[tuple[str, str]]:
-    """Return the commands to go on with. Only `verbose` has a patch for an input file that the current folder does not have."""
-    names: dict[str, list[str]] = {}
+def next_steps(
+    plan: Plan, card: Scorecard, folder: Path, *, verbose: bool
+) -> list[tuple[str, str]]:
+    """Return the commands to go on with, each with its purpose.
+
+    Only `verbose` offers a patch for an input file that the current folder does not have.
+    """
+    shippers_by_command: dict[str, list[str]] = {}
     for name, command in wording.fix_commands(plan, card, folder).items():
-        names.setdefault(command, []).append(name)
-    steps = [(command, f"make and prove a patch for {' or '.join(shippers)}") for command, shippers in names.items()]
+        shippers_by_command.setdefault(command, []).append(name)
+
+    steps = []
+    for command, shippers in shippers_by_command.items():
+        if verbose or not _names_missing_file(command):
+            names = " or ".join(shippers)
+            steps.append((command, f"make and prove a patch for {names}"))
     if not verbose:
-        steps = [step for step in steps if not _names_missing_file(step[0])][:FIX_COMMANDS_MAX]
-    return [*steps, (f"lab report {wording.shell_path(folder)} --open", "read the counts, the advice and the charts")]
+        steps = steps[:FIX_COMMANDS_MAX]
+
+    open_report = f"lab report {wording.shell_path(folder)} --open"
+    return [*steps, (open_report, "read the counts, the advice and the charts")]
 
 
 def option_hints(card: Scorecard, folder: Path) -> list[str]:
     """Return a line on the option that repeats or accepts a loss, if there was one."""
-    losses = [one for shipper in card.shippers for one in shipper.scenarios if one.outcome == "failed" and one.is_loss]
     if card.exploration and card.exploration.shortest:
-        return [f"to repeat this loss, replace --explore by: --scenario {wording.shell_path(folder / wording.SHORTEST_FILE)}"]
-    return [f"to accept a known loss, add for example: --accept {shlex.quote(one.copy_of or one.scenario)}" for one in losses[:1]]
+        scenario_file = wording.shell_path(folder / wording.SHORTEST_FILE)
+        return [f"to repeat this loss, replace --explore by: --scenario {scenario_file}"]
+
+    for shipper in card.shippers:
+        for verdict in shipper.scenarios:
+            if verdict.outcome == "failed" and verdict.is_loss:
+                scenario = shlex.quote(verdict.copy_of or verdict.scenario)
+                return [f"to accept a known loss, add for example: --accept {scenario}"]
+    return []
 
 
 def _names_missing_file(command: str) -> bool:
-    """Return whether the input of `lab shipper fix INPUT ...` is a path that does not exist. Charts and stock shippers have no suffix."""
+    """Return whether the input of `lab shipper fix INPUT ...` is a path that does not exist."""
     source = shlex.split(command)[3]
-    is_path = source.startswith((".", "/")) or (bool(Path(source).suffix) and "://" not in source)
-    return is_path and not os.path.exists(os.path.expanduser(source))  # noqa: PTH110, PTH111  # These raise no errors.
+
+    # The names of charts and stock shippers have no suffix.
+    has_suffix = bool(Path(source).suffix) and "://" not in source
+    is_path = source.startswith((".", "/")) or has_suffix
+
+    # Unlike the methods of `Path`, these two functions raise no errors.
+    return is_path and not os.path.exists(os.path.expanduser(source))  # noqa: PTH110, PTH111
+
+
+def _remark_lines(card: Scorecard, room: int, columns: int) -> list[str]:
+    lines = []
+    for sentence in wording.remarks(card):
+        lines += screen.wrap(sentence, 0, columns)
+    if card.exploration:
+        for line in card.exploration.shortest.splitlines():
+            lines.append(screen.shorten(f"    {line}", columns))
+    return ["", *screen.first_lines(lines, room)] if lines else []
 
 
 def _single_shipper_lines(shipper: ShipperVerdict, room: int, columns: int) -> list[str]:
-    servers = f", to {join_with_and(shipper.servers)}" if shipper.servers else ""
-    heading = screen.shorten(f"Scorecard of {shipper.name} ({shipper.kind}){servers}", columns)
-    cost = [
-        [MARKS[one.outcome] if one.limit is not None and one.name != "duplicates" else "", wording.COST_TITLES[one.name], one.text]
-        for one in shipper.cost
-    ]
-    below = [*_metrics_lines(shipper, columns), *(["", "Cost on one node", *_marked_table(cost, columns)] if cost else [])]
-    wanted = len(below) + 1 + (2 + len(shipper.advice) if shipper.advice else 0)
-    rows = _marked_table([_scenario_cells(verdict) for verdict in shipper.scenarios], columns)
-    if len(rows) > room - wanted:
-        rows = _marked_table([_scenario_cells(one) for one in shipper.scenarios if one.outcome not in ("passed", "skipped")], columns)
-        for outcome, label in (("passed", "no loss in"), ("skipped", "do not apply:")):
-            if names := [verdict.scenario for verdict in shipper.scenarios if verdict.outcome == outcome]:
-                rows += screen.wrap(f"  {MARKS[outcome]:<5}{label} {', '.join(names)}", 5, columns)
-    lines = [heading, *rows, *below]
-    return [*lines, *_advice_lines(shipper, room - len(lines), columns)]
+    heading = f"Scorecard of {shipper.name} ({shipper.kind})"
+    if shipper.servers:
+        heading += f", to {join_with_and(shipper.servers)}"
+
+    below_table = _metrics_lines(shipper, columns)
+    if shipper.cost:
+        costs = [
+            [cost_mark(cost), wording.COST_TITLES[cost.name], cost.text] for cost in shipper.cost
+        ]
+        below_table += ["", "Cost on one node", *_marked_table(costs, columns)]
+
+    # The whole table is shown only if it leaves a line for each cause of a loss.
+    table_room = room - 1 - len(below_table)
+    if shipper.advice:
+        table_room -= _HEADING_LINES + len(shipper.advice)
+    table = _marked_table([_scenario_cells(verdict) for verdict in shipper.scenarios], columns)
+    if len(table) > table_room:
+        table = _short_table(shipper.scenarios, columns)
+
+    lines = [screen.shorten(heading, columns), *table, *below_table]
+    return lines + _advice_lines(shipper, room - len(lines), columns)
+
+
+def _short_table(verdicts: Sequence[ScenarioVerdict], columns: int) -> list[str]:
+    """Return the table of scenarios, but only name those that passed or do not apply."""
+    rows = [_scenario_cells(verdict) for verdict in verdicts if _needs_attention(verdict)]
+    lines = _marked_table(rows, columns)
+
+    for outcome, label in (("passed", "no loss in"), ("skipped", "do not apply:")):
+        names = [verdict.scenario for verdict in verdicts if verdict.outcome == outcome]
+        if names:
+            listed = ", ".join(names)
+            lines += screen.wrap(f"  {MARKS[outcome]:<5}{label} {listed}", 5, columns)
+    return lines
+
+
+def _needs_attention(verdict: ScenarioVerdict) -> bool:
+    return verdict.outcome not in ("passed", "skipped")
 
 
 def _scenario_cells(verdict: ScenarioVerdict) -> list[str]:
@@ -94,58 +158,91 @@ def _scenario_cells(verdict: ScenarioVerdict) -> list[str]:
 
 def _marked_table(rows: Sequence[Sequence[str]], columns: int) -> list[str]:
     """Align rows whose first cell is a mark, such as FAIL."""
-    return screen.table([[f"{mark:<5}{name}", *cells] for mark, name, *cells in rows], "  ", columns)
+    joined_rows = [[f"{mark:<5}{name}", *cells] for mark, name, *cells in rows]
+    return screen.table(joined_rows, "  ", columns)
 
 
 def _metrics_lines(shipper: ShipperVerdict, columns: int) -> list[str]:
     """Say whether a team would have known of the losses."""
-    answers = [(verdict.scenario, verdict.metrics.admitted) for verdict in shipper.scenarios if verdict.metrics]
-    parts = []
-    for admitted, phrase in METRICS_PHRASES.items():
-        if names := [name for name, answer in answers if answer == admitted]:
-            parts.append(f"{phrase} {join_with_and(names) if len(names) <= 2 else pluralize(len(names), 'scenario')}")
-    return screen.wrap(f"  Its own metrics {', and '.join(parts)}.", 0, columns) if parts else []
+    scenarios_by_answer: dict[str, list[str]] = {}
+    for verdict in shipper.scenarios:
+        if verdict.metrics:
+            scenarios_by_answer.setdefault(verdict.metrics.admitted, []).append(verdict.scenario)
+    if not scenarios_by_answer:
+        return []
+
+    clauses = []
+    for answer, phrase in METRICS_PHRASES.items():
+        names = scenarios_by_answer.get(answer, [])
+        if len(names) > 2:
+            clauses.append(f"{phrase} {pluralize(len(names), 'scenario')}")
+        elif names:
+            clauses.append(f"{phrase} {join_with_and(names)}")
+    return screen.wrap(f"  Its own metrics {', and '.join(clauses)}.", 0, columns)
 
 
 def _advice_lines(shipper: ShipperVerdict, room: int, columns: int) -> list[str]:
-    """Return each cause with what to do about it if there is room, or else as many causes as fit."""
-    if not shipper.advice or room < 3:
+    """Return each cause with what to do about it if there is room, or else the causes that fit."""
+    room -= _HEADING_LINES
+    if not shipper.advice or room < 1:
         return []
-    causes = [f"  {', '.join(advice.scenarios)}: {advice.cause}" for advice in shipper.advice]
-    whole = [f"{cause} {advice.instruction}" for cause, advice in zip(causes, shipper.advice, strict=True)]
-    with_settings = [
-        line
-        for text, advice in zip(whole, shipper.advice, strict=True)
-        for line in (*screen.wrap(text, 2, columns), *(screen.shorten(f"      {one}", columns) for one in advice.lines.splitlines()))
-    ]
-    if len(with_settings) <= room - 2:
-        return ["", "What to change", *with_settings]
+
+    causes = []
+    full_advice = []
+    for advice in shipper.advice:
+        cause = f"  {', '.join(advice.scenarios)}: {advice.cause}"
+        causes.append(cause)
+        full_advice += screen.wrap(f"{cause} {advice.instruction}", 2, columns)
+        for setting in advice.lines.splitlines():
+            full_advice.append(screen.shorten(f"      {setting}", columns))
+
+    if len(full_advice) <= room:
+        return ["", "What to change", *full_advice]
+    heading = "Why it loses lines (--verbose and the report say what to change)"
+    return ["", heading, *_causes_that_fit(causes, room, columns)]
+
+
+def _causes_that_fit(causes: Sequence[str], room: int, columns: int) -> list[str]:
     lines: list[str] = []
     for place, cause in enumerate(causes):
-        more = screen.wrap(cause, 2, columns)
-        if len(lines) + len(more) + (place + 1 < len(causes)) > room - 2:
-            lines.append(f"  … {pluralize(len(causes) - place, 'more cause' if place else 'cause')}")
-            break
-        lines += more
-    return ["", "Why it loses lines (--verbose and the report say what to change)", *lines]
+        wrapped = screen.wrap(cause, 2, columns)
+        remaining = len(causes) - place
+
+        # Unless this cause is the last, a line must stay free to count the ones that are left out.
+        kept_free = 1 if remaining > 1 else 0
+        if len(lines) + len(wrapped) + kept_free > room:
+            noun = "more cause" if place else "cause"
+            return [*lines, f"  … {pluralize(remaining, noun)}"]
+        lines += wrapped
+    return lines
 
 
 def _comparison_lines(card: Scorecard, columns: int) -> Iterator[str]:
     """Yield a line for each shipper, and then their missing lines side by side."""
-    letters = [ascii_uppercase[place % len(ascii_uppercase)] for place in range(len(card.shippers))]
-    pairs = zip(letters, card.shippers, strict=True)
-    yield from _marked_table(
-        [[MARKS[one.outcome], f"{letter} {one.name}", wording.describe_shipper(one)] for letter, one in pairs], columns
-    )
+    letters = []
+    results = []
+    for place, shipper in enumerate(card.shippers):
+        letter = ascii_uppercase[place % len(ascii_uppercase)]
+        letters.append(letter)
+        description = wording.describe_shipper(shipper)
+        results.append([MARKS[shipper.outcome], f"{letter} {shipper.name}", description])
+    yield from _marked_table(results, columns)
     if len(card.shippers) > SHIPPER_COLUMNS_MAX:
         return
-    scenarios = list(zip(*(shipper.scenarios for shipper in card.shippers), strict=True))
-    notable = [row for row in scenarios if any(verdict.outcome not in ("passed", "skipped") for verdict in row)]
-    if notable:
+
+    rows = []
+    passed = []
+    for verdicts in zip(*(shipper.scenarios for shipper in card.shippers), strict=True):
+        scenario = verdicts[0].scenario
+        if any(_needs_attention(verdict) for verdict in verdicts):
+            rows.append([scenario, *map(_count_cell, verdicts)])
+        elif any(verdict.outcome == "passed" for verdict in verdicts):
+            passed.append(scenario)
+
+    if rows:
         yield ""
-        cells = [["missing lines", *letters], *([row[0].scenario, *map(_count_cell, row)] for row in notable)]
-        yield from screen.table(cells, "  ", columns)
-    if passed := [row[0].scenario for row in scenarios if row not in notable and any(verdict.outcome == "passed" for verdict in row)]:
+        yield from screen.table([["missing lines", *letters], *rows], "  ", columns)
+    if passed:
         yield from screen.wrap(f"  No shipper lost a line in {join_with_and(passed)}.", 0, columns)
 
 
@@ -155,7 +252,9 @@ def _count_cell(verdict: ScenarioVerdict) -> str:
     return "0" if verdict.outcome == "passed" else MARKS[verdict.outcome]
 
 
-def _style_by_mark(line: str) -> StyledLine:
-    """Colour the mark at the start of a line."""
-    outcome = next((outcome for outcome, mark in MARKS.items() if line.startswith(f"  {mark:<5}")), None)
-    return [(line[:7], STYLES[outcome]), (line[7:], "")] if outcome else [(line, "")]
+def _colour_mark(line: str) -> StyledLine:
+    for outcome, mark in MARKS.items():
+        prefix = f"  {mark:<5}"
+        if line.startswith(prefix):
+            return [(prefix, STYLES[outcome]), (line.removeprefix(prefix), "")]
+    return [(line, "")]

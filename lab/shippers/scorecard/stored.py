@@ -1,4 +1,7 @@
-"""Judges a stored shipper test, writes its files, and prints its scorecard."""
+"""Judges a stored shipper test, writes its files, and prints its scorecard.
+
+Commands such as `lab judge` and `lab diff` reach a test through the interface `StoredResult`.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -20,16 +23,20 @@ from lab.shippers.scorecard.history import read_shipper_test
 from lab.shippers.scorecard.judge import Scorecard, judge_shipper_test
 from lab.shippers.scorecard.markdown import render_markdown
 from lab.shippers.scorecard.page import render_live_scorecard, render_scorecard_page
-from lab.shippers.scorecard.terminal import scorecard_lines
+from lab.shippers.scorecard.terminal import plain_text, scorecard_lines
 from lab.shippers.scorecard.wording import SHORTEST_FILE
 
 LINES_KEPT_FREE = 3
 """The screen has an empty line above the result, and `lab example` adds two commands below it."""
+_CSS_CLASSES = {"passed": "quiet", "failed": "fired"}
 
 
 @dataclass(frozen=True)
 class JudgedShipperTest(StoredResult):
-    """Holds a stored shipper test together with its verdict. It is also the sequence `folder, test, scorecard`."""
+    """Holds a stored shipper test together with its verdict.
+
+    It can be unpacked like a tuple: `folder, test, scorecard = judge_folder(path)`.
+    """
 
     test: ShipperTest
     scorecard: Scorecard
@@ -58,18 +65,21 @@ class JudgedShipperTest(StoredResult):
     @classmethod
     def listing(cls, folder: Path) -> Listing:
         try:
-            outcome = Scorecard.model_validate_json((folder / "verdict.json").read_text(encoding="utf-8")).outcome
+            verdict_text = (folder / "verdict.json").read_text(encoding="utf-8")
+            outcome = Scorecard.model_validate_json(verdict_text).outcome
         except (OSError, ValueError):
             return Listing(cls.title)
-        style = {"passed": "quiet", "failed": "fired"}.get(outcome, "unknown")
-        return Listing(cls.title, "passed with accepted losses" if outcome == "accepted" else outcome, style)
+
+        shown = "passed with accepted losses" if outcome == "accepted" else outcome
+        return Listing(cls.title, shown, _CSS_CLASSES.get(outcome, "unknown"))
 
     @property
     def exit_code(self) -> int:
         return self.scorecard.exit_code
 
     def summary(self) -> str:
-        return "\n".join("".join(text for text, _ in pieces) for pieces in scorecard_lines(self.scorecard)).strip()
+        lines = map(plain_text, scorecard_lines(self.scorecard))
+        return "\n".join(lines).strip()
 
     def page(self) -> str:
         return render_scorecard_page(self.test, self.scorecard, self.folder)
@@ -79,37 +89,52 @@ class JudgedShipperTest(StoredResult):
         yield "verdict.json", card.to_json()
         yield from export_junit(self.test, card).items()
         yield "summary.md", render_markdown(self.test.plan, card, self.folder)
+
         if card.exploration and card.exploration.shortest:
             yield SHORTEST_FILE, card.exploration.shortest
 
     def exporters(self) -> Mapping[str, Callable[[], ExportedFiles]]:
-        return {"junit": partial(export_junit, self.test, self.scorecard), "csv": partial(export_csv, self.test, self.scorecard)}
+        return {
+            "junit": partial(export_junit, self.test, self.scorecard),
+            "csv": partial(export_csv, self.test, self.scorecard),
+        }
 
     def compare(self, second: Self) -> tuple[Iterable[str], str]:
-        sides = self._sides(second)
-        return diff.format_text(*sides), diff.render_page(*sides)
+        side_a = self._as_side("A")
+        side_b = second._as_side("B")
+        return diff.format_text(side_a, side_b), diff.render_page(side_a, side_b)
 
     def compare_briefly(self, second: Self, room: int, columns: int) -> list[str]:
-        return diff.screen_lines(*self._sides(second), room, columns)
+        return diff.screen_lines(self._as_side("A"), second._as_side("B"), room, columns)
 
     def print_result(self, console: LabConsole) -> None:
         room = screen.LINES - LINES_KEPT_FREE - len(self._closing_lines(console))
-        card = self.scorecard
-        for pieces in scorecard_lines(card) if console.verbose else [[], *overview.overview_lines(card, room, console.columns)]:
+
+        if console.verbose:
+            lines = list(scorecard_lines(self.scorecard))
+        else:
+            lines = [[], *overview.overview_lines(self.scorecard, room, console.columns)]
+        for pieces in lines:
             console.styled_line(pieces)
 
     def print_paths(self, console: LabConsole) -> None:
         console.line(*self._closing_lines(console))
 
     def _closing_lines(self, console: LabConsole) -> list[str]:
-        columns, steps = console.columns, overview.next_steps(self.test.plan, self.scorecard, self.folder, verbose=console.verbose)
-        files = [f"report: {self.report}", f"for CI: junit.xml, summary.md and verdict.json in {self.folder}"]
-        notes = screen.wrap("\n".join([*files, *overview.option_hints(self.scorecard, self.folder)]), 2, columns)
-        return ["", *notes, *screen.next_steps(*steps, columns=columns)]
+        columns = console.columns
+        card = self.scorecard
+        steps = overview.next_steps(self.test.plan, card, self.folder, verbose=console.verbose)
 
-    def _sides(self, second: Self) -> tuple[diff.ComparedTest, diff.ComparedTest]:
-        a, b = (diff.ComparedTest(letter, one.name, one.test.plan, one.scorecard) for letter, one in (("A", self), ("B", second)))
-        return a, b
+        notes = [
+            f"report: {self.report}",
+            f"for CI: junit.xml, summary.md and verdict.json in {self.folder}",
+            *overview.option_hints(card, self.folder),
+        ]
+        note_lines = screen.wrap("\n".join(notes), 2, columns)
+        return ["", *note_lines, *screen.next_steps(*steps, columns=columns)]
+
+    def _as_side(self, letter: str) -> diff.ComparedTest:
+        return diff.ComparedTest(letter, self.name, self.test.plan, self.scorecard)
 
 
 judge_folder = JudgedShipperTest.read
