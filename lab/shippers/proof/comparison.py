@@ -1,4 +1,8 @@
-"""Reads the folder of `lab shipper fix`, and puts the original deployment beside the patched one."""
+"""Reads the folder of `lab shipper fix`, and puts the original deployment beside the patched one.
+
+The folder has fix.json and a subfolder for each test. The *deciding* test is the one from which
+the patch was chosen.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -10,14 +14,21 @@ from pydantic import ValidationError
 from lab.core.errors import Refused
 from lab.core.stored import open_stored
 from lab.shippers.fixes.results import RESULT_FILE, FixResult
-from lab.shippers.proof.pairs import with_busy_node
+from lab.shippers.proof.pairs import OUTCOMES_WITH_PATCH, with_busy_node
 from lab.shippers.results import ShipperTest
 from lab.shippers.scorecard.history import read_shipper_test
 from lab.shippers.scorecard.judge import ShipperVerdict, judge_shipper_test
 
-_NEXT_STEP = "restore the file, or run lab shipper fix again"
 LineKind = Literal["file", "hunk", "added", "removed", "context"]
-_KINDS: dict[str, LineKind] = {"@": "hunk", "+": "added", "-": "removed", " ": "context", "": "context", "\\": "context"}
+_KINDS_BY_FIRST_CHARACTER: dict[str, LineKind] = {
+    "@": "hunk",
+    "+": "added",
+    "-": "removed",
+    " ": "context",
+    "": "context",
+    "\\": "context",
+}
+_NEXT_STEP = "restore the file, or run lab shipper fix again"
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +39,8 @@ class Comparison:
         folder: has fix.json.
         result: the content of that file.
         test: the deciding test, or None if the result names none.
-        sides: the verdict on the original deployment and, if it ran, on the patched one. They are named `original` and `patched`.
+        sides: the verdict on the original deployment and, if it ran, on the patched one. They are
+            named `original` and `patched`.
         busy_test: the test on a busy node, if it is another one. The verdicts include it.
     """
 
@@ -41,23 +53,28 @@ class Comparison:
     @property
     def has_patch(self) -> bool:
         """Return whether a patch is offered."""
-        return bool(self.result.diff) and self.result.outcome in ("fixed", "partly fixed") and not self.result.worse
+        result = self.result
+        return bool(result.diff) and result.outcome in OUTCOMES_WITH_PATCH and not result.worse
 
     @property
     def changed_lines(self) -> list[tuple[LineKind, str]]:
         """Return the added and the removed lines of the patch."""
-        return [(kind, line) for kind, line in diff_lines(self.result.diff) if kind in ("added", "removed")]
+        lines = diff_lines(self.result.diff)
+        return [(kind, line) for kind, line in lines if kind in ("added", "removed")]
 
     @property
     def hidden_settings(self) -> tuple[str, ...]:
-        """Return the changed settings if the diff does not show them well, because it has a new file or mostly copies other lines."""
-        is_copy = "\nnew file mode " in self.result.diff or len(self.changed_lines) > 2 * len(self.result.settings)
-        return self.result.settings if is_copy else ()
+        """Return the changed settings if the diff does not show them well, and else none."""
+        has_new_file = "\nnew file mode " in self.result.diff
+        is_mostly_copied = len(self.changed_lines) > 2 * len(self.result.settings)
+        return self.result.settings if has_new_file or is_mostly_copied else ()
 
     @property
     def kept(self) -> ShipperVerdict | None:
         """Return the verdict on the deployment that the user is left with."""
-        return self.sides[-1 if self.has_patch else 0] if self.sides else None
+        if not self.sides:
+            return None
+        return self.sides[-1] if self.has_patch else self.sides[0]
 
 
 def read_result(folder: Path) -> FixResult:
@@ -67,16 +84,19 @@ def read_result(folder: Path) -> FixResult:
         Refused: the file is missing or damaged, or is from a newer version of the lab.
     """
     path = folder / RESULT_FILE
+    action = f"read {path}"
     try:
         with open_stored(path) as file:
             return FixResult.model_validate_json(file.read())
     except ValidationError as error:
-        first = error.errors()[0]
-        if first["loc"] == ("schema_version",):
-            raise Refused(f"read {path}", "this lab does not know its format", "install a newer lab") from error
-        raise Refused(f"read {path}", f"{'.'.join(map(str, first['loc'])) or 'its text'}: {first['msg']}", _NEXT_STEP) from error
+        first_error = error.errors()[0]
+        if first_error["loc"] == ("schema_version",):
+            cause = "this lab does not know its format"
+            raise Refused(action, cause, "install a newer lab") from error
+        field = ".".join(map(str, first_error["loc"])) or "its text"
+        raise Refused(action, f"{field}: {first_error['msg']}", _NEXT_STEP) from error
     except (OSError, ValueError) as error:
-        raise Refused(f"read {path}", getattr(error, "strerror", None) or str(error), _NEXT_STEP) from error
+        raise Refused(action, getattr(error, "strerror", None) or str(error), _NEXT_STEP) from error
 
 
 def read_comparison(folder: Path) -> Comparison:
@@ -88,26 +108,46 @@ def read_comparison(folder: Path) -> Comparison:
     result = read_result(folder)
     if not result.test:
         return Comparison(folder, result)
+
     test, sides = _read_sides(folder, result, result.test)
     if not result.busy_test:
         return Comparison(folder, result, test, sides)
+
     busy_test, busy_sides = _read_sides(folder, result, result.busy_test)
-    return Comparison(folder, result, test, tuple(map(with_busy_node, sides, busy_sides)), busy_test)
+    merged_sides = tuple(map(with_busy_node, sides, busy_sides))
+    return Comparison(folder, result, test, merged_sides, busy_test)
 
 
-def _read_sides(folder: Path, result: FixResult, subfolder: str) -> tuple[ShipperTest, tuple[ShipperVerdict, ...]]:
+def _read_sides(
+    folder: Path, result: FixResult, subfolder: str
+) -> tuple[ShipperTest, tuple[ShipperVerdict, ...]]:
     test = read_shipper_test(folder / subfolder)
     verdicts = {shipper.name: shipper for shipper in judge_shipper_test(test).shippers}
-    names = {"original": result.original, **({"patched": result.patched} if result.patched else {})}
-    if missing := [name for name in names.values() if name not in verdicts]:
-        raise Refused(f"read {folder / RESULT_FILE}", f"its test {subfolder} has no shipper {missing[0]}", _NEXT_STEP)
-    return test, tuple(verdicts[name].model_copy(update={"name": side}) for side, name in names.items())
+
+    names_by_side = {"original": result.original}
+    if result.patched:
+        names_by_side["patched"] = result.patched
+
+    sides = []
+    for side, name in names_by_side.items():
+        if name not in verdicts:
+            cause = f"its test {subfolder} has no shipper {name}"
+            raise Refused(f"read {folder / RESULT_FILE}", cause, _NEXT_STEP)
+        sides.append(verdicts[name].model_copy(update={"name": side}))
+    return test, tuple(sides)
 
 
 def diff_lines(diff: str) -> Iterator[tuple[LineKind, str]]:
-    """Yield each line without its line end. A removed line can begin like a file's header, so a header must precede a hunk."""
+    """Yield the kind and the text of each line of a unified diff, without its line end."""
     lines = [line.removesuffix("\r") for line in diff.removesuffix("\n").split("\n")]
     starts = [line[:4] for line in lines]
-    headers = {place + step for place in range(len(lines)) if starts[place : place + 3] == ["--- ", "+++ ", "@@ -"] for step in (0, 1)}
+
+    # A removed line can begin like a file's header, so only a pair before a hunk counts as one.
+    header_places = set()
+    for place in range(len(lines)):
+        if starts[place : place + 3] == ["--- ", "+++ ", "@@ -"]:
+            header_places |= {place, place + 1}
+
     for place, line in enumerate(lines):
-        yield "file" if place in headers else _KINDS.get(line[:1], "file"), line
+        kind = "file" if place in header_places else _KINDS_BY_FIRST_CHARACTER.get(line[:1], "file")
+        yield kind, line

@@ -6,22 +6,38 @@ from lab.shippers.scorecard.markdown import code_block, cost_rows, escape, scena
 
 
 def render_fix_markdown(comparison: Comparison) -> str:
-    """Return the outcome, both scorecards with their costs, the patch, and the entries on losses and fixes."""
+    """Return the outcome, both scorecards, the patch, and the entries on losses and fixes."""
     result = comparison.result
-    lines = [f"## Shipper fix: {wording.OUTCOME_TITLES[result.outcome].lower()}", "", f"Result: {with_code(wording.summarize(comparison))}"]
-    if comparison.sides:
-        lines += ["", "### Scorecard", "", *scenario_rows(comparison.sides), *cost_rows(comparison.sides)]
+    title = wording.OUTCOME_TITLES[result.outcome].lower()
+    lines = [f"## Shipper fix: {title}", "", f"Result: {with_code(wording.summarize(comparison))}"]
+
+    sides = comparison.sides
+    if sides:
+        lines += ["", "### Scorecard", "", *scenario_rows(sides), *cost_rows(sides)]
     if comparison.has_patch:
-        lines += ["", "### The patch"]
-        if settings := comparison.hidden_settings:
-            lines += ["", "It changes these settings:", "", *code_block("\n".join(settings), "text")]
-        lines += ["", *code_block("\n".join(line for _, line in diff_lines(result.diff)), "diff")]
-        lines += ["", *(f"- **Note:** {with_code(sentence)}" for sentence in wording.patch_sentences(comparison))]
-    if commands := wording.next_commands(comparison):
+        lines += _patch_section(comparison)
+
+    commands = wording.next_commands(comparison)
+    if commands:
         lines += ["", *code_block("\n".join(commands), "sh")]
+
     for heading, entries in wording.sections(comparison).items():
         lines += ["", f"### {heading}", ""]
-        lines += [f"- **{escape(entry.title)}:** {' '.join(map(with_code, entry.sentences))}".rstrip() for entry in entries]
+        for entry in entries:
+            text = " ".join(map(with_code, entry.sentences))
+            lines.append(f"- **{escape(entry.title)}:** {text}".rstrip())
+
     if result.command:
         lines += ["", "This command repeats the fix:", "", *code_block(result.command, "sh")]
     return "\n".join(lines) + "\n"
+
+
+def _patch_section(comparison: Comparison) -> list[str]:
+    lines = ["", "### The patch"]
+    settings = comparison.hidden_settings
+    if settings:
+        lines += ["", "It changes these settings:", "", *code_block("\n".join(settings), "text")]
+
+    diff = "\n".join(line for _, line in diff_lines(comparison.result.diff))
+    notes = [f"- **Note:** {with_code(note)}" for note in wording.patch_sentences(comparison)]
+    return [*lines, "", *code_block(diff, "diff"), "", *notes]

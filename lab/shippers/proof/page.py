@@ -1,4 +1,7 @@
-"""Renders the page that compares a patched deployment with its original."""
+"""Renders the page that compares a patched deployment with its original.
+
+The page has no charts. Its rows link to the reports of the tests, which lie in subfolders.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -7,16 +10,21 @@ from urllib.parse import quote
 from lab.shippers.fixes.results import EXIT_CODES
 from lab.shippers.proof import wording
 from lab.shippers.proof.comparison import Comparison, diff_lines
+from lab.shippers.results import ShipperTest
+from lab.shippers.scorecard.judge import ShipperVerdict
 from lab.shippers.scorecard.page import scorecard_rows
 from lab.shippers.scorecard.wording import COST_TITLES
 from lab.shippers.template import render_template
 
 
 def render_fix_page(comparison: Comparison) -> str:
-    """Render the page deterministically. It links to the report of each test that the result names."""
+    """Render the page deterministically."""
     result = comparison.result
-    tests = dict.fromkeys([result.test, result.busy_test, *(pair.test for fix in result.fixes for pair in fix.pairs)])
+    tests = [result.test, result.busy_test]
+    for fix in result.fixes:
+        tests += [pair.test for pair in fix.pairs]
     reports = {name: f"./{quote(name)}/report.html" for name in tests if name}
+
     return render_template(
         "fix.html.j2",
         None,
@@ -31,14 +39,20 @@ def render_fix_page(comparison: Comparison) -> str:
 
 
 def _rows(comparison: Comparison, reports: Mapping[str, str]) -> list[dict[str, Any]]:
-    """Return the rows of both tests, each with a link to its own charts."""
+    """Return a row for each scenario. One that ran in both tests links to the later test."""
+    result = comparison.result
     rows: dict[str, dict[str, Any]] = {}
-    for name, test in ((comparison.result.test, comparison.test), (comparison.result.busy_test, comparison.busy_test)):
+    for name, test in ((result.test, comparison.test), (result.busy_test, comparison.busy_test)):
         if test is None:
             continue
-        by_name = [{one.scenario: one for one in side.scenarios} for side in comparison.sides]
-        own = [[verdicts[one.name] for one in test.plan.scenarios] for verdicts in by_name]
-        sides = [side.model_copy(update={"scenarios": verdicts}) for side, verdicts in zip(comparison.sides, own, strict=True)]
+
+        sides = [_with_scenarios_of(test, side) for side in comparison.sides]
         for row in scorecard_rows(test, sides, charts_page=reports[name]):
             rows[row["scenario"].name] = row
     return list(rows.values())
+
+
+def _with_scenarios_of(test: ShipperTest, side: ShipperVerdict) -> ShipperVerdict:
+    by_name = {verdict.scenario: verdict for verdict in side.scenarios}
+    verdicts = [by_name[scenario.name] for scenario in test.plan.scenarios]
+    return side.model_copy(update={"scenarios": verdicts})

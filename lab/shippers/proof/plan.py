@@ -1,8 +1,13 @@
-"""Finds the fixes that `lab shipper fix` will try, and checks that they can be written. This needs no cluster."""
+"""Finds the fixes that `lab shipper fix` will try, and checks that they can be written.
+
+This needs no cluster. The plan then makes each test that `run` asks for, and at last the patch.
+"""
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import chain
+from pathlib import Path
 
 from lab.backends import shipper_input
 from lab.core.errors import Refused
@@ -42,7 +47,7 @@ class FixPlan:
         request: the arguments. If they name no scenarios, they have those of the stored test.
         draft: the input as the user wrote it.
         original: the input as `lab shipper test` would install it.
-        fixes: the fixes against losses in the chosen scenarios, or in those that the stored test has failed.
+        fixes: the fixes for the chosen scenarios, or for those that the stored test has failed.
         selection: the scenarios in which all versions run.
         stored_name: the deployment's name in the stored test.
         helm: returns the path of helm.
@@ -72,18 +77,28 @@ class FixPlan:
 
     @property
     def has_busy_test(self) -> bool:
-        """Return whether a patch meets a busy node in a test of its own. Many versions there would use up a small machine."""
+        """Return whether the patch meets a busy node in a test of its own.
+
+        All versions together would use up a small machine in that scenario.
+        """
         test = self.request.test
-        is_short = test.quick or (test.scenarios and not test.thorough and not self.request.stored)
-        return not is_short and BUSY_NODE not in self.selection.scenarios
+        has_few_scenarios = test.scenarios and not test.thorough and not self.request.stored
+        if test.quick or has_few_scenarios:
+            return False
+        return BUSY_NODE not in self.selection.scenarios
 
     def has_cpu_limit(self) -> bool | None:
-        """Return whether the shipper's container has a CPU limit, or None if the input has no pod."""
-        resources = read_config(self.draft, self.request.source).container.spec.get("resources") or {}
-        return None if self.draft.kind == "config" else bool((resources.get("limits") or {}).get("cpu"))
+        """Return whether the shipper's container has a CPU limit, or None without a pod."""
+        container = read_config(self.draft, self.request.source).container
+        if self.draft.kind == "config":
+            return None
+
+        resources = container.spec.get("resources") or {}
+        limits = resources.get("limits") or {}
+        return bool(limits.get("cpu"))
 
     def version_note(self, fixes: Sequence[Fix]) -> str:
-        """Return a sentence with the version that these fixes need, unless the lab runs the version that the user deploys."""
+        """Say which version these fixes need, unless the lab runs the one that the user deploys."""
         config = read_config(self.draft, self.request.source)
         image = self.request.source.image or config.image or self.original.images[0]
         return version_note(config, fixes, self.original.stand_in_images.get(image, image))
@@ -92,37 +107,66 @@ class FixPlan:
         """Return the patch with these fixes.
 
         Raises:
-            Refused: the files cannot express it, it depends on a guessed name, or they have changed since the plan was made.
+            Refused: the files cannot express it, it depends on a guessed name, or the files have
+                changed since the plan was made.
         """
-        source, names = self.request.source, {fix.name for fix in fixes}
+        source = self.request.source
+        current = self._adapt(read_input(source, self.helm, self.kubectl))
+        if current.digest != self.original.digest:
+            cause = "it has changed since the tests began"
+            raise Refused(f"patch {self.draft.label}", cause, "run the command again")
+
+        names = {fix.name for fix in fixes}
 
         def find_edits(config: ShipperConfig) -> list[Edit]:
             return edits_of(fix for fix in self.find(config) if fix.name in names)
 
-        if self._adapt(read_input(source, self.helm, self.kubectl)).digest != self.original.digest:
-            raise Refused(f"patch {self.draft.label}", "it has changed since the tests began", "run the command again")
-        patch = make_patch(source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl, find_edits=find_edits)
-        return replace(patch, notes=(*map(self.original.redact, values_notes(self.request, self.draft, patch)), *patch.notes))
+        patch = make_patch(
+            source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl, find_edits=find_edits
+        )
+        notes = map(self.original.redact, values_notes(self.request, self.draft, patch))
+        return replace(patch, notes=(*notes, *patch.notes))
 
-    def busy_test_of(self, name: str, fixes: frozenset[str], repeated: Collection[str]) -> PlannedTest:
-        """Return the test in which the original and the version with these fixes meet a busy node, and repeat these scenarios."""
-        again = [one for one in self.selection.scenarios if one.name in repeated]
-        selection = replace(self.selection, scenarios=[*again, replace(BUSY_NODE, decided_by=name)], named=())
+    def busy_test_of(
+        self, name: str, fixes: frozenset[str], repeated: Collection[str]
+    ) -> PlannedTest:
+        """Return the test of the original and one version, in `repeated` and on a busy node."""
+        scenarios = [scenario for scenario in self.selection.scenarios if scenario.name in repeated]
+        scenarios.append(replace(BUSY_NODE, decided_by=name))
+        selection = replace(self.selection, scenarios=scenarios, named=())
         return replace(self, selection=selection).test_of({ORIGINAL: frozenset(), name: fixes})
 
     def test_of(self, versions: Versions) -> PlannedTest:
         """Return the test that runs these versions side by side."""
-        source, stand_ins, deployments = self.request.source, self.original.stand_in_images, []
-        notes = [text for text in self.original.substitutions if any(image in text for image in stand_ins)]
-        for name, fixes in versions.items():
-            edited = apply_edits(self.draft, source, edits_of(fix for fix in self.candidates if fix.name in fixes))
-            copy = self._adapt(separate_copy(edited, source, name))
-            deployments.append(replace(copy, substitutions=tuple(dict.fromkeys([*copy.substitutions, *notes])), stand_in_images=stand_ins))
-        request = replace(self.request.test, inputs=[source] * len(versions))
+        deployments = [self._deployment_of(name, fixes) for name, fixes in versions.items()]
+        request = replace(self.request.test, inputs=[self.request.source] * len(versions))
         return replace(plan_deployments(request, deployments, self.selection), command=self.command)
 
+    def _deployment_of(self, name: str, fixes: frozenset[str]) -> Deployment:
+        source = self.request.source
+        edits = edits_of(fix for fix in self.candidates if fix.name in fixes)
+        edited = apply_edits(self.draft, source, edits)
+        version = self._adapt(separate_copy(edited, source, name))
+
+        # Only the original's images were checked, so a version takes over their stand-ins.
+        stand_ins = self.original.stand_in_images
+        notes = dict.fromkeys(version.substitutions)
+        for note in self.original.substitutions:
+            if any(image in note for image in stand_ins):
+                notes.setdefault(note)
+        return replace(version, substitutions=tuple(notes), stand_in_images=stand_ins)
+
     def _adapt(self, draft: Draft) -> Deployment:
-        return adapt_draft(copy_draft(draft), self.request.source, writers=self.request.test.writers)
+        writers = self.request.test.writers
+        return adapt_draft(copy_draft(draft), self.request.source, writers=writers)
+
+
+@dataclass(frozen=True, slots=True)
+class _StoredTest:
+    """Holds the deployment's name in the test of `--from`, and the scenarios still to fix."""
+
+    name: str
+    open_scenarios: set[str]
 
 
 def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False) -> FixPlan:
@@ -131,30 +175,53 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     Raises:
         Refused: the lab cannot test or patch this input, or the stored test is of another one.
     """
-    source, helm, kubectl = request.source, partial(ensure_helm, console), partial(ensure_kubectl, console)
-    with overlaid({}) as read:
+    source = request.source
+    helm = partial(ensure_helm, console)
+    kubectl = partial(ensure_kubectl, console)
+    with overlaid({}) as files_read:
         draft = read_input(source, helm, kubectl)
     original = adapt_draft(copy_draft(draft), source, writers=request.test.writers)
     if original.program not in PATCHED_PROGRAMS:
         cause = f"the lab edits only the configs of {', '.join(PATCHED_PROGRAMS)}"
-        raise Refused(f"fix {draft.label}", cause, "lab shipper test shows its losses, and prints advice for syslog-ng")
-    stored_name, failed = "", None
+        advice = "lab shipper test shows its losses, and prints advice for syslog-ng"
+        raise Refused(f"fix {draft.label}", cause, advice)
+
+    stored = None
     if request.stored:
-        request, stored_name, failed = _reuse(request, original)
-    config, lines = read_config(draft, source), read_user_lines(source, draft, read)
-    find = partial(find_fixes, allowed=request.choices(), writers=request.test.writers, empty_dir=request.empty_dir, user_lines=lines)
-    found = find(config)
-    selection = _select(request, original, found) if failed is None or failed else select_scenarios(request.test)
+        request, stored = _reuse_test(request.stored, request, original)
+
+    config = read_config(draft, source)
+    find = partial(
+        find_fixes,
+        user_lines=read_user_lines(source, draft, files_read),
+        allowed=request.choices(),
+        writers=request.test.writers,
+        empty_dir=request.empty_dir,
+    )
+    all_fixes = find(config)
+
+    selection = select_scenarios(request.test)
+    if stored is None or stored.open_scenarios:
+        selection = _with_harm_scenarios(selection, request, original, all_fixes)
     test = plan_deployments(request.test, [original], selection)
-    wanted = {one.copy_of or one.name for scenarios in test.rounds for one in scenarios} - set(test.accepted)
-    wanted = wanted if failed is None else wanted & failed
-    fixes = [fix for fix in found if wanted & set(fix.scenarios)]
+
+    wanted = {scenario.copy_of or scenario.name for scenario in chain(*test.rounds)}
+    wanted -= set(test.accepted)
+    if stored:
+        wanted &= stored.open_scenarios
+    fixes = [fix for fix in all_fixes if wanted & set(fix.scenarios)]
+
     (original,), images = shipper_input.with_checked_images([original], dry_run=dry_run)
+    stored_name = stored.name if stored else ""
     plan = FixPlan(request, draft, original, fixes, selection, stored_name, helm, kubectl, find)
-    patch, rows = plan.patch(plan.candidates) if plan.candidates else None, image_rows(images)
+
+    patch = plan.patch(plan.candidates) if plan.candidates else None
+    rows = image_rows(images)
     if patch and plan.has_busy_test:
-        rows.append(Row("Last test", f"{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s), with the original and the patch"))
-    plan.test_of(first_versions(plan.candidates))
+        scenario = f"{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s)"
+        rows.append(Row("Last test", f"{scenario}, with the original and the patch"))
+    plan.test_of(first_versions(plan.candidates))  # This refuses a version that cannot be tested.
+
     shown = PlanScreen(request, replace(test, command=plan.command), fixes, rows, config)
     if dry_run:
         shown.print_dry_run(console, patch, plan.version_note(plan.candidates))
@@ -163,38 +230,54 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     return plan
 
 
-def _select(request: FixRequest, original: Deployment, fixes: Sequence[Fix]) -> ScenarioSelection:
+def _with_harm_scenarios(
+    chosen: ScenarioSelection, request: FixRequest, original: Deployment, fixes: Sequence[Fix]
+) -> ScenarioSelection:
     """Return the chosen scenarios together with those in which a patch can do harm."""
-    chosen, added = select_scenarios(request.test), find_scenarios(HARM_SCENARIOS)
-    accepted = [*chosen.accepted, *find_scenarios(["dead-output"] if "block-outputs" in request.choices() else [])]
+    added = find_scenarios(HARM_SCENARIOS)
+    accepted = list(chosen.accepted)
+    if "block-outputs" in request.choices():
+        accepted += find_scenarios(["dead-output"])
+
     (compared,) = find_scenarios([COMPARED_SCENARIO])
     has_retries = any(fix.name == "endless-retries" and fix.edits for fix in fixes)
-    if has_retries and compared not in chosen.scenarios and not compared.why_not_applicable(original):
+    needs_comparison = has_retries and compared not in chosen.scenarios
+    if needs_comparison and not compared.why_not_applicable(original):
         added.append(compared)
         accepted.append(compared)
-    scenarios = [one for one in chosen.scenarios if one != BUSY_NODE or one in chosen.named]
-    return replace(chosen, scenarios=[*scenarios, *(one for one in added if one not in scenarios)], accepted=accepted)
+
+    # Unless the user has named the busy node, it is left to the last test.
+    scenarios = list(chosen.scenarios)
+    if BUSY_NODE not in chosen.named:
+        scenarios = [scenario for scenario in scenarios if scenario != BUSY_NODE]
+    scenarios += [scenario for scenario in added if scenario not in scenarios]
+    return replace(chosen, scenarios=scenarios, accepted=accepted)
 
 
-def _reuse(request: FixRequest, original: Deployment) -> tuple[FixRequest, str, set[str]]:
-    """Return the request with the stored test's scenarios, the deployment's name there, and the scenarios that it has not passed.
+def _reuse_test(
+    folder: Path, request: FixRequest, original: Deployment
+) -> tuple[FixRequest, _StoredTest]:
+    """Read the test of `--from`. A request that selects no scenarios gets those of that test."""
+    _, test, card = judge_folder(folder)
+    names = [shipper.name for shipper in test.plan.shippers if shipper.digest == original.digest]
+    if not names or card.reasons:
+        cause = "that test is incomplete" if names else "that test had other files or options"
+        raise Refused(f"reuse {folder}", cause, "give the same input as then, or leave --from out")
 
-    There are none of these if it has passed all that it ran, and the request asks for no others.
-    """
-    assert request.stored is not None
-    _, test, card = judge_folder(request.stored)
-    name = next((shipper.name for shipper in test.plan.shippers if shipper.digest == original.digest), None)
-    if name is None or card.reasons:
-        cause = "that test is incomplete" if name else "that test had other files or options"
-        raise Refused(f"reuse {request.stored}", cause, "give the same input as then, or leave --from out")
-    own = request.test
-    if not (own.scenarios or own.quick or own.thorough):
+    asked = request.test
+    has_selection = asked.scenarios or asked.quick or asked.thorough
+    if not has_selection:
         built_in = {scenario.name for scenario in SCENARIOS if scenario != BUSY_NODE}
-        names = list(dict.fromkeys(one.original for one in test.plan.scenarios if one.round and one.original in built_in))
-        accept = own.accept or [one for one in test.plan.accepted if one in built_in]
-        request = replace(request, test=replace(own, scenarios=names, accept=accept))
-    verdicts = next(shipper.scenarios for shipper in card.shippers if shipper.name == name)
-    failed = {one.copy_of or one.scenario for one in verdicts if one.outcome in ("failed", "unknown")}
-    passed = {one.copy_of or one.scenario for one in verdicts} - failed
-    has_others = bool(own.scenarios or own.quick or own.thorough)
-    return request, name, {scenario.name for scenario in SCENARIOS} - passed if failed or has_others else set()
+        ran = dict.fromkeys(scenario.original for scenario in test.plan.scenarios if scenario.round)
+        scenarios = [name for name in ran if name in built_in]
+        accept = asked.accept or [name for name in test.plan.accepted if name in built_in]
+        request = replace(request, test=replace(asked, scenarios=scenarios, accept=accept))
+
+    verdicts = next(shipper.scenarios for shipper in card.shippers if shipper.name == names[0])
+    not_passed = [verdict for verdict in verdicts if verdict.outcome in ("failed", "unknown")]
+    failed = {verdict.copy_of or verdict.scenario for verdict in not_passed}
+    if not failed and not has_selection:
+        return request, _StoredTest(names[0], set())
+
+    passed = {verdict.copy_of or verdict.scenario for verdict in verdicts} - failed
+    return request, _StoredTest(names[0], {scenario.name for scenario in SCENARIOS} - passed)

@@ -1,4 +1,7 @@
-"""Defines what `lab shipper fix` asks for."""
+"""Defines what `lab shipper fix` asks for.
+
+Some fixes have a cost that the user must accept with `--allow`. Each such cost is a *choice*.
+"""
 
 import shlex
 from collections.abc import Sequence
@@ -19,7 +22,7 @@ class FixRequest:
 
     Args:
         test: the one input, and the scenarios and limits of its tests.
-        allow: the names of the choices that the user accepts, each one or several with commas, or `all`.
+        allow: the accepted choices. Each text has one name, several with commas, or `all`.
         stored: the folder of an earlier test of the same input, which says what has to be fixed.
         write: whether the user's files are changed.
         rate: the bytes that one node logs in a second.
@@ -37,20 +40,29 @@ class FixRequest:
     empty_dir: bool = False
 
     def __post_init__(self) -> None:
+        # Both calls refuse an invalid argument.
         self.choices()
         self.rate_bytes_per_s()
 
     @property
     def source(self) -> ShipperInput:
-        """Return the input."""
+        """Return the input that is to be patched."""
         return self.test.inputs[0]
 
     def choices(self) -> list[Choice]:
         """Return the choices that the user accepts."""
-        names = [name.strip().lower() for text in self.allow for name in text.split(",")]
-        if unknown := [name for name in names if name not in (*CHOICES, "all")]:
-            raise Refused(f"allow {unknown[0]!r}", f"the choices are {', '.join(CHOICES)} and all", "lab shipper fix --help")
-        return [choice for choice in CHOICES if choice in names or "all" in names]
+        names = []
+        for text in self.allow:
+            names += [name.strip().lower() for name in text.split(",")]
+
+        for name in names:
+            if name not in (*CHOICES, "all"):
+                cause = f"the choices are {', '.join(CHOICES)} and all"
+                raise Refused(f"allow {name!r}", cause, "lab shipper fix --help")
+
+        if "all" in names:
+            return list(CHOICES)
+        return [choice for choice in CHOICES if choice in names]
 
     def allows(self, fix: Fix) -> bool:
         """Return whether the user accepts all costs of a fix."""
@@ -62,8 +74,15 @@ class FixRequest:
 
     def command(self) -> str:
         """Return the command that repeats the fix, without the values of `--set`."""
-        words = [word for choice in self.choices() for word in ("--allow", choice)]
-        words += [] if self.rate == DEFAULT_RATE else ["--rate", self.rate]
-        words += ["--empty-dir"] if self.empty_dir else []
-        words += ["--from", str(self.stored)] if self.stored else []
-        return f"{self.test.command().replace('lab shipper test', 'lab shipper fix', 1)} {shlex.join(words)}".rstrip()
+        options = []
+        for choice in self.choices():
+            options += ["--allow", choice]
+        if self.rate != DEFAULT_RATE:
+            options += ["--rate", self.rate]
+        if self.empty_dir:
+            options.append("--empty-dir")
+        if self.stored:
+            options += ["--from", str(self.stored)]
+
+        command = self.test.command().replace("lab shipper test", "lab shipper fix", 1)
+        return f"{command} {shlex.join(options)}".rstrip()

@@ -1,4 +1,8 @@
-"""Works out what it costs when the destination returns, and a patched shipper sends all that it has kept."""
+"""Works out what it costs when the destination returns, and a patched shipper sends its backlog.
+
+Of all outages in a test, the one with the largest backlog is used. The highest speed at which its
+lines arrived says how long the shipper would need after an outage of an hour.
+"""
 
 from bisect import bisect_left
 from collections.abc import Sequence
@@ -10,9 +14,12 @@ OUTAGE_S = 3600.0
 LINE_BYTES = 280
 """This is the average size of the lines in the scenario `backlog`."""
 BACKLOG_LINES_MIN = 20_000
-"""A shipper sends a smaller backlog within its pause between two retries, so that shows no speed."""
+"""A shipper sends a smaller backlog within its pause between two retries, which shows no speed."""
 SPEED_WINDOW_S = 3.0
 """The CPU burst is measured over the same time."""
+
+_Arrivals = Sequence[tuple[float, int]]
+"""These are times in seconds, each with the lines that had arrived by then."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,8 +29,8 @@ class ReturnCost:
     Args:
         scenario: the scenario with that outage.
         original_cores: the original's highest CPU use after it.
-        patched_cores: the patched shipper's.
-        lines_per_s: the patched shipper's highest speed, or None if the backlog was too small to show it.
+        patched_cores: the patched shipper's highest CPU use after it.
+        lines_per_s: the patched shipper's highest speed, or None if the backlog was too small.
     """
 
     scenario: str
@@ -32,30 +39,48 @@ class ReturnCost:
     lines_per_s: float | None
 
     def burst_s(self, rate_bytes_per_s: float) -> float | None:
-        """Return how long the lines of an hour take at this speed while new ones come, or None if the shipper never catches up."""
+        """Return how long an hour's lines take while new ones come, or None if that never ends."""
         new_per_s = rate_bytes_per_s / LINE_BYTES
         spare_per_s = (self.lines_per_s or 0.0) - new_per_s
         return OUTAGE_S * new_per_s / spare_per_s if spare_per_s > 0 else None
 
 
 def measure_return(test: ShipperTest, original: str, patched: str) -> ReturnCost | None:
-    """Return the cost of these two shippers, or None if the test has measured it after no outage."""
-    found = []
-    for name, result in test.results.items():
-        before, after = (result.shippers[one].cost.burst_cores if one in result.shippers else None for one in (original, patched))
-        returned_s = max((mark.until_s for mark in test.marks if mark.until_s and name in mark.scenarios), default=None)
-        if before is None or after is None or returned_s is None:
+    """Return the cost of these two shippers, or None if the test measured it after no outage."""
+    candidates = []
+    for scenario, result in test.results.items():
+        marks = [mark for mark in test.marks if scenario in mark.scenarios]
+        returns_s = [mark.until_s for mark in marks if mark.until_s]
+        before = result.shippers.get(original)
+        after = result.shippers.get(patched)
+        if before is None or after is None or not returns_s:
             continue
-        if any(count.still_arriving and not count.whole for count in (result.shippers[one].count for one in (original, patched))):
-            continue  # Its burst had not begun.
-        samples = [(sample.at_s, sample.arrived.get(patched, 0)) for sample in test.lines.get(name, ())]
-        since_return = samples[max(0, bisect_left(samples, (returned_s, 0)) - 1) :]
-        backlog = since_return[-1][1] - since_return[0][1] if since_return else 0
-        found.append((backlog, ReturnCost(name, before, after, _top_speed(since_return) if backlog >= BACKLOG_LINES_MIN else None)))
-    return max(found, key=lambda pair: pair[0])[1] if found else None
+        if before.cost.burst_cores is None or after.cost.burst_cores is None:
+            continue
+        if any(side.count.still_arriving and not side.count.whole for side in (before, after)):
+            continue  # The burst had not begun.
+
+        samples = test.lines.get(scenario, ())
+        arrivals = [(sample.at_s, sample.arrived.get(patched, 0)) for sample in samples]
+        last_in_outage = max(0, bisect_left(arrivals, (max(returns_s), 0)) - 1)
+        arrivals = arrivals[last_in_outage:]
+
+        backlog = arrivals[-1][1] - arrivals[0][1] if arrivals else 0
+        speed = _top_speed(arrivals) if backlog >= BACKLOG_LINES_MIN else None
+        cost = ReturnCost(scenario, before.cost.burst_cores, after.cost.burst_cores, speed)
+        candidates.append((backlog, cost))
+
+    if not candidates:
+        return None
+    _, cost = max(candidates, key=lambda candidate: candidate[0])
+    return cost
 
 
-def _top_speed(samples: Sequence[tuple[float, int]]) -> float | None:
-    ends = (bisect_left(samples, (at_s + SPEED_WINDOW_S, 0)) for at_s, _ in samples)
-    windows = [(begin, samples[end]) for begin, end in zip(samples, ends, strict=True) if end < len(samples)]
-    return max(((last[1] - first[1]) / (last[0] - first[0]) for first, last in windows), default=None)
+def _top_speed(arrivals: _Arrivals) -> float | None:
+    speeds = []
+    for begin_s, lines_before in arrivals:
+        end = bisect_left(arrivals, (begin_s + SPEED_WINDOW_S, 0))
+        if end < len(arrivals):
+            end_s, lines_after = arrivals[end]
+            speeds.append((lines_after - lines_before) / (end_s - begin_s))
+    return max(speeds, default=None)

@@ -1,4 +1,9 @@
-"""Runs `lab shipper fix`: it tests versions of a deployment with and without each fix, and stores the patch that they prove."""
+"""Runs the tests of `lab shipper fix`, and stores the patch that they prove.
+
+There are up to three tests. The first runs versions with and without each fix. If it leaves
+doubts, a second runs the fixes that helped. A last test puts the patch on a busy node. `pairs`
+explains how the versions are compared.
+"""
 
 import json
 import shlex
@@ -21,6 +26,7 @@ from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult, Tried
 from lab.shippers.planning.plan import PlannedTest
 from lab.shippers.proof.pairs import (
     ORIGINAL,
+    OUTCOMES_WITH_PATCH,
     Evidence,
     best_version,
     first_versions,
@@ -36,10 +42,14 @@ from lab.shippers.scorecard.judge import Scorecard, ShipperVerdict
 from lab.shippers.scorecard.stored import judge_folder
 
 FOLDER_NAME = "shipper-fix"
-FIRST_TEST, SECOND_TEST, BUSY_TEST = "test-1", "test-2", "test-busy"
-_WITH_PATCH = ("fixed", "partly fixed")
-_OWN_OPTIONS = {"path", "values", "version", "set_values", "destination"}
-"""The other fields of an input have no option in `lab edge`. The values of `--set` are never stored, since they can be secrets."""
+FIRST_TEST = "test-1"
+SECOND_TEST = "test-2"
+BUSY_TEST = "test-busy"
+_FIELDS_NOT_TO_SET = {"path", "values", "version", "set_values", "destination"}
+"""The other fields of an input have no option in `lab edge`, so they are passed with `--set`.
+
+The user's own values of `--set` are never stored, since they can be secrets.
+"""
 
 
 def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
@@ -50,9 +60,12 @@ def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
     """
     with run_folder(FOLDER_NAME, out, Path("runs"), SystemClock()) as folder:
         if plan.request.stored and not plan.candidates:
+            # There is nothing to try, so the stored test decides.
             shutil.copytree(plan.request.stored, folder / FIRST_TEST)
             card = judge_folder(folder / FIRST_TEST).scorecard
-            result = _result(plan, FIRST_TEST, _sides(card, plan.stored_name, plan.stored_name), _tried(plan, frozenset(), Evidence()))
+            original = _verdict_of(card, plan.stored_name)
+            tried = _tried_fixes(plan, frozenset(), Evidence())
+            result = _result(plan, FIRST_TEST, original, original, tried)
         else:
             result = _prove(plan, folder, console)
         write_atomically(folder / RESULT_FILE, result.model_dump_json(indent=2) + "\n")
@@ -60,77 +73,93 @@ def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
 
 
 def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
-    evidence, test, versions = Evidence(), FIRST_TEST, first_versions(plan.candidates)
+    evidence = Evidence()
+    test = FIRST_TEST
+    versions = first_versions(plan.candidates)
     card = _run_test(plan.test_of(versions), folder / test, console)
     evidence.add(test, card, versions, plan.candidates)
-    original, first = _sides(card, ORIGINAL, best_version(card, versions, evidence))
-    unexplained = worse_scenarios(first, original)
-    uncertain = [one.scenario for one in first.scenarios if one.outcome == "unknown"]
-    # The patch must itself have run beside the original. A fix can also look needless because another one has the same effect.
-    has_unproven = original.outcome in ("failed", "unknown") and len(plan.candidates) - len(evidence.proven()) > 1
-    is_doubtful = bool(unexplained) or judge_patch(first, original)[0] == "unknown"
+
+    original = _verdict_of(card, ORIGINAL)
+    patched = _verdict_of(card, best_version(card, versions, evidence))
+    worse = worse_scenarios(patched, original)
+    unknown = [verdict.scenario for verdict in patched.scenarios if verdict.outcome == "unknown"]
+    is_doubtful = bool(worse) or judge_patch(patched, original).outcome == "unknown"
+
+    # The patch must itself have run beside the original. A fix can also look needless because
+    # another one has the same effect.
+    unproven_count = len(plan.candidates) - len(evidence.proven())
+    has_unproven = original.outcome in ("failed", "unknown") and unproven_count > 1
+
     # If the patch has run, the last test can repeat its doubtful scenarios beside the busy node.
-    repeated = [*unexplained, *uncertain] if is_doubtful and plan.has_busy_test and not has_unproven and first is not original else []
-    if (is_doubtful or has_unproven) and not repeated and len(second := second_versions(plan.candidates, evidence)) > 1:
-        console.line("", "The first test has not proven a patch, so a second one runs the fixes that helped.")
-        test, versions = SECOND_TEST, second
+    patch_has_run = not has_unproven and patched is not original
+    repeated = []
+    if is_doubtful and patch_has_run and plan.has_busy_test:
+        repeated = [*worse, *unknown]
+
+    needs_second_test = (is_doubtful or has_unproven) and not repeated
+    next_versions = second_versions(plan.candidates, evidence)
+    if needs_second_test and len(next_versions) > 1:
+        console.line(
+            "", "The first test has not proven a patch, so a second one runs the fixes that helped."
+        )
+        test = SECOND_TEST
+        versions = next_versions
         card = _run_test(plan.test_of(versions), folder / test, console)
         evidence.add(test, card, versions, plan.candidates)
+
     best = best_version(card, versions, evidence)
-    sides, tried = _sides(card, ORIGINAL, best), _tried(plan, versions[best], evidence)
-    result = _result(plan, test, sides, tried)
-    if repeated or (result.outcome in _WITH_PATCH and plan.has_busy_test):
-        console.line("", "The patch has prevented losses. A last test checks that it does not hang a busy node.")
-        busy = _run_test(plan.busy_test_of(best, versions[best], repeated), folder / BUSY_TEST, console)
-        sides = tuple(map(with_busy_node, sides, _sides(busy, ORIGINAL, best)))
-        result = _result(plan, test, sides, tried).model_copy(update={"busy_test": BUSY_TEST})
-    if result.outcome not in _WITH_PATCH:
+    original = _verdict_of(card, ORIGINAL)
+    patched = _verdict_of(card, best)
+    tried = _tried_fixes(plan, versions[best], evidence)
+    result = _result(plan, test, original, patched, tried)
+
+    if repeated or (result.outcome in OUTCOMES_WITH_PATCH and plan.has_busy_test):
+        console.line(
+            "",
+            "The patch has prevented losses. A last test checks that it does not hang a busy node.",
+        )
+        busy_test = plan.busy_test_of(best, versions[best], repeated)
+        busy_card = _run_test(busy_test, folder / BUSY_TEST, console)
+        original = with_busy_node(original, _verdict_of(busy_card, ORIGINAL))
+        patched = with_busy_node(patched, _verdict_of(busy_card, best))
+        result = _result(plan, test, original, patched, tried)
+        result = result.model_copy(update={"busy_test": BUSY_TEST})
+
+    if result.outcome not in OUTCOMES_WITH_PATCH:
         return result
+
     fixes = [fix for fix in plan.candidates if fix.name in versions[best]]
     patch = plan.patch(fixes)
     write_atomically(folder / PATCH_FILE, patch.diff)
-    notes = [*patch.notes, *_where_to_apply(patch)]
-    notes += [
-        f"In {FIRST_TEST}, scenario {name} was worse with these fixes. That did not repeat, so it may be a matter of timing."
-        for name in unexplained
-    ]
-    notes += [f"In {FIRST_TEST}, the result of {name} was unknown with these fixes; its report says why." for name in uncertain]
-    if untried := [one for one in plan.selection.untried([plan.original]) if one != BUSY_NODE or not result.busy_test]:
-        busy_node = f", among them {BUSY_NODE.name}" if BUSY_NODE in untried else ""
-        notes.append(f"The patch is not tested in {pluralize(len(untried), 'scenario')} that `--thorough` also runs{busy_node}.")
-    has_cpu_limit, outage = plan.has_cpu_limit(), longest_outage(fixes, result.rate_bytes_per_s)
-    update = {
-        "diff": patch.shown_diff(plan.original.secrets),
-        "settings": tuple(map(plan.original.redact, patch.settings)),
-        "buffer_bytes": min((fix.buffer_bytes for fix in fixes if fix.buffer_bytes), default=0),
-        "outage_s": outage.seconds if outage else None,
-        "outage_limit": outage.reason if outage else "",
-        "version_note": plan.version_note(fixes),
-        "untested": tuple(map(plan.original.redact, untested_of(fixes))),
-        "has_cpu_limit": has_cpu_limit,
-        "edge_command": "" if has_cpu_limit else edge_command(plan.request.source, plan.original, patch),
-        "written": plan.request.write and _write(patch, console),
-        "notes": tuple(map(plan.original.redact, notes)),
-    }
-    return result.model_copy(update=update)
+    notes = _patch_notes(plan, result, patch, worse, unknown)
+    result = _with_patch(result, plan, fixes, patch, notes)
+    is_written = plan.request.write and _write_user_files(patch, console)
+    return result.model_copy(update={"written": is_written})
 
 
 def _run_test(test: PlannedTest, folder: Path, console: LabConsole) -> Scorecard:
-    console.text(f"{'Versions':<13}{', '.join(one.name for one in test.deployments)}", hang=13)
+    names = ", ".join(deployment.name for deployment in test.deployments)
+    console.text(f"{'Versions':<13}{names}", hang=13)
     outcome = shipper_test.execute(test, folder, console, live_page=True)
     if outcome.error:
         raise outcome.error
+
     judged = judge_folder(folder)
     judged.write_files()
     return judged.scorecard
 
 
-def _sides(card: Scorecard, *names: str) -> tuple[ShipperVerdict, ...]:
-    return tuple(next(shipper for shipper in card.shippers if shipper.name == name) for name in names)
+def _verdict_of(card: Scorecard, name: str) -> ShipperVerdict:
+    return next(shipper for shipper in card.shippers if shipper.name == name)
 
 
-def _result(plan: FixPlan, test: str, sides: Sequence[ShipperVerdict], tried: Sequence[TriedFix]) -> FixResult:
-    original, patched = sides
+def _result(
+    plan: FixPlan,
+    test: str,
+    original: ShipperVerdict,
+    patched: ShipperVerdict,
+    tried: tuple[TriedFix, ...],
+) -> FixResult:
     outcome, reason = judge_patch(patched, original)
     return FixResult(
         outcome=outcome,
@@ -140,32 +169,99 @@ def _result(plan: FixPlan, test: str, sides: Sequence[ShipperVerdict], tried: Se
         test=test,
         original=original.name,
         patched="" if patched is original else patched.name,
-        fixes=tuple(tried),
+        fixes=tried,
         worse=tuple(worse_scenarios(patched, original)),
         rate_bytes_per_s=plan.request.rate_bytes_per_s(),
     )
 
 
-def _tried(plan: FixPlan, offered: frozenset[str], evidence: Evidence) -> list[TriedFix]:
-    def describe(fix: Fix) -> TriedFix:
+def _tried_fixes(
+    plan: FixPlan, offered: frozenset[str], evidence: Evidence
+) -> tuple[TriedFix, ...]:
+    """Return what fix.json says about each fix of the plan."""
+    tried = []
+    for fix in plan.fixes:
         harm = tuple(dict.fromkeys(evidence.harm.get(fix.name, ())))
-        states = {"no setting": not fix.edits, "not allowed": not plan.request.allows(fix), "offered": fix.name in offered, "harmful": harm}
-        texts = {"name": fix.name, "cause": plan.original.redact(fix.cause), "note": plan.original.redact(fix.note)}
-        state = next((state for state, applies in states.items() if applies), "not needed")
-        pairs = evidence.pairs.get(fix.name, ()) if fix.name in offered else ()
-        return TriedFix.model_validate(
-            texts | {"state": state, "choices": fix.choices, "scenarios": fix.scenarios, "pairs": pairs, "worse": harm}
-        )
+        if not fix.edits:
+            state = "no setting"
+        elif not plan.request.allows(fix):
+            state = "not allowed"
+        elif fix.name in offered:
+            state = "offered"
+        else:
+            state = "harmful" if harm else "not needed"
 
-    return [describe(fix) for fix in plan.fixes]
+        fields = {
+            "name": fix.name,
+            "cause": plan.original.redact(fix.cause),
+            "note": plan.original.redact(fix.note),
+            "state": state,
+            "choices": fix.choices,
+            "scenarios": fix.scenarios,
+            "pairs": evidence.pairs.get(fix.name, ()) if fix.name in offered else (),
+            "worse": harm,
+        }
+        tried.append(TriedFix.model_validate(fields))
+    return tuple(tried)
 
 
-def _where_to_apply(patch: Patch) -> list[str]:
-    return [] if patch.folder == Path.cwd() else [f"The paths in the patch start in {shlex.quote(str(patch.folder))}."]
+def _patch_notes(
+    plan: FixPlan, result: FixResult, patch: Patch, worse: list[str], unknown: list[str]
+) -> list[str]:
+    """Return the notes on the patch. `worse` and `unknown` are scenarios of the first test."""
+    notes = list(patch.notes)
+    if patch.folder != Path.cwd():
+        notes.append(f"The paths in the patch start in {shlex.quote(str(patch.folder))}.")
+
+    notes += [
+        f"In {FIRST_TEST}, scenario {name} was worse with these fixes. "
+        "That did not repeat, so it may be a matter of timing."
+        for name in worse
+    ]
+    notes += [
+        f"In {FIRST_TEST}, the result of {name} was unknown with these fixes; its report says why."
+        for name in unknown
+    ]
+
+    untried = list(plan.selection.untried([plan.original]))
+    if result.busy_test:
+        untried = [scenario for scenario in untried if scenario != BUSY_NODE]
+    if untried:
+        scenarios = pluralize(len(untried), "scenario")
+        note = f"The patch is not tested in {scenarios} that `--thorough` also runs"
+        if BUSY_NODE in untried:
+            note += f", among them {BUSY_NODE.name}"
+        notes.append(f"{note}.")
+    return notes
 
 
-def _write(patch: Patch, console: LabConsole) -> bool:
-    """Change the user's files. If one was edited during the tests, the proven patch is still stored."""
+def _with_patch(
+    result: FixResult, plan: FixPlan, fixes: Sequence[Fix], patch: Patch, notes: Sequence[str]
+) -> FixResult:
+    """Add the description of the patch to the result, without secrets."""
+    original = plan.original
+    has_cpu_limit = plan.has_cpu_limit()
+    outage = longest_outage(fixes, result.rate_bytes_per_s)
+    buffers_bytes = [fix.buffer_bytes for fix in fixes if fix.buffer_bytes]
+    changes = {
+        "diff": patch.shown_diff(original.secrets),
+        "settings": tuple(map(original.redact, patch.settings)),
+        "buffer_bytes": min(buffers_bytes, default=0),
+        "outage_s": outage.seconds if outage else None,
+        "outage_limit": outage.reason if outage else "",
+        "version_note": plan.version_note(fixes),
+        "untested": tuple(map(original.redact, untested_of(fixes))),
+        "has_cpu_limit": has_cpu_limit,
+        "edge_command": "",
+        "notes": tuple(map(original.redact, notes)),
+    }
+    if not has_cpu_limit:
+        changes["edge_command"] = edge_command(plan.request.source, original, patch)
+    return result.model_copy(update=changes)
+
+
+def _write_user_files(patch: Patch, console: LabConsole) -> bool:
+    """Return whether the patch could be applied. It cannot if a file was edited meanwhile."""
     try:
         write_patch(patch)
     except Refused as error:
@@ -175,21 +271,27 @@ def _write(patch: Patch, console: LabConsole) -> bool:
 
 
 def edge_command(source: ShipperInput, deployment: Deployment, patch: Patch) -> str:
-    """Return the command for the input once the patch is applied.
-
-    The cascade has only Kafka. A deployment with other outputs therefore gets the command for its program's hardened stock config.
-    """
+    """Return the `lab edge` command that tests the patched input in the cascade."""
+    # The cascade has only Kafka, so other outputs get their program's hardened stock config.
     if not deployment.topics:
         return f"lab edge cascade --shipper {deployment.program}-lossless-daemonset"
+
     new_files = [file.path for file in patch.files if file.old is None]
-    if folder := next((path.parent for path in new_files if path.name == "kustomization.yaml"), None):
-        source = source.model_copy(update={"path": shown_path(folder), "values": [], "version": "", "release": ""})
+    kustomizations = [path for path in new_files if path.name == "kustomization.yaml"]
+    if kustomizations:
+        folder = shown_path(kustomizations[0].parent)
+        changes = {"path": folder, "values": [], "version": "", "release": ""}
+        source = source.model_copy(update=changes)
     elif is_plain_chart(source):
         source = source.model_copy(update={"values": [*source.values, *map(shown_path, new_files)]})
     elif deployment.kind == "config" and new_files:
         source = source.model_copy(update={"path": shown_path(new_files[0])})
-    words = ["lab", "edge", "cascade", "--shipper", source.path, *(word for file in source.values for word in ("-f", file))]
-    words += ["--version", source.version] if source.version else []
-    for name, value in source.model_dump(exclude=_OWN_OPTIONS, exclude_defaults=True).items():
+
+    words = ["lab", "edge", "cascade", "--shipper", source.path]
+    for file in source.values:
+        words += ["-f", file]
+    if source.version:
+        words += ["--version", source.version]
+    for name, value in source.model_dump(exclude=_FIELDS_NOT_TO_SET, exclude_defaults=True).items():
         words += ["--set", f"workload.deployment.{name}={json.dumps(value)}"]
     return deployment.redact(shlex.join(words))

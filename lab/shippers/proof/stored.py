@@ -1,4 +1,7 @@
-"""Writes the files of a stored `lab shipper fix`, and prints its result."""
+"""Writes the files of a stored `lab shipper fix`, and prints its result.
+
+Commands such as `lab judge` and `lab report` reach a fix through the interface `StoredResult`.
+"""
 
 import os
 from dataclasses import dataclass
@@ -12,11 +15,17 @@ from lab.shippers.proof.comparison import Comparison, read_comparison, read_resu
 from lab.shippers.proof.markdown import render_fix_markdown
 from lab.shippers.proof.page import render_fix_page
 from lab.shippers.proof.terminal import fix_lines
+from lab.shippers.scorecard.terminal import plain_text
+
+_CSS_CLASSES = {"fixed": "quiet", "no loss": "quiet", "no fix": "fired"}
 
 
 @dataclass(frozen=True, eq=False)
 class JudgedFix(StoredResult):
-    """Holds a stored shipper fix. `comparison.result` has the fields of fix.json, and `comparison.sides` the verdicts of its test."""
+    """Holds a stored shipper fix.
+
+    `comparison.result` has the fields of fix.json, and `comparison.sides` the verdicts of its test.
+    """
 
     comparison: Comparison
     title = "shipper fix"
@@ -25,7 +34,8 @@ class JudgedFix(StoredResult):
 
     @classmethod
     def is_in(cls, folder: Path) -> bool:
-        return os.path.isfile(folder / RESULT_FILE)  # noqa: PTH113  # Path.is_file raises for a folder that cannot be read.
+        # `Path.is_file` raises an error for a folder that cannot be read.
+        return os.path.isfile(folder / RESULT_FILE)  # noqa: PTH113
 
     @classmethod
     def read(cls, folder: Path) -> Self:
@@ -34,14 +44,14 @@ class JudgedFix(StoredResult):
     @classmethod
     def listing(cls, folder: Path) -> Listing:
         outcome = read_result(folder).outcome
-        return Listing(cls.title, outcome, {"fixed": "quiet", "no loss": "quiet", "no fix": "fired"}.get(outcome, "unknown"))
+        return Listing(cls.title, outcome, _CSS_CLASSES.get(outcome, "unknown"))
 
     @property
     def exit_code(self) -> int:
         return EXIT_CODES[self.comparison.result.outcome]
 
     def summary(self) -> str:
-        return "\n".join("".join(text for text, _ in pieces) for pieces in fix_lines(self.comparison)).strip()
+        return "\n".join(map(plain_text, fix_lines(self.comparison))).strip()
 
     def page(self) -> str:
         return render_fix_page(self.comparison)
@@ -50,8 +60,8 @@ class JudgedFix(StoredResult):
         yield "summary.md", render_fix_markdown(self.comparison)
 
     def print_result(self, console: LabConsole) -> None:
-        for pieces in fix_lines(self.comparison, console.columns, verbose=console.verbose):
-            console.styled_line(pieces)
+        for line in fix_lines(self.comparison, console.columns, verbose=console.verbose):
+            console.styled_line(line)
 
     def print_paths(self, console: LabConsole) -> None:
         console.line(f"report: {self.report}", f"for a pull request: {self.folder / 'summary.md'}")

@@ -1,4 +1,8 @@
-"""Lays out the result of `lab shipper fix` for a terminal: one screen, and the details that `--verbose` prints above it."""
+"""Lays out the result of `lab shipper fix` for a terminal.
+
+The result fits on one screen, and `--verbose` prints the details above it. `room` is the number of
+lines that a part may use.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -10,11 +14,20 @@ from lab.shippers.scorecard.judge import OUTCOMES_WORST_FIRST, ScenarioVerdict, 
 from lab.shippers.scorecard.terminal import STYLES, StyledLine, cost_lines
 from lab.shippers.scorecard.wording import short_result
 
-ANSWER_LINES_MAX, TABLE_LINES_MIN, DIFF_LINES_MAX, NOTE_LINES_MIN = 5, 7, 6, 4
-"""These limits are chosen so that the scorecard of the default scenarios fits, with a part of the patch and the first notes."""
+# These limits are chosen so that the scorecard of the default scenarios fits, with a part of the
+# patch and the first notes.
+ANSWER_LINES_MAX = 5
+TABLE_LINES_MIN = 7
+PATCH_LINES_MIN = 5
+DIFF_LINES_MAX = 6
+NOTE_LINES_MIN = 4
+
 PATH_LINES = 2
 """The paths of the report and the summary follow the screen."""
 _DIFF_STYLES = {"file": "bold", "hunk": "cyan", "added": "green", "removed": "red", "context": ""}
+
+_Row = tuple[ScenarioVerdict, ...]
+"""A row has the verdicts of the original and of the patched version in one scenario."""
 
 
 def diff_text(diff: str) -> Iterator[StyledLine]:
@@ -22,97 +35,162 @@ def diff_text(diff: str) -> Iterator[StyledLine]:
     return ([(line, _DIFF_STYLES[kind])] for kind, line in diff_lines(diff))
 
 
-def fix_lines(comparison: Comparison, columns: int = screen.COLUMNS, *, verbose: bool = True) -> list[StyledLine]:
+def fix_lines(
+    comparison: Comparison, columns: int = screen.COLUMNS, *, verbose: bool = True
+) -> list[StyledLine]:
     """Return the details if they are wanted, and then the screen with the answer."""
-    return [*(_detail_lines(comparison, columns) if verbose else ()), *_screen_lines(comparison, columns)]
+    details = list(_detail_lines(comparison, columns)) if verbose else []
+    return details + _screen_lines(comparison, columns)
 
 
 def _detail_lines(comparison: Comparison, columns: int) -> Iterator[StyledLine]:
     """Yield the whole diff, each fix with its evidence, the costs, all scenarios, and all notes."""
     if comparison.has_patch:
         yield from ([], [("The patch", "bold")], *diff_text(comparison.result.diff))
+
     for heading, entries in wording.sections(comparison).items():
         yield from ([], [(heading, "bold")])
         for entry in entries:
             yield [(f"  {entry.title}", "bold")]
-            yield from _plain(_wrapped((f"    {sentence}" for sentence in entry.sentences), columns))
-    for side in (side for side in comparison.sides if side.cost):
-        yield from ([], *cost_lines(side, f"Cost of the {side.name} deployment on one node"))
+            indented = [f"    {sentence}" for sentence in entry.sentences]
+            yield from _unstyled(_wrapped(indented, columns))
+
+    for side in comparison.sides:
+        if side.cost:
+            yield from ([], *cost_lines(side, f"Cost of the {side.name} deployment on one node"))
     if comparison.sides:
         yield from ([], *_table(comparison.sides, _rows(comparison.sides), columns))
-    yield from ([], *_plain(_wrapped([wording.summarize(comparison), *wording.patch_sentences(comparison)], columns)))
+
+    sentences = [wording.summarize(comparison), *wording.patch_sentences(comparison)]
+    yield from ([], *_unstyled(_wrapped(sentences, columns)))
 
 
 def _screen_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
-    """Return at most one screen: the answer, the scenarios that failed, the start of the patch, what to know, and the next commands."""
-    outcome = comparison.result.outcome
-    title = f"{wording.OUTCOME_TITLES[outcome]}:"
-    first, *rest = screen.first_lines(screen.wrap(f"{title} {wording.summarize(comparison)}", 2, columns), ANSWER_LINES_MAX)
-    answer: list[StyledLine] = [[], [(title, STYLES[wording.TONES[outcome]]), (first.removeprefix(title), "")], *_plain(rest)]
+    """Return the answer, the failed scenarios, the start of the patch, notes and next commands."""
+    answer = _answer_lines(comparison, columns)
     ending = _next_lines(comparison, columns)
     room = screen.LINES - PATH_LINES - len(answer) - len(ending)
-    notes = _wrapped(wording.patch_sentences(comparison) if comparison.has_patch else wording.obstacles(comparison), columns)
-    reserved = min(len(notes), NOTE_LINES_MIN) + bool(notes)
-    table = _short_table(comparison.sides, max(TABLE_LINES_MIN, room - reserved - 5 * comparison.has_patch), columns)
-    patch = _patch_start(comparison, room - reserved - len(table), columns)
-    notes = ["", *screen.first_lines(notes, max(1, room - len(table) - len(patch) - 1))] if notes else []
-    return [*answer, *table, *patch, *_plain(notes), *ending]
+
+    if comparison.has_patch:
+        notes = _wrapped(wording.patch_sentences(comparison), columns)
+    else:
+        notes = _wrapped(wording.obstacles(comparison), columns)
+
+    # The table, the patch and the notes share the room. Each leaves a minimum for the later ones.
+    kept_for_notes = 1 + min(len(notes), NOTE_LINES_MIN) if notes else 0
+    kept_for_patch = PATCH_LINES_MIN if comparison.has_patch else 0
+    table_room = max(TABLE_LINES_MIN, room - kept_for_notes - kept_for_patch)
+    table = _short_table(comparison.sides, table_room, columns)
+    patch = _patch_start(comparison, room - kept_for_notes - len(table), columns)
+    if notes:
+        notes_room = max(1, room - len(table) - len(patch) - 1)
+        notes = ["", *screen.first_lines(notes, notes_room)]
+
+    return [*answer, *table, *patch, *_unstyled(notes), *ending]
 
 
-def _short_table(sides: Sequence[ShipperVerdict], count: int, columns: int) -> list[StyledLine]:
-    """Return at most `count` lines, with the scenarios that a version has not passed. The worst are left out last."""
+def _answer_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
+    outcome = comparison.result.outcome
+    title = f"{wording.OUTCOME_TITLES[outcome]}:"
+    lines = screen.wrap(f"{title} {wording.summarize(comparison)}", 2, columns)
+    first, *rest = screen.first_lines(lines, ANSWER_LINES_MAX)
+
+    style = STYLES[wording.TONES[outcome]]
+    return [[], [(title, style), (first.removeprefix(title), "")], *_unstyled(rest)]
+
+
+def _short_table(sides: Sequence[ShipperVerdict], room: int, columns: int) -> list[StyledLine]:
+    """Return the scenarios that a version has not passed. The worst are left out last."""
     if not sides:
         return []
-    rows = [row for row in _rows(sides) if any(verdict.outcome != "skipped" for verdict in row)]
-    notable = [row for row in rows if any(verdict.outcome != "passed" for verdict in row)]
-    shown = sorted(notable, key=lambda row: OUTCOMES_WORST_FIRST.index(row[-1].outcome))[: max(0, count - 4)]
-    lines = [[], *_table(sides, [row for row in notable if row in shown], columns)] if shown else [[]]
-    if left_out := len(notable) - len(shown):
-        lines.append([(f"  … {left_out} more; --verbose prints them", "dim")])
-    if passed := [row[0].scenario for row in rows if row not in notable]:
+
+    notable = []
+    passed = []
+    for row in _rows(sides):
+        outcomes = {verdict.outcome for verdict in row}
+        if outcomes == {"passed"}:
+            passed.append(row[0].scenario)
+        elif outcomes != {"skipped"}:
+            notable.append(row)
+
+    # Four lines go to the empty line, the head, and the two remarks below the rows.
+    worst_first = sorted(notable, key=lambda row: OUTCOMES_WORST_FIRST.index(row[-1].outcome))
+    shown = worst_first[: max(0, room - 4)]
+    lines: list[StyledLine] = [[]]
+    if shown:
+        lines += _table(sides, [row for row in notable if row in shown], columns)
+    if len(shown) < len(notable):
+        lines.append([(f"  … {len(notable) - len(shown)} more; --verbose prints them", "dim")])
+
+    if passed:
+        subject = "Both pass" if len(sides) > 1 else "It passes"
         names = ", ".join(reversed(passed))  # The scenarios that look for harm come last in a test.
-        lines.append([(screen.shorten(f"  {'Both pass' if sides[1:] else 'It passes'} {len(passed)}: {names}", columns), STYLES["passed"])])
+        text = screen.shorten(f"  {subject} {len(passed)}: {names}", columns)
+        lines.append([(text, STYLES["passed"])])
     return lines
 
 
-def _rows(sides: Sequence[ShipperVerdict]) -> list[tuple[ScenarioVerdict, ...]]:
+def _rows(sides: Sequence[ShipperVerdict]) -> list[_Row]:
     return list(zip(*(side.scenarios for side in sides), strict=True))
 
 
-def _table(sides: Sequence[ShipperVerdict], rows: Sequence[Sequence[ScenarioVerdict]], columns: int) -> Iterator[StyledLine]:
-    """Yield one line for each row. A cell that is too wide is shortened."""
-    cells = [[("Scorecard", "bold"), *((side.name, "bold") for side in sides)]]
-    cells += [[(f"  {row[0].scenario}", ""), *((short_result(one), STYLES[one.outcome]) for one in row)] for row in rows]
-    widths = [max(len(text) for text, _ in column) for column in zip(*cells, strict=True)]
+def _table(
+    sides: Sequence[ShipperVerdict], rows: Sequence[_Row], columns: int
+) -> Iterator[StyledLine]:
+    """Yield the head and a line for each row. A cell that is too wide is shortened."""
+    table = [[("Scorecard", "bold"), *((side.name, "bold") for side in sides)]]
+    for row in rows:
+        results = [(short_result(verdict), STYLES[verdict.outcome]) for verdict in row]
+        table.append([(f"  {row[0].scenario}", ""), *results])
+
+    widths = [_width(column) for column in zip(*table, strict=True)]
     while sum(widths) + 2 * len(sides) > columns:
         widths[widths.index(max(widths))] -= 1
-    for row in cells:
-        texts = [screen.shorten(text, width).ljust(width + 2) for (text, _), width in zip(row, widths, strict=True)]
-        yield list(zip([*texts[:-1], texts[-1].rstrip()], (style for _, style in row), strict=True))
+
+    for cells in table:
+        line = []
+        for (text, style), width in zip(cells, widths, strict=True):
+            line.append((screen.shorten(text, width).ljust(width + 2), style))
+        last_text, last_style = line.pop()
+        yield [*line, (last_text.rstrip(), last_style)]
 
 
-def _patch_start(comparison: Comparison, count: int, columns: int) -> list[StyledLine]:
-    """Return at most `count` lines, with the size of the patch and its first changed lines or settings."""
-    if not comparison.has_patch or count < 2:
+def _width(cells: Iterable[tuple[str, str]]) -> int:
+    return max(len(text) for text, _ in cells)
+
+
+def _patch_start(comparison: Comparison, room: int, columns: int) -> list[StyledLine]:
+    """Return the size of the patch, and its first changed lines or settings."""
+    if not comparison.has_patch or room < 2:
         return []
+
     settings = comparison.hidden_settings
     changed = [("added", line) for line in settings] or list(comparison.changed_lines)
+    size = pluralize(len(changed), "setting" if settings else "line")
+    heading = f"The patch changes {size}"
     names = ", ".join(fix.name for fix in comparison.result.fixes if fix.state == "offered")
-    heading = f"The patch changes {pluralize(len(changed), 'setting' if settings else 'line')}{f' for {names}' if names else ''}"
-    shown = changed[: min(DIFF_LINES_MAX, count - 2)]
+    if names:
+        heading += f" for {names}"
+
     lines: list[StyledLine] = [[], [(screen.shorten(heading, columns), "bold")]]
-    lines += ([(screen.shorten(f"  {line.expandtabs()}", columns), _DIFF_STYLES[kind])] for kind, line in shown)
-    return [*lines[:-1], [("  …", "dim")]] if 1 < len(shown) < len(changed) else lines
+    shown = changed[: min(DIFF_LINES_MAX, room - 2)]
+    for kind, line in shown:
+        lines.append([(screen.shorten(f"  {line.expandtabs()}", columns), _DIFF_STYLES[kind])])
+    if 1 < len(shown) < len(changed):
+        lines[-1] = [("  …", "dim")]
+    return lines
 
 
 def _next_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
-    lines = [line for command in wording.next_commands(comparison) for line in screen.wrap_command(command, "  ", columns)]
-    return [[], [("Next:", "bold")], *([(line, "cyan")] for line in lines)] if lines else [[]]
+    lines = []
+    for command in wording.next_commands(comparison):
+        lines += [[(line, "cyan")] for line in screen.wrap_command(command, "  ", columns)]
+    return [[], [("Next:", "bold")], *lines] if lines else [[]]
 
 
 def _wrapped(sentences: Iterable[str], columns: int) -> list[str]:
     return [line for sentence in sentences for line in screen.wrap(sentence, 2, columns)]
 
 
-def _plain(lines: Iterable[str]) -> list[StyledLine]:
+def _unstyled(lines: Iterable[str]) -> list[StyledLine]:
     return [[(line, "")] for line in lines]

@@ -1,6 +1,7 @@
 """Says which values a chart's patch is for, and how to get a patch for the others."""
 
 from dataclasses import replace
+from pathlib import Path
 
 from lab.core.formatting import join_with_and
 from lab.logs.inputs.detect import is_plain_chart
@@ -13,19 +14,34 @@ from lab.shippers.proof.request import FixRequest
 
 
 def values_notes(request: FixRequest, draft: Draft, patch: Patch) -> list[str]:
-    """Return the sentences, or none if the input has no chart. The caller must remove secrets from them."""
-    source, release = request.source, draft.release
+    """Return the sentences, or none if the input has no chart. The caller must remove secrets."""
+    source = request.source
+    release = draft.release
     if release is None:
         return []
-    is_plain, chart = is_plain_chart(source), own_chart_folder(release)
+
+    is_plain = is_plain_chart(source)
     origins = [file.label for file in release.values] if is_plain else [release.label]
-    origins += ["--set"] if source.set_values else []
+    if source.set_values:
+        origins.append("--set")
     values = f"the values of {join_with_and(origins)}" if origins else "the chart's default values"
     notes = [f"The patch is for {values}, and is not tested with others."]
+
     # An edit of the chart itself reaches the other values too.
-    edits_chart = chart and any(file.path == chart / "values.yaml" or file.path.is_relative_to(chart / "templates") for file in patch.files)
-    for name in map(shown_path, untested_values_files(source, chart) if is_plain and not edits_chart else ()):
-        other = source.model_copy(update={"values": [*source.values[:-1], name]})
-        command = replace(request, test=replace(request.test, inputs=[other]), stored=None).command()
+    chart = own_chart_folder(release)
+    if not is_plain or (chart and _edits_chart(patch, chart)):
+        return notes
+
+    for name in map(shown_path, untested_values_files(source, chart)):
+        other_source = source.model_copy(update={"values": [*source.values[:-1], name]})
+        other_test = replace(request.test, inputs=[other_source])
+        command = replace(request, test=other_test, stored=None).command()
         notes.append(f"{name} needs its own patch: {command}")
     return notes
+
+
+def _edits_chart(patch: Patch, chart: Path) -> bool:
+    return any(
+        file.path == chart / "values.yaml" or file.path.is_relative_to(chart / "templates")
+        for file in patch.files
+    )
