@@ -1,6 +1,8 @@
-"""Gives the steps of a scenario their node.
+"""Gives the steps of a scenario their node, their pods, and ways to wait.
 
-A step is a generator that yields whenever it waits, so that all scenarios of a round run in one thread.
+A step is a generator that yields whenever it waits, so that all scenarios of a round run in one
+thread. The pods run `writer.py`, and an *order* tells one of them what to write. A *proof* says
+whether a step has really happened, because a scenario that did not happen shows nothing.
 """
 
 from collections.abc import Callable, Generator, Mapping, Sequence
@@ -15,6 +17,8 @@ from lab.shippers.testbed import Order, Testbed
 Proofs = Proof | Mapping[str, Proof]
 """This is one proof for all shippers, or one for each by name."""
 Waiting = Generator[None, None, None]
+"""A step waits with `yield from`, as in `yield from context.sleep(5)`."""
+
 LINES_PER_S = 50.0
 """This is a busy service's rate. A gap of a tenth of a second still shows."""
 HEARTBEATS_PER_S = 10.0
@@ -41,7 +45,7 @@ class Observer(Protocol):
         """Inject faults that keep lines from their destination."""
 
     def end_outage(self) -> None:
-        """Heal these faults."""
+        """Heal the faults of the present outage."""
 
 
 @dataclass(slots=True)
@@ -52,7 +56,8 @@ class ScenarioContext:
         testbed: acts on the cluster.
         clock: tells the time.
         node: the app node that only this scenario uses in its round.
-        pods: the pods whose lines are counted. The first one stays until the end, and shows whether the shipper is stuck.
+        pods: the pods whose lines are counted. The first one stays until the end, and shows
+            whether the shipper is stuck.
         observer: records what happens.
 
     Attributes:
@@ -77,7 +82,8 @@ class ScenarioContext:
         """Make the first pod follow this order until it gets another, or the scenario ends."""
         self._is_writing = True
         self.line_bytes |= order.sizes
-        self.testbed.order(self.node, self.pods[0], replace(order, heartbeats_per_s=HEARTBEATS_PER_S))
+        with_heartbeats = replace(order, heartbeats_per_s=HEARTBEATS_PER_S)
+        self.testbed.order(self.node, self.pods[0], with_heartbeats)
 
     def keep_writing(self) -> None:
         """Make the first pod write at the usual rate, unless it is writing already."""
@@ -85,34 +91,41 @@ class ScenarioContext:
             self.write()
 
     def written(self, pod: str = "") -> int:
-        """Return the lines that a pod, by default the first, has written."""
+        """Return how many lines a pod, by default the first, has written."""
         return self.testbed.written().get(pod or self.pods[0], 0)
 
     def take_pods(self, count: int) -> list[str]:
         """Return some of the scenario's extra pods, which no other step has used."""
+        first = self._pods_taken
         self._pods_taken += count
-        return self.pods[self._pods_taken - count : self._pods_taken]
+        return self.pods[first : first + count]
 
-    def begin_outage(self, label: str, faults: Sequence[Fault], prove: Callable[[], Proofs]) -> None:
-        """Begin an outage in place of the present one. `prove` is called when it is about to end."""
+    def begin_outage(
+        self, label: str, faults: Sequence[Fault], prove: Callable[[], Proofs]
+    ) -> None:
+        """Begin an outage in place of the present one. `prove` is called just before its end."""
         self.end_outage()
         self.observer.begin_outage(label, faults)
         self._prove_outage = prove
 
     def end_outage(self) -> None:
-        """End the outage, if there is one."""
+        """Record the proof of the present outage and end it, if there is one."""
         if self._prove_outage is not None:
             self.observer.add_proof(self._prove_outage())
             self._prove_outage = None
             self.observer.end_outage()
 
     def sleep(self, seconds: float) -> Waiting:
-        """Let this time pass."""
+        """Wait this long, while the other scenarios of the round go on."""
         yield from self.wait_for(lambda: False, seconds)
 
-    def wait_for(self, condition: Callable[[], object], timeout_s: float) -> Generator[None, None, bool]:
+    def wait_for(
+        self, condition: Callable[[], object], timeout_s: float
+    ) -> Generator[None, None, bool]:
         """Wait until the condition holds or the time is up, and return whether it holds."""
         deadline_s = self.clock.now_s() + timeout_s
-        while not (holds := bool(condition())) and self.clock.now_s() < deadline_s:
+        while not condition():
+            if self.clock.now_s() >= deadline_s:
+                return False
             yield
-        return holds
+        return True

@@ -1,4 +1,8 @@
-"""Defines a scenario: a sequence of steps on one node."""
+"""Defines a scenario: a sequence of steps on one node.
+
+Besides running its steps, a scenario tells the planner how long it takes, and to which shippers it
+applies.
+"""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -25,10 +29,12 @@ class Scenario:
         title: says what happens, in a sentence without a full stop.
         steps: happen one after another.
         selection: the smallest selection that has it.
-        frozen: the destination is frozen for its whole length. Such scenarios share one outage, and the shorter ones start later.
+        frozen: the destination is frozen for its whole length. Such scenarios share one outage,
+            and the shorter ones start later.
         on_all_nodes: it runs on every node at once.
         copy_of: the name of the scenario that runs on all nodes, if this is one node's copy.
-        decided_by: the name of a shipper. Once that has delivered all lines, the others get only the usual wait after an outage.
+        decided_by: the name of a shipper. Once that has delivered all lines, the others get only
+            the usual wait after an outage.
     """
 
     name: str
@@ -42,61 +48,81 @@ class Scenario:
 
     @property
     def duration_s(self) -> float:
-        """Return its usual length."""
-        return sum(seconds for seconds, _ in self._durations())
+        """Return how long the scenario usually takes."""
+        return sum(seconds for seconds, _ in self._step_durations())
 
     @property
     def outage_s(self) -> float:
-        """Return how long the destination usually takes no lines from its node."""
-        return sum(seconds for seconds, in_outage in self._durations() if in_outage)
+        """Return how long the destination usually takes no lines from the scenario's node."""
+        return sum(seconds for seconds, in_outage in self._step_durations() if in_outage)
 
     @property
     def affects_all_nodes(self) -> bool:
-        """Return whether it needs a round of its own."""
+        """Return whether the scenario needs a round of its own."""
         return any(isinstance(step, RecreateTopics) for step in self.steps)
 
     def why_not_applicable(self, deployment: Deployment) -> str:
-        """Return a clause that says why it does not apply to this shipper, or an empty text."""
-        return next(filter(None, (step.why_not_applicable(deployment) for step in self.steps)), "")
+        """Return a clause that says why a step does not apply to this shipper, or an empty text."""
+        for step in self.steps:
+            if reason := step.why_not_applicable(deployment):
+                return reason
+        return ""
 
     def copies(self, nodes: int) -> list["Scenario"]:
-        """Return a copy for each node."""
-        return [replace(self, name=f"{self.name}-node{number + 1}", copy_of=self.name, on_all_nodes=False) for number in range(nodes)]
+        """Return a copy for each node, named like `outage-node1`."""
+        return [
+            replace(self, name=f"{self.name}-node{number}", copy_of=self.name, on_all_nodes=False)
+            for number in range(1, nodes + 1)
+        ]
 
     def run(self, context: ScenarioContext) -> Waiting:
         """Take the steps, and end the outage that they have left."""
         for step in self.steps:
-            if proof := (yield from step.run(context)):
+            proof = yield from step.run(context)
+            if proof:
                 context.observer.add_proof(proof)
         context.end_outage()
 
     def planned(self, round_number: int) -> PlannedScenario:
-        """Return what the history stores about it."""
+        """Return what the history stores about the scenario."""
+        worst_cases = dict.fromkeys(step.worst_case for step in self.steps if step.worst_case)
         return PlannedScenario(
             name=self.name,
             title=self.title,
             round=round_number,
             steps=tuple(step.name for step in self.steps),
-            worst_case=" ".join(dict.fromkeys(step.worst_case for step in self.steps if step.worst_case)),
+            worst_case=" ".join(worst_cases),
             needs_speed=any(step.needs_speed for step in self.steps),
             copy_of=self.copy_of,
         )
 
     def to_yaml(self) -> str:
-        """Return it as a file for `--scenario`. A frozen destination becomes a step that cuts the node off."""
-        lines = [f"name: {self.name}", f"title: {json.dumps(self.title)}", f"nodes: {'all' if self.on_all_nodes else 1}", "steps:"]
-        lines += ["  - {step: cut-off, seconds: 2}"] if self.frozen else []
-        for step in self.steps:
-            settings = (f", {key}: {value:g}" if isinstance(value, float) else f", {key}: {value}" for key, value in step)
-            lines.append(f"  - {{step: {step.name}{''.join(settings)}}}")
+        """Return the scenario as a file for `--scenario`."""
+        nodes = "all" if self.on_all_nodes else 1
+        title = json.dumps(self.title)
+        lines = [f"name: {self.name}", f"title: {title}", f"nodes: {nodes}", "steps:"]
+
+        # In a file, a frozen destination becomes a step that cuts the node off.
+        if self.frozen:
+            lines.append("  - {step: cut-off, seconds: 2}")
+        lines += [f"  - {_as_yaml(step)}" for step in self.steps]
         return "\n".join(lines) + "\n"
 
-    def _durations(self) -> Iterator[tuple[float, bool]]:
+    def _step_durations(self) -> Iterator[tuple[float, bool]]:
         """Yield the length of each step, and whether it is in an outage."""
         in_outage = False
         for step in self.steps:
             in_outage = step.is_outage_after(before=in_outage) or self.frozen
-            yield step.duration_s + in_outage * step.longer_in_outage_s, in_outage
+            extra_s = step.longer_in_outage_s if in_outage else 0.0
+            yield step.duration_s + extra_s, in_outage
+
+
+def _as_yaml(step: Step) -> str:
+    """Return a step with its settings, such as `{step: cut-off, seconds: 2}`."""
+    settings = [f"step: {step.name}"]
+    for key, value in step:
+        settings.append(f"{key}: {value:g}" if isinstance(value, float) else f"{key}: {value}")
+    return "{" + ", ".join(settings) + "}"
 
 
 def misplaced_step(steps: Sequence[Step]) -> str:
@@ -106,6 +132,9 @@ def misplaced_step(steps: Sequence[Step]) -> str:
         if isinstance(step, Reconnect) and not in_outage:
             return f"step {number} ends an outage, but none has begun"
         if isinstance(step, RecreateTopics) and number > 1:
-            return f"step {number} deletes the topics with the lines of earlier steps, so it must be the first"
+            return (
+                f"step {number} deletes the topics with the lines of earlier steps, "
+                "so it must be the first"
+            )
         in_outage = step.is_outage_after(before=in_outage)
     return ""

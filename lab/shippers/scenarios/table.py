@@ -1,4 +1,7 @@
-"""Lists the built-in scenarios, and arranges a selection in rounds."""
+"""Lists the built-in scenarios, and arranges a selection in rounds.
+
+A round is a group of scenarios that run at the same time, each on a node of its own.
+"""
 
 from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
@@ -8,37 +11,77 @@ from lab.core.errors import Refused
 from lab.shippers.scenarios.scenario import Scenario, Selection
 from lab.shippers.scenarios.steps.long_lines import WriteLongLines, WriteOversizedLine
 from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
-from lab.shippers.scenarios.steps.pods import CrashContainer, DeletePods, ReplacePod, RunShortLivedPods
+from lab.shippers.scenarios.steps.pods import (
+    CrashContainer,
+    DeletePods,
+    ReplacePod,
+    RunShortLivedPods,
+)
 from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequests, WriteBurst
 from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
-from lab.shippers.scenarios.steps.side_effects import RefuseOneOutput, WriteFromManyPods, WriteRejectedLine
+from lab.shippers.scenarios.steps.side_effects import (
+    RefuseOneOutput,
+    WriteFromManyPods,
+    WriteRejectedLine,
+)
 from lab.shippers.scenarios.steps.topics import RecreateTopics
 from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
 
 # With 2,000 lines, a sampler's share is known to a few percent.
 CONTROL = Scenario("control", "Nothing goes wrong", [Write(seconds=10, lines_per_s=200)], "quick")
+
 _UPDATE = [Write(seconds=5), UpdateShipper()]
 # Shippers store their offsets at least every 10 s.
 _KILL = [Write(seconds=15), KillShipper()]
 # librdkafka and the Collector give a line up after 300 s. At this rate, the log is not rotated.
 _OUTAGE = [Write(seconds=315, lines_per_s=20)]
+
 # Fluent Bit has 16,384 tasks, and 40 pods take 40 of them in each second of an outage.
 BUSY_NODE = Scenario(
-    "busy-node", "40 pods write while the destination refuses connections", [RefuseConnections(seconds=2), WriteFromManyPods(seconds=450)]
+    "busy-node",
+    "40 pods write while the destination refuses connections",
+    [RefuseConnections(seconds=2), WriteFromManyPods(seconds=450)],
 )
 
 SCENARIOS = [
     CONTROL,
     Scenario("rolling-update", "The shipper gets a rolling update", _UPDATE, "quick"),
     Scenario("short-lived-pods", "Pods live for two seconds", [RunShortLivedPods()], "default"),
-    Scenario("long-lines", "Lines above 16 KB are split by the container runtime", [WriteLongLines()], "default"),
+    Scenario(
+        "long-lines",
+        "Lines above 16 KB are split by the container runtime",
+        [WriteLongLines()],
+        "default",
+    ),
     Scenario("oversized-line", "One line is larger than 1 MiB", [WriteOversizedLine()], "default"),
-    Scenario("outage", "The destination is away for more than five minutes", _OUTAGE, "default", frozen=True),
-    Scenario("update-in-outage", "The shipper gets a rolling update in an outage", _UPDATE, "quick", frozen=True),
+    Scenario(
+        "outage",
+        "The destination is away for more than five minutes",
+        _OUTAGE,
+        "default",
+        frozen=True,
+    ),
+    Scenario(
+        "update-in-outage",
+        "The shipper gets a rolling update in an outage",
+        _UPDATE,
+        "quick",
+        frozen=True,
+    ),
     Scenario("kill-in-outage", "The shipper is killed in an outage", _KILL, "quick", frozen=True),
-    Scenario("backlog", "A backlog outgrows the shipper's queue", [WriteBacklog()], "default", frozen=True),
-    Scenario("deleted-pods", "Pods are deleted in an outage", [DeletePods()], "default", frozen=True),
-    Scenario("topic-recreated", "The topic is deleted and created again", [RecreateTopics()], "default"),
+    Scenario(
+        "backlog",
+        "A backlog outgrows the shipper's queue",
+        [WriteBacklog()],
+        "default",
+        frozen=True,
+    ),
+    Scenario(
+        "deleted-pods", "Pods are deleted in an outage", [DeletePods()], "default", frozen=True
+    ),
+    Scenario(
+        "topic-recreated", "The topic is deleted and created again", [RecreateTopics()], "default"
+    ),
     Scenario(
         "backlog-then-update",
         "In one outage, a backlog builds up and the shipper is updated",
@@ -49,21 +92,67 @@ SCENARIOS = [
         "In one outage, pods are deleted and the shipper is updated",
         [CutOff(seconds=2), DeletePods(), UpdateShipper()],
     ),
-    Scenario("flapping", "The destination is away for 15 s and back for 5 s, four times", [CutOff(seconds=15), Reconnect()] * 4),
-    Scenario("fast-rotation", "The log is rotated every 20 s while the destination is up", [RotateLog(times=3)]),
-    Scenario("refused", "The destination refuses connections for a minute", [RefuseConnections(seconds=60)]),
-    Scenario("update-full-log", "The shipper is updated while a log file is nearly full", [FillLog(), UpdateShipper()]),
-    Scenario("container-crash", "A container crashes and is restarted, twice", [Write(seconds=3), CrashContainer(), CrashContainer()]),
-    Scenario("pod-replaced", "A pod is replaced under the same name", [Write(seconds=5), ReplacePod(seconds=10)]),
-    Scenario("status-429", "The server answers 429 for 30 s", [RejectRequests(reason="429", seconds=30)]),
-    Scenario("status-500", "The server answers 500 for 30 s", [RejectRequests(reason="500", seconds=30)]),
-    Scenario("status-503", "The server answers 503 for 30 s", [RejectRequests(reason="503", seconds=30)]),
-    Scenario("login-refused", "The server refuses the login for 30 s", [RejectRequests(reason="login", seconds=30)]),
-    Scenario("bulk-fails-in-part", "Half of each bulk request fails for 30 s", [RejectRequests(reason="bulk-items", seconds=30)]),
-    Scenario("field-changes-type", "A field is a number at first, and later a text", [ChangeFieldType()]),
-    Scenario("large-batch", "A burst of lines exceeds the server's limit for a request", [WriteBurst()]),
+    Scenario(
+        "flapping",
+        "The destination is away for 15 s and back for 5 s, four times",
+        [CutOff(seconds=15), Reconnect()] * 4,
+    ),
+    Scenario(
+        "fast-rotation",
+        "The log is rotated every 20 s while the destination is up",
+        [RotateLog(times=3)],
+    ),
+    Scenario(
+        "refused",
+        "The destination refuses connections for a minute",
+        [RefuseConnections(seconds=60)],
+    ),
+    Scenario(
+        "update-full-log",
+        "The shipper is updated while a log file is nearly full",
+        [FillLog(), UpdateShipper()],
+    ),
+    Scenario(
+        "container-crash",
+        "A container crashes and is restarted, twice",
+        [Write(seconds=3), CrashContainer(), CrashContainer()],
+    ),
+    Scenario(
+        "pod-replaced",
+        "A pod is replaced under the same name",
+        [Write(seconds=5), ReplacePod(seconds=10)],
+    ),
+    Scenario(
+        "status-429", "The server answers 429 for 30 s", [RejectRequests(reason="429", seconds=30)]
+    ),
+    Scenario(
+        "status-500", "The server answers 500 for 30 s", [RejectRequests(reason="500", seconds=30)]
+    ),
+    Scenario(
+        "status-503", "The server answers 503 for 30 s", [RejectRequests(reason="503", seconds=30)]
+    ),
+    Scenario(
+        "login-refused",
+        "The server refuses the login for 30 s",
+        [RejectRequests(reason="login", seconds=30)],
+    ),
+    Scenario(
+        "bulk-fails-in-part",
+        "Half of each bulk request fails for 30 s",
+        [RejectRequests(reason="bulk-items", seconds=30)],
+    ),
+    Scenario(
+        "field-changes-type", "A field is a number at first, and later a text", [ChangeFieldType()]
+    ),
+    Scenario(
+        "large-batch", "A burst of lines exceeds the server's limit for a request", [WriteBurst()]
+    ),
     Scenario("rejected-line", "The server rejects one line every time", [WriteRejectedLine()]),
-    Scenario("dead-output", "One output's server refuses connections, and another is up", [RefuseOneOutput()]),
+    Scenario(
+        "dead-output",
+        "One output's server refuses connections, and another is up",
+        [RefuseOneOutput()],
+    ),
     BUSY_NODE,
 ]
 
@@ -72,32 +161,44 @@ HARM_SCENARIOS = ("refused", "status-503", "rejected-line", "dead-output")
 
 
 def find_scenarios(names: Iterable[str], own: Sequence[Scenario] = ()) -> list[Scenario]:
-    """Return the built-in or own scenarios that these texts name, each one or several with commas.
+    """Return the named scenarios, built in or the user's `own`. A text may be a list with commas.
 
     Raises:
         Refused: there is no such scenario.
     """
-    known = [scenario.name for scenario in (*SCENARIOS, *own)]
-    wanted = [name.strip().lower() for text in names for name in text.split(",")]
+    scenarios = [*SCENARIOS, *own]
+    known = [scenario.name for scenario in scenarios]
+    wanted = []
+    for text in names:
+        wanted += [name.strip().lower() for name in text.split(",")]
+
     for name in wanted:
         if name not in known:
-            close = get_close_matches(name, known, 1)
-            raise Refused(f"find the scenario {name!r}", f"there are {', '.join(known)}", close[0] if close else "lab shipper scenarios")
-    return [scenario for scenario in (*SCENARIOS, *own) if scenario.name in wanted]
+            similar = get_close_matches(name, known, 1)
+            advice = similar[0] if similar else "lab shipper scenarios"
+            raise Refused(f"find the scenario {name!r}", f"there are {', '.join(known)}", advice)
+    return [scenario for scenario in scenarios if scenario.name in wanted]
 
 
 def scenarios_of(selection: Selection) -> list[Scenario]:
     """Return the built-in scenarios of a selection."""
-    rank = get_args(Selection).index
-    return [scenario for scenario in SCENARIOS if rank(scenario.selection) <= rank(selection)]
+    selections = get_args(Selection)
+    included = selections[: selections.index(selection) + 1]
+    return [scenario for scenario in SCENARIOS if scenario.selection in included]
 
 
 def arrange_rounds(scenarios: Sequence[Scenario], nodes: int) -> list[list[Scenario]]:
-    """Group the scenarios that can run at the same time, one on each node. Those that disturb all shippers come last."""
+    """Group the scenarios that can run at the same time, one on each node."""
+    local = [scenario for scenario in scenarios if not scenario.affects_all_nodes]
+
+    # A frozen destination takes lines from no node, so such scenarios only run with each other.
     rounds = []
     for frozen in (False, True):
-        alike = [one for one in scenarios if one.frozen == frozen and not one.affects_all_nodes]
-        single = [one for one in alike if not one.on_all_nodes]
+        alike = [scenario for scenario in local if scenario.frozen == frozen]
+        single = [scenario for scenario in alike if not scenario.on_all_nodes]
         rounds += [single[first : first + nodes] for first in range(0, len(single), nodes)]
-        rounds += [one.copies(nodes) for one in alike if one.on_all_nodes]
-    return [*rounds, *([one] for one in scenarios if one.affects_all_nodes)]
+        rounds += [scenario.copies(nodes) for scenario in alike if scenario.on_all_nodes]
+
+    # The scenarios that disturb all shippers come last.
+    rounds += [[scenario] for scenario in scenarios if scenario.affects_all_nodes]
+    return rounds

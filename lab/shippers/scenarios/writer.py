@@ -1,7 +1,9 @@
-"""Writes numbered log lines to stdout, in a pod of a shipper test. It runs on the workload's image and needs only the standard library.
+"""Writes numbered log lines to stdout, in a pod of a shipper test.
 
-The lab controls it through a JSON file on the node (`lab.shippers.testbed.Order`). Besides the counted lines it writes heartbeats, which
-have their own numbers and show whether the shipper still sends. Each of the two has a tally (`lab.logs.tally`).
+This program runs on the workload's image, and needs only the standard library. The lab controls it
+through a JSON file on the node, the *order* (`lab.shippers.testbed.Order`). Besides the counted
+lines it writes heartbeats, which have their own numbers and show whether the shipper still sends.
+Each of the two has a *tally*, a file with the number of lines so far (`lab.logs.tally`).
 """
 
 # pathlib costs as much to import as the rest of this program, and the pod has no Clock.
@@ -19,24 +21,50 @@ HEARTBEAT_SUFFIX = ".heartbeat"
 INTERVAL_S = 0.2
 FIRST_HEARTBEATS = 10
 """Filebeat ignores a file until it has 1,024 bytes."""
-TEXT = "served from memory with the upstreams catalog and cart and price in less time than the budget allows for this page."
+TALLY_BYTES = 64
+TEXT = (
+    "served from memory with the upstreams catalog and cart and price "
+    "in less time than the budget allows for this page."
+)
+"""The usual message has no long word or number, which a config may mask."""
 WORD_LETTERS = 15
-"""Rules that mask keys usually start at 16 characters or more. Shorter words would compress the oversized line below 1 MiB."""
+"""Rules that mask keys usually start at 16 characters or more.
+
+Shorter words would compress the oversized line below 1 MiB.
+"""
 _WORDS = TEXT.replace(".", " ").replace(" ", ",") * 40
 _LETTERS = bytes(b"abcdefghijklmnopqrstuvwxyz"[byte % 26] for byte in range(256))
 
 
-def format_line(name: str, number: int, size: int | None = None, status: int | str | None = None, text: str = TEXT) -> str:
-    """Return a line with a text of this many bytes, or else this text. Its message has no long word or number, which a config may mask."""
+def format_line(
+    name: str,
+    number: int,
+    size: int | None = None,
+    status: int | str | None = None,
+    text: str = TEXT,
+) -> str:
+    """Return a JSON line with a text of `size` bytes, or else with `text`.
+
+    Its message is `line:NAME:NUMBER:LENGTH:TEXT`, so a line that was cut can be recognized.
+    """
     if size and size <= len(_WORDS):
         text = _WORDS[: size - 1] + "."
-    elif size:  # A long line is random, because a server's limit may apply after compression.
-        letters = bytearray(os.urandom(size - 1).translate(_LETTERS))
-        # Commas separate the words, because a shipper may trim a space at which the runtime splits the line.
-        letters[WORD_LETTERS :: WORD_LETTERS + 1] = b"," * (len(letters) // (WORD_LETTERS + 1))
-        text = letters.decode() + "."
+    elif size:
+        text = _random_text(size)
+
     field = "" if status is None else f'"status": {json.dumps(status)}, '
-    return f'{{"level": "info", "seq": {number}, {field}"message": "line:{name}:{_grouped(number)}:{_grouped(len(text))}:{text}"}}\n'
+    message = f"line:{name}:{_grouped(number)}:{_grouped(len(text))}:{text}"
+    return f'{{"level": "info", "seq": {number}, {field}"message": "{message}"}}\n'
+
+
+def _random_text(size: int) -> str:
+    """Return random words, because a server's limit may apply after compression."""
+    letters = bytearray(os.urandom(size - 1).translate(_LETTERS))
+
+    # Commas separate the words, because a shipper may trim a space where the runtime splits a line.
+    commas = len(letters) // (WORD_LETTERS + 1)
+    letters[WORD_LETTERS :: WORD_LETTERS + 1] = b"," * commas
+    return letters.decode() + "."
 
 
 def _grouped(number: int) -> str:
@@ -48,30 +76,36 @@ class Stream:
 
     def __init__(self, name: str, folder: str) -> None:
         self._name = name
-        self._due = 0.0
+        self._lines_due = 0.0
+
         file = os.open(f"{folder}/{name}", os.O_RDWR | os.O_CREAT, 0o644)
-        os.ftruncate(file, 64)
-        self._tally = memoryview(mmap.mmap(file, 64)).cast("Q")
+        os.ftruncate(file, TALLY_BYTES)
+        self._tally = memoryview(mmap.mmap(file, TALLY_BYTES)).cast("Q")
 
     @property
     def written(self) -> int:
-        """Return the lines so far, including those of earlier containers and pods with this name."""
+        """Return the lines so far, with those of earlier containers and pods of this name."""
         return self._tally[0]
 
     def write(self, lines: float, order: dict[str, Any]) -> None:
         """Write this many lines. A fraction is carried over to the next call."""
-        self._due += lines
-        first = self._tally[0] + 1
-        last = min(first + int(self._due) - 1, order.get("lines_max") or sys.maxsize)
-        self._due %= 1
-        sizes, usual, status = order.get("sizes") or {}, order.get("text_bytes") or [None], order.get("status")
+        self._lines_due += lines
+        first = self.written + 1
+        last = min(first + int(self._lines_due) - 1, order.get("lines_max") or sys.maxsize)
+        self._lines_due %= 1
+
+        # The order can give single lines a size or a text. The others cycle through usual sizes.
+        sizes = order.get("sizes") or {}
         texts = order.get("texts") or {}
-        sys.stdout.write(
-            "".join(
-                format_line(self._name, n, sizes.get(str(n), usual[n % len(usual)]), status, texts.get(str(n), TEXT))
-                for n in range(first, last + 1)
-            )
-        )
+        usual_sizes = order.get("text_bytes") or [None]
+        status = order.get("status")
+
+        batch = []
+        for number in range(first, last + 1):
+            key = str(number)
+            size = sizes.get(key, usual_sizes[number % len(usual_sizes)])
+            batch.append(format_line(self._name, number, size, status, texts.get(key, TEXT)))
+        sys.stdout.write("".join(batch))
         sys.stdout.flush()
         self._tally[0] = max(last, first - 1)
 
@@ -87,17 +121,26 @@ def read_order(path: str) -> dict[str, Any]:
 
 def main(pod: str, orders: str, tallies: str) -> None:
     """Write until SIGTERM, which takes effect between two writes so that the tally is exact."""
-    stopped: list[int] = []
-    signal.signal(signal.SIGTERM, lambda number, _: stopped.append(number))
-    counted, heartbeats = Stream(pod, tallies), Stream(pod + HEARTBEAT_SUFFIX, tallies)
+    stop_signals: list[int] = []
+    signal.signal(signal.SIGTERM, lambda number, _: stop_signals.append(number))
+
+    counted = Stream(pod, tallies)
+    heartbeats = Stream(pod + HEARTBEAT_SUFFIX, tallies)
     heartbeats.write(FIRST_HEARTBEATS, {})
-    last_s, written_before = time.monotonic() - INTERVAL_S, counted.written
-    while not stopped:
-        order, now_s = read_order(f"{orders}/{pod}"), time.monotonic()
-        elapsed_s, last_s = now_s - last_s, now_s
+
+    last_s = time.monotonic() - INTERVAL_S
+    written_at_start = counted.written
+    while not stop_signals:
+        order = read_order(f"{orders}/{pod}")
+        now_s = time.monotonic()
+        elapsed_s = now_s - last_s
+        last_s = now_s
+
         counted.write(order.get("lines_per_s", 0) * elapsed_s, order)
         heartbeats.write(order.get("heartbeats_per_s", 0) * elapsed_s, {})
-        if written_before < order.get("crash_after", 0) <= counted.written:
+
+        # The restarted container finds the same order, and must not crash again.
+        if written_at_start < order.get("crash_after", 0) <= counted.written:
             sys.exit(1)
         time.sleep(INTERVAL_S)
 

@@ -1,1 +1,4 @@
-"""Has the steps of which scenarios are made. `table.py` lists them."""
+"""Has the steps of which scenarios are made.
+
+`step.py` defines what a step is, and `table.py` lists all steps by their names in scenario files.
+"""

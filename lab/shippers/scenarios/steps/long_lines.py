@@ -1,4 +1,7 @@
-"""Has the steps that write lines above 16 KB, such as stack traces. The container runtime splits those into pieces."""
+"""Has the steps that write lines above 16 KB, such as stack traces.
+
+The container runtime splits such a line into pieces, which the shipper has to join again.
+"""
 
 from collections.abc import Generator, Mapping
 
@@ -8,9 +11,14 @@ from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
 LONG_SIZES = {100: 20_000, 200: 40_000, 300: 300_000}
-"""These are the bytes of the long lines, by number. They are above the runtime's limit, and above common buffers of 32 and 256 KB."""
-OVERSIZED_NUMBER, OVERSIZED_BYTES = 205, 2_000_000
-"""The line has more than 1 MiB after compression. It is written together with the lines around it."""
+"""These are the bytes of the long lines, by line number.
+
+They are above the runtime's limit, and above common buffers of 32 and 256 KB.
+"""
+OVERSIZED_NUMBER = 205
+"""The line with this number is written together with the lines around it."""
+OVERSIZED_BYTES = 2_000_000
+"""The line still has more than 1 MiB after compression."""
 WRITE_TIMEOUT_S = 20.0
 _PIECE = "^[^ ]* stdout P "
 """This matches a log entry whose line continues in the next."""
@@ -24,30 +32,50 @@ class WriteLongLines(Step):
     seconds: Seconds = 4.0
 
     def run(self, context: ScenarioContext) -> Running:
-        pieces = yield from _write(context, LONG_SIZES, "Last long line", self.seconds)
+        splits = yield from _write_and_count_splits(
+            context, LONG_SIZES, "Last long line", self.seconds
+        )
+
         sizes = ", ".join(f"{size // 1000} KB" for size in LONG_SIZES.values())
-        evidence = f"Lines of {sizes} were written among short ones, and the runtime split them {pieces} times."
-        return Proof(happened=pieces >= len(LONG_SIZES), evidence=evidence)
+        evidence = (
+            f"Lines of {sizes} were written among short ones, "
+            f"and the runtime split them {splits} times."
+        )
+        return Proof(happened=splits >= len(LONG_SIZES), evidence=evidence)
 
 
 class WriteOversizedLine(Step):
-    """The pod writes one line of 2 MB among short ones. That line may be dropped or cut, but its neighbours must arrive."""
+    """The pod writes one line of 2 MB among short ones.
+    That line may be dropped or cut, but its neighbours must arrive.
+    """
 
     name = "write-oversized-line"
     action_s = 5.0
 
     def run(self, context: ScenarioContext) -> Running:
-        pieces = yield from _write(context, {OVERSIZED_NUMBER: OVERSIZED_BYTES}, "Oversized line", self.seconds)
-        evidence = f"A line of {OVERSIZED_BYTES / 1e6:g} MB was written among short ones, and the log has it in {pieces + 1} pieces."
-        return Proof(happened=pieces > 0, evidence=evidence)
+        sizes = {OVERSIZED_NUMBER: OVERSIZED_BYTES}
+        splits = yield from _write_and_count_splits(context, sizes, "Oversized line", self.seconds)
+
+        evidence = (
+            f"A line of {OVERSIZED_BYTES / 1e6:g} MB was written among short ones, "
+            f"and the log has it in {splits + 1} pieces."
+        )
+        return Proof(happened=splits > 0, evidence=evidence)
 
 
-def _write(context: ScenarioContext, sizes: Mapping[int, int], label: str, after_s: float) -> Generator[None, None, int]:
-    """Write these lines, whose numbers count from now, and return how often the runtime has split a line."""
+def _write_and_count_splits(
+    context: ScenarioContext, sizes: Mapping[int, int], label: str, after_s: float
+) -> Generator[None, None, int]:
+    """Write lines of these sizes, numbered from now, and return how often the runtime split one."""
     before = context.written()
-    context.write(Order(LINES_PER_S, sizes={before + number: size for number, size in sizes.items()}))
-    if not (yield from context.wait_for(lambda: context.written() >= before + max(sizes), WRITE_TIMEOUT_S)):
+    sizes_by_number = {before + number: size for number, size in sizes.items()}
+    context.write(Order(LINES_PER_S, sizes=sizes_by_number))
+
+    last = max(sizes_by_number)
+    is_written = yield from context.wait_for(lambda: context.written() >= last, WRITE_TIMEOUT_S)
+    if not is_written:
         return 0
+
     context.observer.mark(label)
     yield from context.sleep(max(after_s, 1.0))
     return context.testbed.count_in_log(context.node, context.pods[0], _PIECE)

@@ -1,4 +1,8 @@
-"""Has the steps that begin and end an outage of the scenario's node. An outage lasts through the following steps."""
+"""Has the steps that begin and end an outage of the scenario's node.
+
+An outage lasts through the following steps, so its proof is only taken when it ends. The proof is
+that no heartbeat arrived which the pod wrote after the outage had begun.
+"""
 
 from typing import ClassVar
 
@@ -12,7 +16,7 @@ from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
 UNTALLIED_HEARTBEATS = 5
-"""A writer raises its tally after each write, so a few heartbeats can be on their way before they are counted."""
+"""A writer raises its tally after each write, so a few heartbeats can be under way uncounted."""
 
 
 class OutageStep(Step):
@@ -25,26 +29,43 @@ class OutageStep(Step):
 
 
 class _BlockPackets(OutageStep):
+    """Keeps the node's packets from all servers, by dropping or by refusing them."""
+
     refuses: ClassVar[bool]
     label: ClassVar[str]
 
     def run(self, context: ScenarioContext) -> Running:
-        heartbeats, begun_s = context.pods[0] + HEARTBEAT_SUFFIX, context.clock.now_s()
+        heartbeats = context.pods[0] + HEARTBEAT_SUFFIX
+        begun_s = context.clock.now_s()
 
         def prove() -> Proofs:
-            cut = f"{self.label} for {context.clock.now_s() - begun_s:.0f} s, and no new line arrived in that time."
-            proofs = {}
-            for name, arrivals in context.testbed.arrivals.items():
-                is_cut = all(lines.highest_number(heartbeats) <= last_before for lines in arrivals.by_output.values())
-                proofs[name] = Proof(happened=is_cut, evidence=cut if is_cut else "New lines arrived although the node was cut off.")
-            return proofs
+            return self._prove(context, begun_s, last_before)
 
-        fault = CutOffNode(fault="cut-off-node", node=context.node, ports=list(PORTS), refuses=self.refuses)
+        fault = CutOffNode(
+            fault="cut-off-node", node=context.node, ports=list(PORTS), refuses=self.refuses
+        )
         context.begin_outage(self.label, [fault], prove)
+        # The last heartbeat that may still arrive is known only once the fault is in place.
         last_before = context.written(heartbeats) + UNTALLIED_HEARTBEATS
+
         context.keep_writing()
         yield from context.sleep(self.seconds)
         return None
+
+    def _prove(self, context: ScenarioContext, begun_s: float, last_before: int) -> Proofs:
+        heartbeats = context.pods[0] + HEARTBEAT_SUFFIX
+        took_s = context.clock.now_s() - begun_s
+
+        proofs = {}
+        for name, arrivals in context.testbed.arrivals.items():
+            outputs = arrivals.by_output.values()
+            is_cut = all(lines.highest_number(heartbeats) <= last_before for lines in outputs)
+            if is_cut:
+                evidence = f"{self.label} for {took_s:.0f} s, and no new line arrived in that time."
+            else:
+                evidence = "New lines arrived although the node was cut off."
+            proofs[name] = Proof(happened=is_cut, evidence=evidence)
+        return proofs
 
 
 class CutOff(_BlockPackets):

@@ -1,4 +1,7 @@
-"""Has the steps in which pods come and go, and with them their log files."""
+"""Has the steps in which pods come and go, and with them their log files.
+
+A shipper loses the lines that it has not read by the time their file is removed.
+"""
 
 from collections.abc import Generator, Sequence
 
@@ -7,15 +10,25 @@ from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
-DELETED_PODS, DELETED_POD_LINES, DELETED_POD_WRITING_S = 2, 2500, 20.0
-"""Together, the pods write more lines than Filebeat's queue holds."""
-SHORT_PODS, SHORT_POD_LINES, SHORT_POD_LIFETIME_S = 3, 100, 2.0
-"""The pods run one after another, so that a shipper's periodic search for new files cannot find all by luck."""
+# Together, the deleted pods write more lines than Filebeat's queue holds.
+DELETED_PODS = 2
+DELETED_POD_LINES = 2500
+DELETED_POD_WRITING_S = 20.0
+
+# The short-lived pods run one after another, so that a shipper's periodic search for new files
+# cannot find all by luck.
+SHORT_PODS = 3
+SHORT_POD_LINES = 100
+SHORT_POD_LIFETIME_S = 2.0
+
 START_TIMEOUT_S = 60.0
-"""The kubelet restarts a container at once the first time, and after 10 to 40 s the next times."""
+"""The kubelet restarts a container at once the first time, and later after 10 to 40 s."""
 LOG_REMOVAL_S = 2.0
 """The kubelet needs about this long to stop a deleted pod and to remove its container."""
-LOGS_REMOVED = "The lab removes a deleted pod's log after 2 s, while the kubelet can leave it for up to a minute."
+LOGS_REMOVED = (
+    "The lab removes a deleted pod's log after 2 s, "
+    "while the kubelet can leave it for up to a minute."
+)
 
 
 class DeletePods(Step):
@@ -29,18 +42,32 @@ class DeletePods(Step):
     """Shippers keep a deleted file open for about 5 s."""
 
     def run(self, context: ScenarioContext) -> Running:
-        pods, lines = context.take_pods(DELETED_PODS), DELETED_POD_LINES
+        pods = context.take_pods(DELETED_PODS)
+        lines = DELETED_POD_LINES
+        order = Order(lines / DELETED_POD_WRITING_S, lines_max=lines)
         for pod in pods:
-            context.testbed.order(context.node, pod, Order(lines / DELETED_POD_WRITING_S, lines_max=lines))
-        finished = yield from context.wait_for(lambda: all(context.written(pod) >= lines for pod in pods), 2 * DELETED_POD_WRITING_S)
-        if not (finished and (yield from _delete_with_logs(context, pods))):
-            return Proof(happened=False, evidence="The pods did not write their lines, or their logs were not removed.")
+            context.testbed.order(context.node, pod, order)
+
+        def all_finished() -> bool:
+            return all(context.written(pod) >= lines for pod in pods)
+
+        finished = yield from context.wait_for(all_finished, 2 * DELETED_POD_WRITING_S)
+        deleted = finished and (yield from _delete_with_logs(context, pods))
+        if not deleted:
+            evidence = "The pods did not write their lines, or their logs were not removed."
+            return Proof(happened=False, evidence=evidence)
+
         yield from context.sleep(self.seconds)
-        return Proof(happened=True, evidence=f"{DELETED_PODS} pods each wrote {lines:,} lines, and were deleted with their logs.")
+        evidence = (
+            f"{DELETED_PODS} pods each wrote {lines:,} lines, and were deleted with their logs."
+        )
+        return Proof(happened=True, evidence=evidence)
 
 
 class RunShortLivedPods(Step):
-    """Three new pods each write 100 lines in 2 s and are deleted at once, like a CI runner or a Job with a short time to live."""
+    """Three new pods each write 100 lines in 2 s and are deleted at once,
+    like a CI runner or a Job with a short time to live.
+    """
 
     name = "run-short-lived-pods"
     action_s = 25.0
@@ -50,11 +77,18 @@ class RunShortLivedPods(Step):
 
     def run(self, context: ScenarioContext) -> Running:
         for number in range(1, SHORT_PODS + 1):
-            if not (yield from _run_short_lived_pod(context)):
-                return Proof(happened=False, evidence=f"Pod {number} of {SHORT_PODS} did not write its lines, or its log was not removed.")
+            has_run = yield from _run_short_lived_pod(context)
+            if not has_run:
+                pod = f"Pod {number} of {SHORT_PODS}"
+                evidence = f"{pod} did not write its lines, or its log was not removed."
+                return Proof(happened=False, evidence=evidence)
+
         yield from context.sleep(self.seconds)
-        wrote = f"{SHORT_PODS} pods each wrote {SHORT_POD_LINES} lines in {SHORT_POD_LIFETIME_S:g} s"
-        return Proof(happened=True, evidence=f"{wrote}, and were deleted with their logs.")
+        evidence = (
+            f"{SHORT_PODS} pods each wrote {SHORT_POD_LINES} lines in {SHORT_POD_LIFETIME_S:g} s, "
+            "and were deleted with their logs."
+        )
+        return Proof(happened=True, evidence=evidence)
 
 
 class CrashContainer(Step):
@@ -65,16 +99,25 @@ class CrashContainer(Step):
     opens_log = True
 
     def run(self, context: ScenarioContext) -> Running:
-        testbed, pod = context.testbed, context.pods[0]
-        restarts, last = testbed.writer_pod(pod).restarts, context.written() + 2 * int(LINES_PER_S)
+        pod = context.pods[0]
+        restarts_before = context.testbed.writer_pod(pod).restarts
+        last = context.written() + 2 * int(LINES_PER_S)
         context.write(Order(LINES_PER_S, crash_after=last))
         yield from context.wait_for(lambda: context.written() >= last, START_TIMEOUT_S)
         context.observer.mark("Container crashed")
-        restarted = yield from context.wait_for(lambda: testbed.writer_pod(pod).restarts > restarts, START_TIMEOUT_S)
-        if not (restarted and (yield from _await_next_line(context))):
-            return Proof(happened=False, evidence=f"The pod's container was not restarted within {START_TIMEOUT_S:g} s.")
+
+        def has_restarted() -> bool:
+            return context.testbed.writer_pod(pod).restarts > restarts_before
+
+        restarted = yield from context.wait_for(has_restarted, START_TIMEOUT_S)
+        writes_again = restarted and (yield from _await_next_line(context))
+        if not writes_again:
+            evidence = f"The pod's container was not restarted within {START_TIMEOUT_S:g} s."
+            return Proof(happened=False, evidence=evidence)
+
         yield from context.sleep(self.seconds)
-        return Proof(happened=True, evidence="The pod's container exited, and Kubernetes reports its restart.")
+        evidence = "The pod's container exited, and Kubernetes reports its restart."
+        return Proof(happened=True, evidence=evidence)
 
 
 class ReplacePod(Step):
@@ -85,17 +128,26 @@ class ReplacePod(Step):
     opens_log = True
 
     def run(self, context: ScenarioContext) -> Running:
-        testbed, pod = context.testbed, context.pods[0]
+        testbed = context.testbed
+        pod = context.pods[0]
         context.keep_writing()
         context.observer.mark("Pod replaced")
+
         testbed.delete_writer(pod)
-        if not (yield from context.wait_for(lambda: not testbed.writer_pod(pod).uid, START_TIMEOUT_S)):
-            return Proof(happened=False, evidence=f"The pod was still there {START_TIMEOUT_S:g} s after its deletion.")
+        gone = yield from context.wait_for(lambda: not testbed.writer_pod(pod).uid, START_TIMEOUT_S)
+        if not gone:
+            evidence = f"The pod was still there {START_TIMEOUT_S:g} s after its deletion."
+            return Proof(happened=False, evidence=evidence)
+
         testbed.create_writer(context.node, pod)
-        if not (yield from _await_next_line(context)):
-            return Proof(happened=False, evidence=f"The new pod wrote no line within {START_TIMEOUT_S:g} s.")
+        writes_again = yield from _await_next_line(context)
+        if not writes_again:
+            evidence = f"The new pod wrote no line within {START_TIMEOUT_S:g} s."
+            return Proof(happened=False, evidence=evidence)
+
         yield from context.sleep(self.seconds)
-        return Proof(happened=True, evidence="The pod was gone, and a new one with its name went on writing.")
+        evidence = "The pod was gone, and a new one with its name went on writing."
+        return Proof(happened=True, evidence=evidence)
 
 
 def _await_next_line(context: ScenarioContext) -> Generator[None, None, bool]:
@@ -104,20 +156,21 @@ def _await_next_line(context: ScenarioContext) -> Generator[None, None, bool]:
 
 
 def _run_short_lived_pod(context: ScenarioContext) -> Generator[None, None, bool]:
+    """Create a pod, let it write its lines, and delete it. Return whether all that happened."""
     pod = f"{context.pods[0]}-{len(context.pods)}"
     context.pods.append(pod)
-    context.testbed.order(context.node, pod, Order(SHORT_POD_LINES / SHORT_POD_LIFETIME_S, lines_max=SHORT_POD_LINES))
+    order = Order(SHORT_POD_LINES / SHORT_POD_LIFETIME_S, lines_max=SHORT_POD_LINES)
+    context.testbed.order(context.node, pod, order)
     context.testbed.create_writer(context.node, pod)
-    finished = yield from context.wait_for(lambda: context.written(pod) >= SHORT_POD_LINES, START_TIMEOUT_S)
+
+    finished = yield from context.wait_for(
+        lambda: context.written(pod) >= SHORT_POD_LINES, START_TIMEOUT_S
+    )
     return finished and (yield from _delete_with_logs(context, [pod]))
 
 
 def _delete_with_logs(context: ScenarioContext, pods: Sequence[str]) -> Generator[None, None, bool]:
-    """Delete pods that have stopped writing, and return whether their logs are gone.
-
-    The kubelet removes a log either at once or in its next garbage collection, up to a minute later. The lab removes what the kubelet has
-    left, so that every test sees the first case.
-    """
+    """Delete pods that have stopped writing, and return whether their logs are gone."""
 
     def are_gone() -> bool:
         return not any(context.testbed.log_files(context.node, pod) for pod in pods)
@@ -125,6 +178,10 @@ def _delete_with_logs(context: ScenarioContext, pods: Sequence[str]) -> Generato
     context.observer.mark("Pods deleted" if len(pods) > 1 else "Pod deleted")
     for pod in pods:
         context.testbed.delete_writer(pod)
-    if not (yield from context.wait_for(are_gone, LOG_REMOVAL_S)):
+
+    # The kubelet removes a log either at once or in its next garbage collection, up to a minute
+    # later. The lab removes what the kubelet has left, so that every test sees the first case.
+    removed_by_kubelet = yield from context.wait_for(are_gone, LOG_REMOVAL_S)
+    if not removed_by_kubelet:
         context.testbed.remove_logs(context.node, pods)
     return are_gone()

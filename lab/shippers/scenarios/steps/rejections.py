@@ -1,4 +1,7 @@
-"""Has the steps in which a server that is up turns lines away."""
+"""Has the steps in which a server that is up turns lines away.
+
+The lab's servers count what they reject from each shipper, and these counts go into the proofs.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Literal
@@ -13,16 +16,19 @@ from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
 FIELD_S = 5.0
-BURST_LINES, BURST_TEXT_BYTES = 9000, 900
-"""These lines take 9 MB, which is twice the usual limit of a request and still fits into one log file."""
+BURST_LINES = 9000
+BURST_TEXT_BYTES = 900
+"""The burst has 9 MB, which is twice the usual limit of a request and fits into one log file."""
 FROZEN_S = 1.0
-"""The runtime needs less to copy the last lines into the file."""
+"""The runtime needs less time than this to copy the last lines into the file."""
 WRITE_TIMEOUT_S = 20.0
 _LABELS = {"login": "Login refused", "bulk-items": "Bulk items fail"}
 
 
 class RejectRequests(OutageStep):
-    """The server answers the node with 429, 500 or 503, refuses its `login`, or fails half of its `bulk-items`."""
+    """The server answers the node with 429, 500 or 503, refuses its `login`,
+    or fails half of its `bulk-items`.
+    """
 
     name = "reject-requests"
     reason: Literal["429", "500", "503", "login", "bulk-items"] = "503"
@@ -32,13 +38,19 @@ class RejectRequests(OutageStep):
         return "bulk requests" if self.reason == "bulk-items" else "HTTP statuses"
 
     def run(self, context: ScenarioContext) -> Running:
-        rejected, what = count_from_now(context, self.reason), "items" if self.reason == "bulk-items" else "requests"
+        count_rejections = count_from_now(context, self.reason)
+        unit = "items" if self.reason == "bulk-items" else "requests"
 
         def prove() -> Proofs:
-            return {name: Proof(happened=n > 0, evidence=f"The server rejected {n:,} of its {what}.") for name, n in rejected().items()}
+            proofs = {}
+            for name, count in count_rejections().items():
+                evidence = f"The server rejected {count:,} of its {unit}."
+                proofs[name] = Proof(happened=count > 0, evidence=evidence)
+            return proofs
 
         faults = [server.reject(context.node, self.reason) for server in rejecting_servers(context)]
         context.begin_outage(_LABELS.get(self.reason, f"Status {self.reason}"), faults, prove)
+
         context.keep_writing()
         yield from context.sleep(self.seconds)
         return None
@@ -55,20 +67,27 @@ class ChangeFieldType(Step):
         return "typed fields"
 
     def run(self, context: ScenarioContext) -> Running:
-        rejected = count_from_now(context, "field-type")
+        count_rejections = count_from_now(context, "field-type")
         context.write(Order(LINES_PER_S, status=200))
         yield from context.sleep(FIELD_S)
+
         context.observer.mark("Type changed")
         context.write(Order(LINES_PER_S, status="timeout"))
         yield from context.sleep(FIELD_S)
         context.write()
         yield from context.sleep(self.seconds)
-        numbers, texts = (context.testbed.count_in_log(context.node, context.pods[0], f'"status": {one}') for one in ("200", '"timeout"'))
-        logged = f"The log has the field status {numbers} times as a number and {texts} times as a text"
-        return {
-            name: Proof(happened=bool(numbers and texts), evidence=f"{logged}, and the server rejected {count:,} items for a field's type.")
-            for name, count in rejected().items()
-        }
+
+        pod = context.pods[0]
+        numbers = context.testbed.count_in_log(context.node, pod, '"status": 200')
+        texts = context.testbed.count_in_log(context.node, pod, '"status": "timeout"')
+        proofs = {}
+        for name, count in count_rejections().items():
+            evidence = (
+                f"The log has the field status {numbers} times as a number and {texts} times "
+                f"as a text, and the server rejected {count:,} items for a field's type."
+            )
+            proofs[name] = Proof(happened=bool(numbers and texts), evidence=evidence)
+        return proofs
 
 
 class WriteBurst(Step):
@@ -76,7 +95,10 @@ class WriteBurst(Step):
 
     name = "write-burst"
     action_s = 3.0
-    worst_case = "The lab freezes the shipper for about 3 s, so it finds 9 MB at once, as it can after a restart."
+    worst_case = (
+        "The lab freezes the shipper for about 3 s, so it finds 9 MB at once, "
+        "as it can after a restart."
+    )
     seconds: Seconds = 10.0
 
     @property
@@ -84,33 +106,45 @@ class WriteBurst(Step):
         return "a limit on batches"
 
     def run(self, context: ScenarioContext) -> Running:
-        rejected, last = count_from_now(context, "batch-size"), context.written() + BURST_LINES
+        count_rejections = count_from_now(context, "batch-size")
+        last = context.written() + BURST_LINES
         context.observer.mark("Burst")
-        thaw = context.observer.inject(FreezeNodeShippers(fault="freeze-node-shippers", node=context.node))
+        freeze = FreezeNodeShippers(fault="freeze-node-shippers", node=context.node)
+        thaw = context.observer.inject(freeze)
+
         context.write(Order(100 * BURST_LINES, lines_max=last, text_bytes=(BURST_TEXT_BYTES,)))
         is_written = yield from context.wait_for(lambda: context.written() >= last, WRITE_TIMEOUT_S)
         context.write()
         yield from context.sleep(FROZEN_S)
         thaw()
         yield from context.sleep(self.seconds)
-        wrote = f"A pod {'wrote' if is_written else 'did not write'} {BURST_LINES:,} lines of 1 KB at once"
-        return {
-            name: Proof(happened=is_written, evidence=f"{wrote}, and the server rejected {count:,} of the requests as too large.")
-            for name, count in rejected().items()
-        }
+
+        verb = "wrote" if is_written else "did not write"
+        proofs = {}
+        for name, count in count_rejections().items():
+            evidence = (
+                f"A pod {verb} {BURST_LINES:,} lines of 1 KB at once, "
+                f"and the server rejected {count:,} of the requests as too large."
+            )
+            proofs[name] = Proof(happened=is_written, evidence=evidence)
+        return proofs
 
 
 def rejecting_servers(context: ScenarioContext) -> list[Rejecting]:
     """Return the destinations that answer with errors, which are all but Kafka."""
-    return [one for one in context.testbed.destinations if isinstance(one, Rejecting)]
+    return [server for server in context.testbed.destinations if isinstance(server, Rejecting)]
 
 
 def count_from_now(context: ScenarioContext, reason: Rejection) -> Callable[[], Mapping[str, int]]:
     """Return a function that counts each shipper's rejections since this call."""
 
     def totals() -> dict[str, int]:
-        counts = [server.rejections(context.node, reason) for server in rejecting_servers(context)]
-        return {name: sum(own.get(name, 0) for own in counts) for name in context.testbed.deployments}
+        by_shipper = dict.fromkeys(context.testbed.deployments, 0)
+        for server in rejecting_servers(context):
+            rejections = server.rejections(context.node, reason)
+            for name in by_shipper:
+                by_shipper[name] += rejections.get(name, 0)
+        return by_shipper
 
     before = totals()
     return lambda: {name: count - before[name] for name, count in totals().items()}

@@ -1,4 +1,7 @@
-"""Has the steps that restart the shippers on the scenario's node."""
+"""Has the steps that restart the shippers on the scenario's node.
+
+Every shipper under test has a pod on that node, so each gets a proof of its own.
+"""
 
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import ScenarioContext
@@ -6,14 +9,19 @@ from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import ShipperPod
 
 START_TIMEOUT_S = 60.0
-"""After the old pod's grace period, the new one starts within 30 s. A container that was killed before restarts after 10 to 40 s."""
+"""After the old pod's grace period, the new one starts within 30 s.
+
+A container that was killed before restarts after 10 to 40 s.
+"""
 READY_TIMEOUT_S = 15.0
-"""A shipper may not become ready while its destination is away, and the update has happened all the same."""
+"""A shipper may not become ready while its destination is away, and is updated all the same."""
 KILLED_EXIT_CODE = 137
 
 
 class UpdateShipper(Step):
-    """The shipper's pod is replaced as in a rolling update, with its own update strategy and grace period."""
+    """The shipper's pod is replaced as in a rolling update,
+    with its own update strategy and grace period.
+    """
 
     name = "update-shipper"
     action_s = 16.0
@@ -22,31 +30,35 @@ class UpdateShipper(Step):
     seconds: Seconds = 4.0
 
     def run(self, context: ScenarioContext) -> Running:
-        testbed, node = context.testbed, context.node
+        testbed = context.testbed
+        node = context.node
         context.keep_writing()
         context.observer.scrape()
-        old = {name: pods[0] for name, pods in testbed.shipper_pods(node).items() if pods}
+
+        old_pods = {name: pods[0] for name, pods in testbed.shipper_pods(node).items() if pods}
         context.observer.mark("Shipper updated")
         begun_s = context.clock.now_s()
-        for name, pod in old.items():
+        for name, pod in old_pods.items():
             testbed.update_shipper(name, pod)
+
         took_s: dict[str, float] = {}
 
         def all_replaced() -> bool:
             for name, pods in testbed.shipper_pods(node).items():
-                if name in old and _is_replaced(old[name], pods):
+                if name in old_pods and _is_replaced(old_pods[name], pods):
                     took_s.setdefault(name, context.clock.now_s() - begun_s)
-            return took_s.keys() == old.keys()
+            return took_s.keys() == old_pods.keys()
 
-        timeout_s = max((pod.grace_s for pod in old.values()), default=0) + START_TIMEOUT_S
+        longest_grace_s = max((pod.grace_s for pod in old_pods.values()), default=0)
+        timeout_s = longest_grace_s + START_TIMEOUT_S
         yield from context.wait_for(all_replaced, timeout_s)
         yield from context.wait_for(lambda: testbed.shippers_are_ready(node), READY_TIMEOUT_S)
         yield from context.sleep(self.seconds)
-        proofs = dict.fromkeys(testbed.deployments, Proof(happened=False, evidence=f"Its pod was not replaced within {timeout_s:g} s."))
+
+        missed = Proof(happened=False, evidence=f"Its pod was not replaced within {timeout_s:g} s.")
+        proofs = dict.fromkeys(testbed.deployments, missed)
         for name, seconds in took_s.items():
-            order = "started before the old one ended" if testbed.surges(name) else "started after the old one had ended"
-            evidence = f"The update took {seconds:.0f} s: a new pod {order}, which had a grace period of {old[name].grace_s} s."
-            proofs[name] = Proof(happened=True, evidence=evidence)
+            proofs[name] = _prove_update(old_pods[name], seconds, surges=testbed.surges(name))
         return proofs
 
 
@@ -57,27 +69,54 @@ class KillShipper(Step):
     action_s = 10.0
 
     def run(self, context: ScenarioContext) -> Running:
-        testbed, node = context.testbed, context.node
+        testbed = context.testbed
+        node = context.node
         context.keep_writing()
         context.observer.scrape()
-        before = {pod.uid: pod.restarts for pods in testbed.shipper_pods(node).values() for pod in pods}
+
+        restarts_before = {}
+        for pods in testbed.shipper_pods(node).values():
+            restarts_before.update({pod.uid: pod.restarts for pod in pods})
         context.observer.mark("Shipper killed")
         testbed.kill_shippers(node)
         context.restarts += 1
+
         restarted: set[str] = set()
+
+        def is_back_after_kill(pod: ShipperPod) -> bool:
+            has_restarted = pod.restarts > restarts_before.get(pod.uid, pod.restarts)
+            return has_restarted and pod.last_exit_code == KILLED_EXIT_CODE
 
         def all_restarted() -> bool:
             for name, pods in testbed.shipper_pods(node).items():
-                if any(pod.restarts > before.get(pod.uid, pod.restarts) and pod.last_exit_code == KILLED_EXIT_CODE for pod in pods):
+                if any(is_back_after_kill(pod) for pod in pods):
                     restarted.add(name)
             return restarted == testbed.deployments.keys()
 
         yield from context.wait_for(all_restarted, START_TIMEOUT_S)
         yield from context.sleep(self.seconds)
-        killed = Proof(happened=True, evidence=f"Its container ended with SIGKILL (exit code {KILLED_EXIT_CODE}), and was restarted.")
-        missed = Proof(happened=False, evidence=f"Kubernetes reported no restart after SIGKILL within {START_TIMEOUT_S:g} s.")
-        return {name: killed if name in restarted else missed for name in testbed.deployments}
+        return {name: _prove_kill(is_restarted=name in restarted) for name in testbed.deployments}
 
 
 def _is_replaced(old: ShipperPod, pods: list[ShipperPod]) -> bool:
+    """Return whether a container has started, and the old pod is gone."""
     return any(pod.container_id for pod in pods) and all(pod.uid != old.uid for pod in pods)
+
+
+def _prove_update(old: ShipperPod, took_s: float, *, surges: bool) -> Proof:
+    timing = "before the old one ended" if surges else "after the old one had ended"
+    evidence = (
+        f"The update took {took_s:.0f} s: a new pod started {timing}, "
+        f"which had a grace period of {old.grace_s} s."
+    )
+    return Proof(happened=True, evidence=evidence)
+
+
+def _prove_kill(*, is_restarted: bool) -> Proof:
+    if is_restarted:
+        evidence = (
+            f"Its container ended with SIGKILL (exit code {KILLED_EXIT_CODE}), and was restarted."
+        )
+    else:
+        evidence = f"Kubernetes reported no restart after SIGKILL within {START_TIMEOUT_S:g} s."
+    return Proof(happened=is_restarted, evidence=evidence)

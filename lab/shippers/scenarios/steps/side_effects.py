@@ -1,4 +1,8 @@
-"""Has the steps that provoke the side effects of long retries and large buffers: a hang, a blocked output, and endless duplicates."""
+"""Has the steps that provoke the side effects of long retries and large buffers.
+
+The settings that prevent a loss can make a shipper hang on a busy node, block a healthy output, or
+send duplicates without end. These steps show whether that happens.
+"""
 
 from collections.abc import Sequence
 
@@ -20,9 +24,11 @@ BUSY_PODS = 40
 OTHER_POD_ORDER = Order(5.0)
 """At this rate, each pod has new lines at every flush."""
 BLOCKED_S = 15.0
-"""A healthy output is blocked if it delivers nothing for this long, plus the shipper's flush interval."""
-ENDLESS_REPEATS, ENDLESS_PAUSE_S = 6, 15.0
-"""Duplicates count as endless if they came this often, and still came in the last seconds. Usual limits are 1 to 5 retries."""
+"""A healthy output is blocked if it delivers nothing for this long, plus the flush interval."""
+ENDLESS_REPEATS = 6
+"""Duplicates count as endless only if they came this often. Usual limits are 1 to 5 retries."""
+ENDLESS_PAUSE_S = 15.0
+"""Endless duplicates must also have come within this time before the end of the step."""
 _ONE_OUTPUT = "it needs two outputs that get the same lines, of which one does not write to Kafka"
 
 
@@ -38,13 +44,17 @@ class WriteFromManyPods(Step):
         before = context.testbed.written()
         yield from context.sleep(self.seconds)
         after = context.testbed.written()
+
         lines = [after.get(pod, 0) - before.get(pod, 0) for pod in pods]
-        evidence = f"{sum(map(bool, lines))} pods wrote {sum(lines):,} lines in {self.seconds:g} s."
+        writing_pods = sum(count != 0 for count in lines)
+        evidence = f"{writing_pods} pods wrote {sum(lines):,} lines in {self.seconds:g} s."
         return Proof(happened=all(lines), evidence=evidence)
 
 
 class RefuseOneOutput(OutageStep):
-    """The server of one output refuses connections while five pods write. The other outputs must go on."""
+    """The server of one output refuses connections while five pods write.
+    The other outputs must go on.
+    """
 
     name = "refuse-one-output"
     extra_pods = 4
@@ -55,33 +65,42 @@ class RefuseOneOutput(OutageStep):
         return "" if _output_to_refuse(deployment.outputs) else _ONE_OUTPUT
 
     def run(self, context: ScenarioContext) -> Running:
-        testbed, heartbeats = context.testbed, context.pods[0] + HEARTBEAT_SUFFIX
-        dead = {name: output for name, lines in testbed.arrivals.items() if (output := _output_to_refuse(lines.delivering))}
-        proofs = dict.fromkeys(testbed.deployments, Proof(happened=False, applies=False, evidence=_ONE_OUTPUT))
-        if not dead:
+        testbed = context.testbed
+        refused = _outputs_to_refuse(context)
+        not_applicable = Proof(happened=False, applies=False, evidence=_ONE_OUTPUT)
+        proofs = dict.fromkeys(testbed.deployments, not_applicable)
+        if not refused:
             return proofs
 
-        def progress(name: str) -> dict[Output, int]:
-            lines = testbed.arrivals[name]
-            return {output: lines.by_output[output].highest_number(heartbeats) for output in lines.delivering}
-
-        ports = [str(port) for server in rejecting_servers(context) for name in dead for port in server.ports(name, dead[name])]
+        ports = []
+        for server in rejecting_servers(context):
+            for name, output in refused.items():
+                ports += [str(port) for port in server.ports(name, output)]
         fault = CutOffNode(fault="cut-off-node", node=context.node, ports=ports, refuses=True)
+        # The proofs are filled in below, and are recorded when the outage ends.
         context.begin_outage("One output refused", [fault], lambda: proofs)
-        last_before = context.written(heartbeats) + UNTALLIED_HEARTBEATS
+        last_before = context.written(context.pods[0] + HEARTBEAT_SUFFIX) + UNTALLIED_HEARTBEATS
         _start_other_pods(context, self.extra_pods)
+
         yield from context.sleep(self.seconds - BLOCKED_S)
-        earlier = {name: progress(name) for name in dead}
-        yield from context.sleep(BLOCKED_S + max(one.flush_s for one in testbed.deployments.values()))
-        for name, output in dead.items():
-            reached = progress(name)
-            blocked = [other.title for other in reached if other != output and reached[other] <= earlier[name].get(other, 0)]
-            proofs[name] = _prove_dead_output(output, blocked, is_cut=reached[output] <= last_before)
+        earlier = {name: _latest_heartbeats(context, name) for name in refused}
+        flush_s = max(deployment.flush_s for deployment in testbed.deployments.values())
+        yield from context.sleep(BLOCKED_S + flush_s)
+
+        for name, dead in refused.items():
+            latest = _latest_heartbeats(context, name)
+            stalled = [
+                output for output in latest if latest[output] <= earlier[name].get(output, 0)
+            ]
+            blocked = [output.title for output in stalled if output != dead]
+            proofs[name] = _prove_dead_output(dead, blocked, is_cut=latest[dead] <= last_before)
         return None
 
 
 class WriteRejectedLine(Step):
-    """The pod writes one line that the server rejects every time. The lines around it must not arrive again and again."""
+    """The pod writes one line that the server rejects every time.
+    The lines around it must not arrive again and again.
+    """
 
     name = "write-rejected-line"
     seconds: Seconds = Field(60.0, ge=2 * ENDLESS_PAUSE_S)
@@ -91,50 +110,106 @@ class WriteRejectedLine(Step):
         return "bulk requests"
 
     def run(self, context: ScenarioContext) -> Running:
-        rejected, number = count_from_now(context, "rejected-line"), context.written() + 2 * int(LINES_PER_S)
+        count_rejections = count_from_now(context, "rejected-line")
+        number = context.written() + 2 * int(LINES_PER_S)
         context.write(Order(LINES_PER_S, texts={number: REJECTED_TEXT}))
         context.rejected_lines.add(number)
         context.observer.mark("Line rejected")
-        end_s, duplicates = context.clock.now_s() + self.seconds, _duplicates(context)
+
+        # Note each moment at which a shipper's duplicates have grown.
+        end_s = context.clock.now_s() + self.seconds
+        duplicates = _count_duplicates(context)
         repeats_s: dict[str, list[float]] = {name: [] for name in duplicates}
         while context.clock.now_s() < end_s:
             yield
-            before, duplicates = duplicates, _duplicates(context)
-            for name in (name for name in duplicates if duplicates[name] > before[name]):
-                repeats_s[name].append(context.clock.now_s())
-        return {name: self._prove(count, repeats_s[name], end_s, context.testbed.deployments[name]) for name, count in rejected().items()}
+            before = duplicates
+            duplicates = _count_duplicates(context)
+            for name, count in duplicates.items():
+                if count > before[name]:
+                    repeats_s[name].append(context.clock.now_s())
 
-    def _prove(self, rejections: int, repeats_s: Sequence[float], end_s: float, deployment: Deployment) -> Proof:
+        return {
+            name: self._prove(rejections, repeats_s[name], end_s, context.testbed.deployments[name])
+            for name, rejections in count_rejections().items()
+        }
+
+    def _prove(
+        self, rejections: int, repeats_s: Sequence[float], end_s: float, deployment: Deployment
+    ) -> Proof:
         if not rejections and deployment.filters:
-            return Proof(happened=False, applies=False, evidence="the config's filters have dropped the line that the server rejects")
-        is_endless = len(repeats_s) >= ENDLESS_REPEATS and end_s - repeats_s[-1] <= ENDLESS_PAUSE_S
+            reason = "the config's filters have dropped the line that the server rejects"
+            return Proof(happened=False, applies=False, evidence=reason)
+
+        repeats = len(repeats_s)
         evidence = f"In {self.seconds:g} s, the server rejected the line {_times(rejections)}"
-        evidence += f", and the lines around it arrived again {_times(len(repeats_s))}." if repeats_s else "."
-        return Proof(happened=rejections > 0, evidence=evidence, harm="endless duplicates" if is_endless else "", repeats=len(repeats_s))
+        if repeats:
+            evidence += f", and the lines around it arrived again {_times(repeats)}"
+
+        is_endless = repeats >= ENDLESS_REPEATS and end_s - repeats_s[-1] <= ENDLESS_PAUSE_S
+        return Proof(
+            happened=rejections > 0,
+            evidence=f"{evidence}.",
+            harm="endless duplicates" if is_endless else "",
+            repeats=repeats,
+        )
 
 
 def _start_other_pods(context: ScenarioContext, count: int) -> list[str]:
     context.keep_writing()
-    for pod in (pods := context.take_pods(count)):
+    pods = context.take_pods(count)
+    for pod in pods:
         context.testbed.order(context.node, pod, OTHER_POD_ORDER)
     return pods
 
 
+def _outputs_to_refuse(context: ScenarioContext) -> dict[str, Output]:
+    """Return the output to refuse for each shipper that has a suitable one."""
+    refused = {}
+    for name, arrivals in context.testbed.arrivals.items():
+        if output := _output_to_refuse(arrivals.delivering):
+            refused[name] = output
+    return refused
+
+
 def _output_to_refuse(outputs: Sequence[Output]) -> Output | None:
-    """Return the last output with a server of its own, if another one remains. All Kafka outputs share the lab's broker."""
-    return next((output for output in reversed(outputs) if output.kind != "kafka" and len(outputs) > 1), None)
+    """Return the last output with a server of its own, if another output remains."""
+    if len(outputs) < 2:
+        return None
+    # All Kafka outputs share the lab's broker.
+    return next((output for output in reversed(outputs) if output.kind != "kafka"), None)
+
+
+def _latest_heartbeats(context: ScenarioContext, shipper: str) -> dict[Output, int]:
+    """Return the number of the latest heartbeat that has arrived through each output."""
+    heartbeats = context.pods[0] + HEARTBEAT_SUFFIX
+    arrivals = context.testbed.arrivals[shipper]
+    return {
+        output: arrivals.by_output[output].highest_number(heartbeats)
+        for output in arrivals.delivering
+    }
 
 
 def _prove_dead_output(dead: Output, blocked: Sequence[str], *, is_cut: bool) -> Proof:
     if not is_cut:
-        return Proof(happened=False, evidence=f"New lines arrived at {dead.title} although it refused connections.")
-    others = f"the output to {', '.join(blocked)} stopped too" if blocked else "the other outputs went on"
-    return Proof(happened=True, evidence=f"While {dead.title} refused connections, {others}.", harm="blocked output" if blocked else "")
+        evidence = f"New lines arrived at {dead.title} although it refused connections."
+        return Proof(happened=False, evidence=evidence)
+
+    if blocked:
+        titles = ", ".join(blocked)
+        evidence = f"While {dead.title} refused connections, the output to {titles} stopped too."
+        return Proof(happened=True, evidence=evidence, harm="blocked output")
+
+    evidence = f"While {dead.title} refused connections, the other outputs went on."
+    return Proof(happened=True, evidence=evidence, harm="")
 
 
-def _duplicates(context: ScenarioContext) -> dict[str, int]:
-    arrivals = context.testbed.arrivals.items()
-    return {name: sum(lines.repeated[context.pods[0]] for lines in own.by_output.values()) for name, own in arrivals}
+def _count_duplicates(context: ScenarioContext) -> dict[str, int]:
+    """Return how many of the first pod's lines each shipper has sent again."""
+    duplicates = {}
+    for name, arrivals in context.testbed.arrivals.items():
+        outputs = arrivals.by_output.values()
+        duplicates[name] = sum(lines.repeated[context.pods[0]] for lines in outputs)
+    return duplicates
 
 
 def _times(count: int) -> str:

@@ -1,4 +1,8 @@
-"""Defines the base class of steps. The first line of a step's docstring describes it in `lab shipper scenarios --steps`."""
+"""Defines the base class of steps.
+
+The fields of a step are its settings in a scenario file, and its docstring describes it in
+`lab shipper scenarios --steps`. Its class variables tell the planner what the step needs.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Generator
@@ -16,12 +20,13 @@ Running = Generator[None, None, Proofs | None]
 STEP_S_MAX = 1800.0
 
 
-def _with_units(value: object) -> object:
+def _parse_duration(value: object) -> object:
+    """Turn a text such as `2m` into seconds, and leave any other value to pydantic."""
     seconds = parse_duration_s(value) if isinstance(value, str) else None
     return value if seconds is None else seconds
 
 
-Seconds = Annotated[float, BeforeValidator(_with_units), Field(ge=0, le=STEP_S_MAX)]
+Seconds = Annotated[float, BeforeValidator(_parse_duration), Field(ge=0, le=STEP_S_MAX)]
 
 
 class Step(BaseModel, ABC):
@@ -32,14 +37,15 @@ class Step(BaseModel, ABC):
     name: ClassVar[str]
     """Scenario files use this name."""
     action_s: ClassVar[float] = 0.0
-    """Its action usually takes this long, before `seconds` begin."""
+    """The action usually takes this long, before `seconds` begin."""
     longer_in_outage_s: ClassVar[float] = 0.0
+    """The action takes this much longer during an outage."""
     extra_pods: ClassVar[int] = 0
-    """It needs this many further pods that are running, and known to the shippers, when the scenario begins."""
+    """This many further pods must be running, and known to the shippers, from the beginning."""
     opens_log: ClassVar[bool] = False
     """The first pod gets a new log file, which a shipper may only find at its next scan."""
     needs_speed: ClassVar[bool] = False
-    """The shipper must read a file before the kubelet removes it, so a machine without spare CPU can cause a loss."""
+    """The shipper must read a file before it is removed, so a lack of CPU can cause a loss."""
     worst_case: ClassVar[str] = ""
     """This sentence says how the lab makes the step harder than it usually is."""
 
@@ -52,18 +58,21 @@ class Step(BaseModel, ABC):
 
     @property
     def duration_s(self) -> float:
-        """Return its usual length."""
+        """Return how long the step usually takes."""
         return self.action_s + self.seconds
 
     def why_not_applicable(self, deployment: Deployment) -> str:
-        """Return a clause that says why it does not apply to this shipper, or an empty text."""
-        is_lacking = self.needs and not any(self.needs in server.features for server in servers_of(deployment))
-        return f"it needs a server with {self.needs}" if is_lacking else ""
+        """Return a clause that says why the step does not apply to this shipper, or ""."""
+        if not self.needs:
+            return ""
+        if any(self.needs in server.features for server in servers_of(deployment)):
+            return ""
+        return f"it needs a server with {self.needs}"
 
     def is_outage_after(self, *, before: bool) -> bool:
-        """Return whether the node has an outage after this step."""
+        """Return whether the node has an outage after this step, given the state `before` it."""
         return before
 
     @abstractmethod
     def run(self, context: ScenarioContext) -> Running:
-        """Make it happen."""
+        """Take the step, yield whenever it waits, and return the proof that it has happened."""

@@ -1,13 +1,25 @@
-"""Lists the steps. To add one, write a subclass of `Step` and add it here."""
+"""Lists the steps that a scenario file can use.
+
+To add one, write a subclass of `Step` and add it here.
+"""
 
 from collections.abc import Mapping
 
 from lab.shippers.scenarios.steps.long_lines import WriteLongLines, WriteOversizedLine
 from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
-from lab.shippers.scenarios.steps.pods import CrashContainer, DeletePods, ReplacePod, RunShortLivedPods
+from lab.shippers.scenarios.steps.pods import (
+    CrashContainer,
+    DeletePods,
+    ReplacePod,
+    RunShortLivedPods,
+)
 from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequests, WriteBurst
 from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
-from lab.shippers.scenarios.steps.side_effects import RefuseOneOutput, WriteFromManyPods, WriteRejectedLine
+from lab.shippers.scenarios.steps.side_effects import (
+    RefuseOneOutput,
+    WriteFromManyPods,
+    WriteRejectedLine,
+)
 from lab.shippers.scenarios.steps.step import Step
 from lab.shippers.scenarios.steps.topics import RecreateTopics
 from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
@@ -37,3 +49,4 @@ _ALL: tuple[type[Step], ...] = (
     WriteRejectedLine,
 )
 STEPS: Mapping[str, type[Step]] = {step.name: step for step in _ALL}
+"""This has the class of each step by its name in a scenario file, such as `cut-off`."""

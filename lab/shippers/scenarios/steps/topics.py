@@ -1,4 +1,8 @@
-"""Has the step that deletes the shippers' topics. It affects all nodes, and earlier lines go with the topic."""
+"""Has the step that deletes the shippers' topics.
+
+The step affects all nodes, so its scenario gets a round of its own. Earlier lines go with the
+topics, so it must be the first step.
+"""
 
 from lab.logs.destinations.destination import Recreatable
 from lab.logs.destinations.servers import Feature
@@ -10,7 +14,9 @@ TIMEOUT_S = 20.0
 
 
 class RecreateTopics(Step):
-    """The shipper's topics are deleted, and created again 3 s later. This must be the first step."""
+    """The shipper's topics are deleted, and created again 3 s later.
+    This must be the first step.
+    """
 
     name = "recreate-topics"
     action_s = 3.0
@@ -21,16 +27,27 @@ class RecreateTopics(Step):
         return "topics"
 
     def run(self, context: ScenarioContext) -> Running:
-        server = next(one for one in context.testbed.destinations if isinstance(one, Recreatable))
-        old = server.topic_ids()
-        server.delete_topics(list(old))
+        servers = context.testbed.destinations
+        server = next(server for server in servers if isinstance(server, Recreatable))
+        old_ids = server.topic_ids()
+
+        def old_topics_are_gone() -> bool:
+            return not old_ids.items() & server.topic_ids().items()
+
+        def all_topics_exist() -> bool:
+            return old_ids.keys() <= server.topic_ids().keys()
+
+        server.delete_topics(list(old_ids))
         context.observer.mark("Topic deleted")
-        deleted = yield from context.wait_for(lambda: not old.items() & server.topic_ids().items(), TIMEOUT_S)
+        deleted = yield from context.wait_for(old_topics_are_gone, TIMEOUT_S)
         context.write()
         yield from context.sleep(self.action_s)
-        server.create_topics(list(old))
-        created = yield from context.wait_for(lambda: old.keys() <= server.topic_ids().keys(), TIMEOUT_S)
+
+        server.create_topics(list(old_ids))
+        created = yield from context.wait_for(all_topics_exist, TIMEOUT_S)
         yield from context.sleep(self.seconds)
-        if old and deleted and created:
+
+        if old_ids and deleted and created:
             return Proof(happened=True, evidence="The server reports a new id for each topic.")
-        return Proof(happened=False, evidence=f"The server did not delete and create the topics within {TIMEOUT_S:g} s.")
+        evidence = f"The server did not delete and create the topics within {TIMEOUT_S:g} s."
+        return Proof(happened=False, evidence=evidence)

@@ -1,4 +1,7 @@
-"""Has the steps that change how much the scenario's pod writes."""
+"""Has the steps that change how much the scenario's pod writes.
+
+Their rates are chosen around the kubelet's rotation, which replaces a log file at 10 MiB.
+"""
 
 from collections.abc import Generator
 
@@ -10,15 +13,20 @@ from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
 BACKLOG_ORDER = Order(500.0, text_bytes=(40, 115, 60, 200, 80, 40, 115, 400, 60, 900))
-"""The longest line has 1 KB. With the runtime's prefixes this is less than 175 KB a second, so a file of 10 MiB lasts over a minute."""
+"""The longest line has 1 KB.
+
+With the runtime's prefixes this is less than 175 KB a second, so a file lasts over a minute.
+"""
 BACKLOG_SHARE_MIN = 0.92
-"""In 220 s, this share of the lines exceeds the largest default queue, which is librdkafka's with 100,000."""
+"""In 220 s, this share of the lines exceeds the largest default queue, librdkafka's 100,000."""
 FAST_ORDER = Order(750.0, text_bytes=(900,))
 ROTATION_S = 20.0
-"""That order fills 10 MiB in 14 s, and the kubelet looks every 10 s."""
-FULL_LOG_LINES, FULL_LOG_LINES_PER_S = 38_000, 4000.0
+"""`FAST_ORDER` fills 10 MiB in 14 s, and the kubelet looks every 10 s."""
+FULL_LOG_LINES = 38_000
 """These lines take 9 MB, so the kubelet does not rotate the file yet."""
+FULL_LOG_LINES_PER_S = 4000.0
 LOOK_INTERVAL_S = 2.0
+"""The lab looks for newly rotated files this often."""
 
 
 class Write(Step):
@@ -32,32 +40,48 @@ class Write(Step):
         before = context.written()
         context.write(Order(self.lines_per_s))
         yield from context.sleep(self.seconds)
+
         lines = context.written() - before
-        return Proof(happened=lines > 0, evidence=f"A pod wrote {lines:,} lines in {self.seconds:g} s.")
+        evidence = f"A pod wrote {lines:,} lines in {self.seconds:g} s."
+        return Proof(happened=lines > 0, evidence=evidence)
 
 
 class WriteBacklog(Step):
-    """The pod writes 500 lines a second, of mixed sizes up to 1 KB. The kubelet rotates its log at most once a minute."""
+    """The pod writes 500 lines a second, of mixed sizes up to 1 KB.
+    The kubelet rotates its log at most once a minute.
+    """
 
     name = "write-backlog"
-    opens_log = needs_speed = True
+    opens_log = True
+    needs_speed = True
     seconds: Seconds = Field(220.0, ge=10)
 
     def run(self, context: ScenarioContext) -> Running:
-        before, rotated = context.written(), _rotated_files(context)
+        written_before = context.written()
+        rotated_before = _rotated_files(context)
         context.write(BACKLOG_ORDER)
         yield from context.sleep(self.seconds)
-        lines, rotations = context.written() - before, len(_rotated_files(context) - rotated)
+
+        lines = context.written() - written_before
+        rotations = len(_rotated_files(context) - rotated_before)
         context.write()
-        evidence = f"A pod wrote {lines:,} lines in {self.seconds:g} s, and {rotations} of its log files were rotated."
-        return Proof(happened=lines >= BACKLOG_SHARE_MIN * BACKLOG_ORDER.lines_per_s * self.seconds, evidence=evidence)
+
+        lines_min = BACKLOG_SHARE_MIN * BACKLOG_ORDER.lines_per_s * self.seconds
+        evidence = (
+            f"A pod wrote {lines:,} lines in {self.seconds:g} s, "
+            f"and {rotations} of its log files were rotated."
+        )
+        return Proof(happened=lines >= lines_min, evidence=evidence)
 
 
 class RotateLog(Step):
-    """The pod writes 750 KB a second, until the kubelet has rotated its log `times` times. That happens every 20 s."""
+    """The pod writes 750 KB a second, until the kubelet has rotated its log `times` times.
+    That happens every 20 s.
+    """
 
     name = "rotate-log"
-    opens_log = needs_speed = True
+    opens_log = True
+    needs_speed = True
     times: int = Field(1, ge=1, le=30)
 
     @property
@@ -69,20 +93,24 @@ class RotateLog(Step):
         context.write(FAST_ORDER)
         rotations = yield from self._await_rotations(context)
         took_s = context.clock.now_s() - begun_s
+
         context.write()
         yield from context.sleep(self.seconds)
-        return Proof(
-            happened=rotations >= self.times, evidence=f"The kubelet rotated {rotations} of the pod's log files in {took_s:.0f} s."
-        )
+        evidence = f"The kubelet rotated {rotations} of the pod's log files in {took_s:.0f} s."
+        return Proof(happened=rotations >= self.times, evidence=evidence)
 
     def _await_rotations(self, context: ScenarioContext) -> Generator[None, None, int]:
         deadline_s = context.clock.now_s() + (self.times + 2) * ROTATION_S
-        seen, rotations = _rotated_files(context), 0
+        seen = _rotated_files(context)
+        rotations = 0
+
         while rotations < self.times and context.clock.now_s() < deadline_s:
             yield from context.sleep(LOOK_INTERVAL_S)
-            if new := _rotated_files(context) - seen:
+            new_files = _rotated_files(context) - seen
+            if new_files:
                 context.observer.mark("Log rotated")
-                seen, rotations = seen | new, rotations + len(new)
+                seen |= new_files
+                rotations += len(new_files)
         return rotations
 
 
@@ -98,11 +126,15 @@ class FillLog(Step):
         last = context.written() + FULL_LOG_LINES
         context.write(Order(FULL_LOG_LINES_PER_S, lines_max=last))
         is_full = yield from context.wait_for(lambda: context.written() >= last, 4 * self.action_s)
+
         context.write()
         yield from context.sleep(self.seconds)
-        return Proof(happened=is_full, evidence=f"A pod {'wrote' if is_full else 'did not write'} {FULL_LOG_LINES:,} lines into its log.")
+        verb = "wrote" if is_full else "did not write"
+        evidence = f"A pod {verb} {FULL_LOG_LINES:,} lines into its log."
+        return Proof(happened=is_full, evidence=evidence)
 
 
 def _rotated_files(context: ScenarioContext) -> set[str]:
+    """Return the first pod's rotated log files, by names that do not change with compression."""
     files = context.testbed.log_files(context.node, context.pods[0])
     return {name.removesuffix(".tmp").removesuffix(".gz") for name in files if ".log." in name}
