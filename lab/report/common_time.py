@@ -1,20 +1,24 @@
-"""Measures what a fix costs over the time that the runs with it and without it both cover."""
+"""Measures what a fix costs during the time that the runs with and without it both cover.
+
+Totals of two runs cannot be compared if one run is longer. So both runs are also measured over
+their *common time*, which lasts from the end of the steady phase to the end of the shorter run.
+"""
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.deploys_failed import started_deploys
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import percentile, present_values, samples_between
+from lab.checkers.series import Series, percentile, present_values, samples_between
 from lab.core.formatting import number, offset
 from lab.history.history import History
 
 TOLERANCE_S = 5.0
-"""Moments that are this close count as the same. The backlog is sampled several times in this period."""
+"""Moments this close count as the same. The backlog is sampled several times in this period."""
 
 
 class CostsSoFar(VerdictPart):
-    """Holds the costs of one run from the end of its steady phase to the end of the common time. The run itself ended at `end_s`."""
+    """Holds the costs of one run during the common time. The run itself ended at `end_s`."""
 
     end_s: float
     requests_failed_share: float | None
@@ -31,46 +35,73 @@ class CostsSoFar(VerdictPart):
 
 
 class CommonTime(VerdictPart):
-    """Compares two runs of different lengths up to the end of the shorter one. Times are on the incident's clock."""
+    """Compares two runs up to the end of the shorter one. Times are on the incident's clock."""
 
     fixed: CostsSoFar
     unfixed: CostsSoFar
 
     @classmethod
     def of(cls, fixed: History, unfixed: History) -> "CommonTime | None":
-        """Return the comparison, or None if the runs are equally long or one had no steady state. Requests are read as samples."""
-        runs = [(run, times, IncidentClock.from_history(run).zero_s) for run in (fixed, unfixed) if (times := RunTimes.from_history(run))]
-        ends_s = [times.end_s - zero_s for _, times, zero_s in runs]
-        if len(runs) < 2 or max(ends_s) - min(ends_s) <= TOLERANCE_S:
+        """Compare two histories, which must have the users' requests as samples.
+
+        Return None if the runs are equally long, or if one had no steady state.
+        """
+        fixed_times = RunTimes.from_history(fixed)
+        unfixed_times = RunTimes.from_history(unfixed)
+        if not fixed_times or not unfixed_times:
             return None
-        return cls(fixed=_measure_costs(*runs[0], min(ends_s)), unfixed=_measure_costs(*runs[1], min(ends_s)))
+
+        fixed_zero_s = IncidentClock.from_history(fixed).zero_s
+        unfixed_zero_s = IncidentClock.from_history(unfixed).zero_s
+        fixed_end_s = fixed_times.end_s - fixed_zero_s
+        unfixed_end_s = unfixed_times.end_s - unfixed_zero_s
+        if abs(fixed_end_s - unfixed_end_s) <= TOLERANCE_S:
+            return None
+
+        common_s = min(fixed_end_s, unfixed_end_s)
+        return cls(
+            fixed=_measure_costs(fixed, fixed_times, fixed_zero_s, common_s),
+            unfixed=_measure_costs(unfixed, unfixed_times, unfixed_zero_s, common_s),
+        )
 
     def rows(self) -> list[list[str]]:
-        """Return the first rows of the table of costs. The last one introduces the figures that exist only for a whole run."""
+        """Return the first rows of the table of costs. The last one introduces the other rows."""
         runs = (self.fixed, self.unfixed)
         until = offset(min(run.end_s for run in runs))
+
+        failed_shares = [number(run.requests_failed_share, "share") for run in runs]
+        latencies = [number(run.requests_ms_p99, "answer ms") for run in runs]
+        failed_deploys = [run.format_failed_deploys() for run in runs]
+        backlogs = [number(run.backlog_bytes, "B") for run in runs]
+        ends = [offset(run.end_s) for run in runs]
         return [
-            [f"users' requests until {until}: failed", *(number(run.requests_failed_share, "share") for run in runs)],
-            [f"users' requests until {until}: p99", *(number(run.requests_ms_p99, "answer ms") for run in runs)],
-            [f"deploys until {until}: failed", *(run.format_failed_deploys() for run in runs)],
-            [f"backlog of logs at {until}", *(number(run.backlog_bytes, "B") for run in runs)],
-            ["the rows below cover each whole run, until", *(offset(run.end_s) for run in runs)],
+            [f"users' requests until {until}: failed", *failed_shares],
+            [f"users' requests until {until}: p99", *latencies],
+            [f"deploys until {until}: failed", *failed_deploys],
+            [f"backlog of logs at {until}", *backlogs],
+            ["the rows below cover each whole run, until", *ends],
         ]
 
 
 def _measure_costs(history: History, times: RunTimes, zero_s: float, common_s: float) -> CostsSoFar:
     until_s = zero_s + common_s
-    failed, waited_ms = (
-        present_values(samples_between(history.samples(series), times.steady_end_s, until_s))
-        for series in ("requests_failed_ratio", "request_latency_ms")
-    )
-    backlog = present_values(samples_between(total_backlog(history), until_s - TOLERANCE_S, until_s))
-    deploys = samples_between(started_deploys(history), times.steady_end_s, until_s)
+
+    def in_common_time(samples: Series) -> Series:
+        return samples_between(samples, times.steady_end_s, until_s)
+
+    failed_ratios = present_values(in_common_time(history.samples("requests_failed_ratio")))
+    latencies_ms = present_values(in_common_time(history.samples("request_latency_ms")))
+    deploys = in_common_time(started_deploys(history))
+    last_backlogs = samples_between(total_backlog(history), until_s - TOLERANCE_S, until_s)
+    backlogs_bytes = present_values(last_backlogs)
+
+    failed_share = sum(failed_ratios) / len(failed_ratios) if failed_ratios else None
+    latency_ms_p99 = percentile(latencies_ms, 0.99) if latencies_ms else None
     return CostsSoFar(
         end_s=round(times.end_s - zero_s, 1),
-        requests_failed_share=sum(failed) / len(failed) if failed else None,
-        requests_ms_p99=percentile(waited_ms, 0.99) if waited_ms else None,
-        backlog_bytes=backlog[-1] if backlog else None,
+        requests_failed_share=failed_share,
+        requests_ms_p99=latency_ms_p99,
+        backlog_bytes=backlogs_bytes[-1] if backlogs_bytes else None,
         deploys=len(deploys),
         deploys_failed=sum(deploy.value is None for deploy in deploys),
     )

@@ -1,4 +1,7 @@
-"""Describes each kind of event in one short line."""
+"""Describes each event of a history in one short line, such as "node worker2 became NotReady".
+
+To describe a new kind of event, add a line to `_DESCRIBERS_BY_KIND`.
+"""
 
 from collections.abc import Callable
 
@@ -27,54 +30,118 @@ _SUBJECTS_BY_SERIES = {
 }
 """The series that make links fire are named in words. `{}` stands for the target."""
 
-_READY_CHANGE_TEXTS = {"True": "became Ready", "False": "became NotReady", "Unknown": "was lost: Ready became Unknown"}
+_CHANGES_BY_READY_STATUS = {
+    "True": "became Ready",
+    "False": "became NotReady",
+    "Unknown": "was lost: Ready became Unknown",
+}
 
 
 def describe_event(event: Event) -> str:
-    """Describe the event without its time."""
-    return _DESCRIBERS_BY_KIND[event.kind](event) if event.kind in _DESCRIBERS_BY_KIND else event.kind
+    """Describe the event without its time. An event of an unknown kind is named by its kind."""
+    describe = _DESCRIBERS_BY_KIND.get(event.kind)
+    return describe(event) if describe else event.kind
 
 
-def _describe_pod_event(event: Event) -> str:
-    place = f" on {short_node(event['node'])}" if event.get("node") else ""
-    reason = f" ({event['reason']})" if event.get("reason") else ""
-    return f"pod {event['pod']}{place}: {event['change']}{reason}"
+def _describe_run(event: Event) -> str:
+    name = event.get("command") or event["experiment"]["name"]
+    return f"the run: {name}"
+
+
+def _describe_phase(event: Event) -> str:
+    change = "begins" if event["state"] == "begin" else "ends"
+    return f"phase {event['phase']} {change}"
+
+
+def _describe_step(event: Event) -> str:
+    change = "begins" if event["state"] == "begin" else "has been carried out"
+    return f"timeline step {event['step']} {change}"
 
 
 def _describe_action(event: Event) -> str:
+    text = f"action {event['action']}: {event['change']}"
     detail = event.get("evidence") or event.get("reason")
-    return f"action {event['action']}: {event['change']}{f' ({detail})' if detail else ''}"
+    return f"{text} ({detail})" if detail else text
 
 
 def _describe_sample(event: Event) -> str:
     target = short_node(str(event["target"]))
     series = event["series"]
-    subject = _SUBJECTS_BY_SERIES[series].format(target) if series in _SUBJECTS_BY_SERIES else f"{series} of {target}"
+    if series in _SUBJECTS_BY_SERIES:
+        subject = _SUBJECTS_BY_SERIES[series].format(target)
+    else:
+        subject = f"{series} of {target}"
+
     if event["value"] is None:
-        return f"{subject}: no value ({event.get('reason') or 'no reason given'})"
+        reason = event.get("reason") or "no reason given"
+        return f"{subject}: no value ({reason})"
     return f"{subject}: {number(event['value'], find_series(series).unit)}"
 
 
+def _describe_node(event: Event) -> str:
+    change = _CHANGES_BY_READY_STATUS.get(event["ready"], event["ready"])
+    return f"node {short_node(event['node'])} {change}"
+
+
+def _describe_pod(event: Event) -> str:
+    place = f" on {short_node(event['node'])}" if event.get("node") else ""
+    reason = f" ({event['reason']})" if event.get("reason") else ""
+    return f"pod {event['pod']}{place}: {event['change']}{reason}"
+
+
+def _describe_cpu_weight(event: Event) -> str:
+    return f"the CPU weight of {event['group']} on {short_node(event['node'])}: {event['change']}"
+
+
+def _describe_log_file(event: Event) -> str:
+    state = event.get("problem") or "saved"
+    return f"log of {event['name']}: {state}"
+
+
+def _describe_load(event: Event) -> str:
+    change = "starts" if event["change"] == "start" else "stops"
+    return f"load generator: {event.get('profile', 'load')} {change}"
+
+
+def _describe_accounting(event: Event) -> str:
+    delivered = event.get("delivered") or 0
+    written = event.get("written") or 0
+    return f"log lines counted: {delivered:,} of {written:,} delivered"
+
+
+def _describe_lab_cost(event: Event) -> str:
+    samples = event.get("samples") or 0
+    return f"the lab's own cost: {samples:,} samples"
+
+
+def _describe_end(event: Event) -> str:
+    if event.get("reason"):
+        return f"the run {event['status']}: {event['reason']}"
+    return f"the run {event['status']}"
+
+
 _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
-    "run": lambda event: f"the run: {event.get('command') or event['experiment']['name']}",
-    "phase": lambda event: f"phase {event['phase']} {'begins' if event['state'] == 'begin' else 'ends'}",
-    "step": lambda event: f"timeline step {event['step']} {'begins' if event['state'] == 'begin' else 'has been carried out'}",
-    "fault": "fault {0[fault]} on {0[target]}: {0[change]}".format,
+    "run": _describe_run,
+    "phase": _describe_phase,
+    "step": _describe_step,
+    "fault": lambda event: f"fault {event['fault']} on {event['target']}: {event['change']}",
     "action": _describe_action,
-    "recovery": "recovery: {0[state]}".format,
+    "recovery": lambda event: f"recovery: {event['state']}",
     "sample": _describe_sample,
-    "node": lambda event: f"node {short_node(event['node'])} {_READY_CHANGE_TEXTS.get(event['ready'], event['ready'])}",
-    "pod": _describe_pod_event,
-    "cpu_weight": lambda event: f"the CPU weight of {event['group']} on {short_node(event['node'])}: {event['change']}",
-    "cpu_setting": "{0[message]}".format,
-    "kube_event": "Kubernetes about {0[object]}: {0[reason]}, {0[message]}".format,
-    "service_exit": "{0[service]} exited: {0[reason]}".format,
-    "log_file": lambda event: f"log of {event['name']}: {event.get('problem') or 'saved'}",
+    "node": _describe_node,
+    "pod": _describe_pod,
+    "cpu_weight": _describe_cpu_weight,
+    "cpu_setting": lambda event: str(event["message"]),
+    "kube_event": lambda event: (
+        f"Kubernetes about {event['object']}: {event['reason']}, {event['message']}"
+    ),
+    "service_exit": lambda event: f"{event['service']} exited: {event['reason']}",
+    "log_file": _describe_log_file,
     "member_change": lambda event: f"gossip member {event['member']}: {event['state']}",
-    "locust": lambda event: f"load generator: {event.get('profile', 'load')} {'starts' if event['change'] == 'start' else 'stops'}",
+    "locust": _describe_load,
     "answers": lambda event: f"pods that answered users: {len(event['pods'])}",
-    "accounting": lambda event: f"log lines counted: {event.get('delivered') or 0:,} of {event.get('written') or 0:,} delivered",
+    "accounting": _describe_accounting,
     "probes": lambda event: f"{len(event.get('names', ()))} probes start",
-    "lab": lambda event: f"the lab's own cost: {event.get('samples') or 0:,} samples",
-    "end": lambda event: f"the run {event['status']}{': ' if event.get('reason') else ''}{event.get('reason') or ''}",
+    "lab": _describe_lab_cost,
+    "end": _describe_end,
 }

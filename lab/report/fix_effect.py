@@ -1,4 +1,9 @@
-"""Compares runs with and without a fix: what it stopped, what users saw, and what it cost."""
+"""Compares runs with and without a fix: what the fix stopped, what users saw, and what it cost.
+
+The terminal and the report both take their sentences and tables from here. Throughout, `fixed`
+stands for the runs with the fix and `unfixed` for those without. There is one of each, unless the
+runs were repeated, and `unfixed` may be empty.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple
@@ -20,8 +25,14 @@ from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
 
 FIX_FILE = "fix-effect.json"
 ADVICE_PAGE = "docs/cascade/your-platform.md"
-LINK_EFFECTS = {("fired", "quiet"): "stopped", ("fired", "fired"): "not stopped", ("quiet", "fired"): "only with the fix"}
-"""This maps a link's status without the fix and with it to the effect of the fix. Any other effect is unknown."""
+
+LINK_EFFECTS = {
+    ("fired", "quiet"): "stopped",
+    ("fired", "fired"): "not stopped",
+    ("quiet", "fired"): "only with the fix",
+}
+"""A key is a link's status without the fix and with it. Any other pair has an unknown effect."""
+
 LOST_NODES_CAVEAT = (
     "The run ended before all lost nodes returned, and links 5 to 10 usually fire only then. "
     "To see whether the fix stops them, raise recovery_s."
@@ -29,15 +40,15 @@ LOST_NODES_CAVEAT = (
 
 
 class FixEffect(VerdictPart):
-    """Holds what the report of a run with `--fix` needs to compare it with the run without. It is stored in `FIX_FILE`.
+    """Holds what a run with `--fix` stores in `FIX_FILE` about the run without the fix.
 
     Args:
-        name: of the fixes.
-        drawbacks: what they are known to cost.
-        unfixed: the verdict of the run without them, if there was one.
+        name: the name of the fixes.
+        drawbacks: what the fixes are known to cost.
+        unfixed: the verdict of the run without the fixes, if there was one.
         common_time: compares the two runs if one is shorter.
         setting: says what the lab chose for the fix from a measurement.
-        caps: those of the run with the fixes and of the run without, if both ran on kind.
+        caps: the CPU caps with the fixes and without, if both runs were on kind.
     """
 
     name: str
@@ -48,25 +59,42 @@ class FixEffect(VerdictPart):
     caps: tuple[CpuCaps | None, ...] = ()
 
 
-def conclusion_lines(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool, columns: int = screen.COLUMNS) -> list[str]:
+def conclusion_lines(
+    effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool, columns: int = screen.COLUMNS
+) -> list[str]:
     """Return what the fix stopped, and at what cost, for a terminal."""
     conclusion = "\n".join(conclusion_sentences(effect, fixed))
-    lines = screen.wrap(f"Simulated: {conclusion}" if simulated else conclusion, 0, columns)
+    if simulated:
+        conclusion = f"Simulated: {conclusion}"
+    lines = screen.wrap(conclusion, 0, columns)
+
     links_by_effect: dict[str, list[str]] = {}
-    for link, outcome in link_effects(fixed[0], effect.unfixed) if len(fixed) == 1 else ():
-        links_by_effect.setdefault(outcome, []).append(f"{link.link}{NBSP}({link.title})")
-    lines += screen.table([(f"{outcome}:", ", ".join(links)) for outcome, links in links_by_effect.items()], "  ", columns)
+    if len(fixed) == 1:
+        for link, outcome in link_effects(fixed[0], effect.unfixed):
+            links_by_effect.setdefault(outcome, []).append(f"{link.link}{NBSP}({link.title})")
+    link_rows = [(f"{outcome}:", ", ".join(links)) for outcome, links in links_by_effect.items()]
+    lines += screen.table(link_rows, "  ", columns)
+
     lines += screen.table(cost_rows(effect, fixed), "  ", columns)
-    return lines + [line for note in cost_notes(effect, fixed, simulated=simulated) for line in screen.wrap(f"  {note}", 2, columns)]
+    for note in cost_notes(effect, fixed, simulated=simulated):
+        lines += screen.wrap(f"  {note}", 2, columns)
+    return lines
 
 
 def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterator[str]:
     """Yield whether the platform held, whether the shippers fell behind, and what users saw."""
     yield describe_effect(effect.name, fixed, effect.unfixed)
-    held = [run for run in fixed if run.verdict == "held" and not run.expected.backlog_may_grow]
-    if growing := sum(map(has_growing_backlog, held)):
-        runs = f" in {growing} of {len(fixed)} runs" if len(fixed) > 1 else ""
-        yield f"The fix fails nevertheless: the backlog of logs kept growing{runs}. Let the shippers send faster than the app writes."
+
+    held = [run for run in fixed if run.verdict == "held"]
+    must_keep_up = [run for run in held if not run.expected.backlog_may_grow]
+    growing_count = sum(has_growing_backlog(run) for run in must_keep_up)
+    if growing_count:
+        how_often = f" in {growing_count} of {len(fixed)} runs" if len(fixed) > 1 else ""
+        yield (
+            f"The fix fails nevertheless: the backlog of logs kept growing{how_often}. "
+            "Let the shippers send faster than the app writes."
+        )
+
     if len(fixed) == 1:
         yield describe_harm(fixed[0], effect.unfixed)
         yield from _caveats(effect, fixed[0])
@@ -83,9 +111,88 @@ def _caveats(effect: FixEffect, fixed: Verdict) -> Iterator[str]:
             yield f"The run without the fix is in doubt: {unfixed.doubts[0].reason}."
 
 
-def _ended_with_lost_nodes(run: Verdict) -> bool:
-    lost_nodes = run.link(nodes_not_ready.LINK.number).as_measured()
-    return lost_nodes.status == "fired" and lost_nodes.recovered_at_s is None
+def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
+    """Say what the fix called `name` achieved, going by the conclusive runs only."""
+    is_repeated = len(fixed) > 1
+    fixed = conclusive_verdicts(fixed)
+    unfixed = conclusive_verdicts(unfixed)
+
+    if not fixed:
+        return f"It is not known whether the whole platform holds with {name}."
+    if is_repeated:
+        return _describe_repeats(name, fixed, unfixed)
+
+    control = unfixed[0] if unfixed else None
+    if fixed[0].expected.limits_only:
+        return _describe_limits(name, fixed[0], control)
+    return _describe_pair(name, fixed[0], control)
+
+
+def _describe_repeats(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
+    held_with = [run.verdict == "held" for run in fixed]
+    held_without = [run.verdict == "held" for run in unfixed]
+    advantage = compare_outcomes(held_with, held_without, ERROR_RATE)
+
+    if advantage == 0:
+        conclusion = f"These runs do not show that {name} helps"
+    elif advantage < 0:
+        conclusion = f"{name} made the collapse more frequent"
+    elif all(held_with):
+        conclusion = f"{name} prevented the collapse"
+    else:
+        conclusion = f"{name} made the collapse less frequent"
+
+    return (
+        f"{conclusion}: the platform held in {format_held_count(fixed)} of the runs with it, "
+        f"and in {format_held_count(unfixed)} without."
+    )
+
+
+def _describe_limits(name: str, fixed: Verdict, unfixed: Verdict | None) -> str:
+    def status(run: Verdict) -> str:
+        return "kept" if run.verdict == "held" else "broken"
+
+    result = f"The limits were {status(fixed)} with {name}"
+    if unfixed is not None:
+        result += f", and {status(unfixed)} without it"
+    return f"{result}. They alone decide this experiment."
+
+
+def _describe_pair(name: str, fixed: Verdict, unfixed: Verdict | None) -> str:
+    if fixed.verdict != "held":
+        fired = format_links(_fired_links(fixed))
+        if has_collapsed(fixed):
+            return f"{name} did not prevent the collapse: {fired} fired."
+        return f"The platform did not hold with {name}: {fired} fired."
+
+    # Only a collapse without the fix can show that the fix prevented one.
+    held = f"The platform held with {name}"
+    if unfixed is None:
+        return f"{held}. There is no conclusive run without it, so the fix may not be the reason."
+    if unfixed.verdict == "held":
+        return f"{held}, but also without it, so these runs do not show that it helps."
+    if _ended_with_lost_nodes(fixed):
+        return f"{held}, but it is uncertain whether it would have lasted."
+
+    prevented = [link for link in _fired_links(unfixed) if fixed.link(link).status == "quiet"]
+    return f"{name} prevented the collapse: {format_links(prevented)} fired only without it."
+
+
+def link_effects(fixed: Verdict, unfixed: Sequence[Verdict]) -> list[tuple[LinkResult, str]]:
+    """Return each link from the starved nodes on, with what the fix did to it, such as "stopped".
+
+    A link is left out if it was quiet in both runs, or unmeasured in either.
+    """
+    if not unfixed:
+        return []
+
+    effects = []
+    for link in fixed.links:
+        statuses = (unfixed[0].link(link.link).status, _status_with_fix(fixed, link.link))
+        is_informative = "unmeasured" not in statuses and statuses != ("quiet", "quiet")
+        if link.link >= node_starved.LINK.number and is_informative:
+            effects.append((link, LINK_EFFECTS.get(statuses, "unknown")))
+    return effects
 
 
 def _status_with_fix(fixed: Verdict, link: int) -> Status:
@@ -96,53 +203,13 @@ def _status_with_fix(fixed: Verdict, link: int) -> Status:
     return status
 
 
-def cost_notes(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
-    """Yield the notes below the table of costs."""
-    if effect.setting:
-        yield effect.setting
-    if effect.drawbacks:
-        yield f"known drawback: {'; '.join(effect.drawbacks)}"
-    if len(fixed) == len(effect.unfixed) == 1:
-        yield f"This rests on one run of each. For more: {'add --repeat 10' if simulated else 'use lab sweep with the same options'}."
+def _ended_with_lost_nodes(run: Verdict) -> bool:
+    lost_nodes = run.link(nodes_not_ready.LINK.number).as_measured()
+    return lost_nodes.status == "fired" and lost_nodes.recovered_at_s is None
 
 
-def describe_effect(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
-    """Return one sentence on the effect of a fix. Only a collapse without the fix can show that the fix prevented one."""
-    several = len(fixed) > 1
-    fixed, unfixed = conclusive_verdicts(fixed), conclusive_verdicts(unfixed)
-    if not fixed:
-        return f"It is not known whether the whole platform holds with {name}."
-    if several:
-        return _describe_counts(name, fixed, unfixed)
-    if fixed[0].expected.limits_only:
-        results = ["kept" if run.verdict == "held" else "broken" for run in (fixed[0], *unfixed[:1])]
-        without = f", and {results[1]} without it" if unfixed else ""
-        return f"The limits were {results[0]} with {name}{without}. They alone decide this experiment."
-    return _describe_pair(name, fixed[0], unfixed[0] if unfixed else None)
-
-
-def _describe_pair(name: str, fixed: Verdict, unfixed: Verdict | None) -> str:
-    if fixed.verdict != "held":
-        result = f"{name} did not prevent the collapse" if has_collapsed(fixed) else f"The platform did not hold with {name}"
-        return f"{result}: {format_links(_fired_links(fixed))} fired."
-    if unfixed is None:
-        return f"The platform held with {name}. There is no conclusive run without it, so the fix may not be the reason."
-    if unfixed.verdict == "held":
-        return f"The platform held with {name}, but also without it, so these runs do not show that it helps."
-    if _ended_with_lost_nodes(fixed):
-        return f"The platform held with {name}, but it is uncertain whether it would have lasted."
-    prevented = [link for link in _fired_links(unfixed) if fixed.link(link).status == "quiet"]
-    return f"{name} prevented the collapse: {format_links(prevented)} fired only without it."
-
-
-def link_effects(fixed: Verdict, unfixed: Sequence[Verdict]) -> list[tuple[LinkResult, str]]:
-    """Return each link from the starved nodes on, and what the fix did to it. Links that were quiet in both runs are left out."""
-    effects = []
-    for link in fixed.links if unfixed else ():
-        statuses = (unfixed[0].link(link.link).status, _status_with_fix(fixed, link.link))
-        if link.link >= node_starved.LINK.number and "unmeasured" not in statuses and statuses != ("quiet", "quiet"):
-            effects.append((link, LINK_EFFECTS.get(statuses, "unknown")))
-    return effects
+def _fired_links(run: Verdict) -> list[int]:
+    return [result.link for result in run.links if result.status == "fired"]
 
 
 def describe_harm(fixed: Verdict, unfixed: Sequence[Verdict]) -> str:
@@ -153,24 +220,26 @@ def describe_harm(fixed: Verdict, unfixed: Sequence[Verdict]) -> str:
 
     users_links = (lb_down.LINK.number, deploys_failed.LINK.number)
     if any(_status_with_fix(fixed, link) == "unknown" for link in users_links):
-        failures = f"It is uncertain whether the fix spares the users: {_count_failures(figures)}"
+        harm = f"It is uncertain whether the fix spares the users: {_describe_failures(figures)}"
     elif figures.requests_failed or figures.deploys_failed:
-        failures = f"Users were harmed: {_count_failures(figures)}"
+        harm = f"Users were harmed: {_describe_failures(figures)}"
     elif figures.deploys:
         totals = f"{figures.requests:,} requests, {figures.deploys:,} deploys"
-        failures = f"No request or deploy failed ({totals})"
+        harm = f"No request or deploy failed ({totals})"
     else:
-        failures = f"None of {figures.requests:,} requests failed"
-    sentences = [f"{failures}; the users' p99 was {figures.describe_users_p99()}."]
+        harm = f"None of {figures.requests:,} requests failed"
+    sentences = [f"{harm}; the users' p99 was {figures.describe_users_p99()}."]
 
-    for control in map(KeyFigures.from_verdict, unfixed):
+    for run in unfixed:
+        control = KeyFigures.from_verdict(run)
         if control.requests:
+            failures = _describe_failures(control)
             p99 = number(control.requests_ms_p99, "answer ms")
-            sentences.append(f"Without the fix, {_count_failures(control)}, and the p99 was {p99}.")
+            sentences.append(f"Without the fix, {failures}, and the p99 was {p99}.")
     return " ".join(sentences)
 
 
-def _count_failures(figures: KeyFigures) -> str:
+def _describe_failures(figures: KeyFigures) -> str:
     requests = f"{figures.requests_failed:,} of {figures.requests:,} requests"
     if not figures.deploys:
         return f"{requests} failed"
@@ -182,24 +251,28 @@ def cost_rows(effect: FixEffect, fixed: Sequence[Verdict]) -> list[list[str]]:
 
     The users come first, then the logs, and last the size of the nodes.
     """
-    sides = {"with the fix": fixed, "without": effect.unfixed}
-    sides = {title: conclusive_verdicts(runs) or runs for title, runs in sides.items() if runs}
-    figures = [figure for figure in COST_FIGURES if any(figure.of(run) is not None for run in fixed)]
-    rows = [["cost and sizing", *sides]]
-    if effect.common_time:
-        rows += effect.common_time.rows()
-        figures = [figure for figure in figures if not figure.name.startswith("requests_")]
-    for figure in figures:
-        medians = [format_figure_median(figure, runs) for runs in sides.values()]
-        rows.append([figure.title, *(median.replace("not seen", "longer than the run") for median in medians)])
+    runs_by_column = {}
+    for title, runs in (("with the fix", fixed), ("without", effect.unfixed)):
+        if runs:
+            runs_by_column[title] = conclusive_verdicts(runs) or runs
+
+    rows = effect.common_time.rows() if effect.common_time else []
+    for figure in COST_FIGURES:
+        if effect.common_time and figure.name.startswith("requests_"):
+            continue  # The rows of the common time already cover the requests.
+        if any(figure.of(run) is not None for run in fixed):
+            medians = [format_figure_median(figure, runs) for runs in runs_by_column.values()]
+            cells = [median.replace("not seen", "longer than the run") for median in medians]
+            rows.append([figure.title, *cells])
+
     if effect.caps:
-        rows.append(["largest backlog of logs", *map(_format_backlog, [*fixed, *effect.unfixed])])
+        backlogs = [_format_backlog(run) for run in (*fixed, *effect.unfixed)]
+        rows.append(["largest backlog of logs", *backlogs])
         rows.append(["caps in cores: app node, core node, Consul", *map(_format_caps, effect.caps)])
-    return rows if len(rows) > 1 else []
 
-
-def _format_caps(caps: CpuCaps | None) -> str:
-    return ", ".join(number(cores or None) for cores in astuple(caps)) if caps else "none"
+    if not rows:
+        return []
+    return [["cost and sizing", *runs_by_column], *rows]
 
 
 def _format_backlog(run: Verdict) -> str:
@@ -207,9 +280,30 @@ def _format_backlog(run: Verdict) -> str:
     return f"{size} ({long_duration(run.backlog.written_s)})" if run.backlog else size
 
 
+def _format_caps(caps: CpuCaps | None) -> str:
+    if not caps:
+        return "none"
+    return ", ".join(number(cores or None) for cores in astuple(caps))
+
+
+def cost_notes(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
+    """Yield the notes below the table of costs."""
+    if effect.setting:
+        yield effect.setting
+    if effect.drawbacks:
+        yield f"known drawback: {'; '.join(effect.drawbacks)}"
+    if len(fixed) == len(effect.unfixed) == 1:
+        advice = "add --repeat 10" if simulated else "use lab sweep with the same options"
+        yield f"This rests on one run of each. For more: {advice}."
+
+
 def suggested_commands(verdict: Verdict, *, simulated: bool = False) -> list[tuple[str, str]]:
-    """Return the commands that test the best fixes, each with its purpose, if this run is an expected collapse of `cascade`."""
-    if (verdict.experiment, verdict.expected.verdict) != ("cascade", "deviated") or not has_collapsed(verdict):
+    """Return the commands that test the best fixes, each with its purpose.
+
+    There are none unless the run is an expected collapse of `cascade`.
+    """
+    expects_cascade = verdict.experiment == "cascade" and verdict.expected.verdict == "deviated"
+    if not expects_cascade or not has_collapsed(verdict):
         return []
 
     if simulated:  # The simulator refuses --stop-early.
@@ -219,19 +313,3 @@ def suggested_commands(verdict: Verdict, *, simulated: bool = False) -> list[tup
         command = "lab run cascade --fix {name} --stop-early"
         names = BEST_FIXES
     return [(command.format(name=name), f"test a fix: {FIXES[name].description}") for name in names]
-
-
-def _describe_counts(name: str, fixed: Sequence[Verdict], unfixed: Sequence[Verdict]) -> str:
-    held, held_without = ([run.verdict == "held" for run in runs] for runs in (fixed, unfixed))
-    conclusion = {
-        1: f"{name} {'prevented the collapse' if all(held) else 'made the collapse less frequent'}",
-        0: f"These runs do not show that {name} helps",
-        -1: f"{name} made the collapse more frequent",
-    }[compare_outcomes(held, held_without, ERROR_RATE)]
-    return (
-        f"{conclusion}: the platform held in {format_held_count(fixed)} of the runs with it, and in {format_held_count(unfixed)} without."
-    )
-
-
-def _fired_links(verdict: Verdict) -> list[int]:
-    return [result.link for result in verdict.links if result.status == "fired"]

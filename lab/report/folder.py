@@ -1,4 +1,4 @@
-"""Reads the history of a stored run and judges it, without writing files."""
+"""Reads the folder of a stored run and judges its history, without writing any file."""
 
 import os
 from pathlib import Path
@@ -16,6 +16,7 @@ from lab.history.header import complete_header
 from lab.history.history import HISTORY_FILE, History, parse_event
 
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
+"""The folder of a study is recognized by its page."""
 
 
 def read_and_judge(folder: Path) -> tuple[History, Verdict]:
@@ -29,10 +30,36 @@ def read_and_judge(folder: Path) -> tuple[History, Verdict]:
     if not find_stored(folder / HISTORY_FILE):
         _refuse_folder_of_runs(folder)
     history = History.read(folder / HISTORY_FILE)
-    requests, problem = _load_user_requests(history, folder)
+    requests, warning = _load_user_requests(history, folder)
+
     verdict = judge(history, requests)
+    if warning:
+        verdict = verdict.model_copy(update={"warnings": [*verdict.warnings, warning]})
+
     history.add_samples(list(requests_as_samples(requests or ())))
-    return history, verdict.model_copy(update={"warnings": [*verdict.warnings, problem]}) if problem else verdict
+    return history, verdict
+
+
+def read_header(folder: Path) -> dict[str, Any]:
+    """Read only the first event of the history in `folder`.
+
+    Raises:
+        Refused: the history cannot be read, is damaged, is not that of an experiment, or is from
+            a newer version of the lab.
+    """
+    path = folder / HISTORY_FILE
+    try:
+        with open_stored(path) as file:
+            header = parse_event(file.readline())
+    except (OSError, EOFError, ValueError) as error:
+        if isinstance(error, OSError) and error.strerror:
+            cause = error.strerror
+        else:
+            cause = f"its first line is not an event: {error}"
+        advice = "restore the file, or make it readable"
+        raise Refused(f"read the history {path}", cause, advice) from error
+
+    return complete_header(header.fields, f"the history {path}")
 
 
 def display_name(name: str) -> str:
@@ -40,42 +67,39 @@ def display_name(name: str) -> str:
     return os.fsencode(name).decode(errors="replace")
 
 
-def read_header(folder: Path) -> dict[str, Any]:
-    """Read only the first event of the history in `folder`.
-
-    Raises:
-        Refused: it cannot be read, is damaged, is not that of an experiment, or is from a newer version of the lab.
-    """
-    path = folder / HISTORY_FILE
-    try:
-        with open_stored(path) as file:
-            header = parse_event(file.readline())
-    except (OSError, EOFError, ValueError) as error:
-        cause = (isinstance(error, OSError) and error.strerror) or f"its first line is not an event: {error}"
-        raise Refused(f"read the history {path}", cause, "restore the file, or make it readable") from error
-    return complete_header(header.fields, f"the history {path}")
-
-
 def _refuse_folder_of_runs(folder: Path) -> None:
     """Refuse the folder of a study, or a folder with runs in it, and say where to look instead."""
     what = f"read a run in {folder}"
     runs = list(subfolders_with_file(HISTORY_FILE, folder))
-    choose = [f"name the folder of one run, such as {quote(str(runs[-1]))}"] if runs else []
-    for name, study in STUDY_PAGES.items():
-        if (folder / name).is_file():
-            raise Refused(what, f"it is the folder of {study}", ", or ".join([f"open its page {quote(str(folder / name))}", *choose]))
+
+    advice = []
     if runs:
-        raise Refused(what, f"it is not a run, but has {pluralize(len(runs), 'run')} in it", choose[0])
+        advice.append(f"name the folder of one run, such as {quote(str(runs[-1]))}")
+
+    for page_name, study in STUDY_PAGES.items():
+        page = folder / page_name
+        if page.is_file():
+            advice.insert(0, f"open its page {quote(str(page))}")
+            raise Refused(what, f"it is the folder of {study}", ", or ".join(advice))
+
+    if runs:
+        cause = f"it is not a run, but has {pluralize(len(runs), 'run')} in it"
+        raise Refused(what, cause, advice[0])
 
 
-def _load_user_requests(history: History, folder: Path) -> tuple[list[LoadRequest] | None, str | None]:
-    """Return the users' requests, or None and the reason. Some histories lack them, so the CSV file is the fallback."""
-    if recorded := history.first_event("requests"):
-        return list(map(LoadRequest._make, recorded["rows"])), None
-    place = find_requests(folder)
-    if place is None:
+def _load_user_requests(
+    history: History, folder: Path
+) -> tuple[list[LoadRequest] | None, str | None]:
+    """Return the users' requests and None, or None and a warning that says why there are none."""
+    recorded = history.first_event("requests")
+    if recorded:
+        return [LoadRequest._make(row) for row in recorded["rows"]], None
+
+    # Some histories lack the requests, so the CSV file is the fallback.
+    path = find_requests(folder)
+    if path is None:
         return None, "there is no file with users' requests, so they are not judged"
     try:
-        return read_requests(place), None
+        return read_requests(path), None
     except (OSError, EOFError, ValueError) as error:
-        return None, f"users' requests are not judged, because {place.name} cannot be read: {error}"
+        return None, f"users' requests are not judged, because {path.name} cannot be read: {error}"

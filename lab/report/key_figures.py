@@ -1,4 +1,8 @@
-"""Defines the key figures of a run. The summary, the overview, `lab diff` and the exports all read them here."""
+"""Defines the key figures of a run, such as its lost nodes and failed requests.
+
+The summary, the overview, `lab diff` and the exports all read them here, and so show the same
+numbers.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -9,10 +13,18 @@ from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
 
+_LOG_FLOOD_LINK = 1
+_NODES_LOST_LINK = 3
+_CONSUL_LINK = 6
+_VAULT_LINK = 7
+_DEPLOYS_LINK = 9
+
 
 @dataclass(frozen=True, slots=True)
 class KeyFigures:
-    """Holds the key figures, from the end of the steady phase to the end of the run. A figure is None if its link could not be judged.
+    """Holds the key figures, from the end of the steady phase to the end of the run.
+
+    A figure is None if its link could not be judged.
 
     Args:
         backlog_bytes_max: the largest backlog of logs on all nodes together.
@@ -20,7 +32,8 @@ class KeyFigures:
         consul_ms_p99_steady: the p99 of Consul's reads in the steady phase, as link 6 measures it.
         consul_ms_p99_peak: the highest p99 within 20 s, through the agents or at the servers.
         consul_ms_p99_threshold: the p99 at which link 6 fires.
-        consul_failed_share_peak: the highest share of reads within 20 s that failed with an error. They have no latency.
+        consul_failed_share_peak: the highest share of reads within 20 s that failed with an error.
+            Such reads have no latency.
         vault_outage_s: the time in which Vault had no active instance, or its logins failed.
         requests, requests_failed: the users' requests.
         requests_ms_p99, requests_ms_p99_steady: their p99, and that of the steady phase.
@@ -43,34 +56,42 @@ class KeyFigures:
 
     @classmethod
     def from_verdict(cls, verdict: Verdict) -> "KeyFigures":
-        """Return the figures of a finished run. A doubt changes no figure."""
+        """Return the figures of a finished run as they were measured, whatever doubts it has."""
         return cls.from_links(verdict.as_measured().links, verdict.requests)
 
     @classmethod
-    def from_links(cls, links: Sequence[LinkResult], requests: RequestSummary | None = None) -> "KeyFigures":
+    def from_links(
+        cls, links: Sequence[LinkResult], requests: RequestSummary | None = None
+    ) -> "KeyFigures":
         """Return the figures of a run that may still be in progress."""
         judged = {result.link: result for result in links if result.status in {"fired", "quiet"}}
 
         def evidence(link: int, name: str) -> Any:
             return judged[link].evidence.get(name) if link in judged else None
 
-        consul, lost_nodes = judged.get(6), evidence(3, "nodes")
-        users = requests.users.get("after_steady") if requests else None
-        steady_users = requests.users.get("steady") if requests else None
+        flood = judged.get(_LOG_FLOOD_LINK)
+        lost_nodes = evidence(_NODES_LOST_LINK, "nodes")
+        consul = judged.get(_CONSUL_LINK)
+        consul_steady = consul.steady if consul else None
+
+        users_by_phase = requests.users if requests else {}
+        users = users_by_phase.get("after_steady")
+        steady_users = users_by_phase.get("steady")
+
         return cls(
-            backlog_bytes_max=judged[1].peak if 1 in judged else None,
+            backlog_bytes_max=flood.peak if flood else None,
             nodes_lost=None if lost_nodes is None else len(lost_nodes),
-            consul_ms_p99_steady=consul.steady.high if consul and consul.steady else None,
+            consul_ms_p99_steady=consul_steady.high if consul_steady else None,
             consul_ms_p99_peak=consul.peak if consul else None,
-            consul_ms_p99_threshold=evidence(6, "threshold_ms"),
-            consul_failed_share_peak=evidence(6, "failed_share_peak"),
-            vault_outage_s=evidence(7, "outage_s"),
+            consul_ms_p99_threshold=evidence(_CONSUL_LINK, "threshold_ms"),
+            consul_failed_share_peak=evidence(_CONSUL_LINK, "failed_share_peak"),
+            vault_outage_s=evidence(_VAULT_LINK, "outage_s"),
             requests=users.n if users else None,
             requests_failed=users.failed if users else None,
             requests_ms_p99=users.latency_ms_p99 if users else None,
             requests_ms_p99_steady=steady_users.latency_ms_p99 if steady_users else None,
-            deploys=evidence(9, "deploys"),
-            deploys_failed=evidence(9, "failed"),
+            deploys=evidence(_DEPLOYS_LINK, "deploys"),
+            deploys_failed=evidence(_DEPLOYS_LINK, "failed"),
         )
 
     def describe_users_p99(self) -> str:

@@ -1,4 +1,9 @@
-"""Renders the comparison of runbooks: a table, and the recoveries of all runs on one time axis that starts at the first action."""
+"""Renders the comparison of runbooks for the terminal, as Markdown and as a page.
+
+A *runbook* is a list of actions that should end a collapse, and the *control* is a run whose
+runbook does nothing. Every form has a table with one row for each run. The page also draws all
+recoveries on one time axis, whose zero is each run's first action.
+"""
 
 import math
 from collections import defaultdict
@@ -19,27 +24,44 @@ from lab.report.template import render_template
 
 BEFORE_S = 60.0
 """The axis starts this long before the first action, to show the state that the action met."""
+
 BUCKET_S = 10.0
 """A point of a curve summarizes this many seconds, which is about 100 requests."""
+
+TICK_INTERVALS_MAX = 12
 TONES = ("n1", "n2", "n3", "n4", "n5", "n6")
-COLUMNS = ("runbook", "recovered after", "links that did not recover", "failed requests", "lost lines", "lost lines against the control")
+COLUMNS = (
+    "runbook",
+    "recovered after",
+    "links that did not recover",
+    "failed requests",
+    "lost lines",
+    "lost lines against the control",
+)
 
 Curve = Sequence[tuple[float, float]]
+"""Each point has the seconds since the first action, and a value."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Chart:
+    """Defines a chart. `summarize` reduces the values of one `BUCKET_S` to a point."""
+
     title: str
     unit: str
     read: Callable[[History], Sequence[Sample]]
-    summarize: Callable[[Sequence[float]], float]
+    summarize: Callable[[Sequence[float]], float] = median
 
 
 _CHARTS = (
-    _Chart("Failed requests", "share", lambda history: history.samples("requests_failed_ratio"), fmean),
-    _Chart("Running pods", "pods", lambda history: history.samples("pods_running", "lab"), median),
-    _Chart("Nodes NotReady", "nodes", lambda history: history.samples("nodes_not_ready", "cluster"), median),
-    _Chart("Median read at Consul's servers", "answer ms", lambda history: latencies_ms(history, "consul_read_ms"), median),
+    _Chart("Failed requests", "share", lambda run: run.samples("requests_failed_ratio"), fmean),
+    _Chart("Running pods", "pods", lambda run: run.samples("pods_running", "lab")),
+    _Chart("Nodes NotReady", "nodes", lambda run: run.samples("nodes_not_ready", "cluster")),
+    _Chart(
+        title="Median read at Consul's servers",
+        unit="answer ms",
+        read=lambda run: latencies_ms(run, "consul_read_ms"),
+    ),
 )
 
 
@@ -48,12 +70,11 @@ class ComparedRun:
     """Holds what the comparison shows of one run, so that its history need not stay in memory.
 
     Args:
-        runbook: the name of its runbook.
-        href: the address of its report.
-        recovery: from its verdict.
-        counts: is false if its verdict is unknown.
+        runbook: the name of the run's runbook.
+        href: the address of the run's report.
+        counts: is false if the verdict is unknown.
         recovered_after_s: is infinite without a recovery, and None without a collapse.
-        curves: the points of each chart by title, with times from the first action.
+        curves: the points of each chart, by the chart's title.
     """
 
     runbook: str
@@ -65,125 +86,227 @@ class ComparedRun:
 
     @property
     def is_control(self) -> bool:
-        """Return whether this is a valid run whose runbook does nothing."""
-        return self.counts and {(action.action, action.step is None) for action in self.recovery.actions} == {("do-nothing", False)}
+        """Return whether the run counts, and all its actions are runbook steps that do nothing."""
+        actions = self.recovery.actions
+        if not self.counts or not actions:
+            return False
+        return all(action.action == "do-nothing" and action.step is not None for action in actions)
 
 
-def summarize_for_comparison(runbook: str, href: str, history: History, verdict: Verdict, recovery: Recovery) -> ComparedRun:
+@dataclass(frozen=True, slots=True)
+class _Axis:
+    """Lays out the time from `BEFORE_S` before the first action until `end_s` after it."""
+
+    end_s: float
+
+    def percent_at(self, at_s: float) -> float:
+        return round(100 * (min(at_s, self.end_s) + BEFORE_S) / (self.end_s + BEFORE_S), 2)
+
+    def ticks(self) -> list[tuple[float, int]]:
+        """Return the position and the minute of each tick."""
+        step_s = 60 * math.ceil(self.end_s / (60 * TICK_INTERVALS_MAX))
+        ticks_s = range(0, int(self.end_s) + 1, step_s)
+        return [(self.percent_at(at_s), at_s // 60) for at_s in ticks_s]
+
+
+def summarize_for_comparison(
+    runbook: str, href: str, history: History, verdict: Verdict, recovery: Recovery
+) -> ComparedRun:
     """Reduce a run to what the comparison shows."""
-    curves = {}
-    for chart in _CHARTS:
-        buckets = defaultdict(list)
-        for at_s, value in timed_values(chart.read(history)):
-            if -BEFORE_S <= (since_s := at_s - recovery.counted_from_s) < recovery.watched_s:
-                buckets[math.floor(since_s / BUCKET_S)].append(value)
-        curves[chart.title] = [((place + 0.5) * BUCKET_S, chart.summarize(values)) for place, values in sorted(buckets.items())]
-    return ComparedRun(runbook, href, recovery, not verdict.is_inconclusive, recovery_count.recovered_after_s(verdict), curves)
+    return ComparedRun(
+        runbook=runbook,
+        href=href,
+        recovery=recovery,
+        counts=not verdict.is_inconclusive,
+        recovered_after_s=recovery_count.recovered_after_s(verdict),
+        curves={chart.title: _build_curve(chart, history, recovery) for chart in _CHARTS},
+    )
+
+
+def _build_curve(chart: _Chart, history: History, recovery: Recovery) -> Curve:
+    values_by_bucket = defaultdict(list)
+    for at_s, value in timed_values(chart.read(history)):
+        since_s = at_s - recovery.counted_from_s
+        if -BEFORE_S <= since_s < recovery.watched_s:
+            values_by_bucket[math.floor(since_s / BUCKET_S)].append(value)
+
+    buckets = sorted(values_by_bucket.items())
+    return [((index + 0.5) * BUCKET_S, chart.summarize(values)) for index, values in buckets]
 
 
 def conclusion(runs: Sequence[ComparedRun]) -> list[str]:
-    """Say how often each runbook ended a collapse, and whether the runs are too few to compare the runbooks."""
-    times_s = {run.runbook: [other.recovered_after_s for other in runs if other.counts and other.runbook == run.runbook] for run in runs}
-    counts = "; ".join(f"{runbook}: {recovery_count.format_recoveries(times)}" for runbook, times in times_s.items())
-    return [f"Recovered with {counts}.", *filter(None, [recovery_count.undecided_sentence(times_s)])]
+    """Say how often each runbook ended a collapse, and whether the runs are too few to compare."""
+    times_by_runbook: dict[str, list[float | None]] = {run.runbook: [] for run in runs}
+    for run in runs:
+        if run.counts:
+            times_by_runbook[run.runbook].append(run.recovered_after_s)
+
+    counts = [
+        f"{runbook}: {recovery_count.format_recoveries(times_s)}"
+        for runbook, times_s in times_by_runbook.items()
+    ]
+    sentences = [f"Recovered with {'; '.join(counts)}."]
+
+    undecided = recovery_count.undecided_sentence(times_by_runbook)
+    if undecided:
+        sentences.append(undecided)
+    return sentences
 
 
 def markdown_table(runs: Sequence[ComparedRun]) -> str:
     """Return a table with one row for each run, followed by the conclusion and the notes."""
-    lines = table_lines([COLUMNS, *(cells for _, cells in _table_rows(runs))])
-    return "\n".join([*lines, "", *conclusion(runs), "", " ".join(_notes(runs))]) + "\n"
+    rows = [cells for _, cells in _linked_rows(runs)]
+    lines = [*table_lines([COLUMNS, *rows]), "", *conclusion(runs), "", " ".join(_notes(runs))]
+    return "\n".join(lines) + "\n"
 
 
-def screen_lines(runs: Sequence[ComparedRun], room: int, columns: int = screen.COLUMNS) -> list[str]:
-    """Return the answer, the table and its notes for a terminal, in at most `room` lines."""
-    opening = screen.wrap(" ".join(conclusion(runs)), 0, columns)
-    notes = screen.wrap(" ".join(_notes(runs)), 0, columns)
-    table = screen.table([COLUMNS, *(cells for _, cells in _table_rows(runs))], "  ", columns)
-    return [*opening, "", *screen.first_lines(table, room - len(opening) - len(notes) - 2), "", *notes]
+def screen_lines(
+    runs: Sequence[ComparedRun], room: int, columns: int = screen.COLUMNS
+) -> list[str]:
+    """Return the conclusion, the table and its notes for a terminal, in at most `room` lines."""
+    opening = [*screen.wrap(" ".join(conclusion(runs)), 0, columns), ""]
+    closing = ["", *screen.wrap(" ".join(_notes(runs)), 0, columns)]
+
+    rows = [cells for _, cells in _linked_rows(runs)]
+    table = screen.table([COLUMNS, *rows], "  ", columns)
+    return [*opening, *screen.first_lines(table, room - len(opening) - len(closing)), *closing]
 
 
 def render_comparison(runs: Sequence[ComparedRun], changes: Sequence[str]) -> str:
     """Render the page. `changes` are the settings that all runs of the command had."""
     counted = [run for run in runs if run.counts]
-    end_s = 60.0 * max(1, math.ceil(max((run.recovery.watched_s for run in counted), default=0) / 60))
-    names = list(dict.fromkeys(run.runbook for run in counted if not run.is_control))
-    tones = {run.runbook: "soft" if run.is_control else TONES[names.index(run.runbook) % len(TONES)] for run in counted}
+    longest_s = max((run.recovery.watched_s for run in counted), default=0)
+    axis = _Axis(end_s=60.0 * max(1, math.ceil(longest_s / 60)))
 
-    def x(at_s: float) -> float:
-        return round(100 * (min(at_s, end_s) + BEFORE_S) / (end_s + BEFORE_S), 2)
+    charts = []
+    for chart in _CHARTS:
+        has_points = any(run.curves[chart.title] for run in counted)
+        if has_points:
+            charts.append(_lay_out_chart(chart, counted, axis))
 
     return render_template(
         "runbooks.html.j2",
-        None,
+        chart_data=None,
         changes=" ".join(changes),
         conclusion=conclusion(runs),
         columns=COLUMNS,
-        rows=_table_rows(runs),
+        rows=_linked_rows(runs),
         notes=_notes(runs),
-        tones=tones,
-        ticks=[(x(at_s), at_s // 60) for at_s in range(0, int(end_s) + 1, 60 * math.ceil(end_s / 720))],
-        lanes=[_lane(run, x) for run in counted],
-        charts=[_chart_context(chart, counted, x) for chart in _CHARTS if any(run.curves[chart.title] for run in counted)],
+        tones=_tones_by_runbook(counted),
+        ticks=axis.ticks(),
+        lanes=[_lay_out_lane(run, axis) for run in counted],
+        charts=charts,
     )
 
 
-def _table_rows(runs: Sequence[ComparedRun]) -> list[tuple[str, list[str]]]:
-    control_losses = [run.recovery.lost_lines for run in runs if run.is_control and run.recovery.lost_lines is not None]
-    rows = []
-    for run in (run for run in runs if run.counts):
-        recovery = run.recovery
-        lost = recovery.lost_lines
-        cells = [
-            run.runbook,
-            _describe_time(run),
-            ", ".join(str(link.link) for link in recovery.links if link.after_s is None) or "none",
-            "-" if recovery.requests is None else f"{recovery.requests_failed:,} of {recovery.requests:,}",
-            "-" if lost is None else f"{lost:,}",
-            "-" if lost is None or run.is_control or not control_losses else f"{lost - median(control_losses):+,.0f}",
-        ]
-        rows.append((run.href, cells))
-    return rows
+def _linked_rows(runs: Sequence[ComparedRun]) -> list[tuple[str, list[str]]]:
+    """Return for each run that counts the address of its report, and its cells under `COLUMNS`."""
+    losses = [run.recovery.lost_lines for run in runs if run.is_control]
+    control_losses = [lost for lost in losses if lost is not None]
+    return [(run.href, _row_cells(run, control_losses)) for run in runs if run.counts]
 
 
-def _describe_time(run: ComparedRun) -> str:
+def _row_cells(run: ComparedRun, control_losses: Sequence[int]) -> list[str]:
+    recovery = run.recovery
+    unrecovered = [str(link.link) for link in recovery.links if link.after_s is None]
+    links = ", ".join(unrecovered) or "none"
+
+    requests = lost = against_control = "-"
+    if recovery.requests is not None:
+        requests = f"{recovery.requests_failed:,} of {recovery.requests:,}"
+    if recovery.lost_lines is not None:
+        lost = f"{recovery.lost_lines:,}"
+        if control_losses and not run.is_control:
+            against_control = f"{recovery.lost_lines - median(control_losses):+,.0f}"
+
+    return [run.runbook, _describe_recovery_time(run), links, requests, lost, against_control]
+
+
+def _describe_recovery_time(run: ComparedRun) -> str:
     recovery = run.recovery
     if run.recovered_after_s is None:
         return recovery_count.NO_COLLAPSE
     if recovery.after_s is not None:
         return f"{recovery.after_s:.0f} s"
-    return f"{'not within' if recovery.status == 'not recovered' else 'too soon to tell after'} {recovery.watched_s:.0f} s"
+    if recovery.status == "not recovered":
+        return f"not within {recovery.watched_s:.0f} s"
+    return f"too soon to tell after {recovery.watched_s:.0f} s"
 
 
 def _notes(runs: Sequence[ComparedRun]) -> list[str]:
-    stable = " or ".join(f"{stable_s:g}" for stable_s in sorted({run.recovery.stable_s for run in runs}))
-    notes = [
-        f"Each row is one run, and times count from its first action. Recovered means steady for {stable} s at full load.",
-        recovery_count.RULE,
-        "Requests are counted until the recovery or the end of the run, and lost lines over the whole run, however long it was.",
-    ]
-    if unknown := [run.runbook for run in runs if not run.counts]:
-        notes.append(f"These runs are left out, because their verdict is unknown: {', '.join(unknown)}.")
+    stable_periods_s = sorted({run.recovery.stable_s for run in runs})
+    stable = " or ".join(f"{stable_s:g}" for stable_s in stable_periods_s)
+    times_note = (
+        "Each row is one run, and times count from its first action. "
+        f"Recovered means steady for {stable} s at full load."
+    )
+    counts_note = (
+        "Requests are counted until the recovery or the end of the run, "
+        "and lost lines over the whole run, however long it was."
+    )
+    notes = [times_note, recovery_count.RULE, counts_note]
+
+    left_out = [run.runbook for run in runs if not run.counts]
+    if left_out:
+        names = ", ".join(left_out)
+        notes.append(f"These runs are left out, because their verdict is unknown: {names}.")
     if not any(run.is_control for run in runs):
-        notes.append("There is no control run, so the platform might also have recovered by itself.")
+        notes.append(
+            "There is no control run, so the platform might also have recovered by itself."
+        )
     if any(run.runbook.endswith("(stored)") for run in runs):
         notes.append("A stored run may differ from the others in more than its runbook.")
     return notes
 
 
-def _lane(run: ComparedRun, x: Callable[[float], float]) -> dict[str, Any]:
-    """Return the bars of a run: the outage until the recovery, the steady time after it, and each action."""
+def _tones_by_runbook(runs: Sequence[ComparedRun]) -> dict[str, str]:
+    runbooks = list(dict.fromkeys(run.runbook for run in runs if not run.is_control))
+
+    tones = {}
+    for run in runs:
+        if run.is_control:
+            tones[run.runbook] = "soft"
+        else:
+            tones[run.runbook] = TONES[runbooks.index(run.runbook) % len(TONES)]
+    return tones
+
+
+def _lay_out_lane(run: ComparedRun, axis: _Axis) -> dict[str, Any]:
+    """Return the bars of a run: the outage, the steady time after the recovery, and each action."""
     recovery = run.recovery
-    back_s = recovery.watched_s if recovery.after_s is None else recovery.after_s
-    actions = []
+
+    action_bars = []
     for action in recovery.actions:
-        if action.started_at_s is not None and action.action != "do-nothing":
-            end_s = recovery.watched_s if action.ended_at_s is None else action.ended_at_s - recovery.counted_from_s
-            actions.append((action.action, x(action.started_at_s - recovery.counted_from_s), x(end_s)))
-    spans = {"down": (x(0), x(back_s)), "steady": (x(back_s), x(recovery.watched_s))}
-    return {"runbook": run.runbook, "href": run.href, "label": _describe_time(run), "actions": actions, **spans}
+        if action.started_at_s is None or action.action == "do-nothing":
+            continue
+        begin_s = action.started_at_s - recovery.counted_from_s
+        if action.ended_at_s is None:
+            end_s = recovery.watched_s
+        else:
+            end_s = action.ended_at_s - recovery.counted_from_s
+        action_bars.append((action.action, axis.percent_at(begin_s), axis.percent_at(end_s)))
+
+    outage_end_s = recovery.watched_s if recovery.after_s is None else recovery.after_s
+    return {
+        "runbook": run.runbook,
+        "href": run.href,
+        "label": _describe_recovery_time(run),
+        "actions": action_bars,
+        "down": (axis.percent_at(0), axis.percent_at(outage_end_s)),
+        "steady": (axis.percent_at(outage_end_s), axis.percent_at(recovery.watched_s)),
+    }
 
 
-def _chart_context(chart: _Chart, runs: Sequence[ComparedRun], x: Callable[[float], float]) -> dict[str, Any]:
-    top = max(value for run in runs for _, value in run.curves[chart.title]) or 1.0
-    lines = [(run.runbook, " ".join(f"{x(at_s)},{100 - 100 * value / top:.1f}" for at_s, value in run.curves[chart.title])) for run in runs]
+def _lay_out_chart(chart: _Chart, runs: Sequence[ComparedRun], axis: _Axis) -> dict[str, Any]:
+    """Return a chart with a line for each run, as SVG points in a box of 100 by 100."""
+    values = []
+    for run in runs:
+        values += [value for _, value in run.curves[chart.title]]
+    top = max(values) or 1.0
+
+    lines = []
+    for run in runs:
+        curve = run.curves[chart.title]
+        points = [f"{axis.percent_at(at_s)},{100 - 100 * value / top:.1f}" for at_s, value in curve]
+        lines.append((run.runbook, " ".join(points)))
     return {"title": chart.title, "top": number(top, chart.unit), "lines": lines}

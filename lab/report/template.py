@@ -1,4 +1,8 @@
-"""Renders page templates with embedded styles and scripts, so that pages work offline."""
+"""Renders the Jinja templates of all pages.
+
+Styles, scripts and the data of the charts are embedded, so that a page is one file that works
+offline. The same input gives the same bytes.
+"""
 
 import json
 from collections.abc import Mapping
@@ -21,11 +25,18 @@ STYLE_SHEET_FILES = (
     "board.css",
     "scorecard.css",
 )
-SCRIPT_FILES = ("vendor/uplot.min.js", "charts.js", "controls.js", "numbers.js", "log.js", "folds.js")
+SCRIPT_FILES = (
+    "vendor/uplot.min.js",
+    "charts.js",
+    "controls.js",
+    "numbers.js",
+    "log.js",
+    "folds.js",
+)
 
 
 def template_environment(*own_folders: Path) -> jinja2.Environment:
-    """Return an environment with the templates of these folders, and those of this package."""
+    """Return an environment that looks for templates in these folders, and then in this package."""
     environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader([*own_folders, TEMPLATE_FOLDER]),
         autoescape=True,
@@ -34,7 +45,8 @@ def template_environment(*own_folders: Path) -> jinja2.Environment:
         lstrip_blocks=True,
         undefined=jinja2.StrictUndefined,
     )
-    environment.globals |= {name: getattr(formatting, name) for name in ("number", "offset", "seconds", "pluralize", "phase_label")}
+    for name in ("number", "offset", "seconds", "pluralize", "phase_label"):
+        environment.globals[name] = getattr(formatting, name)
     return environment
 
 
@@ -42,18 +54,23 @@ _JINJA_ENVIRONMENT = template_environment()
 
 
 def render_template(name: str, chart_data: dict[str, Any] | None, **context: Any) -> str:
-    """Render the template `name`. `chart_data` is None for a page without charts. The output is deterministic."""
+    """Render a template of this package. `chart_data` is None for a page without charts."""
     return render_with(_JINJA_ENVIRONMENT.get_template(name), chart_data, context)
 
 
-def render_with(template: jinja2.Template, chart_data: dict[str, Any] | None, context: Mapping[str, Any]) -> str:
-    """Render a template with the styles and scripts of all pages."""
-    return template.render(
-        chart_data=json.dumps(chart_data, separators=(",", ":")).replace("<", "\\u003c"),
-        css="".join(map(_read_asset, STYLE_SHEET_FILES)),
-        scripts=[] if chart_data is None else list(map(_read_asset, SCRIPT_FILES)),
-        **context,
-    )
+def render_with(
+    template: jinja2.Template, chart_data: dict[str, Any] | None, context: Mapping[str, Any]
+) -> str:
+    """Render a template with the styles of all pages, and with the scripts if it has charts."""
+    # The JSON stands in a script element, which a "</script>" in one of its strings would end.
+    chart_json = json.dumps(chart_data, separators=(",", ":")).replace("<", "\\u003c")
+    css = "".join(_read_asset(name) for name in STYLE_SHEET_FILES)
+
+    scripts = []
+    if chart_data is not None:
+        scripts = [_read_asset(name) for name in SCRIPT_FILES]
+
+    return template.render(chart_data=chart_json, css=css, scripts=scripts, **context)
 
 
 @cache

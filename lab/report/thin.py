@@ -1,4 +1,8 @@
-"""Reduces the points of a chart. The minimum and maximum of each time bucket stay, so that peaks remain visible."""
+"""Reduces a series to the points that a chart can show.
+
+The time is cut into equal buckets. Each bucket keeps its lowest value, its highest value and its
+first gap, so that peaks and missing samples remain visible.
+"""
 
 from itertools import groupby
 
@@ -9,36 +13,42 @@ TIME_BUCKETS_PER_CHART = 400
 """A chart is about 900 pixels wide, so more than 800 points would look the same."""
 
 ChartPoints = tuple[list[float], list[float | None]]
-"""A column holds times and values. A value of None is a gap."""
+"""The times and the values of a line, such as `([0.0, 2.0], [1.5, None])`. None is a gap."""
 
 
-def downsample(points: Series, begin_s: float, end_s: float, buckets: int = TIME_BUCKETS_PER_CHART) -> ChartPoints:
-    """Keep at most two values per bucket, and one gap if a sample is missing, in order of time."""
-    within = [point for point in points if begin_s <= point.at_s <= end_s]
-    if len(within) <= 2 * buckets:
-        return round_for_chart(within)
-    width_s = (end_s - begin_s) / buckets
-    grouped = groupby(within, key=lambda point: int((point.at_s - begin_s) / width_s))
-    return round_for_chart([point for _, bucket in grouped for point in _min_max_and_gap_samples(list(bucket))])
+def downsample(
+    points: Series, begin_s: float, end_s: float, buckets: int = TIME_BUCKETS_PER_CHART
+) -> ChartPoints:
+    """Return the points of this period in order of time, thinned out if there are too many."""
+    in_period = [point for point in points if begin_s <= point.at_s <= end_s]
+    if len(in_period) <= 2 * buckets:
+        return round_for_chart(in_period)
+
+    bucket_s = (end_s - begin_s) / buckets
+    kept = []
+    for _, bucket in groupby(in_period, key=lambda point: int((point.at_s - begin_s) / bucket_s)):
+        kept += _extremes_and_gap(list(bucket))
+    return round_for_chart(kept)
 
 
 def round_for_chart(points: Series) -> ChartPoints:
-    """Round times to 0.01 s and values to four significant figures.
-
-    Equal times are moved apart by 0.01 s, because the chart needs rising times.
-    """
-    at_s: list[float] = []
+    """Round times to 0.01 s and values to four significant figures."""
+    times_s: list[float] = []
     values: list[float | None] = []
     for point in points:
-        when_s = round(point.at_s, 2)
-        if at_s and when_s <= at_s[-1]:
-            when_s = round(at_s[-1] + 0.01, 2)
-        at_s.append(when_s)
+        at_s = round(point.at_s, 2)
+        if times_s and at_s <= times_s[-1]:  # The chart needs rising times.
+            at_s = round(times_s[-1] + 0.01, 2)
+        times_s.append(at_s)
         values.append(None if point.value is None else float(f"{point.value:.4g}"))
-    return at_s, values
+    return times_s, values
 
 
-def _min_max_and_gap_samples(bucket: Series) -> list[Sample]:
-    first = {point.value: point for point in reversed(bucket)}
-    wanted = dict.fromkeys((None, min(present_values(bucket), default=None), peak_value(bucket)))
-    return sorted((first[value] for value in wanted if value in first), key=lambda point: point.at_s)
+def _extremes_and_gap(bucket: Series) -> list[Sample]:
+    """Return the first missing, first lowest and first highest sample, in order of time."""
+    first_by_value = {point.value: point for point in reversed(bucket)}
+    lowest = min(present_values(bucket), default=None)
+    distinct_values = dict.fromkeys((None, lowest, peak_value(bucket)))
+
+    kept = [first_by_value[value] for value in distinct_values if value in first_by_value]
+    return sorted(kept, key=lambda point: point.at_s)
