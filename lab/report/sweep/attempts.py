@@ -1,4 +1,9 @@
-"""Describes the attempts of a sweep or an edge search. Every attempt is shown, whether or not it counts."""
+"""Describes the attempts of a sweep or an edge search, and decides which of them count.
+
+An *attempt* is one execution of a run. Every attempt is shown, but only one that ended as held or
+deviated counts. A *doubt* is a reason to distrust a result, such as a saturated machine. It turns
+the links and limits that it could explain into unknown ones.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -10,7 +15,8 @@ from lab.checkers.verdict import Verdict
 NODES_LOST_LINK = 3
 
 RunSizing = Mapping[str, Any]
-"""These are the figures of `settings.sizing` in a run's history, and `steady_end_s`. A run of an older version has only its caps."""
+"""The figures of `settings.sizing` in a run's history, and `steady_end_s`. A run of an older
+version has only its caps."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,11 +44,16 @@ class Attempt:
     @property
     def completed(self) -> Verdict | None:
         """Return the verdict if the attempt ran to its end."""
-        return self.verdict if self.verdict and self.verdict.status == "completed" else None
+        if self.verdict and self.verdict.status == "completed":
+            return self.verdict
+        return None
 
     @property
     def counted(self) -> Verdict | None:
-        """Return the verdict if it counts in a sweep. A failure that no doubt explains counts, even if other results are in doubt."""
+        """Return the verdict if it counts in a sweep.
+
+        A failure that no doubt explains counts, even if other results of the run are in doubt.
+        """
         return self.completed if self.outcome in ("held", "deviated") else None
 
     @property
@@ -52,8 +63,9 @@ class Attempt:
 
     @property
     def is_left_out(self) -> bool:
-        """Return whether the attempt met its fault and does not count. An attempt that ended earlier cannot hide a result."""
+        """Return whether the attempt met its fault, but does not count."""
         if self.outcome == "unfinished":
+            # An attempt that ended before its fault cannot hide a result.
             return bool(self.sizing.get("steady_end_s"))
         return self.outcome == "unknown"
 
@@ -65,24 +77,36 @@ class Attempt:
     @property
     def saw_lost_nodes(self) -> bool:
         """Return whether nodes were lost, even if a doubt could explain that."""
-        return self.verdict is not None and self.verdict.link(NODES_LOST_LINK).as_measured().status == "fired"
+        if self.verdict is None:
+            return False
+        return self.verdict.link(NODES_LOST_LINK).as_measured().status == "fired"
 
     @property
     def limits_seen_broken(self) -> list[LimitResult]:
         """Return the limits that were broken, even if a doubt could explain that."""
         if self.verdict is None:
             return []
-        doubted = {name for doubt in self.verdict.doubts for name in doubt.limits}
-        return [limit for limit in self.verdict.limits if limit.status == "broken" or (limit.name in doubted and _is_out_of_bounds(limit))]
+
+        doubted_names = {name for doubt in self.verdict.doubts for name in doubt.limits}
+        broken = []
+        for limit in self.verdict.limits:
+            is_doubted_breach = limit.name in doubted_names and _is_out_of_bounds(limit)
+            if limit.status == "broken" or is_doubted_breach:
+                broken.append(limit)
+        return broken
 
     def describe(self) -> str:
-        """Return the outcome, the harm that was seen, and the doubts or the reason why the attempt does not count."""
+        """Return the outcome, the harm seen, and any doubt or reason not to count the attempt."""
         if self.verdict is None:
             return f"{self.outcome}; {self.problem}"
+
         parts = [self.outcome]
         if self.saw_lost_nodes:
-            parts.append(_mark_doubted("nodes were lost", self.verdict.link(NODES_LOST_LINK).status))
-        parts += [_mark_doubted(f'the limit "{limit.name}" was broken', limit.status) for limit in self.limits_seen_broken]
+            status = self.verdict.link(NODES_LOST_LINK).status
+            parts.append(_mark_if_doubted("nodes were lost", status))
+        for limit in self.limits_seen_broken:
+            breach = f'the limit "{limit.name}" was broken'
+            parts.append(_mark_if_doubted(breach, limit.status))
         if self.verdict.doubts or not self.counted:
             parts += self.verdict.reasons[:1]
         return "; ".join(parts)
@@ -98,17 +122,25 @@ class Attempt:
 
 
 AttemptsByVariant = Mapping[tuple[str, ...], Sequence[Attempt]]
-"""The attempts of each variant are in the order in which they ran, and are keyed by the variant's values."""
+"""The attempts in the order in which they ran, keyed by their variant's values, such as
+`("40", "fluent-bit")` if two fields are varied."""
 
 
 def completed_verdicts(attempts: AttemptsByVariant) -> dict[tuple[str, ...], list[Verdict]]:
     """Return the verdicts of each variant's completed attempts, including the unknown ones."""
-    return {values: [attempt.completed for attempt in arm if attempt.completed] for values, arm in attempts.items()}
+    verdicts = {}
+    for values, variant in attempts.items():
+        verdicts[values] = [attempt.completed for attempt in variant if attempt.completed]
+    return verdicts
 
 
 def labelled_attempts(attempts: AttemptsByVariant) -> list[tuple[str, Attempt]]:
     """Return every attempt with a label that names its variant."""
-    return [(attempt.label(", ".join(values)), attempt) for values, arm in attempts.items() for attempt in arm]
+    labelled = []
+    for values, variant in attempts.items():
+        title = ", ".join(values)
+        labelled += [(attempt.label(title), attempt) for attempt in variant]
+    return labelled
 
 
 def must_be_repeated(verdict: Verdict) -> bool:
@@ -118,13 +150,15 @@ def must_be_repeated(verdict: Verdict) -> bool:
     """
     if verdict.verdict != "held":
         return verdict.verdict == "unknown"
+
     statuses = {limit.status for limit in verdict.limits}
     return "unknown" in statuses and "broken" not in statuses
 
 
 def has_broken_limit(verdict: Verdict) -> bool:
     """Return whether a limit was broken and no doubt explains that."""
-    if verdict.verdict == "unknown" and verdict.expected.limits_only:  # Older versions left the limits of a doubted run as measured.
+    # Older versions left the limits of a doubted run as measured.
+    if verdict.verdict == "unknown" and verdict.expected.limits_only:
         return False
     return any(limit.status == "broken" for limit in verdict.limits)
 
@@ -132,10 +166,11 @@ def has_broken_limit(verdict: Verdict) -> bool:
 def _is_out_of_bounds(limit: LimitResult) -> bool:
     if limit.value is None:
         return False
+
     is_too_high = limit.max is not None and limit.value > limit.max
     is_too_low = limit.min is not None and limit.value < limit.min
     return is_too_high or is_too_low
 
 
-def _mark_doubted(harm: str, status: str) -> str:
+def _mark_if_doubted(harm: str, status: str) -> str:
     return f"{harm} (in doubt)" if status == "unknown" else harm

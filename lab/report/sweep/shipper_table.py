@@ -1,4 +1,7 @@
-"""Builds the table of undelivered lines per shipper, for a sweep whose runs have several shippers side by side."""
+"""Builds the table of undelivered log lines, for a sweep that runs several shippers side by side.
+
+The table has a row for each shipper and a column for each variant.
+"""
 
 from collections.abc import Iterable
 from functools import partial
@@ -6,32 +9,53 @@ from functools import partial
 from lab.checkers.verdict import Verdict
 from lab.report.chain_figures import Figure
 from lab.report.markdown import table_section
-from lab.report.sweep.link_table import VerdictsByVariant, conclusive_by_name, format_csv_number, format_figure_median
+from lab.report.sweep.link_table import (
+    VerdictsByVariant,
+    all_verdicts,
+    conclusive_by_name,
+    conclusive_verdicts,
+    format_csv_number,
+    format_figure_median,
+)
 
 TITLE = "lines lost or still waiting at the end"
 
 
 def shipper_figures(verdicts: Iterable[Verdict]) -> dict[str, Figure]:
-    """Return a figure for each shipper by its name. A run with a single shipper adds none, since the run's own figure is that shipper's."""
-    names = dict.fromkeys(result.shipper for verdict in verdicts if len(verdict.shippers) > 1 for result in verdict.shippers)
-    return {
-        name: Figure(f"{name}: {TITLE}", f"lines_undelivered_share {name}", "share", partial(_undelivered_share, name)) for name in names
-    }
+    """Return a figure for the undelivered share of each shipper, keyed by the shipper's name."""
+    names = []
+    for verdict in verdicts:
+        # With a single shipper, the run's own figure is already that shipper's.
+        if len(verdict.shippers) > 1:
+            names += [result.shipper for result in verdict.shippers]
+    return {name: _undelivered_figure(name) for name in dict.fromkeys(names)}
 
 
 def markdown_section(runs: VerdictsByVariant) -> list[str]:
-    """Return the paragraphs of the table with its heading, with a row per shipper and a column per variant."""
+    """Return heading and table as paragraphs, or nothing if no run has several shippers."""
     counted = conclusive_by_name(runs)
-    figures = shipper_figures(verdict for arm in counted.values() for verdict in arm)
-    rows = [[name, *(format_figure_median(figure, arm) for arm in counted.values())] for name, figure in figures.items()]
-    return table_section(f"**The shippers**: {TITLE}", [["shipper", *counted], *rows])
+    figures = shipper_figures(conclusive_verdicts(all_verdicts(runs)))
+
+    rows = [["shipper", *counted]]
+    for shipper, figure in figures.items():
+        medians = [format_figure_median(figure, verdicts) for verdicts in counted.values()]
+        rows.append([shipper, *medians])
+    return table_section(f"**The shippers**: {TITLE}", rows)
 
 
 def csv_columns(verdict: Verdict) -> dict[str, str]:
-    """Return a CSV column for each shipper of the run."""
-    return {figure.name: format_csv_number(figure.of(verdict)) for figure in shipper_figures([verdict]).values()}
+    """Return a CSV column for each shipper of the run, if it has several."""
+    figures = shipper_figures([verdict]).values()
+    return {figure.name: format_csv_number(figure.of(verdict)) for figure in figures}
 
 
-def _undelivered_share(name: str, verdict: Verdict) -> float | None:
-    results = (result for result in verdict.shippers if result.shipper == name and result.written)
-    return next(((result.written - result.delivered) / result.written for result in results), None)
+def _undelivered_figure(shipper: str) -> Figure:
+    read = partial(_undelivered_share, shipper)
+    return Figure(f"{shipper}: {TITLE}", f"lines_undelivered_share {shipper}", "share", read)
+
+
+def _undelivered_share(shipper: str, verdict: Verdict) -> float | None:
+    for result in verdict.shippers:
+        if result.shipper == shipper and result.written:
+            return (result.written - result.delivered) / result.written
+    return None
