@@ -1,4 +1,8 @@
-"""Compares the times of two runs' failovers."""
+"""Compares how long the failovers of two runs took.
+
+A *failover* is the platform's reaction to a loss, such as moving the pods of a lost node. A run can
+have several of each kind, and only the longest is compared.
+"""
 
 from lab.checkers.failover import failover_samples
 from lab.core.formatting import NBSP
@@ -18,20 +22,23 @@ SERIES_TITLES = {
 
 
 def compare_failovers(first: AlignedRun, second: AlignedRun) -> DiffTable:
-    """Return a row for each time of a failover that either run has."""
+    """Return a row for each kind of failover that either run has."""
     rows = []
     for series, title in SERIES_TITLES.items():
-        a = _longest_failover(first, series)
-        b = _longest_failover(second, series)
-        if a or b:
-            rows.append(DiffRow(title, _format_time(a), _format_time(b), _format_change(a, b)))
+        in_first = _longest_failover(first, series)
+        in_second = _longest_failover(second, series)
+        if in_first or in_second:
+            change = _format_change(in_first, in_second)
+            rows.append(DiffRow(title, _format_time(in_first), _format_time(in_second), change))
     return DiffTable(FAILOVERS_TITLE, rows, "B less A")
 
 
 def _longest_failover(run: AlignedRun, series: str) -> Sample | None:
     """Return the longest failover. An unfinished one counts as longer than any finished one."""
     failovers = failover_samples(series, run.history, run.times.end_s)
-    return max(failovers, key=lambda one: (_is_unfinished(one), one.value or 0), default=None)
+    unfinished = [failover for failover in failovers if _is_unfinished(failover)]
+    candidates = unfinished or failovers
+    return max(candidates, key=lambda failover: failover.value or 0, default=None)
 
 
 def _is_unfinished(failover: Sample) -> bool:
@@ -49,5 +56,6 @@ def _format_time(failover: Sample | None) -> str:
 def _format_change(first: Sample | None, second: Sample | None) -> str:
     if first is None or second is None or _is_unfinished(first) or _is_unfinished(second):
         return ""
+
     change_s = (second.value or 0) - (first.value or 0)
     return f"{change_s:+.1f} s"

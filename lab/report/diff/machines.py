@@ -1,4 +1,7 @@
-"""Compares the machines of two runs."""
+"""Lists what differs between the machines of two runs.
+
+A different machine can explain a different result, so this table comes first in a comparison.
+"""
 
 from statistics import median
 

@@ -1,4 +1,4 @@
-"""Defines the rows and tables of a comparison, and shortens their cells."""
+"""Defines the rows and tables of a comparison, which the page and the terminal both show."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ CONTEXT_CHARACTERS = 4
 
 
 class DiffRow(NamedTuple):
-    """A row has a name, both values, and their difference if that is meaningful."""
+    """Holds the cells of a row: what is compared, its value in each run, and any difference."""
 
     what: str
     first: str
@@ -25,17 +25,23 @@ class DiffRow(NamedTuple):
         return self.first != self.second
 
     def shortened(self, columns: int) -> "DiffRow":
-        """Cut both values to this width. If that would hide their difference, also cut their common start."""
-        first, second = screen.shorten(self.first, columns), screen.shorten(self.second, columns)
-        if first == second and self.first != self.second:
-            start = len(commonprefix([self.first, self.second])) - CONTEXT_CHARACTERS  # noqa: RUF071  # These are not paths.
-            first, second = (screen.shorten(f"…{value[start:]}", columns) for value in (self.first, self.second))
+        """Cut both values to this width, in such a way that their difference stays visible."""
+        first = screen.shorten(self.first, columns)
+        second = screen.shorten(self.second, columns)
+
+        if self.differs and first == second:
+            # The difference was in the part that was cut off, so cut the common start as well.
+            common = commonprefix([self.first, self.second])  # noqa: RUF071  # These are not paths.
+            start = len(common) - CONTEXT_CHARACTERS
+            first = screen.shorten(f"…{self.first[start:]}", columns)
+            second = screen.shorten(f"…{self.second[start:]}", columns)
+
         return self._replace(first=first, second=second)
 
 
 @dataclass(frozen=True, slots=True)
 class DiffTable:
-    """A table has a title and rows. `change` is the heading of the last column."""
+    """Holds one table. `change` heads the column of differences, such as "B less A"."""
 
     title: str
     rows: Sequence[DiffRow]

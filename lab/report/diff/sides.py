@@ -1,10 +1,15 @@
-"""Aligns two runs at Kafka's return, or at what each has instead, so that charts can show both."""
+"""Puts two runs on one clock, so that a chart can show both.
+
+Each run is a *side* of the comparison. Zero on the *common clock* is the moment of Kafka's return
+in each run, or the event that the run has instead.
+"""
 
 import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 from pathlib import PurePath
+from typing import NamedTuple
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.run_times import RunTimes
@@ -22,16 +27,18 @@ BUCKET_S = 2.0
 
 RUN_COLOURS = ("n1", "n2")
 
+Legend = list[dict[str, str]]
+
 
 @dataclass(frozen=True, slots=True)
 class AlignedRun:
-    """A side is one of the two compared runs.
+    """Holds one of the two compared runs.
 
     Args:
-        label: such as `A cascade`.
-        name: of its folder.
-        times: its times on its own clock.
-        clock: its zero is that of the common clock.
+        label: the run's name in tables and charts, such as `A cascade`.
+        name: the name of the run's folder.
+        times: the run's times on its own clock.
+        clock: says which moment of the run is zero on the common clock.
     """
 
     label: str
@@ -40,6 +47,11 @@ class AlignedRun:
     verdict: Verdict
     times: RunTimes
     clock: IncidentClock
+
+    @property
+    def introduction(self) -> str:
+        """Return the line that tells readers which run the label stands for."""
+        return f"{self.label}: {self.name}, aligned on {self.clock.event}"
 
     @property
     def origin_s(self) -> float:
@@ -56,85 +68,135 @@ class AlignedRun:
         return None if at_s is None else at_s - self.origin_s
 
 
+class _SourceLine(NamedTuple):
+    """Holds a line of one run's report, and the panel that it is from."""
+
+    panel: Panel
+    points: Series
+
+
+@dataclass(frozen=True, slots=True)
+class _Overlay:
+    """Collects the same line from each run."""
+
+    panel: Panel
+    lines: list[ChartLine] = field(default_factory=list)
+    legend: Legend = field(default_factory=list)
+
+
 def align_run(letter: str, name: str, history: History, verdict: Verdict) -> AlignedRun:
-    """Prepare a run for a comparison.
+    """Prepare a run as side `letter` of a comparison.
 
     Raises:
-        Refused: it has no complete steady phase, so it cannot be aligned.
+        Refused: the run has no complete steady phase.
     """
     times = RunTimes.from_history(history)
     if times is None:
-        raise Refused(f"compare {name}", "its steady phase never ended, so it cannot be aligned", "choose another run")
-    clock = IncidentClock.from_history(history)
-    label = f"{letter} {history.header['experiment']['name']}{_describe_fixes(history)}{' (simulated)' if history.is_simulated else ''}"
-    return AlignedRun(label, name, history, verdict, times, clock)
+        cause = "its steady phase never ended, so it cannot be aligned"
+        raise Refused(f"compare {name}", cause, "choose another run")
+
+    label = f"{letter} {history.header['experiment']['name']}"
+    fixes = _fixes_in_command(history)
+    if fixes:
+        label += f" with {join_with_and(fixes)}"
+    if history.is_simulated:
+        label += " (simulated)"
+    return AlignedRun(label, name, history, verdict, times, IncidentClock.from_history(history))
 
 
-def _describe_fixes(history: History) -> str:
-    """Return the fixes in the run's command, as ` with broker-quota`, or "" if it has none."""
-    names = re.findall(r" --fix[ =]('[^']+'|\S+)", str(history.header.get("command", "")))
-    fixes = [PurePath(name.strip("'")).name or name for name in names]
-    return f" with {join_with_and(fixes)}" if fixes else ""
+def _fixes_in_command(history: History) -> list[str]:
+    """Return the name given to each `--fix`. Of a path, only the last part is kept."""
+    arguments = re.findall(r" --fix[ =]('[^']+'|\S+)", str(history.header.get("command", "")))
+    return [PurePath(argument.strip("'")).name or argument for argument in arguments]
 
 
 def common_axis(sides: Sequence[AlignedRun]) -> TimeAxis:
     """Return the axis from the earlier start to the later end."""
-    return TimeAxis(min(run.axis.begin_s for run in sides), max(run.axis.end_s for run in sides))
+    begin_s = min(run.axis.begin_s for run in sides)
+    end_s = max(run.axis.end_s for run in sides)
+    return TimeAxis(begin_s, end_s)
 
 
 def common_incident_axis(sides: Sequence[AlignedRun]) -> TimeAxis:
     """Return the part of `common_axis` from shortly before the earlier fault."""
     whole = common_axis(sides)
-    return TimeAxis(max(whole.begin_s, min(run.times.steady_end_s - run.origin_s for run in sides) - STEADY_SHOWN_S), whole.end_s)
+    first_fault_s = min(run.times.steady_end_s - run.origin_s for run in sides)
+    return TimeAxis(max(whole.begin_s, first_fault_s - STEADY_SHOWN_S), whole.end_s)
 
 
 def build_overviews(sides: Sequence[AlignedRun]) -> list[Overview]:
     """Return the overview of each run, with the same time axis and the same scales."""
-    time = common_incident_axis(sides)
-    scale_bytes = max(max(link.peak or 0, link.evidence.get("backlog_bound_bytes", 0)) for link in (run.verdict.link(1) for run in sides))
-    axes = (TimeAxis(time.begin_s + run.origin_s, time.end_s + run.origin_s, run.origin_s) for run in sides)
-    return [
-        Overview(run.history, run.verdict.as_measured().links, run.verdict.requests, run.clock, axis, run.times.end_s, scale_bytes)
-        for run, axis in zip(sides, axes, strict=True)
-    ]
+    incident = common_incident_axis(sides)
+    scale_bytes = max(_backlog_scale_bytes(run.verdict) for run in sides)
+
+    overviews = []
+    for run in sides:
+        links = run.verdict.as_measured().links
+        requests = run.verdict.requests
+        axis = TimeAxis(
+            incident.begin_s + run.origin_s, incident.end_s + run.origin_s, run.origin_s
+        )
+        overviews.append(
+            Overview(run.history, links, requests, run.clock, axis, run.times.end_s, scale_bytes)
+        )
+    return overviews
 
 
-def overlay_charts(sides: Sequence[AlignedRun]) -> list[tuple[Panel, list[dict[str, str]]]]:
-    """Return one chart for each line of the report, with both runs and their figures as text.
+def _backlog_scale_bytes(verdict: Verdict) -> float:
+    flood = verdict.link(1)
+    bound_bytes: float = flood.evidence.get("backlog_bound_bytes", 0)
+    return max(flood.peak or 0, bound_bytes)
 
-    The lines of all nodes are combined to their maximum. Single samples are skipped if there is a line with their percentile.
-    """
-    charts: dict[tuple[str, str], tuple[Panel, list[ChartLine], list[dict[str, str]]]] = {}
+
+def overlay_charts(sides: Sequence[AlignedRun]) -> list[tuple[Panel, Legend]]:
+    """Return a chart for each line of a run's report, with that line from both runs."""
+    overlays: dict[tuple[str, str], _Overlay] = {}
     for run, tone in zip(sides, RUN_COLOURS, strict=True):
-        for key, (panel, points) in _chart_lines_by_key(run).items():
-            _, lines, words = charts.setdefault(key, (panel, [], []))
-            lines.append(ChartLine(run.label, tone, [Sample(point.at_s - run.origin_s, point.value) for point in points]))
-            words.append(legend_row(ChartLine(run.label, tone, points), panel, run.times))
-    named = []
-    for (panel_id, label), (panel, lines, words) in charts.items():
-        labels = [name for other_id, name in charts if other_id == panel_id]
-        own_id = f"{panel_id}-{place}" if (place := labels.index(label)) else panel_id
-        title = f"{panel.title}: {label}" if len(labels) > 1 else panel.title
-        named.append((replace(panel, id=own_id, title=title, lines=lines, tall=False), words))
-    return named
+        for key, (panel, points) in _lines_to_compare(run).items():
+            overlay = overlays.setdefault(key, _Overlay(panel))
+            shifted = [Sample(point.at_s - run.origin_s, point.value) for point in points]
+            overlay.lines.append(ChartLine(run.label, tone, shifted))
+            overlay.legend.append(legend_row(ChartLine(run.label, tone, points), panel, run.times))
+
+    charts = []
+    for (panel_id, label), overlay in overlays.items():
+        chart = replace(overlay.panel, lines=overlay.lines, tall=False)
+
+        # A panel with several lines has become several charts, which need their own titles and ids.
+        labels = [line_label for source_id, line_label in overlays if source_id == panel_id]
+        if len(labels) > 1:
+            chart = replace(chart, title=f"{chart.title}: {label}")
+        if label != labels[0]:
+            chart = replace(chart, id=f"{panel_id}-{labels.index(label)}")
+        charts.append((chart, overlay.legend))
+    return charts
 
 
-def _chart_lines_by_key(run: AlignedRun) -> dict[tuple[str, str], tuple[Panel, Series]]:
-    """Return the chart and the points of each line of the run, keyed by chart and line name."""
+def _lines_to_compare(run: AlignedRun) -> dict[tuple[str, str], _SourceLine]:
+    """Return the lines of the run's report, keyed by the id of their panel and by their label."""
     nodes = {short_node(event["node"]) for event in run.history.events_of("node")}
-    lines: dict[tuple[str, str], tuple[Panel, Series]] = {}
+
+    lines = {}
     for panel in build_panels(run.history):
         if all(line.label in nodes for line in panel.lines):
-            frame = replace(panel, note=f"{panel.note} Maximum of all nodes.".strip())
-            lines[panel.id, "nodes"] = (frame, bucket_maxima([line.points for line in panel.lines]))
+            combined = replace(panel, note=f"{panel.note} Maximum of all nodes.".strip())
+            maxima = bucket_maxima([line.points for line in panel.lines])
+            lines[panel.id, "nodes"] = _SourceLine(combined, maxima)
             continue
-        for line in [line for line in panel.lines if line.style not in {"dots", "rings"}] or panel.lines:
-            lines[panel.id, line.label] = (panel, line.points) if line.own is None else (replace(panel, note=""), line.own)
+
+        # Single samples are skipped if there is a line with their percentile.
+        curves = [line for line in panel.lines if line.style not in {"dots", "rings"}]
+        for line in curves or panel.lines:
+            # The note of a stacked panel is not true of its unstacked values.
+            source = panel if line.own is None else replace(panel, note="")
+            lines[panel.id, line.label] = _SourceLine(source, line.unstacked_points)
     return lines
 
 
-def bucket_maxima(many: Sequence[Series]) -> list[Sample]:
-    """Return the maximum in each `BUCKET_S`. A bucket without a value gives a missing sample."""
-    merged = sorted((point for points in many for point in points), key=lambda point: point.at_s)
+def bucket_maxima(lines: Sequence[Series]) -> list[Sample]:
+    """Return the maximum of all lines in each `BUCKET_S`. A bucket without a value is a gap."""
+    merged = [point for line in lines for point in line]
+    merged.sort(key=lambda point: point.at_s)
+
     buckets = groupby(merged, key=lambda point: point.at_s // BUCKET_S)
-    return [Sample((bucket + 0.5) * BUCKET_S, peak_value(list(points))) for bucket, points in buckets]
+    return [Sample((index + 0.5) * BUCKET_S, peak_value(list(points))) for index, points in buckets]

@@ -1,27 +1,33 @@
 """Fits the comparison of two runs on one screen.
 
-What differs comes first, and equal rows are the first to be left out.
+Only the main tables and rows are shown. Tables with a difference come first, and equal rows are the
+first to be left out.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import astuple, replace
 
 from lab.checkers.requests import PHASES
 from lab.core import screen
 from lab.report.diff.failovers import FAILOVERS_TITLE
 from lab.report.diff.machines import MACHINES_TITLE
-from lab.report.diff.page import (
+from lab.report.diff.page import SINGLE_RUN_CAVEAT
+from lab.report.diff.rows import DiffRow, DiffTable
+from lab.report.diff.sides import AlignedRun
+from lab.report.diff.tables import (
+    FIGURES_TITLE,
+    FIRING_TITLE,
+    LIMITS_TITLE,
     LOG_LINES_TITLE,
     REQUESTS_TITLE,
     SETTINGS_TITLE,
-    SINGLE_RUN_CAVEAT,
     build_diff_tables,
 )
-from lab.report.diff.rows import DiffRow, DiffTable
-from lab.report.diff.sides import AlignedRun
 from lab.report.run.outcome import headline
 
-RESULTS_SHOWN = (FAILOVERS_TITLE, "Limits", "Links: when they fired", "Figures of the cascade")
+RESULTS_SHOWN = (FAILOVERS_TITLE, LIMITS_TITLE, FIRING_TITLE, FIGURES_TITLE)
+"""These tables also show their equal rows, as far as there is room."""
+
 SETTINGS_SHOWN_MAX = 6
 CELL_COLUMNS_MAX = 22
 _EXPERIMENT_PREFIX = "experiment."
@@ -29,44 +35,50 @@ _VERSIONS_PREFIX = "versions."
 
 
 def screen_lines(
-    first: AlignedRun,
-    second: AlignedRun,
-    room: int,
-    columns: int = screen.COLUMNS,
+    first: AlignedRun, second: AlignedRun, room: int, columns: int = screen.COLUMNS
 ) -> list[str]:
-    """Return at most `room` lines."""
+    """Return each run's headline, the main tables and a caveat, in at most `room` lines."""
     tables = {table.title: table for table in build_diff_tables(first, second)}
-
-    def differing_rows(title: str) -> list[DiffRow]:
-        rows = tables[title].rows if title in tables else []
-        return [row for row in rows if row.differs]
 
     introduction = []
     for run in (first, second):
-        introduction.append(f"{run.label}: {run.name}, aligned on {run.clock.event}")
-        introduction.append(f"  {headline(run.verdict)}")
+        introduction += [run.introduction, f"  {headline(run.verdict)}"]
     if MACHINES_TITLE in tables:
         introduction.append(_describe_machines(tables[MACHINES_TITLE]))
     opening = screen.wrap("\n".join(introduction), 2, columns)
     closing = ["", *screen.wrap(SINGLE_RUN_CAVEAT, 0, columns)]
 
-    settings = _main_settings(differing_rows(SETTINGS_TITLE)) + _cpu_cap_rows(first, second)
-    requests = _main_request_rows(differing_rows(REQUESTS_TITLE), first, second)
-    shown = [
-        DiffTable(SETTINGS_TITLE, settings),
-        DiffTable(REQUESTS_TITLE, requests),
-        *(tables[title] for title in RESULTS_SHOWN if title in tables),
-        DiffTable(LOG_LINES_TITLE, differing_rows(LOG_LINES_TITLE)),
-    ]
-    shown.sort(key=lambda table: not any(row.differs for row in table.rows))
-
-    body = _fit_tables(shown, room - len(opening) - len(closing), columns)
+    main_tables = _main_tables(tables, first, second)
+    body = _fit_tables(main_tables, room - len(opening) - len(closing), columns)
     return [*opening, *body, *closing]
 
 
 def _describe_machines(machines: DiffTable) -> str:
     differences = "; ".join(f"{row.what} {row.first} vs. {row.second}" for row in machines.rows)
     return f"The machines differ: {differences}."
+
+
+def _main_tables(
+    tables: Mapping[str, DiffTable], first: AlignedRun, second: AlignedRun
+) -> list[DiffTable]:
+    def differing_rows(title: str) -> list[DiffRow]:
+        rows = tables[title].rows if title in tables else []
+        return [row for row in rows if row.differs]
+
+    settings = _main_settings(differing_rows(SETTINGS_TITLE))
+    caps = DiffRow("CPU caps: app, core, Consul", _format_caps(first), _format_caps(second))
+    if caps.differs:
+        settings.append(caps)
+    requests = _main_request_rows(differing_rows(REQUESTS_TITLE), first, second)
+
+    shown = [DiffTable(SETTINGS_TITLE, settings), DiffTable(REQUESTS_TITLE, requests)]
+    shown += [tables[title] for title in RESULTS_SHOWN if title in tables]
+    shown.append(DiffTable(LOG_LINES_TITLE, differing_rows(LOG_LINES_TITLE)))
+    return sorted(shown, key=_has_only_equal_rows)
+
+
+def _has_only_equal_rows(table: DiffTable) -> bool:
+    return not any(row.differs for row in table.rows)
 
 
 def _main_settings(settings: Sequence[DiffRow]) -> list[DiffRow]:
@@ -82,14 +94,10 @@ def _main_settings(settings: Sequence[DiffRow]) -> list[DiffRow]:
     # The fields of `expected` come last, because they change no measurement.
     rows.sort(key=lambda row: row.what.startswith("expected."))
 
-    if len(rows) > SETTINGS_SHOWN_MAX:
-        rows[SETTINGS_SHOWN_MAX:] = [DiffRow(f"and {len(rows) - SETTINGS_SHOWN_MAX} more", "", "")]
+    hidden_count = len(rows) - SETTINGS_SHOWN_MAX
+    if hidden_count > 0:
+        return [*rows[:SETTINGS_SHOWN_MAX], DiffRow(f"and {hidden_count} more", "", "")]
     return rows
-
-
-def _cpu_cap_rows(first: AlignedRun, second: AlignedRun) -> list[DiffRow]:
-    row = DiffRow("CPU caps: app, core, Consul", _format_caps(first), _format_caps(second))
-    return [row] if row.differs else []
 
 
 def _format_caps(run: AlignedRun) -> str:
@@ -100,9 +108,7 @@ def _format_caps(run: AlignedRun) -> str:
 
 
 def _main_request_rows(
-    requests: Sequence[DiffRow],
-    first: AlignedRun,
-    second: AlignedRun,
+    requests: Sequence[DiffRow], first: AlignedRun, second: AlignedRun
 ) -> list[DiffRow]:
     """Return the rows for all time after the steady phase, and the p99 that changed most."""
     factors = {}
@@ -125,21 +131,31 @@ def _latency_ms_p99(run: AlignedRun, phase: str) -> float | None:
 
 
 def _fit_tables(tables: Sequence[DiffTable], room: int, columns: int) -> list[str]:
-    """Leave out equal rows, the last one first, until the tables fit. If they still do not, cut their end."""
-    equal = [(table.title, row) for table in tables if table.title != SETTINGS_TITLE for row in table.rows if row.first == row.second]
-    omitted: list[tuple[str, DiffRow]] = []
+    """Leave out equal rows, the last one first, until the tables fit. If that fails, cut them."""
+    equal_rows = []
+    for table in tables:
+        if table.title != SETTINGS_TITLE:
+            equal_rows += [(table.title, row) for row in table.rows if not row.differs]
+
+    omitted = []
     lines = _format_tables(tables, columns)
-    while len(lines) > room and equal:
-        omitted.append(equal.pop())
-        shorter = [replace(table, rows=[row for row in table.rows if (table.title, row) not in omitted]) for table in tables]
-        count = "1 equal row is" if len(omitted) == 1 else f"{len(omitted)} equal rows are"
-        lines = [*_format_tables(shorter, columns), f"  … {count} not shown; --verbose prints them"]
+    while len(lines) > room and equal_rows:
+        omitted.append(equal_rows.pop())
+        lines = _format_tables([_without_rows(table, omitted) for table in tables], columns)
+        subject = "1 equal row is" if len(omitted) == 1 else f"{len(omitted)} equal rows are"
+        lines.append(f"  … {subject} not shown; --verbose prints them")
     return screen.first_lines(lines, room)
 
 
+def _without_rows(table: DiffTable, omitted: Sequence[tuple[str, DiffRow]]) -> DiffTable:
+    """Remove the `omitted` rows, each of which is given with the title of its table."""
+    return replace(table, rows=[row for row in table.rows if (table.title, row) not in omitted])
+
+
 def _format_tables(tables: Sequence[DiffTable], columns: int) -> list[str]:
-    cells: list[tuple[str, ...]] = []
+    rows: list[tuple[str, ...]] = []
     for table in tables:
         if table.rows:
-            cells += [(), (table.title, "A", "B", table.change), *(row.shortened(CELL_COLUMNS_MAX) for row in table.rows)]
-    return screen.table(cells, "  ", columns)
+            rows += [(), (table.title, "A", "B", table.change)]
+            rows += [row.shortened(CELL_COLUMNS_MAX) for row in table.rows]
+    return screen.table(rows, "  ", columns)

@@ -14,7 +14,9 @@ from lab.core.series import SERIES
 from lab.history.history import Sample
 from lab.report.diff import page as diff
 from lab.report.diff.failovers import FAILOVERS_TITLE, SERIES_TITLES
+from lab.report.diff.rows import DiffRow
 from lab.report.diff.sides import AlignedRun, align_run, bucket_maxima, build_overviews, common_axis, overlay_charts
+from lab.report.diff.tables import build_diff_tables
 from lab.report.diff.terminal import screen_lines
 from tests.support import histories
 from tests.support.histories import FLOOD, Story, cascade, constant, with_link
@@ -30,8 +32,8 @@ def pair() -> tuple[AlignedRun, AlignedRun]:
     return of("A", "cascade"), of("B", "contained")
 
 
-def row(title: str, what: str, sides: tuple[AlignedRun, AlignedRun] | None = None) -> diff.DiffRow:
-    table = next(table for table in diff.build_diff_tables(*(sides or pair())) if table.title == title)
+def row(title: str, what: str, sides: tuple[AlignedRun, AlignedRun] | None = None) -> DiffRow:
+    table = next(table for table in build_diff_tables(*(sides or pair())) if table.title == title)
     return next(row for row in table.rows if row.what.endswith(what))
 
 
@@ -66,12 +68,12 @@ def test_link_without_recovery_has_no_recovery_time() -> None:
 
 
 def test_only_settings_that_differ_are_listed() -> None:
-    table = next(table for table in diff.build_diff_tables(*pair()) if table.title == "Settings that differ")
+    table = next(table for table in build_diff_tables(*pair()) if table.title == "Settings that differ")
     assert [(row.what, row.first, row.second) for row in table.rows] == [
         ("experiment.name", "cascade", "contained"),
     ]
     same = (pair()[0], of("B", "cascade"))
-    assert "Settings that differ" not in [table.title for table in diff.build_diff_tables(*same)]
+    assert "Settings that differ" not in [table.title for table in build_diff_tables(*same)]
 
 
 def test_the_text_is_a_table_with_a_warning_about_chance() -> None:
@@ -140,7 +142,7 @@ def test_the_screen_shows_a_changed_bound_before_the_results() -> None:
 
 
 def test_a_short_screen_leaves_out_equal_rows_and_keeps_those_that_differ() -> None:
-    figures = next(table for table in diff.build_diff_tables(*pair()) if table.title == "Figures of the cascade")
+    figures = next(table for table in build_diff_tables(*pair()) if table.title == "Figures of the cascade")
     whole = screen_lines(*pair(), 100)
     short = screen_lines(*pair(), len(whole) - 1)
     assert len(short) < len(whole)

@@ -9,8 +9,8 @@ import pytest
 
 from lab.api import open_run
 from lab.report.chain_figures import FIGURES
-from lab.report.diff import page as diff
 from lab.report.diff.sides import align_run
+from lab.report.diff.tables import build_diff_tables
 from lab.report.exports.columns import export_csv
 from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import StoredRun
@@ -73,7 +73,7 @@ def test_the_comparison_of_two_runs_and_the_report_of_one(judged: dict[str, Stor
     slow, refusing = (
         align_run(letter, arm, judged[arm].history, judged[arm].verdict) for letter, arm in (("A", "slow"), ("B", "refusing"))
     )
-    cells = {row.what: (row.first, row.second) for table in diff.build_diff_tables(slow, refusing) for row in table.rows}
+    cells = {row.what: (row.first, row.second) for table in build_diff_tables(slow, refusing) for row in table.rows}
     assert cells["p99 after the steady phase"] == ("800\u00a0ms", ">10\u00a0s")
     assert cells["failed in the recovery phase"] == ("0 of 120", "60 of 120")
     assert cells["users wait"] == ("kept, 800\u00a0ms", "broken, >10\u00a0s")
