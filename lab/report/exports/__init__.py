@@ -1,1 +1,5 @@
-"""Exports a stored run to the formats of other programs, without side effects."""
+"""Converts a stored run to the formats of other programs, for `lab export`.
+
+An exporter takes a `StoredRun` and returns the content of its files, without writing them. `table`
+lists the formats.
+"""

@@ -1,4 +1,8 @@
-"""Provides the Grafana dashboard, for live runs and for one stored run."""
+"""Provides the Grafana dashboard, for live runs and for one stored run.
+
+Both come from one JSON file among the templates. The copy for a stored run has that run and its
+time range selected.
+"""
 
 import hashlib
 import json
@@ -17,16 +21,27 @@ def live_dashboard() -> bytes:
 
 
 def stored_run_dashboard(run: StoredRun) -> bytes:
-    """Return the dashboard with this run and its time range selected. Its own uid keeps an import from replacing another dashboard."""
-    board = json.loads(live_dashboard())
-    span = {"from": _grafana_time(run.started), "to": _grafana_time(run.utc_at(math.ceil(run.history.end_s)))}
-    digest = hashlib.sha256(json.dumps([run.name, span]).encode()).hexdigest()[:12]
-    label = " (simulated)" if run.world == "simulated" else ""
-    board |= {"title": f"{board['title']}: {run.name}{label}", "uid": f"{board['uid']}-{digest}", "time": span, "refresh": ""}
-    variable = next(variable for variable in board["templating"]["list"] if variable["name"] == "run")
-    variable["current"] = {"text": run.name, "value": run.name}
-    return json.dumps(board, indent=1).encode() + b"\n"
+    """Return the dashboard that shows this run from start to end, and does not refresh."""
+    dashboard = json.loads(live_dashboard())
+
+    dashboard["title"] += f": {run.name}"
+    if run.world == "simulated":
+        dashboard["title"] += " (simulated)"
+
+    ended = run.utc_at(math.ceil(run.history.end_s))
+    time_range = {"from": _grafana_time(run.started), "to": _grafana_time(ended)}
+    dashboard["time"] = time_range
+    dashboard["refresh"] = ""
+
+    # With a uid of its own, an import does not replace another dashboard.
+    digest = hashlib.sha256(json.dumps([run.name, time_range]).encode()).hexdigest()
+    dashboard["uid"] += f"-{digest[:12]}"
+
+    variables = {variable["name"]: variable for variable in dashboard["templating"]["list"]}
+    variables["run"]["current"] = {"text": run.name, "value": run.name}
+    return json.dumps(dashboard, indent=1).encode() + b"\n"
 
 
 def _grafana_time(moment: datetime) -> str:
+    """Return a time such as "2025-01-31T12:00:00.000Z"."""
     return moment.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

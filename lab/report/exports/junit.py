@@ -1,7 +1,12 @@
-"""Exports JUnit XML for build servers, with a test case for each link, limit and requirement of the run."""
+"""Exports a run as JUnit XML, so that a build server can show its result.
+
+The file has one test suite, with a test case for each link, limit and shipper, and a few for the
+run as a whole. Other results of the lab build their own cases, and use `render_junit_xml`.
+"""
 
 import re
 import xml.etree.ElementTree as ET  # conventional name; only used for writing
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
@@ -16,11 +21,21 @@ from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.run.sentence import summarize_run
 
 Outcome = Literal["passed", "failure", "error", "skipped"]
+"""A case is an `error` if its result is unknown, and `skipped` if it was not checked."""
+
+_OUTCOMES_BY_LIMIT_STATUS: dict[str, Outcome] = {
+    "kept": "passed",
+    "broken": "failure",
+    "unknown": "error",
+}
+
+_INVALID_XML_CHARACTER = r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
+"""XML 1.0 allows neither most control characters nor halves of surrogate pairs."""
 
 
 @dataclass(frozen=True, slots=True)
 class JunitCase:
-    """Describes one test case. Its outcome is `error` if the result is unknown, `skipped` if it was not checked."""
+    """Describes one test case."""
 
     name: str
     outcome: Outcome
@@ -29,56 +44,76 @@ class JunitCase:
 
 
 def export_junit(run: StoredRun) -> ExportedFiles:
-    """Return `junit.xml`, which is valid against the schema of Jenkins' xunit plugin (junit-10.xsd)."""
+    """Return `junit.xml`, which is valid against junit-10.xsd of Jenkins' xunit plugin."""
     started = run.started.replace(tzinfo=None).isoformat(timespec="seconds")
-    times = {"time": _format_seconds(run.history.end_s), "timestamp": started}
-    return {
-        "junit.xml": render_junit_xml(
-            run.verdict.experiment, build_test_cases(run), _suite_properties(run), summarize_run(run.history, run.verdict), times
-        )
-    }
+    xml = render_junit_xml(
+        suite_name=run.verdict.experiment,
+        cases=build_test_cases(run),
+        facts=_suite_properties(run),
+        summary=summarize_run(run.history, run.verdict),
+        times={"time": _format_seconds(run.history.end_s), "timestamp": started},
+    )
+    return {"junit.xml": xml}
 
 
 def render_junit_xml(
-    suite_name: str, cases: Sequence[JunitCase], facts: Mapping[str, str], summary: str, times: Mapping[str, str]
+    suite_name: str,
+    cases: Sequence[JunitCase],
+    facts: Mapping[str, str],
+    summary: str,
+    times: Mapping[str, str],
 ) -> bytes:
     """Return a JUnit file with one test suite.
 
     Args:
-        suite_name: name of the suite, without the prefix `cascade-lab.`.
+        suite_name: the name of the suite, without the prefix `cascade-lab.`.
         cases: the test cases.
-        facts: its properties.
-        summary: its output.
-        times: its `time` in seconds, and `timestamp`.
+        facts: the suite's properties.
+        summary: the suite's output.
+        times: the suite's `time` in seconds, and its `timestamp`.
     """
-    counts = {outcome: str(sum(case.outcome == outcome for case in cases)) for outcome in ("failure", "error", "skipped")}
-    totals = {"tests": str(len(cases)), "failures": counts["failure"], "errors": counts["error"], "time": times["time"]}
-    name = f"cascade-lab.{suite_name}"
+    counts = Counter(case.outcome for case in cases)
+    totals = {
+        "tests": str(len(cases)),
+        "failures": str(counts["failure"]),
+        "errors": str(counts["error"]),
+        "time": times["time"],
+    }
+    full_name = f"cascade-lab.{suite_name}"
     root = ET.Element("testsuites", {"name": "cascade-lab", **totals})
-    suite = ET.SubElement(root, "testsuite", {"name": name, **totals, "skipped": counts["skipped"], **times})
+    attributes = {"name": full_name, **totals, "skipped": str(counts["skipped"]), **times}
+    suite = ET.SubElement(root, "testsuite", attributes)
+
     properties = ET.SubElement(suite, "properties")
-    for key, value in facts.items():
-        ET.SubElement(properties, "property", {"name": key, "value": value})
-    for case, case_name in zip(cases, _unique_names(cases), strict=True):
-        element = ET.SubElement(suite, "testcase", {"classname": name, "name": case_name, "time": _format_seconds(case.time_s)})
-        if case.outcome == "passed":
-            ET.SubElement(element, "system-out").text = case.message
-        else:  # Some build servers show the attribute, but GitLab shows only the text.
-            ET.SubElement(element, case.outcome, {"message": case.message}).text = case.message
+    for name, value in facts.items():
+        ET.SubElement(properties, "property", {"name": name, "value": value})
+    for case, name in zip(cases, _unique_names(cases), strict=True):
+        suite.append(_case_element(case, name, full_name))
     ET.SubElement(suite, "system-out").text = summary
-    for part in root.iter():
-        part.text = part.text and _strip_invalid_xml_characters(part.text)
-        part.attrib.update({name: _strip_invalid_xml_characters(value) for name, value in part.items()})
+
+    _strip_invalid_characters_from_tree(root)
     ET.indent(root)
     return bytes(ET.tostring(root, encoding="utf-8", xml_declaration=True)) + b"\n"
 
 
+def _case_element(case: JunitCase, name: str, suite_name: str) -> ET.Element:
+    attributes = {"classname": suite_name, "name": name, "time": _format_seconds(case.time_s)}
+    element = ET.Element("testcase", attributes)
+    if case.outcome == "passed":
+        ET.SubElement(element, "system-out").text = case.message
+    else:
+        # Some build servers show the attribute, but GitLab shows only the text.
+        ET.SubElement(element, case.outcome, {"message": case.message}).text = case.message
+    return element
+
+
 def _unique_names(cases: Sequence[JunitCase]) -> list[str]:
-    """Return the name of each case, with a number if it is repeated, because GitLab keeps only the first case of a name."""
+    """Number the names that are repeated, because GitLab keeps only the first case of a name."""
     names: list[str] = []
     for case in cases:
-        name = _strip_invalid_xml_characters(case.name)
-        candidate, number = name, 1
+        name = _strip_invalid_characters(case.name)
+        candidate = name
+        number = 1
         while candidate in names:
             number += 1
             candidate = f"{name} ({number})"
@@ -86,83 +121,128 @@ def _unique_names(cases: Sequence[JunitCase]) -> list[str]:
     return names
 
 
-def build_test_cases(run: StoredRun) -> list[JunitCase]:
-    """Return the test cases of the links, the limits and the run itself."""
-    verdict = run.verdict
-    reasons = "; ".join(verdict.reasons)
-    outcome: Outcome = "passed" if verdict.as_expected else "error" if verdict.is_inconclusive else "failure"
-    answer = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}"
-    quiet = (
-        [result.link for result in hypothesis_links(verdict.links, run.history.experiment)] if verdict.expected.verdict == "held" else []
-    )
-    return [
-        *(_link_case(result, verdict.expected.links, quiet) for result in verdict.links),
-        *(_limit_case(result) for result in verdict.limits),
-        _link_order_case(verdict),
-        _log_accounting_case(run),
-        *(_shipper_case(result) for result in verdict.shippers),
-        JunitCase("the run is as expected", outcome, f"{answer}: {reasons}"),
-    ]
+def _strip_invalid_characters_from_tree(root: ET.Element) -> None:
+    for element in root.iter():
+        if element.text:
+            element.text = _strip_invalid_characters(element.text)
+        for name, value in list(element.items()):
+            element.set(name, _strip_invalid_characters(value))
 
 
-def _link_case(result: LinkResult, must_fire: list[int], must_stay_quiet: list[int]) -> JunitCase:
-    """Return a link's test case. A link that is in neither list always passes."""
-    wanted = "fired" if result.link in must_fire else "quiet" if result.link in must_stay_quiet else None
-    name = f"link {result.link} {result.title}" + {"fired": ": fires", "quiet": ": stays quiet", None: ""}[wanted]
-    message = f"{result.status}: {result.reason}"
-    if result.status not in {"fired", "quiet"}:
-        return JunitCase(name, "error" if wanted and result.status == "unknown" else "skipped", message)
-    return JunitCase(name, "passed" if wanted in {None, result.status} else "failure", message, result.fired_at_s or 0.0)
-
-
-def _limit_case(result: LimitResult) -> JunitCase:
-    outcomes: dict[str, Outcome] = {"kept": "passed", "broken": "failure", "unknown": "error"}
-    return JunitCase(f"limit {result.name}", outcomes[result.status], result.reason)
-
-
-def _link_order_case(verdict: Verdict) -> JunitCase:
-    """Fail only for the order of the expected links, as the verdict does."""
-    name = "links fire in order of cause"
-    if wrong := out_of_order_reasons([result for result in verdict.links if result.link in verdict.expected.links]):
-        return JunitCase(name, "failure", "; ".join(wrong))
-    if others := verdict.evidence.out_of_order:
-        return JunitCase(name, "skipped", f"the experiment expects no order of these links: {'; '.join(others)}")
-    return JunitCase(name, "passed", "each after one of its causes")
-
-
-def _log_accounting_case(run: StoredRun) -> JunitCase:
-    name = "every log line is accounted for"
-    logs = run.verdict.logs
-    if logs is None:
-        return JunitCase(name, "skipped", "the log lines were not counted")
-    counts = (
-        f"{logs.written:,} written, {logs.delivered:,} delivered, {logs.backlog:,} in a backlog, {logs.gone_with_pod:,} gone with a pod"
-    )
-    dropped = f", {logs.dropped:,} dropped by a shipper" if logs.dropped else ""
-    return JunitCase(name, "failure" if logs.unaccounted else "passed", f"{counts}{dropped}, {logs.unaccounted:,} unaccounted")
-
-
-def _shipper_case(result: ShipperResult) -> JunitCase:
-    """Report a shipper's counts. Only a limit on `shipper_lost_lines` fails a run, so a case with missing lines is skipped, not passed."""
-    counts = f"{result.lost:,} of {result.written:,} lost, {result.duplicates:,} duplicated, {result.backlog:,} never arrived"
-    return JunitCase(f"the lines of the shipper {result.shipper} are counted", "skipped" if result.missing else "passed", counts)
-
-
-def _suite_properties(run: StoredRun) -> dict[str, str]:
-    header = run.history.header
-    versions = {f"version.{name}": str(value) for name, value in (header.get("versions") or {}).items()}
-    git = header.get("git") or {}
-    facts = {"run": run.name, "world": run.world, "seed": str(run.experiment.get("seed", "")), "commit": str(git.get("commit", "unknown"))}
-    facts |= {f"lost_lines.{result.shipper}": str(result.lost) for result in run.verdict.shippers}
-    if radius := run.verdict.evidence.blast_radius:
-        facts |= {name: str(value) for name, value in radius.model_dump(exclude={"clusters"}, exclude_none=True).items()}
-    return {**facts, "status": run.verdict.status, "verdict": run.verdict.verdict, **versions}
+def _strip_invalid_characters(text: str) -> str:
+    return re.sub(_INVALID_XML_CHARACTER, "", text)
 
 
 def _format_seconds(seconds: float) -> str:
     return f"{seconds:.3f}"
 
 
-def _strip_invalid_xml_characters(text: str) -> str:
-    """Remove the characters that XML 1.0 does not allow: most control characters, and halves of surrogate pairs."""
-    return re.sub(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]", "", text)
+def build_test_cases(run: StoredRun) -> list[JunitCase]:
+    """Return the test cases of the links, the limits, the log lines and the run itself."""
+    verdict = run.verdict
+    must_stay_quiet = []
+    if verdict.expected.verdict == "held":
+        hypothesis = hypothesis_links(verdict.links, run.history.experiment)
+        must_stay_quiet = [result.link for result in hypothesis]
+
+    cases = [_link_case(link, verdict.expected.links, must_stay_quiet) for link in verdict.links]
+    cases += [_limit_case(limit) for limit in verdict.limits]
+    cases += [_link_order_case(verdict), _log_accounting_case(verdict)]
+    cases += [_shipper_case(shipper) for shipper in verdict.shippers]
+    return [*cases, _verdict_case(verdict)]
+
+
+def _link_case(result: LinkResult, must_fire: list[int], must_stay_quiet: list[int]) -> JunitCase:
+    """Return a link's test case. A link that is in neither list cannot fail."""
+    name = f"link {result.link} {result.title}"
+    expected_status = None
+    if result.link in must_fire:
+        expected_status = "fired"
+        name += ": fires"
+    elif result.link in must_stay_quiet:
+        expected_status = "quiet"
+        name += ": stays quiet"
+
+    message = f"{result.status}: {result.reason}"
+    if expected_status and result.status == "unknown":
+        return JunitCase(name, "error", message)
+    if result.status not in {"fired", "quiet"}:
+        return JunitCase(name, "skipped", message)
+
+    outcome: Outcome = "passed" if expected_status in {None, result.status} else "failure"
+    return JunitCase(name, outcome, message, result.fired_at_s or 0.0)
+
+
+def _limit_case(limit: LimitResult) -> JunitCase:
+    return JunitCase(f"limit {limit.name}", _OUTCOMES_BY_LIMIT_STATUS[limit.status], limit.reason)
+
+
+def _link_order_case(verdict: Verdict) -> JunitCase:
+    """Fail only for the order of the expected links, as the verdict does."""
+    name = "links fire in order of cause"
+
+    expected_links = [result for result in verdict.links if result.link in verdict.expected.links]
+    violations = out_of_order_reasons(expected_links)
+    if violations:
+        return JunitCase(name, "failure", "; ".join(violations))
+
+    if verdict.evidence.out_of_order:
+        reasons = "; ".join(verdict.evidence.out_of_order)
+        message = f"the experiment expects no order of these links: {reasons}"
+        return JunitCase(name, "skipped", message)
+    return JunitCase(name, "passed", "each after one of its causes")
+
+
+def _log_accounting_case(verdict: Verdict) -> JunitCase:
+    name = "every log line is accounted for"
+    logs = verdict.logs
+    if logs is None:
+        return JunitCase(name, "skipped", "the log lines were not counted")
+
+    message = (
+        f"{logs.written:,} written, {logs.delivered:,} delivered, "
+        f"{logs.backlog:,} in a backlog, {logs.gone_with_pod:,} gone with a pod"
+    )
+    if logs.dropped:
+        message += f", {logs.dropped:,} dropped by a shipper"
+    message += f", {logs.unaccounted:,} unaccounted"
+    return JunitCase(name, "failure" if logs.unaccounted else "passed", message)
+
+
+def _shipper_case(result: ShipperResult) -> JunitCase:
+    name = f"the lines of the shipper {result.shipper} are counted"
+    message = (
+        f"{result.lost:,} of {result.written:,} lost, "
+        f"{result.duplicates:,} duplicated, {result.backlog:,} never arrived"
+    )
+    # Only a limit on `shipper_lost_lines` fails a run, but missing lines must not look like a pass.
+    return JunitCase(name, "skipped" if result.missing else "passed", message)
+
+
+def _verdict_case(verdict: Verdict) -> JunitCase:
+    name = "the run is as expected"
+    reasons = "; ".join(verdict.reasons)
+    message = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {reasons}"
+
+    if verdict.as_expected:
+        return JunitCase(name, "passed", message)
+    return JunitCase(name, "error" if verdict.is_inconclusive else "failure", message)
+
+
+def _suite_properties(run: StoredRun) -> dict[str, str]:
+    verdict = run.verdict
+    git = run.history.header.get("git") or {}
+    versions = run.history.header.get("versions") or {}
+
+    facts = {
+        "run": run.name,
+        "world": run.world,
+        "seed": run.experiment.get("seed", ""),
+        "commit": git.get("commit", "unknown"),
+    }
+    facts |= {f"lost_lines.{result.shipper}": result.lost for result in verdict.shippers}
+    if verdict.evidence.blast_radius:
+        facts |= verdict.evidence.blast_radius.model_dump(exclude={"clusters"}, exclude_none=True)
+    facts |= {"status": verdict.status, "verdict": verdict.verdict}
+    facts |= {f"version.{program}": version for program, version in versions.items()}
+    return {name: str(value) for name, value in facts.items()}

@@ -1,4 +1,4 @@
-"""Defines the input and output types of all exports."""
+"""Defines what every exporter takes and returns: a `StoredRun`, and the content of its files."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -9,18 +9,19 @@ from lab.checkers.verdict import Verdict
 from lab.history.history import Event, History
 
 ExportedFiles = dict[str, bytes]
-"""An export returns the content of each file by name."""
+"""The content of each file by its name, such as `{"junit.xml": b"<?xml ..."}`."""
 
 UNIX_EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 @dataclass(frozen=True, slots=True)
 class StoredRun:
-    """Holds a finished run.
+    """Holds a finished run with its verdict.
 
     Args:
-        name: name of the run's folder.
-        made: when its history was written; a simulated one has no date of its own, so that the same run has the same bytes.
+        name: the name of the run's folder.
+        made: when the history was written. A simulated history has no date of its own, so that the
+            same run always has the same bytes.
     """
 
     name: str
@@ -30,7 +31,7 @@ class StoredRun:
 
     @property
     def experiment(self) -> dict[str, Any]:
-        """Return the resolved experiment."""
+        """Return the resolved experiment, as the history recorded it."""
         return dict(self.history.header["experiment"])
 
     @property
@@ -39,8 +40,13 @@ class StoredRun:
         return "simulated" if self.history.is_simulated else "containers"
 
     @property
+    def metric_labels(self) -> dict[str, str]:
+        """Return the labels that every Prometheus metric of this run has."""
+        return {"experiment": self.verdict.experiment, "run": self.name, "world": self.world}
+
+    @property
     def started(self) -> datetime:
-        """Return the start of the run clock in UTC, or the time of the simulation for a simulated run."""
+        """Return the start of the run clock in UTC, or `made` if the history has no date."""
         recorded = self.history.header.get("started_utc")
         return datetime.fromisoformat(recorded) if recorded else self.made
 

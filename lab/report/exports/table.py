@@ -1,4 +1,7 @@
-"""Lists the export formats. To add one, add its file and a line here."""
+"""Lists the formats of `lab export`.
+
+To add a format, write its exporter in a new file, and name it in the type and in the table below.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Literal

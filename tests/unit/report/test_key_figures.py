@@ -15,8 +15,9 @@ from lab.core.formatting import NBSP, number
 from lab.report.diff import page as diff
 from lab.report.diff.sides import align_run
 from lab.report.exports.junit import export_junit
-from lab.report.exports.openmetrics import openmetrics_text, summary_metrics
+from lab.report.exports.openmetrics import openmetrics_text
 from lab.report.exports.stored import StoredRun
+from lab.report.exports.summary_metrics import summary_metrics
 from lab.report.folder import read_and_judge
 from lab.report.run.page import render_report
 from lab.report.run.state import RunTracker
