@@ -1,1 +1,5 @@
-"""Provides the pages and metrics of `lab serve`."""
+"""Provides what `lab serve` shows of a run in progress, or of a replayed one.
+
+`growing_run` follows the history, `live_page` answers browsers, and `live_metrics` answers
+Prometheus. The HTTP server itself is not part of this package.
+"""

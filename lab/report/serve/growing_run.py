@@ -1,4 +1,8 @@
-"""Follows a run whose history is still growing, or a stored run that is replayed, and judges its links as it goes."""
+"""Follows a run whose history is still growing, and judges its links as it goes.
+
+Judging shares the machine with the run that is measured, so it has a CPU budget: the longer one
+judgement takes, the longer the pause until the next. `Replay` makes a stored run grow again.
+"""
 
 import copy
 import threading
@@ -13,24 +17,33 @@ from lab.history.history import Event, History
 from lab.report.run.state import RunTracker
 
 JUDGING_CPU_SHARE = 0.005
-"""Judging may use this share of one core, a tenth of the lab's own budget. A higher share shows links sooner but disturbs the probes."""
+"""Judging may use this share of one core, a tenth of the lab's own budget. A higher share shows
+links sooner, but disturbs the probes."""
+
 JUDGING_PAUSE_S_MIN = 2.0
 """Most probes write every two seconds, so judging more often would find little that is new."""
+
 REPLAY_CPU_FACTOR = 20.0
-"""A replay measures nothing, so it may use this many times the CPU. Its links then appear on time even at a high speed."""
+"""A replay measures nothing, so it may use this many times the CPU. Its links then appear on time
+even at a high speed."""
+
 LiveRenderer = Callable[[History, str, str], tuple[str, str]]
-"""A renderer gets the events so far, the page's label and its version. It returns the page, and the parts that a browser replaces."""
+"""A renderer gets the events so far, the page's label and its version. It returns the page, and the
+parts that a browser replaces."""
 
 
 class GrowingRun:
-    """Holds the events of a run so far, its current state and its links. Other threads must hold `lock` while they read these.
+    """Holds the events of a run so far, its current state and its links.
+
+    Other threads must hold `lock` while they read `history`, `tracker` or `links`.
 
     Args:
         read_events: returns the events that are new since its last call.
         clock: paces the judging.
         cpu_factor: multiplies every CPU budget.
         on_judged: receives the links after each judgement.
-        render: renders the page if the events are not those of an experiment. There are then no links and no state to track.
+        render: renders the page if the events are not those of an experiment. There are then no
+            links and no state to track.
     """
 
     def __init__(
@@ -45,12 +58,14 @@ class GrowingRun:
         self.render = render
         self.clock = clock
         self.cpu_factor = cpu_factor
+
         self.lock = threading.RLock()
         self.history = History([])
         self.tracker = RunTracker()
         self.links = check_all_links(self.history, None)
+
         self._on_judged = on_judged
-        self._judged_events = 0
+        self._judged_event_count = 0
         self._judge_at_s = clock.now_s()
 
     def update(self, *, force: bool = False) -> float:
@@ -67,30 +82,42 @@ class GrowingRun:
             self.history.extend(events)
             if self.render:
                 return JUDGING_PAUSE_S_MIN
+
             for event in events:
                 self.tracker.observe(event)
+
             now_s = self.clock.now_s()
             if force or now_s >= self._judge_at_s:
-                started_s = time.thread_time()
+                cpu_before_s = time.thread_time()
                 self._judge_links()
-                self._judge_at_s = now_s + max(JUDGING_PAUSE_S_MIN, (time.thread_time() - started_s) / JUDGING_CPU_SHARE) / self.cpu_factor
+                cpu_s = time.thread_time() - cpu_before_s
+
+                pause_s = max(JUDGING_PAUSE_S_MIN, cpu_s / JUDGING_CPU_SHARE) / self.cpu_factor
+                self._judge_at_s = now_s + pause_s
             return self._judge_at_s - now_s
 
     def _judge_links(self) -> None:
-        if len(self.history.events) > self._judged_events:
-            self._judged_events = len(self.history.events)
-            self.links = check_all_links(self.history, RunTimes.from_history(self.history))
-            self._on_judged(self.links)
+        """Judge the whole history again, unless it has no new events."""
+        event_count = len(self.history.events)
+        if event_count <= self._judged_event_count:
+            return
+
+        self._judged_event_count = event_count
+        self.links = check_all_links(self.history, RunTimes.from_history(self.history))
+        self._on_judged(self.links)
 
 
 class Replay:
-    """Hands out the events of a stored run at `speed` times their real pace. It skips to the start of the steady phase."""
+    """Hands out the events of a stored run at `speed` times their real pace.
+
+    The events up to the start of the steady phase are due at once.
+    """
 
     def __init__(self, events: Sequence[Event], clock: Clock, speed: float) -> None:
         self._events = events
         self._clock = clock
         self._speed = speed
-        self._origin_s = next((event.at_s for event in events if event.get("phase") == "steady"), 0.0)
+        self._steady_begin_s = _steady_begin_s(events)
         self._started_s = clock.now_s()
         self._position = 0
 
@@ -101,14 +128,23 @@ class Replay:
 
     def second_reader(self) -> "Replay":
         """Return a replay on the same clock that hands out the events from the first one on."""
-        other = copy.copy(self)
-        other._position = 0
-        return other
+        reader = copy.copy(self)
+        reader._position = 0
+        return reader
 
     def read_due_events(self) -> Sequence[Event]:
         """Return the events that have become due since the last call."""
-        until_s = self._origin_s + (self._clock.now_s() - self._started_s) * self._speed
+        elapsed_s = self._clock.now_s() - self._started_s
+        due_until_s = self._steady_begin_s + elapsed_s * self._speed
+
         start = self._position
-        while not self.finished and self._events[self._position].at_s <= until_s:
+        while not self.finished and self._events[self._position].at_s <= due_until_s:
             self._position += 1
         return self._events[start : self._position]
+
+
+def _steady_begin_s(events: Sequence[Event]) -> float:
+    for event in events:
+        if event.get("phase") == "steady":
+            return event.at_s
+    return 0.0

@@ -1,6 +1,7 @@
 """Exposes the latest value of every series of an active or replayed run as Prometheus metrics.
 
-Names and units are the same as in the export of a stored run (`lab.report.exports`), so that one dashboard shows both.
+Names and units are the same as in the export of a stored run (`lab.report.exports`), so that one
+dashboard shows both.
 """
 
 from collections import Counter
@@ -14,12 +15,12 @@ from lab.report.exports.state_metrics import StateMetrics
 
 
 class LiveMetrics:
-    """Processes a run's events in order. `run` is the name of its folder."""
+    """Keeps the state and the latest samples of a run. `run` is the name of the run's folder."""
 
     def __init__(self, run: str) -> None:
         self._run_labels = {"experiment": "unknown", "run": run, "world": "containers"}
-        self._values: dict[str, dict[str, float | None]] = {}
-        self._missing: Counter[str] = Counter()
+        self._latest_by_series: dict[str, dict[str, float | None]] = {}
+        self._missing_by_series: Counter[str] = Counter()
         self._state = StateMetrics()
 
     @property
@@ -28,37 +29,46 @@ class LiveMetrics:
         return self._state.ended
 
     def observe(self, events: Iterable[Event]) -> None:
-        """Process new events."""
+        """Update the metrics with new events, which must come in order."""
         for event in events:
             self._state.observe(event)
-            match event.kind:
-                case "run":
-                    self._run_labels["experiment"] = event["experiment"]["name"]
-                    self._run_labels["world"] = event.get("world") or "containers"
-                case "sample":
-                    self._values.setdefault(event["series"], {})[event["target"]] = event["value"]
-                    self._missing[event["series"]] += event["value"] is None
+            if event.kind == "run":
+                self._run_labels["experiment"] = event["experiment"]["name"]
+                self._run_labels["world"] = event.get("world") or "containers"
+            elif event.kind == "sample":
+                self._observe_sample(event["series"], event["target"], event["value"])
 
     def metric_families(self) -> Iterator[Metric]:
         """Yield all metrics. A finished run only reports that it is not active."""
         yield from self._state.metric_families(self._run_labels)
         if not self.ended:
-            yield from self._series_metrics(self._run_labels)
+            yield from self._latest_value_metrics()
+            yield self._missing_samples_metric()
 
-    def _series_metrics(self, own: dict[str, str]) -> Iterator[Metric]:
-        for name, by_target in sorted(self._values.items()):
-            metric = metric_for_series(name)
+    def _observe_sample(self, series: str, target: str, value: float | None) -> None:
+        self._latest_by_series.setdefault(series, {})[target] = value
+        if value is None:
+            self._missing_by_series[series] += 1
+
+    def _latest_value_metrics(self) -> Iterator[Metric]:
+        for series, latest_by_target in sorted(self._latest_by_series.items()):
+            metric = metric_for_series(series)
             family = metric.empty_family()
-            for target, value in sorted(by_target.items()):
+            for target, value in sorted(latest_by_target.items()):
                 if value is not None:
-                    family.add_metric([*own.values(), target], value * metric.factor)
+                    family.add_metric([*self._run_labels.values(), target], value * metric.factor)
             yield family
-        missing = CounterMetricFamily("cascade_lab_samples_missing", "Samples without a value.", labels=[*own, "series"])
-        for name, count in sorted(self._missing.items()):
-            missing.add_metric([*own.values(), name], count)
-        yield missing
+
+    def _missing_samples_metric(self) -> Metric:
+        name = "cascade_lab_samples_missing"
+        label_names = [*self._run_labels, "series"]
+        family = CounterMetricFamily(name, "Samples without a value.", labels=label_names)
+        for series in sorted(self._latest_by_series):
+            family.add_metric([*self._run_labels.values(), series], self._missing_by_series[series])
+        return family
 
 
 def no_active_run_metrics() -> Iterator[Metric]:
-    """Yield the metrics while no run is active."""
-    yield build_gauge("run_active", "1 while the run is active.", [({"experiment": "", "run": "", "world": ""}, 0.0)])
+    """Yield the only metric that is served between runs."""
+    empty_labels = {"experiment": "", "run": "", "world": ""}
+    yield build_gauge("run_active", "1 while the run is active.", [(empty_labels, 0.0)])
