@@ -1,1 +1,4 @@
-"""Compares the simulator with real runs and with published results."""
+"""Shows how far the simulator can be trusted.
+
+`worlds` compares it with runs on containers, and `validation` with published results.
+"""

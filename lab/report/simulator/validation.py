@@ -1,24 +1,31 @@
-"""Renders the page of `lab validate`: a table with plots of the simulated against the published values."""
+"""Renders the page of `lab validate`, which compares the simulator with published results.
+
+Each row has a small plot on a logarithmic scale, with the published value in the middle.
+"""
 
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from lab.report.template import render_template
 from lab.sim.validate import KNOWN_DEVIATIONS, Comparison, format_cells
 
 PLOT_RANGE_FACTOR = 4.0
-"""The plots reach from 1 / FACTOR to FACTOR times the published value; rows pass within a factor of two."""
+"""A plot reaches this factor below and above the published value. Rows pass within a factor 2."""
+
+_RATIO_MIN = 1e-9
+"""Smaller ratios are raised to this one, because 0 has no logarithm."""
 
 
 @dataclass(frozen=True, slots=True)
 class PlotGeometry:
-    """Holds positions in percent of the plot's width, on a logarithmic scale with the published value in the middle.
+    """Holds the positions in a row's plot, in percent of its width.
 
     Args:
-        band: range in which the row passes.
-        whisker: the interval over seeds, within the plot; None if there is none.
-        dot: the mean; None if outside the plot.
+        band: the range in which the row passes.
+        whisker: the confidence interval over the seeds, cut to the plot, or None if there is none.
+        dot: the mean, or None if it is outside the plot.
     """
 
     band: tuple[float, float]
@@ -26,33 +33,49 @@ class PlotGeometry:
     dot: float | None
 
 
+class _TableRow(NamedTuple):
+    cells: Sequence[str]
+    plot: PlotGeometry
+    passes: bool
+    note: str
+    source: str
+
+
 def render_page(rows: Sequence[Comparison]) -> str:
-    """Render the page."""
-    table = [
-        (
-            format_cells(row),
-            plot_geometry(row),
-            row.passes,
-            KNOWN_DEVIATIONS.get(row.target, "") if not row.passes else row.caveat,
-            row.source,
-        )
-        for row in rows
-    ]
-    passing = sum(row.passes for row in rows)
-    return render_template("validation.html.j2", None, rows=table, passing=passing, total=len(rows), factor=f"{PLOT_RANGE_FACTOR:g}")
+    """Return the page as HTML. A row that does not pass shows its known deviation, if any."""
+    table = []
+    for row in rows:
+        note = row.caveat if row.passes else KNOWN_DEVIATIONS.get(row.target, "")
+        table.append(_TableRow(format_cells(row), plot_geometry(row), row.passes, note, row.source))
 
-
-def plot_geometry(row: Comparison) -> PlotGeometry:
-    """Return the geometry of one row."""
-    low, high = row.confidence_interval
-    has_interval = math.isfinite(low) and math.isfinite(high) and row.published > 0
-    return PlotGeometry(
-        band=(_x_percent(row.low, row.published), _x_percent(row.high, row.published)),
-        whisker=(_x_percent(low, row.published), _x_percent(high, row.published)) if has_interval else None,
-        dot=_x_percent(row.mean, row.published) if 1 / PLOT_RANGE_FACTOR <= row.mean / row.published <= PLOT_RANGE_FACTOR else None,
+    return render_template(
+        "validation.html.j2",
+        chart_data=None,
+        rows=table,
+        passing=sum(row.passes for row in rows),
+        total=len(rows),
+        factor=f"{PLOT_RANGE_FACTOR:g}",
     )
 
 
+def plot_geometry(row: Comparison) -> PlotGeometry:
+    """Lay out the plot of one row."""
+    band = (_x_percent(row.low, row.published), _x_percent(row.high, row.published))
+
+    whisker = None
+    low, high = row.confidence_interval
+    if math.isfinite(low) and math.isfinite(high) and row.published > 0:
+        whisker = (_x_percent(low, row.published), _x_percent(high, row.published))
+
+    dot = None
+    if 1 / PLOT_RANGE_FACTOR <= row.mean / row.published <= PLOT_RANGE_FACTOR:
+        dot = _x_percent(row.mean, row.published)
+
+    return PlotGeometry(band, whisker, dot)
+
+
 def _x_percent(value: float, published: float) -> float:
-    ratio = max(value / published, 1e-9)
-    return round(50 + 50 * min(1.0, max(-1.0, math.log(ratio) / math.log(PLOT_RANGE_FACTOR))), 2)
+    """Return the position of a value: 50 for the published one, and 0 or 100 beyond the edges."""
+    ratio = max(value / published, _RATIO_MIN)
+    offset = math.log(ratio) / math.log(PLOT_RANGE_FACTOR)
+    return round(50 + 50 * min(1.0, max(-1.0, offset)), 2)
