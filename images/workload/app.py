@@ -1,13 +1,15 @@
 """The app serves a page over HTTP and writes log lines for each request.
 
-It serves one request per connection in one thread, so a NodePort spreads requests over the pods, and a start takes 20 ms of CPU.
-As in real pods, writing a line is cheap and shipping it is expensive.
+It serves one request per connection in one thread, so a NodePort spreads requests over the pods,
+and a start takes 20 ms of CPU. As in real pods, writing a line is cheap and shipping it is
+expensive.
 
     GET /              a page; logs LINES_PER_REQUEST lines
     GET /log?lines=N   logs N lines, at most LINES_MAX, for a synthetic log burst
     GET /count         {"pod": ..., "written": ...}
     GET /healthz       ok
-    GET /retire        hands the pod's own service to a waiting pod; status 503 until that one is registered
+    GET /retire        hands the pod's own service to a waiting pod; status 503 until that one is
+                       registered
 """
 
 # pathlib costs as much to import as the rest of this program.
@@ -54,7 +56,9 @@ class LogFile:
         self.head = f'{{"pod": "{tally.POD}", "seq": '
 
     def _recover(self) -> tuple[int, int]:
-        """Return the size and last sequence number of the file, after cutting off an incomplete last line."""
+        """Return the size and last sequence number of the file, after cutting off an incomplete
+        last line.
+        """
         size = os.fstat(self.file).st_size
         start = max(0, size - 64 * 1024)
         lines = os.pread(self.file, size - start, start)
@@ -73,11 +77,21 @@ class LogFile:
     def log(self, count: int, message: str) -> None:
         """Append all `count` lines, or none.
 
-        Each message starts with `line:POD:SEQ:`. No log format escapes these characters, so the lab finds them in any envelope.
+        Each message starts with `line:POD:SEQ:`. No log format escapes these characters, so the lab
+        finds them in any envelope.
         """
         head, middle = self.head, f', "at": {time.time():.6f}, "message": "line:{tally.POD}:'
-        tail = ":" + f" {message} {FILLER}"[: max(0, LINE_BYTES - len(head) - len(middle) - 14)] + '"}\n'
-        text = "".join([f"{head}{seq}{middle}{seq}{tail}" for seq in range(self.written + 1, self.written + count + 1)]).encode()
+        tail = (
+            ":"
+            + f" {message} {FILLER}"[: max(0, LINE_BYTES - len(head) - len(middle) - 14)]
+            + '"}\n'
+        )
+        text = "".join(
+            [
+                f"{head}{seq}{middle}{seq}{tail}"
+                for seq in range(self.written + 1, self.written + count + 1)
+            ]
+        ).encode()
         done = 0
         try:
             while done < len(text):
@@ -90,7 +104,9 @@ class LogFile:
         self._count()
 
 
-def answer(log: LogFile, target: str, retire: "Callable[[], bool] | None" = None) -> tuple[str, str]:
+def answer(
+    log: LogFile, target: str, retire: "Callable[[], bool] | None" = None
+) -> tuple[str, str]:
     """Return the HTTP status and the body for a request target."""
     path, _, query = target.partition("?")
     if path in ("/healthz", "/retire"):
@@ -100,7 +116,8 @@ def answer(log: LogFile, target: str, retire: "Callable[[], bool] | None" = None
         return "200 OK", f'{{"pod": "{tally.POD}", "written": {log.written}}}\n'
     if path == "/":
         log.log(LINES_PER_REQUEST, "GET / 200")
-        return "200 OK", f"<!doctype html><title>{tally.POD}</title><p>Served by {tally.POD} on {tally.HOST}.</p>\n"
+        head = f"<!doctype html><title>{tally.POD}</title>"
+        return "200 OK", f"{head}<p>Served by {tally.POD} on {tally.HOST}.</p>\n"
     if path == "/log":
         count = query.removeprefix("lines=")
         if not count.isdecimal() or int(count) > LINES_MAX:
@@ -110,7 +127,9 @@ def answer(log: LogFile, target: str, retire: "Callable[[], bool] | None" = None
     return "404 Not Found", "no such page\n"
 
 
-def serve(log: LogFile, connection: socket.socket, retire: "Callable[[], bool] | None" = None) -> None:
+def serve(
+    log: LogFile, connection: socket.socket, retire: "Callable[[], bool] | None" = None
+) -> None:
     """Answer one request."""
     connection.settimeout(CLIENT_TIMEOUT_S)
     head = b""
@@ -132,7 +151,9 @@ def serve(log: LogFile, connection: socket.socket, retire: "Callable[[], bool] |
 
 
 def main() -> None:
-    """Serve until SIGTERM, which needs a handler because a container's first process has no default action."""
+    """Serve until SIGTERM, which needs a handler because a container's first process has no default
+    action.
+    """
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     log = LogFile()
     listener = socket.create_server(("", PORT), backlog=512)

@@ -1,7 +1,8 @@
-"""Copies Python, its standard library, a shell and their shared libraries into a folder, for an image of 50 MB instead of 150.
+"""Copies Python, its standard library, a shell and their shared libraries into a folder, for an
+image of 50 MB instead of 150.
 
-The size matters because each app node unpacks the image before its first pod starts. This works with the official Python image and with
-Debian's Python.
+The size matters because each app node unpacks the image before its first pod starts. This works
+with the official Python image and with Debian's Python.
 """
 
 import shutil
@@ -23,7 +24,9 @@ EXCLUDED = (
     "test",
     "tkinter",
 )
-"""The programs do not import these parts of the standard library, or the build generates them again."""
+"""The programs do not import these parts of the standard library, or the build generates them
+again.
+"""
 
 SYSTEM_FILES = ("/etc/ld.so.cache", "/etc/nsswitch.conf")
 """These files configure the search for libraries and host names."""
@@ -41,17 +44,25 @@ def copy(file: Path, root: Path) -> None:
 
 def shared_libraries(program: Path) -> list[Path]:
     """Return the libraries that a program or a library is linked with."""
-    listed = subprocess.run(["ldd", str(program)], capture_output=True, text=True, check=True).stdout
+    listed = subprocess.run(
+        ["ldd", str(program)], capture_output=True, text=True, check=True
+    ).stdout
     return [Path(word) for word in listed.split() if word.startswith("/")]
 
 
 def main() -> None:
     """Copy everything to the folder that the first argument names."""
     root, library = Path(sys.argv[1]), Path(sysconfig.get_path("stdlib"))
-    shutil.copytree(library, root / library.relative_to("/"), ignore=shutil.ignore_patterns(*EXCLUDED))
+    shutil.copytree(
+        library, root / library.relative_to("/"), ignore=shutil.ignore_patterns(*EXCLUDED)
+    )
     python = Path(sys.executable).resolve()
     linked = [python, *map(Path, DEBUG_TOOLS), *(root / library.relative_to("/")).rglob("*.so")]
-    for file in {python, *map(Path, DEBUG_TOOLS + SYSTEM_FILES), *(one for program in linked for one in shared_libraries(program))}:
+    for file in {
+        python,
+        *map(Path, DEBUG_TOOLS + SYSTEM_FILES),
+        *(one for program in linked for one in shared_libraries(program)),
+    }:
         copy(file, root)
     (root / python.parent.relative_to("/") / "python3").symlink_to(python.name)
     (root / "tmp").mkdir(mode=0o1777)

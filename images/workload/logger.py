@@ -1,8 +1,9 @@
 """The lab's logging sidecar ships every line of the app's log to Kafka, and loses none.
 
-It tails the file, and advances the stored offset only when Kafka has acknowledged the lines. During an outage the backlog waits in the
-file. When Kafka returns, all pods ship their backlog as fast as the CPU allows, which is the flood.
-Like real shippers, it parses and enriches each line. That and the Kafka client use most of its CPU time.
+It tails the file, and advances the stored offset only when Kafka has acknowledged the lines. During
+an outage the backlog waits in the file. When Kafka returns, all pods ship their backlog as fast as
+the CPU allows, which is the flood. Like real shippers, it parses and enriches each line. That and
+the Kafka client use most of its CPU time.
 """
 
 # pathlib costs as much to import as the rest of this program.
@@ -19,7 +20,10 @@ from shipping import KafkaError, producer
 
 TOPIC = "logs"
 BATCH_LINES = 500
-"""A batch has 100 kB, or six requests of the client. At most one batch is sent again after a crash."""
+"""A batch has 100 kB, or six requests of the client.
+
+At most one batch is sent again after a crash.
+"""
 
 READ_BYTES = BATCH_LINES * 256
 POLL_S = float(os.environ.get("POLL_S", "1.0"))
@@ -82,11 +86,18 @@ class Shipper:
     def _send_all(self, messages: list[bytes]) -> None:
         """Send the messages, and retry until Kafka has acknowledged all of them."""
         while messages:
-            sent = [(message, self.kafka.send(TOPIC, key=self.pod, value=message)) for message in messages]
+            sent = [
+                (message, self.kafka.send(TOPIC, key=self.pod, value=message))
+                for message in messages
+            ]
             self.kafka.flush()
             messages = [message for message, answer in sent if not answer.succeeded()]
             if messages:
-                print(f"{len(messages)} of {len(sent)} lines to send again", file=sys.stderr, flush=True)
+                print(
+                    f"{len(messages)} of {len(sent)} lines to send again",
+                    file=sys.stderr,
+                    flush=True,
+                )
 
     def ship_batch(self) -> int:
         """Ship at most one batch, and return its number of lines."""
@@ -104,7 +115,10 @@ class Shipper:
 
 
 def main() -> None:
-    """Ship until SIGTERM. Unshipped lines are deleted with the pod's volume; the tally shows how many there were."""
+    """Ship until SIGTERM.
+
+    Unshipped lines are deleted with the pod's volume; the tally shows how many there were.
+    """
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     shipper = Shipper()
     while True:

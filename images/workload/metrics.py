@@ -1,7 +1,9 @@
-"""The metrics sidecar sends the pod's CPU time and memory to the Kafka topic `metrics` every few seconds.
+"""The metrics sidecar sends the pod's CPU time and memory to the Kafka topic `metrics` every few
+seconds.
 
-It sums all processes in /proc, which are those of the pod because its containers share a process namespace. Processes that have ended
-are not included. It does not wait for Kafka, so samples pile up in memory during an outage.
+It sums all processes in /proc, which are those of the pod because its containers share a process
+namespace. Processes that have ended are not included. It does not wait for Kafka, so samples pile
+up in memory during an outage.
 """
 
 # pathlib costs as much to import as the rest of this program.
@@ -25,7 +27,10 @@ PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 def usage() -> dict[str, float]:
-    """Return the CPU seconds, resident bytes and number of all visible processes. Shared pages count once per process."""
+    """Return the CPU seconds, resident bytes and number of all visible processes.
+
+    Shared pages count once per process.
+    """
     cpu_ticks = rss_pages = processes = 0
     for name in os.listdir("/proc"):
         if not name.isdecimal():
@@ -38,7 +43,11 @@ def usage() -> dict[str, float]:
         cpu_ticks += int(fields[11]) + int(fields[12])
         rss_pages += int(fields[21])
         processes += 1
-    return {"cpu_s": round(cpu_ticks * TICK_S, 2), "rss_bytes": rss_pages * PAGE_BYTES, "processes": processes}
+    return {
+        "cpu_s": round(cpu_ticks * TICK_S, 2),
+        "rss_bytes": rss_pages * PAGE_BYTES,
+        "processes": processes,
+    }
 
 
 def main() -> None:
@@ -53,7 +62,9 @@ def main() -> None:
     while True:
         sample = {"pod": tally.POD, "host": tally.HOST, "at": time.time(), **usage()}
         try:
-            kafka.send(TOPIC, key=tally.POD.encode(), value=json.dumps(sample).encode()).add_callback(acknowledged)
+            kafka.send(
+                TOPIC, key=tally.POD.encode(), value=json.dumps(sample).encode()
+            ).add_callback(acknowledged)
         except KafkaError as error:
             print(f"one sample lost: {error}", file=sys.stderr, flush=True)
         time.sleep(PERIOD_S)

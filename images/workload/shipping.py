@@ -1,7 +1,7 @@
 """Both sidecars use kafka-python's producer, without importing the rest of the package.
 
-Importing `kafka` also imports the admin and consumer clients, which costs 50 ms of CPU, twice per pod. Registering an empty package of
-that name first skips them.
+Importing `kafka` also imports the admin and consumer clients, which costs 50 ms of CPU, twice per
+pod. Registering an empty package of that name first skips them.
 """
 
 import gc
@@ -11,7 +11,8 @@ import sys
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import module_from_spec
 
-gc.disable()  # The import creates 100,000 long-lived objects; collecting among them costs a tenth of its time.
+# The import creates 100,000 long-lived objects; collecting among them costs a tenth of its time.
+gc.disable()
 _installed = PathFinder.find_spec("kafka")
 _empty = ModuleSpec("kafka", None, is_package=True)
 _empty.submodule_search_locations = _installed.submodule_search_locations
@@ -23,20 +24,25 @@ from kafka.producer.kafka import KafkaProducer  # noqa: E402
 
 gc.freeze()
 gc.enable()
-logging.getLogger("kafka").setLevel(logging.ERROR)  # Its ten warnings a second during an outage would load the container runtime
+# The client's ten warnings a second during an outage would load the container runtime.
+logging.getLogger("kafka").setLevel(logging.ERROR)
 
 DAY_MS = 24 * 3600 * 1000
 """This time-out is effectively infinite, so no line expires during an outage."""
 
 NOT_READY_MS = 100
-"""The client waits this long after an error (`retry_backoff_ms`). A socket that becomes ready ends the wait at once."""
+"""The client waits this long after an error (`retry_backoff_ms`).
+
+A socket that becomes ready ends the wait at once.
+"""
 
 
 class BackoffClient(KafkaNetClient):
     """Avoids a busy loop that uses a full core, instead of 0.01, in every pod while Kafka is away.
 
-    In kafka-python 3.0.12, `_send_producer_data` (producer/sender.py) polls for `connection_delay(node)` milliseconds if the connection
-    is not ready. But net/manager.py returns seconds, and 0 while it connects or has five requests in flight.
+    In kafka-python 3.0.12, `_send_producer_data` (producer/sender.py) polls for
+    `connection_delay(node)` milliseconds if the connection is not ready. But net/manager.py returns
+    seconds, and 0 while it connects or has five requests in flight.
     """
 
     def connection_delay(self, node_id: int) -> float:
@@ -47,9 +53,10 @@ class BackoffClient(KafkaNetClient):
 def producer() -> KafkaProducer:
     """Return a producer once Kafka has answered, however long that takes.
 
-    Three settings differ from the defaults. Idempotence is off, because with it 3.0.12 hangs after a freeze that outlasts a time-out;
-    the lab counts the resulting duplicates. Time-outs are a day. Client metrics are off, because nothing reads them.
-    Back-off and batch size keep their defaults, so the flood is the client's default behaviour.
+    Three settings differ from the defaults. Idempotence is off, because with it 3.0.12 hangs after
+    a freeze that outlasts a time-out; the lab counts the resulting duplicates. Time-outs are a day.
+    Client metrics are off, because nothing reads them. Back-off and batch size keep their defaults,
+    so the flood is the client's default behaviour.
     """
     while True:
         try:

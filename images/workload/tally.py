@@ -1,7 +1,8 @@
-"""The pod's tally is a file of 64 bytes on the node, with counters that its containers share and the lab reads.
+"""The pod's tally is a file of 64 bytes on the node, with counters that its containers share and
+the lab reads.
 
-The file outlives the pod, so the lines of an evicted pod can still be counted. Reading it costs a starved node no CPU.
-Each counter has one writer, and an aligned 8-byte store is atomic.
+The file outlives the pod, so the lines of an evicted pod can still be counted. Reading it costs a
+starved node no CPU. Each counter has one writer, and an aligned 8-byte store is atomic.
 """
 
 # pathlib costs as much to import as the rest of this program.
@@ -20,7 +21,9 @@ WRITTEN_LINES, WRITTEN_BYTES, SHIPPED_LINES, SHIPPED_BYTES, LOGGER_CPU_US, METRI
 
 
 def open_counters() -> memoryview:
-    """Map this pod's tally as eight 64-bit counters (little endian on all supported machines), and create it if needed."""
+    """Map this pod's tally as eight 64-bit counters (little endian on all supported machines), and
+    create it if needed.
+    """
     file = os.open(os.path.join(FOLDER, POD), os.O_RDWR | os.O_CREAT, 0o644)
     os.ftruncate(file, SIZE)
     counters = memoryview(mmap.mmap(file, SIZE)).cast("Q")

@@ -1,7 +1,8 @@
 """Runs images/workload/app.py with its log on stdout instead of in a file.
 
-After a restart, the tally has the number of lines written so far. A write blocks while the container runtime does not read.
-With ALSO_TO_FILE, the lines go to both, so that sidecars and DaemonSets can be compared on the same lines.
+After a restart, the tally has the number of lines written so far. A write blocks while the
+container runtime does not read. With ALSO_TO_FILE, the lines go to both, so that sidecars and
+DaemonSets can be compared on the same lines.
 """
 
 import os
@@ -21,7 +22,10 @@ class Stdout(app.LogFile):
     def __init__(self) -> None:
         self.counters = tally.open_counters()
         self.file = STDOUT
-        self.size, self.written = self.counters[tally.WRITTEN_BYTES], self.counters[tally.WRITTEN_LINES]
+        self.size, self.written = (
+            self.counters[tally.WRITTEN_BYTES],
+            self.counters[tally.WRITTEN_LINES],
+        )
         self.head = f'{{"pod": "{tally.POD}", "seq": '
 
 
