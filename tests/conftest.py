@@ -13,11 +13,15 @@ from tests.support import programs
 
 pytest_plugins = ["tests.support.quick"]
 
-os.environ["PATH"] += f":/usr/sbin:{programs.FOLDER}"  # Debian installs HAProxy into /usr/sbin, which only root has on PATH.
+os.environ["PATH"] += (
+    f":/usr/sbin:{programs.FOLDER}"  # Debian installs HAProxy into /usr/sbin, which only root has on PATH.
+)
 
 gc.set_threshold(200_000, 20, 50)  # Imports and histories create many objects, and little garbage.
 
-settings.register_profile("any machine", deadline=None)  # a busy one takes longer than the 200 ms that an example may take
+settings.register_profile(
+    "any machine", deadline=None
+)  # a busy one takes longer than the 200 ms that an example may take
 settings.load_profile("any machine")
 
 
@@ -40,7 +44,11 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.fixture(scope="session", autouse=True)
 def default_signal_handlers() -> Iterator[None]:
     """Restore the default signal handlers. Background jobs ignore SIGINT and nohup ignores SIGHUP, so tests of signals would hang."""
-    heard = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: signal.SIG_DFL, signal.SIGTERM: signal.SIG_DFL}
+    heard = {
+        signal.SIGINT: signal.default_int_handler,
+        signal.SIGHUP: signal.SIG_DFL,
+        signal.SIGTERM: signal.SIG_DFL,
+    }
     before = {number: signal.signal(number, handler) for number, handler in heard.items()}
     yield
     for number, handler in before.items():

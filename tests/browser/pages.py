@@ -10,7 +10,13 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 
 CHROMIUM = shutil.which("chromium")
-ARGS = ["--no-sandbox", "--disable-gpu", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
+ARGS = [
+    "--no-sandbox",
+    "--disable-gpu",
+    "--disable-background-networking",
+    "--disable-component-update",
+    "--disable-sync",
+]
 NEEDS_CHROMIUM = [pytest.mark.browser, pytest.mark.needs("chromium")]
 VIEWS = [(1280, "light"), (390, "dark")]
 """These views cover both widths and both colour schemes."""
@@ -20,7 +26,9 @@ VIEWS = [(1280, "light"), (390, "dark")]
 def open_page(browser: Any, address: str, view: tuple[int, str] = (1280, "light")) -> Iterator[Any]:
     """Open a page at a width and a colour scheme, and record its `console_messages` and `requested_urls`."""
     width, scheme = view
-    page = browser.new_page(viewport={"width": width, "height": 900 if width > 400 else 844}, color_scheme=scheme)
+    page = browser.new_page(
+        viewport={"width": width, "height": 900 if width > 400 else 844}, color_scheme=scheme
+    )
     page.console_messages, page.requested_urls = [], []
     page.on("console", lambda message: page.console_messages.append(message.text))
     page.on("pageerror", lambda error: page.console_messages.append(str(error)))
@@ -33,7 +41,9 @@ def open_page(browser: Any, address: str, view: tuple[int, str] = (1280, "light"
 def unfold_charts(page: Any) -> None:
     """Open every fold, and wait until its charts have been drawn at their width."""
     page.evaluate("for (const fold of document.querySelectorAll('.fold')) fold.open = true")
-    page.wait_for_function("() => lab.charts.every(({plot, holder}) => plot.width > 0 && plot.width === holder.clientWidth)")
+    page.wait_for_function(
+        "() => lab.charts.every(({plot, holder}) => plot.width > 0 && plot.width === holder.clientWidth)"
+    )
     page.evaluate("new Promise((drawn) => requestAnimationFrame(() => setTimeout(drawn)))")
 
 

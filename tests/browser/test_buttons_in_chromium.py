@@ -11,19 +11,26 @@ TIMEOUT_MS = 30_000
 
 def test_buttons_are_locked_without_the_secret_and_act_with_it(browser, tmp_path):
     with held_run(tmp_path) as run, open_page(browser, run.address) as page:
-        start, reply = page.get_by_role("button", name="Start scale-app"), page.locator("#action-reply")
+        start, reply = (
+            page.get_by_role("button", name="Start scale-app"),
+            page.locator("#action-reply"),
+        )
         assert start.is_disabled()
         assert "lab act --open" in page.locator("#actions-locked").inner_text()
 
         page.goto(run.unlocked_address)
         start.click()
-        expect(page.locator("#state-scale-app")).to_contain_text("the app has 0 of 10 pods left", timeout=TIMEOUT_MS)
+        expect(page.locator("#state-scale-app")).to_contain_text(
+            "the app has 0 of 10 pods left", timeout=TIMEOUT_MS
+        )
         assert (run.agent.replicas, page.url) == (0, run.address)
         assert accessibility_violations(page) == []
 
         page.reload()
         page.get_by_role("button", name="Release scale-app").click()
-        expect(page.locator("#state-scale-app")).to_contain_text("being released", timeout=TIMEOUT_MS)
+        expect(page.locator("#state-scale-app")).to_contain_text(
+            "being released", timeout=TIMEOUT_MS
+        )
         page.get_by_role("button", name="End the run").click()
         expect(reply).to_contain_text("The run ends", timeout=TIMEOUT_MS)
         assert (run.agent.replicas, run.response.is_over) == (2, True)

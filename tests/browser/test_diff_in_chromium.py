@@ -8,7 +8,14 @@ import pytest
 from lab.checkers.judge import judge
 from lab.report.diff.page import render_diff_page
 from lab.report.diff.sides import align_run
-from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, unfold_charts, write_file
+from tests.browser.pages import (
+    NEEDS_CHROMIUM,
+    VIEWS,
+    accessibility_violations,
+    open_page,
+    unfold_charts,
+    write_file,
+)
 from tests.support import histories
 
 pytestmark = NEEDS_CHROMIUM
@@ -17,7 +24,10 @@ pytestmark = NEEDS_CHROMIUM
 @pytest.fixture(scope="module")
 def page_of_two(tmp_path_factory: pytest.TempPathFactory) -> Path:
     told = [getattr(histories, name)().history() for name in ("cascade", "contained")]
-    sides = [align_run(letter, f"run-{letter}", history, judge(history, None)) for letter, history in zip("AB", told, strict=True)]
+    sides = [
+        align_run(letter, f"run-{letter}", history, judge(history, None))
+        for letter, history in zip("AB", told, strict=True)
+    ]
     return write_file(tmp_path_factory.mktemp("diff") / "diff.html", render_diff_page(*sides))
 
 
@@ -29,7 +39,9 @@ def opened(browser, page_of_two: Path, request: pytest.FixtureRequest) -> Iterat
 
 
 @pytest.mark.parametrize("opened", VIEWS, indirect=True)
-def test_diff_page_has_no_console_errors_requests_or_accessibility_violations(opened, page_of_two: Path) -> None:
+def test_diff_page_has_no_console_errors_requests_or_accessibility_violations(
+    opened, page_of_two: Path
+) -> None:
     charts = opened.locator(".chart").count()
     assert charts >= 20
     assert opened.locator(".overview").count() == 2

@@ -24,6 +24,9 @@ def test_an_hour_is_a_small_page_that_is_drawn_in_time(browser, tmp_path: Path) 
         session.send("Performance.enable", {"timeDomain": "threadTicks"})
         opened.goto(page.as_uri())
         drawn = opened.locator(".chart canvas").count()
-        metrics = {each["name"]: each["value"] for each in session.send("Performance.getMetrics")["metrics"]}
+        metrics = {
+            each["name"]: each["value"]
+            for each in session.send("Performance.getMetrics")["metrics"]
+        }
     assert drawn >= 12
     assert 0 < metrics["TaskDuration"] <= RENDERED_S_MAX

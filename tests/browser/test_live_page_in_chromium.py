@@ -46,7 +46,9 @@ def replay(tmp_path: Path) -> Iterator[tuple[str, SteppedClock, Path]]:
     site.close()
 
 
-def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(browser, replay) -> None:
+def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
+    browser, replay
+) -> None:
     address, clock, report = replay
     with open_page(browser, address) as page:
         clock.advance(20)
@@ -80,13 +82,23 @@ def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
         page.locator("html.large").wait_for()
         for last in (".link-list li:last-child", "#overview", ".boxes"):
             # An update replaces the list, so the element is found and measured in one call.
-            assert 360 < page.evaluate("last => document.querySelector(last).getBoundingClientRect().bottom", last) <= 720
+            assert (
+                360
+                < page.evaluate(
+                    "last => document.querySelector(last).getBoundingClientRect().bottom", last
+                )
+                <= 720
+            )
         page.get_by_role("button", name="Full page").click()
 
         clock.advance(200)
         page.locator("#links").wait_for()
         assert all(url.startswith(address) for url in page.requested_urls)
-        assert [message for message in page.console_messages if "ERR_INTERNET_DISCONNECTED" not in message] == []
+        assert [
+            message
+            for message in page.console_messages
+            if "ERR_INTERNET_DISCONNECTED" not in message
+        ] == []
         assert page.locator(".chart canvas").count() == page.locator(".chart").count()
         with open_page(browser, report.as_uri()) as stored:
             assert page.evaluate(MAIN_TEXT) == stored.evaluate(MAIN_TEXT)

@@ -9,7 +9,14 @@ import pytest
 from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.report.folder import read_and_judge
 from lab.report.run.page import render_report
-from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, unfold_charts, write_file
+from tests.browser.pages import (
+    NEEDS_CHROMIUM,
+    VIEWS,
+    accessibility_violations,
+    open_page,
+    unfold_charts,
+    write_file,
+)
 from tests.support import histories
 
 pytestmark = NEEDS_CHROMIUM
@@ -17,7 +24,10 @@ pytestmark = NEEDS_CHROMIUM
 
 @pytest.fixture(scope="module")
 def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return write_file(tmp_path_factory.mktemp("report") / "report.html", render_report(*histories.cascade().judged()))
+    return write_file(
+        tmp_path_factory.mktemp("report") / "report.html",
+        render_report(*histories.cascade().judged()),
+    )
 
 
 @pytest.fixture
@@ -33,12 +43,17 @@ COLOURS = """canvas => { const d = canvas.getContext("2d").getImageData(0, 0, ca
 
 
 @pytest.mark.parametrize("opened", VIEWS, indirect=True)
-def test_charts_draw_without_console_errors_requests_or_accessibility_violations(opened, report: Path) -> None:
+def test_charts_draw_without_console_errors_requests_or_accessibility_violations(
+    opened, report: Path
+) -> None:
     charts = opened.locator(".chart").count()
     assert charts >= 12
     assert opened.locator(".chart canvas").count() == charts
     assert all(canvas.evaluate(COLOURS) > 5 for canvas in opened.locator(".chart canvas").all())
-    assert all("peak" in (chart.get_attribute("aria-label") or "") for chart in opened.locator(".chart").all())
+    assert all(
+        "peak" in (chart.get_attribute("aria-label") or "")
+        for chart in opened.locator(".chart").all()
+    )
     assert opened.evaluate("document.documentElement.scrollWidth <= innerWidth")
     opened.evaluate("for (const part of document.querySelectorAll('details')) part.open = true")
     opened.locator("#panel-pods .plain").click()
@@ -48,11 +63,18 @@ def test_charts_draw_without_console_errors_requests_or_accessibility_violations
 
 
 @pytest.mark.parametrize(("width", "height"), [(1366, 768), (390, 1000)])
-def test_the_summary_and_the_whole_overview_fit_the_first_screen(browser, tmp_path: Path, width: int, height: int) -> None:
-    report = write_file(tmp_path / "report.html", render_report(*read_and_judge(RECORDED_RUN_FOLDER)))
+def test_the_summary_and_the_whole_overview_fit_the_first_screen(
+    browser, tmp_path: Path, width: int, height: int
+) -> None:
+    report = write_file(
+        tmp_path / "report.html", render_report(*read_and_judge(RECORDED_RUN_FOLDER))
+    )
     with open_page(browser, report.as_uri(), (width, "light")) as page:
         assert page.locator("#overview .lane:not(.axis)").count() == 9
-        assert page.locator("#overview").evaluate("part => part.getBoundingClientRect().bottom") <= height
+        assert (
+            page.locator("#overview").evaluate("part => part.getBoundingClientRect().bottom")
+            <= height
+        )
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         assert page.locator(".chart:visible").count() == 0
         assert accessibility_violations(page) == []
@@ -60,7 +82,11 @@ def test_the_summary_and_the_whole_overview_fit_the_first_screen(browser, tmp_pa
         page.get_by_role("button", name="Large screen").click()
         page.locator("html.large").wait_for()
         for last in (".sentence", "#overview", ".link-list li:last-child"):
-            assert 0 < page.locator(last).evaluate("part => part.getBoundingClientRect().bottom") <= 720
+            assert (
+                0
+                < page.locator(last).evaluate("part => part.getBoundingClientRect().bottom")
+                <= 720
+            )
 
 
 def test_a_legend_gives_the_peak_of_the_time_shown(opened) -> None:
@@ -78,9 +104,7 @@ def test_a_long_word_breaks_on_a_phone(browser, tmp_path: Path) -> None:
 
 
 def test_axes_are_aligned_with_the_timeline(opened) -> None:
-    edges = (
-        "selector => [...document.querySelectorAll(selector)].map(e => { const b = e.getBoundingClientRect(); return [b.left, b.right]; })"
-    )
+    edges = "selector => [...document.querySelectorAll(selector)].map(e => { const b = e.getBoundingClientRect(); return [b.left, b.right]; })"
     plots = opened.evaluate(edges, ".plot, .track") + opened.evaluate(edges, ".u-over")
     assert max(left for left, _ in plots) - min(left for left, _ in plots) <= 1.5
     assert max(right for _, right in plots) - min(right for _, right in plots) <= 1.5
@@ -143,7 +167,9 @@ def visible_range(page) -> list[float]:
     return [round(float(at), 1) for at in page.evaluate("lab.view()")]
 
 
-def test_the_page_opens_on_the_incident_and_overview_and_chain_have_the_same_scale(browser, report: Path) -> None:
+def test_the_page_opens_on_the_incident_and_overview_and_chain_have_the_same_scale(
+    browser, report: Path
+) -> None:
     with open_page(browser, report.as_uri(), VIEWS[0]) as page:
         begin_s, end_s = visible_range(page)
         assert begin_s == -75  # This is 30 s before the outage.
@@ -155,7 +181,9 @@ def test_the_page_opens_on_the_incident_and_overview_and_chain_have_the_same_sca
         )
         expected_x = plot["x"] + plot["width"] * (17 - begin_s) / (end_s - begin_s)
         lost = page.locator("#overview .nodes .down").first.bounding_box()
-        assert [dot["x"] + dot["width"] / 2, cursor["x"], lost["x"]] == pytest.approx([expected_x] * 3, abs=2)
+        assert [dot["x"] + dot["width"] / 2, cursor["x"], lost["x"]] == pytest.approx(
+            [expected_x] * 3, abs=2
+        )
         page.get_by_role("button", name="all", exact=True).click()
         assert visible_range(page) == [-90, 195]
 
@@ -163,9 +191,17 @@ def test_the_page_opens_on_the_incident_and_overview_and_chain_have_the_same_sca
 def test_zoom_applies_to_charts_strips_and_ruler(opened) -> None:
     opened.get_by_role("button", name="flood", exact=True).click()
     assert visible_range(opened) == [0, 75]
-    assert opened.get_by_role("button", name="flood", exact=True).get_attribute("aria-pressed") == "true"
-    assert opened.evaluate("lab.charts.every(({plot}) => plot.scales.x.min === 0 && plot.scales.x.max === 75)")
-    strip, lost = (opened.locator(f"#strips li:nth-child(3) {part}").bounding_box() for part in (".strip", ".ready-Unknown"))
+    assert (
+        opened.get_by_role("button", name="flood", exact=True).get_attribute("aria-pressed")
+        == "true"
+    )
+    assert opened.evaluate(
+        "lab.charts.every(({plot}) => plot.scales.x.min === 0 && plot.scales.x.max === 75)"
+    )
+    strip, lost = (
+        opened.locator(f"#strips li:nth-child(3) {part}").bounding_box()
+        for part in (".strip", ".ready-Unknown")
+    )
     assert (lost["x"] - strip["x"]) / strip["width"] == pytest.approx((112 - 95) / 75, abs=0.01)
     assert opened.locator(".zooms .ruler .at").first.inner_text() == "0 s"
     opened.get_by_role("button", name="all", exact=True).click()

@@ -15,7 +15,12 @@ from tests.support import histories
 from tests.support.shipper_tests import FLUENT_BIT, outcome, store
 
 pytestmark = NEEDS_CHROMIUM
-SHIPPERS = (FLUENT_BIT, FLUENT_BIT.model_copy(update={"name": "<img src=x onerror=alert(1)>", "program": "otel-collector"}))
+SHIPPERS = (
+    FLUENT_BIT,
+    FLUENT_BIT.model_copy(
+        update={"name": "<img src=x onerror=alert(1)>", "program": "otel-collector"}
+    ),
+)
 OUTCOMES = {
     "outage": [outcome(lost=200), outcome(duplicates=40)],
     "backlog": [outcome(lost=3), outcome(happened=False)],
@@ -48,21 +53,34 @@ def replay(browser, folder):
 @pytest.mark.parametrize("view", VIEWS)
 def test_report_shows_the_scorecard_the_advice_and_a_chart_for_each_scenario(browser, folder, view):
     with open_page(browser, (folder / "report.html").as_uri(), view) as page:
-        states = page.locator("#scorecard td").evaluate_all("cells => cells.map((cell) => cell.className)")
+        states = page.locator("#scorecard td").evaluate_all(
+            "cells => cells.map((cell) => cell.className)"
+        )
         assert states == ["failed", "passed", "accepted", "unknown", "passed", "failed"]
         assert page.locator("h1").inner_text() == "2 of 2 shippers lost lines."
-        assert (page.locator("details.fold[open]").count(), accessibility_violations(page)) == (0, [])
+        assert (page.locator("details.fold[open]").count(), accessibility_violations(page)) == (
+            0,
+            [],
+        )
         page.locator("#results a").first.click()
         page.locator("#scorecard a").first.click()
         page.wait_for_function("() => lab.charts[0].plot.width > 200")
         assert "rdkafka.message.timeout.ms 0" in page.locator(".fix pre").first.inner_text()
         assert page.locator(".chart canvas").count() == 3
-        assert page.evaluate("lab.charts[0].panel.lines.map((line) => line.y.at(-1))") == [800, 1000, 1000]
+        assert page.evaluate("lab.charts[0].panel.lines.map((line) => line.y.at(-1))") == [
+            800,
+            1000,
+            1000,
+        ]
         assert page.evaluate(FAULT_IS_SHADED)
         page.get_by_role("button", name="round 2").click()
         assert page.evaluate("lab.view()") == [100, 200]
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
-        assert (page.console_messages, page.locator("img").count(), accessibility_violations(page)) == ([], 0, [])
+        assert (
+            page.console_messages,
+            page.locator("img").count(),
+            accessibility_violations(page),
+        ) == ([], 0, [])
 
 
 def test_live_page_follows_the_test_and_ends_as_the_report(browser, folder):
@@ -88,10 +106,15 @@ def test_live_page_follows_the_test_and_ends_as_the_report(browser, folder):
 
 def test_live_page_of_an_experiment_shows_its_shippers(browser, tmp_path):
     story = histories.cascade()
-    story.series("shipper_undelivered_lines", "filebeat", lambda at_s: 7 if at_s < histories.OUTAGE else 4500)
+    story.series(
+        "shipper_undelivered_lines", "filebeat", lambda at_s: 7 if at_s < histories.OUTAGE else 4500
+    )
     with replay(browser, histories.store(story.history(), tmp_path / "run")) as (page, clock):
         clock.advance(20)
         page.locator("#live-shippers li", has_text="7 lines").wait_for()
         clock.advance(55)
         page.locator("#live-shippers li", has_text="4,500 lines").wait_for()
-        assert (page.locator("#live-shippers b").inner_text(), page.console_messages) == ("filebeat", [])
+        assert (page.locator("#live-shippers b").inner_text(), page.console_messages) == (
+            "filebeat",
+            [],
+        )

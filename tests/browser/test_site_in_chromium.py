@@ -8,7 +8,13 @@ from lab.adapters.clock import SystemClock
 from lab.checkers.judge import judge
 from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
-from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page, write_file
+from tests.browser.pages import (
+    NEEDS_CHROMIUM,
+    VIEWS,
+    accessibility_violations,
+    open_page,
+    write_file,
+)
 from tests.support import histories
 
 pytestmark = NEEDS_CHROMIUM
@@ -23,12 +29,17 @@ def pages(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
         run = histories.store(history, place / "runs" / f"2026011{number}T000000Z-{name}")
         write_file(run / "verdict.json", judge(history, None).to_json())
     site = ReportSite(RunIndex(place / "runs", SystemClock()))
-    return {name: write_file(place / f"{name}.html", site.answer(address).body.decode()) for name, address in ADDRESSES.items()}
+    return {
+        name: write_file(place / f"{name}.html", site.answer(address).body.decode())
+        for name, address in ADDRESSES.items()
+    }
 
 
 @pytest.mark.parametrize("view", VIEWS)
 @pytest.mark.parametrize("name", ADDRESSES)
-def test_site_has_no_console_errors_requests_or_accessibility_violations(browser, pages: dict[str, Path], name: str, view) -> None:
+def test_site_has_no_console_errors_requests_or_accessibility_violations(
+    browser, pages: dict[str, Path], name: str, view
+) -> None:
     with open_page(browser, pages[name].as_uri(), view) as page:
         assert page.console_messages == []
         assert page.requested_urls == [pages[name].as_uri()]

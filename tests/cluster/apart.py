@@ -28,7 +28,15 @@ def engine_apart():
     folder = Path(tempfile.mkdtemp(prefix="engine-apart-", dir="/run"))
     host = f"unix://{folder}/docker.sock"
     namespaces = ["unshare", "--net", "--uts", "--pid", "--fork", "--mount-proc", "--kill-child"]
-    outer = psutil.Popen([*namespaces, Path(__file__).with_name("engine-apart"), folder, cache() / "engine", project()])
+    outer = psutil.Popen(
+        [
+            *namespaces,
+            Path(__file__).with_name("engine-apart"),
+            folder,
+            cache() / "engine",
+            project(),
+        ]
+    )
     try:
         wait_for(lambda: ping(host) == "answers", 60)
         with patch.dict(os.environ, DOCKER_HOST=host):
@@ -50,7 +58,16 @@ def forwarded_ports(engine_pid):
     All ports together carry about 1,000 connections at most.
     """
     ports = config.main_config().host_ports
-    far_end = ["prlimit", "--nofile=1024", "nsenter", f"--target={engine_pid}", "--net", sys.executable, tunnel.__file__, *map(str, ports)]
+    far_end = [
+        "prlimit",
+        "--nofile=1024",
+        "nsenter",
+        f"--target={engine_pid}",
+        "--net",
+        sys.executable,
+        tunnel.__file__,
+        *map(str, ports),
+    ]
     forward = f"import asyncio, lab.adapters.forwarder as f; asyncio.run(f.forward_ports({far_end}, dict(zip({ports}, {ports}))))"
     later = 'until docker ps --quiet | grep -q .; do sleep 0.2; done; exec "$@"'
     with subprocess.Popen(["sh", "-c", later, "sh", sys.executable, "-c", forward]) as forwarder:
@@ -66,12 +83,30 @@ def container_with_socket(engine_pid):
     socket = address().host.removeprefix("unix://")
     go_root = json.loads(shell.run([str(golang.find_go()), "env", "-json"], timeout_s=60))["GOROOT"]
     variables = [f"--env=CASCADE_LAB_CACHE={cache()}", f"--env=PATH={go_root}/bin:/usr/bin"]
-    options = ["--detach", "--rm", "--init", "--network=none", f"--volume={socket}:/var/run/docker.sock", *variables]
+    options = [
+        "--detach",
+        "--rm",
+        "--init",
+        "--network=none",
+        f"--volume={socket}:/var/run/docker.sock",
+        *variables,
+    ]
     box = docker("run", *options, image_of_part("python").tag, "sleep", "infinity")
     try:
-        installed = [project(), sys.base_prefix, go_root, *(cache() / name for name in ("stamps", "bin", "jars"))]
-        folders = [str(folder) for folder in installed if folder != "/usr"]  # the image has Debian's Python
-        shell.pipe(["tar", "--create", "--ignore-failed-read", *folders], ["docker", "cp", "-", f"{box}:/"], timeout_s=600)
+        installed = [
+            project(),
+            sys.base_prefix,
+            go_root,
+            *(cache() / name for name in ("stamps", "bin", "jars")),
+        ]
+        folders = [
+            str(folder) for folder in installed if folder != "/usr"
+        ]  # the image has Debian's Python
+        shell.pipe(
+            ["tar", "--create", "--ignore-failed-read", *folders],
+            ["docker", "cp", "-", f"{box}:/"],
+            timeout_s=600,
+        )
         docker("cp", "--follow-link", str(shell.which("docker")), f"{box}:/usr/bin/docker")
         yield ["docker", "exec", box]
     finally:

@@ -27,19 +27,32 @@ class BackgroundRun:
         """Return the events so far that have this kind and these fields."""
         history = self.folder / HISTORY_FILE
         complete_lines = history.read_bytes().split(b"\n")[:-1] if history.exists() else []
-        return [event for event in map(json.loads, complete_lines) if event.items() >= {"kind": kind, **fields}.items()]
+        return [
+            event
+            for event in map(json.loads, complete_lines)
+            if event.items() >= {"kind": kind, **fields}.items()
+        ]
 
     def await_event(self, kind, **fields):
         """Wait for such an event, and fail with the command's output if it ends first."""
-        wait_for(lambda: self.process.poll() is not None or self.events(kind, **fields), EVENT_TIMEOUT_S)
-        assert self.events(kind, **fields), f"the run ended without the event {kind} {fields}:\n{self.output}"
+        wait_for(
+            lambda: self.process.poll() is not None or self.events(kind, **fields), EVENT_TIMEOUT_S
+        )
+        assert self.events(kind, **fields), (
+            f"the run ended without the event {kind} {fields}:\n{self.output}"
+        )
 
 
 @contextmanager
 def running(command, folder):
     """Start the command with `--out folder/run`, and send it SIGKILL at the end of the block."""
     output = folder / "output.txt"
-    with output.open("w") as file, subprocess.Popen([*command, "--out", folder / "run"], stdout=file, stderr=subprocess.STDOUT) as process:
+    with (
+        output.open("w") as file,
+        subprocess.Popen(
+            [*command, "--out", folder / "run"], stdout=file, stderr=subprocess.STDOUT
+        ) as process,
+    ):
         try:
             yield BackgroundRun(process, folder / "run", output)
         finally:

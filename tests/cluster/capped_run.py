@@ -16,4 +16,10 @@ CHANGES = ("outage_s=900", "shape.capped=true", "shape.pinned=true", "shape.pods
 CAPS = CpuCaps(app_cap_cores=1.0, core_cap_cores=2.0, consul_cap_cores=1.5)
 
 if __name__ == "__main__":
-    runner.run(load_experiment(SMALL_EXPERIMENT, CHANGES), Path(sys.argv[-1]), "capped_run.py", terminal(), first=SizingRecord(caps=CAPS))
+    runner.run(
+        load_experiment(SMALL_EXPERIMENT, CHANGES),
+        Path(sys.argv[-1]),
+        "capped_run.py",
+        terminal(),
+        first=SizingRecord(caps=CAPS),
+    )

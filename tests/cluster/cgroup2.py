@@ -20,7 +20,15 @@ from lab.core.paths import project
 ROOT = Path("/sys/fs/cgroup")
 CONTROLLERS = ("cpu", "cpuacct", "cpuset", "blkio", "devices", "freezer", "pids")
 NEEDED = {"cpu", "cpuset", "io", "pids"}
-PARTS = ("lab", "manifests", "images", "loadtests", "scripts", "kind-config.yaml", "kind-neighbour.yaml")
+PARTS = (
+    "lab",
+    "manifests",
+    "images",
+    "loadtests",
+    "scripts",
+    "kind-config.yaml",
+    "kind-neighbour.yaml",
+)
 FOR_MAKE = ("Makefile", "pyproject.toml", "uv.lock", "README.md", "LICENSE")
 BUSY_ALLOWED_S = 60
 """A compiler that has just been started may end within this time."""
@@ -48,12 +56,16 @@ def controllers_moved() -> Iterator[None]:
         UnsupportedHost: a controller is in use, or the host does not let go of it.
     """
     mounted = [name for name in CONTROLLERS if (ROOT / name).is_mount()]
-    if used := [name for name in mounted if any(child.is_dir() for child in (ROOT / name).iterdir())]:
+    if used := [
+        name for name in mounted if any(child.is_dir() for child in (ROOT / name).iterdir())
+    ]:
         raise UnsupportedHost(f"the version 1 controllers {', '.join(used)} are in use")
     with ExitStack() as on_exit:
         for name in mounted:
             _retry(["umount", str(ROOT / name)])
-            on_exit.callback(_retry, ["mount", "-t", "cgroup", "-o", name, "cgroup", str(ROOT / name)])
+            on_exit.callback(
+                _retry, ["mount", "-t", "cgroup", "-o", name, "cgroup", str(ROOT / name)]
+            )
         _await_controllers()
         yield
 
@@ -68,7 +80,9 @@ def _retry(argv: list[str]) -> None:
         if ran.returncode == 0:
             return
         clock.sleep(1)
-    raise UnsupportedHost(f"{' '.join(argv)}: {ran.stderr.strip()}; `lsof {argv[-1]}` may show who uses it")
+    raise UnsupportedHost(
+        f"{' '.join(argv)}: {ran.stderr.strip()}; `lsof {argv[-1]}` may show who uses it"
+    )
 
 
 def _await_controllers() -> None:
@@ -78,7 +92,9 @@ def _await_controllers() -> None:
         if offered >= NEEDED:
             return
         clock.sleep(0.1)
-    raise UnsupportedHost(f"cgroup v2 did not get the controllers {', '.join(sorted(NEEDED - offered))}")
+    raise UnsupportedHost(
+        f"cgroup v2 did not get the controllers {', '.join(sorted(NEEDED - offered))}"
+    )
 
 
 def copy_of_lab(folder: Path) -> None:
@@ -104,7 +120,10 @@ def copy_of_lab(folder: Path) -> None:
     )
     for config in folder.glob("kind-*.yaml"):
         config.write_text(
-            config.read_text().replace("kind: KubeletConfiguration\n", "kind: KubeletConfiguration\n    singleProcessOOMKill: true\n")
+            config.read_text().replace(
+                "kind: KubeletConfiguration\n",
+                "kind: KubeletConfiguration\n    singleProcessOOMKill: true\n",
+            )
         )
 
 

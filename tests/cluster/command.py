@@ -19,8 +19,26 @@ DEADLINE_S = 180.0
 CLEAN = {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
 SMALL_EXPERIMENT = str(Path(__file__).with_name("small.yaml"))
 LAB = [sys.executable, "-m", "lab.cli"]
-SMALL = ["--set", "workload.pods=2", "--set", "workload.lines_per_request=20", "--set", "steady_s=10", "--set", "outage_s=8"]
-SMALL += ["--set", "faults.0.heal_at_s=8", "--set", "flood_s=5", "--set", "recovery_s=15", "--set", "metastable_after_s=10"]
+SMALL = [
+    "--set",
+    "workload.pods=2",
+    "--set",
+    "workload.lines_per_request=20",
+    "--set",
+    "steady_s=10",
+    "--set",
+    "outage_s=8",
+]
+SMALL += [
+    "--set",
+    "faults.0.heal_at_s=8",
+    "--set",
+    "flood_s=5",
+    "--set",
+    "recovery_s=15",
+    "--set",
+    "metastable_after_s=10",
+]
 SMALL += ["--set", "shape.capped=false"]
 """These settings make a cascade that is cheap to kill. It only has to reach each of its phases."""
 
@@ -39,7 +57,14 @@ class Answer:
 def lab(*arguments: str, timeout_s: float = 900, caller=()) -> Answer:
     """Run the command line as a user would; its output is shown when a test fails."""
     argv = [*caller, *LAB, *arguments]
-    ran = subprocess.run(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=timeout_s, check=False)
+    ran = subprocess.run(
+        argv,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=timeout_s,
+        check=False,
+    )
     return Answer(ran.returncode, ran.stdout)
 
 
@@ -82,13 +107,17 @@ def verdict(run: Path):
 def build_plain_logger(folder):
     """Copy a user's component with its own image into `folder`, and build the image."""
     shutil.copytree(project() / "tests" / "data" / "plain-logger", folder / "plain-logger")
-    subprocess.run(["docker", "build", "--tag", "plain-logger:1", "plain-logger"], check=True, cwd=folder)
+    subprocess.run(
+        ["docker", "build", "--tag", "plain-logger:1", "plain-logger"], check=True, cwd=folder
+    )
 
 
 def lossy_config(folder):
     """Write a config of syslog-ng that gives a line up after 5 s, and return its path."""
     default = (project() / "manifests/shippers/syslog-ng/default.conf").read_text(encoding="utf-8")
-    lossy = default.replace('message("$MESSAGE")', 'message("$MESSAGE") config("message.timeout.ms" => "5000")')
+    lossy = default.replace(
+        'message("$MESSAGE")', 'message("$MESSAGE") config("message.timeout.ms" => "5000")'
+    )
     assert lossy != default
     (folder / "lossy.conf").write_text(lossy, encoding="utf-8")
     return folder / "lossy.conf"
@@ -107,5 +136,11 @@ def assert_cascade_happened(run):
     assert abs(sizing["achieved_multiple"] / sizing["asked_multiple"] - 1) <= 0.051
     assert sizing["core_throttled_share"] <= 0.2
     assert dict(found["logs"])["unaccounted"] == 0
-    assert {path.name for path in run.iterdir()} >= {"experiment.json", "history.jsonl", "verdict.json", "report.html", "requests.csv"}
+    assert {path.name for path in run.iterdir()} >= {
+        "experiment.json",
+        "history.jsonl",
+        "verdict.json",
+        "report.html",
+        "requests.csv",
+    }
     assert lab("judge", str(run)).code == 0

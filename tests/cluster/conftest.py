@@ -18,7 +18,11 @@ from tests.cluster.machine import machine
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Stop the session if a test here lacks the mark, because it would remove the user's lab in `make test`."""
-    if unmarked := [item.nodeid for item in items if item.path.parent == Path(__file__).parent and not item.get_closest_marker("cluster")]:
+    if unmarked := [
+        item.nodeid
+        for item in items
+        if item.path.parent == Path(__file__).parent and not item.get_closest_marker("cluster")
+    ]:
         raise pytest.UsageError(f"{unmarked[0]} needs pytest.mark.cluster")
 
 

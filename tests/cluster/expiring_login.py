@@ -27,11 +27,20 @@ def main(folder):
     claims = json.loads(base64.urlsafe_b64decode(payload + "=="))
     claims["exp"] = int(datetime.now(UTC).timestamp()) + LIFETIME_S - LEEWAY_S
     unsigned = f"{header}.{encode(json.dumps(claims).encode())}"
-    signature = subprocess.check_output(["openssl", "dgst", "-sha256", "-sign", folder / "sa.key"], input=unsigned.encode())
+    signature = subprocess.check_output(
+        ["openssl", "dgst", "-sha256", "-sign", folder / "sa.key"], input=unsigned.encode()
+    )
     token = f"{unsigned}.{encode(signature)}"
     with (folder / "issued").open("a") as issued:
         issued.write(f"{os.getppid()} {token}\n")
-    json.dump({"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": {"token": token}}, sys.stdout)
+    json.dump(
+        {
+            "apiVersion": "client.authentication.k8s.io/v1",
+            "kind": "ExecCredential",
+            "status": {"token": token},
+        },
+        sys.stdout,
+    )
 
 
 if __name__ == "__main__":

@@ -37,13 +37,24 @@ program(*sys.argv[1:])
 
 def pretend(replace_attribute=setattr):
     """Install the stand-in. A test passes `monkeypatch.setattr`."""
-    start_backlog, watchers_argv, info = locust.LocalLoadGenerator.start_backlog, locust.watchers_argv, Docker.info
+    start_backlog, watchers_argv, info = (
+        locust.LocalLoadGenerator.start_backlog,
+        locust.watchers_argv,
+        Docker.info,
+    )
     unwritten = [0]
 
     def write_a_third(self, lines, duration_s):
-        is_paused = any(entry.fault == "pause-broker" for entry in Ledger(paths.FAULT_LEDGER_FILE).open_entries())
-        lines_per_s = self._settings.requests_per_s * load_experiment("cascade").workload.lines_per_request
-        of_users = lines_per_s * (duration_s + REST_S) if is_paused else 0  # They are part of the backlog, and are all written.
+        is_paused = any(
+            entry.fault == "pause-broker"
+            for entry in Ledger(paths.FAULT_LEDGER_FILE).open_entries()
+        )
+        lines_per_s = (
+            self._settings.requests_per_s * load_experiment("cascade").workload.lines_per_request
+        )
+        of_users = (
+            lines_per_s * (duration_s + REST_S) if is_paused else 0
+        )  # They are part of the backlog, and are all written.
         written = max(0, round((lines + of_users) / SPEED - of_users))
         unwritten[0] += lines - written
         start_backlog(self, written, duration_s)
@@ -52,13 +63,25 @@ def pretend(replace_attribute=setattr):
         tallies = tally.parse_tallies(files)
         more = unwritten[0] // max(1, len(tallies))
         return {
-            pod: replace(real, written_lines=real.written_lines + more, shipped_lines=real.shipped_lines + more)
+            pod: replace(
+                real,
+                written_lines=real.written_lines + more,
+                shipped_lines=real.shipped_lines + more,
+            )
             for pod, real in tallies.items()
         }
 
     replace_attribute(locust.LocalLoadGenerator, "start_backlog", write_a_third)
-    replace_attribute(locust, "watchers_argv", lambda settings: [sys.executable, "-c", WATCHERS, *watchers_argv(settings)[1:]])
-    replace_attribute(Docker, "info", lambda self: {**(real := info(self)), "Name": f"{real.get('Name')} with fast cores"})
+    replace_attribute(
+        locust,
+        "watchers_argv",
+        lambda settings: [sys.executable, "-c", WATCHERS, *watchers_argv(settings)[1:]],
+    )
+    replace_attribute(
+        Docker,
+        "info",
+        lambda self: {**(real := info(self)), "Name": f"{real.get('Name')} with fast cores"},
+    )
     for module in COUNTING_MODULES:
         replace_attribute(importlib.import_module(module), "parse_tallies", count_all)
 

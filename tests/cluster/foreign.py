@@ -23,8 +23,17 @@ from tests.support.stand_ins import install_registry
 
 NAME = "staging"
 CONTEXT = f"kind-{NAME}"
-CONTROL, CORE, *APPS = NODES = [f"{NAME}-control-plane", f"{NAME}-worker", *(f"{NAME}-worker{number}" for number in (2, 3, 4))]
-SUBNET, GATEWAY, PODS, SERVICES = "198.19.178.0/24", "198.19.178.1", "198.19.64.0/20", "198.19.80.0/20"
+CONTROL, CORE, *APPS = NODES = [
+    f"{NAME}-control-plane",
+    f"{NAME}-worker",
+    *(f"{NAME}-worker{number}" for number in (2, 3, 4)),
+]
+SUBNET, GATEWAY, PODS, SERVICES = (
+    "198.19.178.0/24",
+    "198.19.178.1",
+    "198.19.64.0/20",
+    "198.19.80.0/20",
+)
 HOST = "127.0.0.1:15999"
 REGISTRY = f"{HOST}/team"
 LOGIN = {"auths": {HOST: {"auth": base64.b64encode(b"team:sesame").decode()}}}
@@ -32,7 +41,12 @@ PASSWORDS = "team:$2b$04$abcdefghijklmnopqrstuuinwY/tkBVrn3xrxQI/TgnMHhkvl85RW\n
 KWOK = "sigs.k8s.io/kwok@v0.8.0"
 PODS_WEIGHT = 624
 """The pods have this CPU weight on a node with 16 cores and cgroup v2, where the kubelet and the runtime have 100."""
-WEIGHTS = {"kubelet-kubepods.slice": PODS_WEIGHT, "kubelet.service": 100, "kubelet.slice": PODS_WEIGHT, "system.slice": 100}
+WEIGHTS = {
+    "kubelet-kubepods.slice": PODS_WEIGHT,
+    "kubelet.service": 100,
+    "kubelet.slice": PODS_WEIGHT,
+    "system.slice": 100,
+}
 CORES = {CORE: 0.6, **dict.fromkeys(APPS, 0.3)}
 
 
@@ -48,8 +62,17 @@ class Foreign:
     def kubectl(self, *words, stdin=None):
         if stdin is not None:
             (self.folder / "stdin").write_text(json.dumps(stdin))
-        argv = [str(golang.binary_path("kubectl")), "--kubeconfig", str(self.kubeconfig), "--context", CONTEXT, *words]
-        return shell.run(argv, timeout_s=300, stdin=None if stdin is None else self.folder / "stdin")
+        argv = [
+            str(golang.binary_path("kubectl")),
+            "--kubeconfig",
+            str(self.kubeconfig),
+            "--context",
+            CONTEXT,
+            *words,
+        ]
+        return shell.run(
+            argv, timeout_s=300, stdin=None if stdin is None else self.folder / "stdin"
+        )
 
     def create(self):
         engine.ensure_engine(FakeProgress())
@@ -70,8 +93,22 @@ class Foreign:
         self._connect()
         self._serve_images()
         real = {"spec": {"template": {"spec": {"nodeSelector": {"real": "yes"}}}}}
-        self.kubectl("patch", "daemonset", "kube-proxy", "--namespace=kube-system", "--patch", json.dumps(real))
-        self.kubectl("patch", "deployment", "coredns", "--namespace=kube-system", "--patch-file", str(COREDNS))
+        self.kubectl(
+            "patch",
+            "daemonset",
+            "kube-proxy",
+            "--namespace=kube-system",
+            "--patch",
+            json.dumps(real),
+        )
+        self.kubectl(
+            "patch",
+            "deployment",
+            "coredns",
+            "--namespace=kube-system",
+            "--patch-file",
+            str(COREDNS),
+        )
         self.kubectl("wait", "--for=condition=Ready", "--all", "nodes", "--timeout=120s")
         for made in ("daemonset/kube-proxy", "deployment/coredns"):
             self.kubectl("rollout", "status", made, "--namespace=kube-system", "--timeout=120s")
@@ -91,7 +128,15 @@ class Foreign:
             docker("update", f"--cpus={cores}", node)
         for node in APPS:
             for unit, weight in WEIGHTS.items():
-                docker("exec", node, "systemctl", "set-property", "--runtime", unit, f"CPUWeight={weight}")
+                docker(
+                    "exec",
+                    node,
+                    "systemctl",
+                    "set-property",
+                    "--runtime",
+                    unit,
+                    f"CPUWeight={weight}",
+                )
 
     def reserve_nodes(self):
         self.kubectl("label", "node", CORE, "lab.role=core")
@@ -102,19 +147,56 @@ class Foreign:
         """Add kwok nodes, which run no pods."""
         about = {"annotations": {"kwok.x-k8s.io/node": "fake"}, "labels": {"type": "kwok"}}
         spec = {"taints": [{"key": "kwok.x-k8s.io/node", "effect": "NoSchedule"}]}
-        nodes = [{"apiVersion": "v1", "kind": "Node", "metadata": {"name": f"fake-{n}", **about}, "spec": spec} for n in numbers]
-        self.kubectl("create", "--validate=false", "-f", "-", stdin={"apiVersion": "v1", "kind": "List", "items": nodes})
-        wait_for(lambda: all(" Ready " in line for line in self.kubectl("get", "nodes", "--no-headers").splitlines()), 180)
+        nodes = [
+            {
+                "apiVersion": "v1",
+                "kind": "Node",
+                "metadata": {"name": f"fake-{n}", **about},
+                "spec": spec,
+            }
+            for n in numbers
+        ]
+        self.kubectl(
+            "create",
+            "--validate=false",
+            "-f",
+            "-",
+            stdin={"apiVersion": "v1", "kind": "List", "items": nodes},
+        )
+        wait_for(
+            lambda: all(
+                " Ready " in line
+                for line in self.kubectl("get", "nodes", "--no-headers").splitlines()
+            ),
+            180,
+        )
 
     def objects(self):
         """Return all objects except events and kwok nodes, without the fields that controllers keep changing."""
-        kinds = [kind for kind in self.kubectl("api-resources", "--verbs=list,watch", "--output=name").split() if "events" not in kind]
+        kinds = [
+            kind
+            for kind in self.kubectl("api-resources", "--verbs=list,watch", "--output=name").split()
+            if "events" not in kind
+        ]
         found = {}
-        for item in json.loads(self.kubectl("get", ",".join(kinds), "--all-namespaces", "--output=json"))["items"]:
+        for item in json.loads(
+            self.kubectl("get", ",".join(kinds), "--all-namespaces", "--output=json")
+        )["items"]:
             about = item["metadata"]
-            about.get("annotations", {}).pop("node.alpha.kubernetes.io/ttl", None)  # This annotation depends on the number of nodes.
-            fields = (about["uid"], about.get("labels"), about.get("annotations"), item.get("data"), item.get("rules"))
-            found[item["kind"], about.get("namespace"), about["name"]] = (*fields, item["kind"] != "Lease" and item.get("spec"))
+            about.get("annotations", {}).pop(
+                "node.alpha.kubernetes.io/ttl", None
+            )  # This annotation depends on the number of nodes.
+            fields = (
+                about["uid"],
+                about.get("labels"),
+                about.get("annotations"),
+                item.get("data"),
+                item.get("rules"),
+            )
+            found[item["kind"], about.get("namespace"), about["name"]] = (
+                *fields,
+                item["kind"] != "Lease" and item.get("spec"),
+            )
         return {name: fields for name, fields in found.items() if not name[2].startswith("fake-")}
 
     def as_user(self, name, server=None):
@@ -123,13 +205,26 @@ class Foreign:
         config = json.loads(self.kubectl("config", "view", "--raw", "--output=json"))
         self.plugin_folder.mkdir(mode=0o700)
         (self.plugin_folder / "token").write_text(self.kubectl("create", "token", name).strip())
-        (self.plugin_folder / "sa.key").write_text(docker("exec", CONTROL, "cat", "/etc/kubernetes/pki/sa.key") + "\n")
+        (self.plugin_folder / "sa.key").write_text(
+            docker("exec", CONTROL, "cat", "/etc/kubernetes/pki/sa.key") + "\n"
+        )
         (self.plugin_folder / "issued").touch()
-        plugin = {"command": sys.executable, "args": ["-I", str(LOGIN_PLUGIN), str(self.plugin_folder)], "interactiveMode": "Never"}
-        config["users"] = [{"name": name, "user": {"exec": {"apiVersion": "client.authentication.k8s.io/v1", **plugin}}}]
+        plugin = {
+            "command": sys.executable,
+            "args": ["-I", str(LOGIN_PLUGIN), str(self.plugin_folder)],
+            "interactiveMode": "Never",
+        }
+        config["users"] = [
+            {
+                "name": name,
+                "user": {"exec": {"apiVersion": "client.authentication.k8s.io/v1", **plugin}},
+            }
+        ]
         config["contexts"] = [{"name": name, "context": {"cluster": CONTEXT, "user": name}}]
         config["clusters"][0]["cluster"] |= {"server": server} if server else {}
-        (file := self.folder / f"{name}.kubeconfig").write_text(json.dumps({**config, "current-context": name}))
+        (file := self.folder / f"{name}.kubeconfig").write_text(
+            json.dumps({**config, "current-context": name})
+        )
         return file
 
     def take_issued_tokens(self):
@@ -141,12 +236,25 @@ class Foreign:
         return list(by_pid.values())
 
     def _connect(self):
-        addresses = {node: docker("inspect", "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", node) for node in NODES}
+        addresses = {
+            node: docker(
+                "inspect", "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", node
+            )
+            for node in NODES
+        }
         ranges = network.assign_pod_cidrs(NODES, PODS)
         for node in NODES:
-            routes = [f"ip route replace {ranges[other]} via {addresses[other]}" for other in NODES if other != node]
+            routes = [
+                f"ip route replace {ranges[other]} via {addresses[other]}"
+                for other in NODES
+                if other != node
+            ]
             script = "; ".join(
-                [f"ip route replace unreachable {SERVICES}", *routes, f'mkdir -p /etc/cni/net.d; echo "$0" > {network.CNI_CONFIG_FILE}']
+                [
+                    f"ip route replace unreachable {SERVICES}",
+                    *routes,
+                    f'mkdir -p /etc/cni/net.d; echo "$0" > {network.CNI_CONFIG_FILE}',
+                ]
             )
             docker("exec", node, "sh", "-ec", script, network.cni_config(ranges[node]))
 
@@ -168,7 +276,9 @@ class Foreign:
         wait_for(_registry_listens, 30)
 
     def _start(self, name, *argv):
-        (self.folder / f"{name}.pid").write_text(str(shell.spawn(list(map(str, argv)), log=self.folder / f"{name}.log")))
+        (self.folder / f"{name}.pid").write_text(
+            str(shell.spawn(list(map(str, argv)), log=self.folder / f"{name}.log"))
+        )
 
 
 LOGIN_PLUGIN = Path(__file__).with_name("expiring_login.py")
@@ -189,14 +299,26 @@ def _config():
         "name": NAME,
         "networking": {"podSubnet": PODS, "serviceSubnet": SERVICES, "disableDefaultCNI": True},
         "kubeadmConfigPatches": [
-            json.dumps({"kind": "KubeletConfiguration", "featureGates": {"KubeletInUserNamespace": True}}),
-            json.dumps({"kind": "ClusterConfiguration", "controllerManager": {"extraArgs": {"allocate-node-cidrs": "false"}}}),
+            json.dumps(
+                {"kind": "KubeletConfiguration", "featureGates": {"KubeletInUserNamespace": True}}
+            ),
+            json.dumps(
+                {
+                    "kind": "ClusterConfiguration",
+                    "controllerManager": {"extraArgs": {"allocate-node-cidrs": "false"}},
+                }
+            ),
         ],
         "containerdConfigPatches": [
             f'[plugins."io.containerd.grpc.v1.cri".registry.mirrors."{HOST}"]\nendpoint = ["http://{GATEWAY}:{port}"]'
         ],
         "nodes": [
-            {"role": "worker" if number else "control-plane", "image": image, "labels": {"real": "yes"}} for number in range(len(NODES))
+            {
+                "role": "worker" if number else "control-plane",
+                "image": image,
+                "labels": {"real": "yes"},
+            }
+            for number in range(len(NODES))
         ],
     }
 
@@ -206,9 +328,33 @@ def kwok():
     program, go = golang.binary_path("kwok"), str(golang.find_go())
     env = {**golang.go_environment(), "GOBIN": str(program.parent)}
     if not program.exists():
-        shell.run([go, "install", golang.NO_DEBUG_INFO, "-ldflags=-s -w", KWOK.replace("@", "/cmd/kwok@")], timeout_s=1800, env=env)
-    stages = Path(json.loads(shell.run([go, "mod", "download", "-json", KWOK], timeout_s=600, env=env))["Dir"]) / "kustomize/stage/node"
-    return [program, *(f"--config={file}" for kind in ("fast", "heartbeat-with-lease") for file in (stages / kind).glob("node-*.yaml"))]
+        shell.run(
+            [
+                go,
+                "install",
+                golang.NO_DEBUG_INFO,
+                "-ldflags=-s -w",
+                KWOK.replace("@", "/cmd/kwok@"),
+            ],
+            timeout_s=1800,
+            env=env,
+        )
+    stages = (
+        Path(
+            json.loads(shell.run([go, "mod", "download", "-json", KWOK], timeout_s=600, env=env))[
+                "Dir"
+            ]
+        )
+        / "kustomize/stage/node"
+    )
+    return [
+        program,
+        *(
+            f"--config={file}"
+            for kind in ("fast", "heartbeat-with-lease")
+            for file in (stages / kind).glob("node-*.yaml")
+        ),
+    ]
 
 
 def _registry_listens():

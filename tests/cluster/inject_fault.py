@@ -21,7 +21,9 @@ LONG_S = 600.0
 
 def action_of(name: str, settings: dict[str, object]) -> Action:
     """Parse a fault or a remedy, as an experiment file would give it."""
-    return ACTIONS[name].model_validate({"remedy" if name in REMEDIES else "fault": name, **settings})
+    return ACTIONS[name].model_validate(
+        {"remedy" if name in REMEDIES else "fault": name, **settings}
+    )
 
 
 def main() -> None:
@@ -31,7 +33,12 @@ def main() -> None:
     guard.start()
     recorder = Recorder(HistoryWriter(folder / "history.jsonl", clock), Interrupts().shielded)
     injector = FaultInjector(folder.name, open_main(), Ledger(FAULT_LEDGER_FILE), recorder, guard)
-    injector.inject(0, action_of(name, settings), clock.now_s() + LONG_S, recorder.record("step", step=name, state="begin"))
+    injector.inject(
+        0,
+        action_of(name, settings),
+        clock.now_s() + LONG_S,
+        recorder.record("step", step=name, state="begin"),
+    )
     injector.await_effects()
     sys.stdout.write("injected\n")
     sys.stdout.flush()

@@ -43,10 +43,14 @@ def newer_image() -> Iterator[None]:
     docker("tag", before, AGENT_IMAGE)
 
 
-def test_an_agent_that_somebody_uses_is_not_replaced(cluster: KindCluster, newer_image: None) -> None:
+def test_an_agent_that_somebody_uses_is_not_replaced(
+    cluster: KindCluster, newer_image: None
+) -> None:
     before = cluster.docker.inspect(AGENT_CONTAINER)["Id"]
     assert status()["clusters"] == ["cascade-lab"]
-    assert lab("heal").code == Refused.exit_code  # This process holds the agent's lock, but not the lock file.
+    assert (
+        lab("heal").code == Refused.exit_code
+    )  # This process holds the agent's lock, but not the lock file.
     assert cluster.docker.inspect(AGENT_CONTAINER)["Id"] == before
 
 
@@ -59,7 +63,9 @@ def test_a_fault_outlives_its_agent_and_lab_status_and_is_healed(cluster: KindCl
         cluster.nodes.signal(*broker, signal.SIGSTOP)
         docker("rm", "--force", AGENT_CONTAINER)
         assert status()["open_faults"] == []  # The fault is not in the ledger.
-        with suppress(Unavailable):  # Docker keeps the connection open, so the first command times out.
+        with suppress(
+            Unavailable
+        ):  # Docker keeps the connection open, so the first command times out.
             cluster.nodes.stopped(*broker)
         assert cluster.nodes.stopped(*broker)
         cluster.nodes.undo_all()
@@ -80,7 +86,9 @@ def test_a_cap_is_written_exactly_and_read_back(cluster: KindCluster) -> None:
 
 
 def test_app_nodes_get_one_core_and_all_of_them_back(cluster: KindCluster) -> None:
-    inits = [psutil.Process(cluster.docker.inspect(node)["State"]["Pid"]) for node in cluster.app_nodes]
+    inits = [
+        psutil.Process(cluster.docker.inspect(node)["State"]["Pid"]) for node in cluster.app_nodes
+    ]
     cluster.pin_nodes()
     assert {len(init.cpu_affinity()) for init in inits} == {1}
     cluster.remove_cpu_limits()
@@ -92,6 +100,8 @@ def test_a_container_that_is_not_a_lab_node_is_out_of_reach(cluster: KindCluster
     docker("run", "--detach", "--name", name, OTHER_IMAGE, "sleep", "600")
     try:
         with pytest.raises(Unavailable, match="it is not a node of the lab"):
-            cluster.nodes.send(Handlers.run, node=Docker().inspect(name)["Id"], argv=["true"], timeout_s=5.0)
+            cluster.nodes.send(
+                Handlers.run, node=Docker().inspect(name)["Id"], argv=["true"], timeout_s=5.0
+            )
     finally:
         docker("rm", "--force", name)

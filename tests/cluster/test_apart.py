@@ -10,13 +10,24 @@ import pytest
 from lab.clusters.kind import engine
 from lab.core import paths
 from tests.cluster import apart
-from tests.cluster.command import CLEAN, LAB, SMALL, assert_cascade_happened, docker, lab, status, wait_for
+from tests.cluster.command import (
+    CLEAN,
+    LAB,
+    SMALL,
+    assert_cascade_happened,
+    docker,
+    lab,
+    status,
+    wait_for,
+)
 from tests.cluster.cpu_limits import UNCAPPED_RUN_ENTRIES
 from tests.cluster.machine import machine
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
-KAFKA_ANSWERS = "from lab.clusters.kind.cluster import open_main; assert open_main().broker_answers(5)"
+KAFKA_ANSWERS = (
+    "from lab.clusters.kind.cluster import open_main; assert open_main().broker_answers(5)"
+)
 HOLD_CONNECTIONS = """
 from http.client import HTTPConnection
 from lab.agent.tunnel import raise_open_files_limit
@@ -54,7 +65,9 @@ def caller(request, engine_pid):
 
 
 def read(caller, file):
-    return subprocess.run([*caller, "cat", file], capture_output=True, text=True, check=False).stdout
+    return subprocess.run(
+        [*caller, "cat", file], capture_output=True, text=True, check=False
+    ).stdout
 
 
 def test_2000_connections_to_consul_are_open_at_once_and_the_published_port_still_answers(caller):
@@ -63,10 +76,20 @@ def test_2000_connections_to_consul_are_open_at_once_and_the_published_port_stil
 
 def test_a_runner_that_is_killed_in_the_outage_is_healed(caller, tmp_path):
     long_outage = ["--set", "outage_s=120", "--set", "faults.0.heal_at_s=120"]
-    with subprocess.Popen([*caller, *LAB, "run", "cascade", "--out", tmp_path, *SMALL, *long_outage]) as run:
-        wait_for(lambda: run.poll() is not None or '"witnessed"' in read(caller, tmp_path / "history.jsonl"), 400)
+    with subprocess.Popen(
+        [*caller, *LAB, "run", "cascade", "--out", tmp_path, *SMALL, *long_outage]
+    ) as run:
+        wait_for(
+            lambda: (
+                run.poll() is not None or '"witnessed"' in read(caller, tmp_path / "history.jsonl")
+            ),
+            400,
+        )
         assert status(caller)["open_faults"] == [*UNCAPPED_RUN_ENTRIES, "pause-broker"]
-        subprocess.run([*caller, "sh", "-c", f"kill -KILL {json.loads(read(caller, paths.LOCK))['pid']}"], check=True)
+        subprocess.run(
+            [*caller, "sh", "-c", f"kill -KILL {json.loads(read(caller, paths.LOCK))['pid']}"],
+            check=True,
+        )
     wait_for(lambda: status(caller) == CLEAN, 15)
     subprocess.run([*caller, LAB[0], "-c", KAFKA_ANSWERS], check=True)
 
@@ -82,6 +105,12 @@ def test_the_cascade_runs_to_its_verdict(caller, tmp_path):
 def test_down_leaves_nothing_and_no_folder_of_the_caller_was_mounted(caller, engine_pid):
     assert lab("down", caller=caller).code == 0
     assert status(caller) == {**CLEAN, "clusters": []}
-    assert "cascade-lab" not in docker("ps", "--all", "--format={{.Names}}") + docker("network", "ls") + docker("volume", "ls")
-    for folder in (paths.STATE, paths.cache(), paths.project() / "manifests"):  # the engine would have created it for a mount
+    assert "cascade-lab" not in docker("ps", "--all", "--format={{.Names}}") + docker(
+        "network", "ls"
+    ) + docker("volume", "ls")
+    for folder in (
+        paths.STATE,
+        paths.cache(),
+        paths.project() / "manifests",
+    ):  # the engine would have created it for a mount
         assert not Path(f"/proc/{engine_pid}/root{folder}").exists()

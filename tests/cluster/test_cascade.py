@@ -15,7 +15,12 @@ from lab.adapters import plain_http
 from lab.adapters.clock import SystemClock
 from lab.checkers import speed
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import has_enough_samples, samples_after_steady, series_percentile, steady_values
+from lab.checkers.series import (
+    has_enough_samples,
+    samples_after_steady,
+    series_percentile,
+    steady_values,
+)
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import open_main
 from lab.core import paths
@@ -62,8 +67,19 @@ def run_command(workdir, name, *arguments):
 
     earlier, output, started_s = runs(), workdir / f"{name}.txt", CLOCK.now_s()
     with output.open("w") as file:
-        ran = subprocess.run([*LAB, *arguments], cwd=workdir, stdout=file, stderr=subprocess.STDOUT, timeout=COMMAND_TIMEOUT_S, check=False)
-    record = {"command": " ".join(["lab", *arguments]), "exit_code": ran.returncode, "duration_s": round(CLOCK.now_s() - started_s, 1)}
+        ran = subprocess.run(
+            [*LAB, *arguments],
+            cwd=workdir,
+            stdout=file,
+            stderr=subprocess.STDOUT,
+            timeout=COMMAND_TIMEOUT_S,
+            check=False,
+        )
+    record = {
+        "command": " ".join(["lab", *arguments]),
+        "exit_code": ran.returncode,
+        "duration_s": round(CLOCK.now_s() - started_s, 1),
+    }
     made = sorted(runs() - earlier)
     with (workdir / "commands.jsonl").open("a") as file:
         file.write(json.dumps({**record, "runs": [folder.name for folder in made]}) + "\n")
@@ -94,7 +110,9 @@ def test_the_cascade_measures_what_its_verdict_rests_on(cascade):
     history, cluster = History.read(folder / "history.jsonl"), open_main()
     times, experiment = RunTimes.from_history(history), history.header["experiment"]
     assert times is not None
-    assert steady_values(history.samples("consul_open_queries"), times)[-1] == pytest.approx(experiment["workload"]["watches"], rel=0.1)
+    assert steady_values(history.samples("consul_open_queries"), times)[-1] == pytest.approx(
+        experiment["workload"]["watches"], rel=0.1
+    )
     assert history.targets("pods_cpu_weight") == sorted(cluster.app_nodes)
     assert speed.reference_settings(history)
     assert has_enough_samples(samples_after_steady(history.samples(speed.SERIES), times))
@@ -106,12 +124,24 @@ def test_the_cascade_measures_what_its_verdict_rests_on(cascade):
 
 
 def test_the_cascade_leaves_a_usable_lab(cascade):
-    experiment, cluster = History.read(cascade.only_run() / "history.jsonl").header["experiment"], open_main()
+    experiment, cluster = (
+        History.read(cascade.only_run() / "history.jsonl").header["experiment"],
+        open_main(),
+    )
     assert cpu_limits(cluster) == NO_LIMITS
     shown = json.loads(lab("status", "--json").text)
-    assert (shown["nodes_ready"], shown["nodes"], shown["pods_wanted"]) == (NODES, NODES, experiment["workload"]["pods"])
+    assert (shown["nodes_ready"], shown["nodes"], shown["pods_wanted"]) == (
+        NODES,
+        NODES,
+        experiment["workload"]["pods"],
+    )
     assert shown["pods_running"] > 0
-    wait_for(lambda: plain_http.request("GET", cluster.endpoints.balancer, "/", timeout_s=30).status == 200, 10)
+    wait_for(
+        lambda: (
+            plain_http.request("GET", cluster.endpoints.balancer, "/", timeout_s=30).status == 200
+        ),
+        10,
+    )
     assert bring_up.why_unusable(cluster) == "it lost nodes in the last run"
 
 
@@ -134,7 +164,10 @@ def test_the_platform_holds_on_an_ordinary_day(workdir):
     folder = run_command(workdir, "ordinary-day", "run", "ordinary-day").only_run()
     _assert_platform_held(folder)
     faults = History.read(folder / "history.jsonl").events_of("fault")
-    assert {event["fault"] for event in faults if event["change"] == "witnessed"} == {"pause-broker", "rolling-update"}
+    assert {event["fault"] for event in faults if event["change"] == "witnessed"} == {
+        "pause-broker",
+        "rolling-update",
+    }
 
 
 def _assert_platform_held(folder):

@@ -19,7 +19,10 @@ def test_the_cascade_happens_on_cgroup_2(tmp_path, before):
     if os.geteuid() != 0:
         pytest.skip("mounting control groups takes root")
     assert lab("down").code == 0
-    runs = [tmp_path / "run", tmp_path / "again"]  # Only a run with the verdict unknown is repeated.
+    runs = [
+        tmp_path / "run",
+        tmp_path / "again",
+    ]  # Only a run with the verdict unknown is repeated.
     first, second = (f"{LAB} run cascade --out {run}" for run in runs)
     cascades = f'{first} || (grep -q \'"verdict": "unknown"\' {runs[0]}/verdict.json && {second})'
     try:

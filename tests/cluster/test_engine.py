@@ -54,7 +54,9 @@ def life(tmp_path_factory):
     env = {"CASCADE_LAB_CACHE": str(place / "cache")}
     argv = ["unshare", "--net", sys.executable, "-c", LIFE, str(place)]
     kept = {name: value for name, value in os.environ.items() if name != "DOCKER_HOST"}
-    ran = subprocess.run(argv, env={**kept, **env}, capture_output=True, text=True, timeout=200, check=False)
+    ran = subprocess.run(
+        argv, env={**kept, **env}, capture_output=True, text=True, timeout=200, check=False
+    )
     assert ran.returncode == 0, ran.stderr
     shell.run(["rm", "-rf", str(place)], timeout_s=60)
     return json.loads(ran.stdout)

@@ -14,7 +14,9 @@ from tests.support.fakes import FakeProgress
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
-KUBERNETES_DEFAULTS = Kubernetes(node_eviction_rate=0.1, unhealthy_zone_threshold=0.55, large_cluster_size_threshold=50)
+KUBERNETES_DEFAULTS = Kubernetes(
+    node_eviction_rate=0.1, unhealthy_zone_threshold=0.55, large_cluster_size_threshold=50
+)
 
 
 def test_the_eviction_flags_are_applied_and_restored(up: Callable[[], None]) -> None:
@@ -28,4 +30,9 @@ def test_the_eviction_flags_are_applied_and_restored(up: Callable[[], None]) -> 
             )  # This starts a new generation, and no pod.
             generation = kube.get(APP_PATH)["metadata"]["generation"]
             wait_for(lambda: kube.get(APP_PATH)["status"]["observedGeneration"] >= generation, 60)  # noqa: B023  # It is called at once.
-        assert evictions.read_kubernetes_settings(cluster, wanted)["controller_manager"]["node-eviction-rate"] == rate
+        assert (
+            evictions.read_kubernetes_settings(cluster, wanted)["controller_manager"][
+                "node-eviction-rate"
+            ]
+            == rate
+        )

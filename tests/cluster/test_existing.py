@@ -19,7 +19,17 @@ from lab.adapters import shell
 from lab.adapters.kubeconfig import kubectl, resolve_context
 from lab.clusters.existing.manifests import FOLDER
 from lab.core import paths
-from tests.cluster.command import LAB, SMALL, build_plain_logger, docker, lab, lists_of, lossy_config, verdict, wait_for
+from tests.cluster.command import (
+    LAB,
+    SMALL,
+    build_plain_logger,
+    docker,
+    lab,
+    lists_of,
+    lossy_config,
+    verdict,
+    wait_for,
+)
 from tests.cluster.foreign import APPS, CONTEXT, CORE, REGISTRY, Foreign
 from tests.cluster.machine import machine
 
@@ -27,7 +37,15 @@ pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 USER = "system:serviceaccount:default:sam"
 SHORT_RUN = [
-    f"--set={change}" for change in ("workload.pods=6", "steady_s=20", "outage_s=10", "flood_s=0", "recovery_s=20", "metastable_after_s=10")
+    f"--set={change}"
+    for change in (
+        "workload.pods=6",
+        "steady_s=20",
+        "outage_s=10",
+        "flood_s=0",
+        "recovery_s=20",
+        "metastable_after_s=10",
+    )
 ]
 HEALED_WITHIN_S = 15
 
@@ -85,7 +103,9 @@ def admin(foreign):
 
 @pytest.fixture(scope="module")
 def counting(foreign):
-    with CountingRelay(foreign.kubectl("config", "view", "--output=jsonpath={.clusters[0].cluster.server}")) as between:
+    with CountingRelay(
+        foreign.kubectl("config", "view", "--output=jsonpath={.clusters[0].cluster.server}")
+    ) as between:
         yield between
         between.shutdown()
 
@@ -93,7 +113,12 @@ def counting(foreign):
 @pytest.fixture(scope="module")
 def limited_user(foreign, counting):
     """Return the options for a user who gets only the RBAC permissions that the lab requests, and whose tokens expire within seconds."""
-    return ["--kubeconfig", str(foreign.as_user("sam", f"https://127.0.0.1:{counting.server_address[1]}")), "--context", "sam"]
+    return [
+        "--kubeconfig",
+        str(foreign.as_user("sam", f"https://127.0.0.1:{counting.server_address[1]}")),
+        "--context",
+        "sam",
+    ]
 
 
 @pytest.fixture(scope="module")
@@ -111,7 +136,13 @@ def refused(foreign, *arguments):
 
 
 def status(options):
-    return lists_of(json.loads(subprocess.run([*LAB, "status", "--json", *options], capture_output=True, check=True).stdout))
+    return lists_of(
+        json.loads(
+            subprocess.run(
+                [*LAB, "status", "--json", *options], capture_output=True, check=True
+            ).stdout
+        )
+    )
 
 
 def processes(node):
@@ -121,7 +152,9 @@ def processes(node):
 
 def is_healed():
     core = processes(CORE)
-    return [line[0] for line in core if "kafka.Kafka" in line] in (["S"], ["R"]) and not any("loadtests/" in line for line in core)
+    return [line[0] for line in core if "kafka.Kafka" in line] in (["S"], ["R"]) and not any(
+        "loadtests/" in line for line in core
+    )
 
 
 def test_images_are_pushed_to_a_registry_that_requires_a_login(foreign, monkeypatch):
@@ -151,11 +184,35 @@ def test_missing_rbac_permissions_are_listed(foreign, limited_user):
 
 
 def test_full_nodes_are_refused(foreign, admin):
-    pod = {"nodeSelector": {"lab.role": "app"}, "tolerations": [{"operator": "Exists"}], "terminationGracePeriodSeconds": 0}
+    pod = {
+        "nodeSelector": {"lab.role": "app"},
+        "tolerations": [{"operator": "Exists"}],
+        "terminationGracePeriodSeconds": 0,
+    }
     cores = foreign.kubectl("get", "node", APPS[0], "--output=jsonpath={.status.allocatable.cpu}")
-    pod["containers"] = [{"name": "large", "image": "none", "imagePullPolicy": "Never", "resources": {"requests": {"cpu": cores}}}]
-    spec = {"selector": {"matchLabels": {"a": "b"}}, "template": {"metadata": {"labels": {"a": "b"}}, "spec": pod}}
-    foreign.kubectl("create", "-f", "-", stdin={"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "large"}, "spec": spec})
+    pod["containers"] = [
+        {
+            "name": "large",
+            "image": "none",
+            "imagePullPolicy": "Never",
+            "resources": {"requests": {"cpu": cores}},
+        }
+    ]
+    spec = {
+        "selector": {"matchLabels": {"a": "b"}},
+        "template": {"metadata": {"labels": {"a": "b"}}, "spec": pod},
+    }
+    foreign.kubectl(
+        "create",
+        "-f",
+        "-",
+        stdin={
+            "apiVersion": "apps/v1",
+            "kind": "DaemonSet",
+            "metadata": {"name": "large"},
+            "spec": spec,
+        },
+    )
     wait_for(lambda: foreign.kubectl("get", "pods").count("ErrImageNeverPull") == len(APPS), 60)
     assert "of 0 free cores" in refused(foreign, "up", *admin, "--yes")
     foreign.kubectl("delete", "daemonset", "large", "--cascade=foreground")
@@ -163,10 +220,24 @@ def test_full_nodes_are_refused(foreign, admin):
 
 def test_a_policy_against_host_processes_is_named(foreign, admin):
     about = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": "no-host"}}
-    pods = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}
-    rule = {"expression": "!has(object.spec.hostPID) || !object.spec.hostPID", "message": "no host processes here"}
-    policy = {"kind": "ValidatingAdmissionPolicy", "spec": {"matchConstraints": {"resourceRules": [pods]}, "validations": [rule]}}
-    binding = {"kind": "ValidatingAdmissionPolicyBinding", "spec": {"policyName": "no-host", "validationActions": ["Deny"]}}
+    pods = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE"],
+        "resources": ["pods"],
+    }
+    rule = {
+        "expression": "!has(object.spec.hostPID) || !object.spec.hostPID",
+        "message": "no host processes here",
+    }
+    policy = {
+        "kind": "ValidatingAdmissionPolicy",
+        "spec": {"matchConstraints": {"resourceRules": [pods]}, "validations": [rule]},
+    }
+    binding = {
+        "kind": "ValidatingAdmissionPolicyBinding",
+        "spec": {"policyName": "no-host", "validationActions": ["Deny"]},
+    }
     both = {"apiVersion": "v1", "kind": "List", "items": [about | policy, about | binding]}
     foreign.kubectl("create", "-f", "-", stdin=both)
     assert "no host processes here" in refused(foreign, "up", *admin, "--yes")
@@ -174,38 +245,74 @@ def test_a_policy_against_host_processes_is_named(foreign, admin):
 
 
 def test_nothing_happens_without_consent(foreign, admin):
-    assert re.search(r"(?s)pause-broker for 60 s.*not confirmed", refused(foreign, "run", "cascade", *admin))
+    assert re.search(
+        r"(?s)pause-broker for 60 s.*not confirmed", refused(foreign, "run", "cascade", *admin)
+    )
 
 
-def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(foreign, admin, tmp_path, monkeypatch):
+def test_a_run_with_the_users_logger_installs_runs_and_uninstalls(
+    foreign, admin, tmp_path, monkeypatch
+):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
     build_plain_logger(tmp_path)
     objects = foreign.objects()
     login = ["--pull-secret", str(foreign.login), "--yes"]
     answer = lab(
-        "run", "cascade", *admin, *login, *SHORT_RUN, "--set=faults.0.heal_at_s=10", "--set=components=[plain-logger]", "--out=run"
+        "run",
+        "cascade",
+        *admin,
+        *login,
+        *SHORT_RUN,
+        "--set=faults.0.heal_at_s=10",
+        "--set=components=[plain-logger]",
+        "--out=run",
     )
     assert answer.code == 0, answer.text
-    assert re.search(r"(?s)Pushing \S+/plain-logger:1.*kubelet and runtime keep.*The margin: ", answer.words)
+    assert re.search(
+        r"(?s)Pushing \S+/plain-logger:1.*kubelet and runtime keep.*The margin: ", answer.words
+    )
     found = verdict(tmp_path / "run")
     assert [link["status"] for link in found["links"][:1]] == ["fired"]
     assert found["logs"]["delivered"] > found["logs"]["lost"] == 0
     assert foreign.objects() == objects
-    assert all(shell.run_unchecked(["docker", "exec", node, "ls", "/var/lib/cascade-lab"], timeout_s=60).code for node in (CORE, *APPS))
+    assert all(
+        shell.run_unchecked(
+            ["docker", "exec", node, "ls", "/var/lib/cascade-lab"], timeout_s=60
+        ).code
+        for node in (CORE, *APPS)
+    )
 
 
-def test_a_users_shipper_config_runs_next_to_a_stock_daemonset(foreign, admin, tmp_path, monkeypatch):
+def test_a_users_shipper_config_runs_next_to_a_stock_daemonset(
+    foreign, admin, tmp_path, monkeypatch
+):
     monkeypatch.setenv("DOCKER_CONFIG", str(foreign.login.parent))
     settings = (
-        *("steady_s=15", "outage_s=20", "recovery_s=20", "metastable_after_s=10", "workload.pods=3", "expected.links=[0]"),
+        *(
+            "steady_s=15",
+            "outage_s=20",
+            "recovery_s=20",
+            "metastable_after_s=10",
+            "workload.pods=3",
+            "expected.links=[0]",
+        ),
         *("workload.shipper=syslog-ng", f"workload.shipper_config={lossy_config(tmp_path)}"),
         "workload.compared_shippers=[syslog-ng-lossless-daemonset]",
     )
     objects = foreign.objects()
-    options = ["--pull-secret", str(foreign.login), "--yes", f"--out={tmp_path / 'run'}", *(f"--set={setting}" for setting in settings)]
+    options = [
+        "--pull-secret",
+        str(foreign.login),
+        "--yes",
+        f"--out={tmp_path / 'run'}",
+        *(f"--set={setting}" for setting in settings),
+    ]
     # The stand-in's network plugin ignores NetworkPolicies, so the lab's own test of the policy must find that out.
-    assert re.search(r"(?s)real brokers, because this cluster does not enforce", refused(foreign, "run", "log-loss", *admin, *options))
+    assert re.search(
+        r"(?s)real brokers, because this cluster does not enforce",
+        refused(foreign, "run", "log-loss", *admin, *options),
+    )
     answer = lab("run", "log-loss", *admin, *options, "--allow-egress")
     assert (answer.code, "can reach real brokers" in answer.words) == (0, True), answer.text
     own, stock = verdict(tmp_path / "run")["shippers"]
@@ -217,8 +324,26 @@ def test_a_users_shipper_config_runs_next_to_a_stock_daemonset(foreign, admin, t
 
 def test_up_needs_only_the_documented_permissions(foreign, limited_user, seen):
     foreign.kubectl("apply", "-f", str(FOLDER / "rights.yaml"))
-    foreign.kubectl("create", "clusterrolebinding", "cascade-lab", "--clusterrole", "cascade-lab", "--user", USER)
-    foreign.kubectl("create", "rolebinding", "cascade-lab", "--namespace", "lab", "--role", "cascade-lab", "--user", USER)
+    foreign.kubectl(
+        "create",
+        "clusterrolebinding",
+        "cascade-lab",
+        "--clusterrole",
+        "cascade-lab",
+        "--user",
+        USER,
+    )
+    foreign.kubectl(
+        "create",
+        "rolebinding",
+        "cascade-lab",
+        "--namespace",
+        "lab",
+        "--role",
+        "cascade-lab",
+        "--user",
+        USER,
+    )
     foreign.limit_cpu()
     seen["objects"] = foreign.objects()
     answer = lab("up", *limited_user, "--pull-secret", str(foreign.login), "--yes")
@@ -243,10 +368,16 @@ def assert_login_was_renewed_twice(foreign, limited_user, output, run_folder):
     tokens = max(issued, key=len)
     assert len(tokens) >= 3
     for expired in tokens[:2]:
-        result = shell.run_unchecked([kubectl(), *limited_user, f"--token={expired}", "get", "--raw=/api"], timeout_s=60)
+        result = shell.run_unchecked(
+            [kubectl(), *limited_user, f"--token={expired}", "get", "--raw=/api"], timeout_s=60
+        )
         assert "You must be logged in" in result.err
-    written = output.encode() + b"".join(file.read_bytes() for file in run_folder.rglob("*") if file.is_file())
-    assert not any(token.encode() in written for tokens_of_process in issued for token in tokens_of_process)
+    written = output.encode() + b"".join(
+        file.read_bytes() for file in run_folder.rglob("*") if file.is_file()
+    )
+    assert not any(
+        token.encode() in written for tokens_of_process in issued for token in tokens_of_process
+    )
 
 
 def measured_baseline(foreign, limited_user, counting, out):
@@ -254,13 +385,27 @@ def measured_baseline(foreign, limited_user, counting, out):
 
     def counts():
         metrics = foreign.kubectl("get", "--raw=/metrics")
-        return {"bytes": counting.sent_bytes} | {name: sum(map(float, re.findall(line, metrics))) for name, line in METRICS.items()}
+        return {"bytes": counting.sent_bytes} | {
+            name: sum(map(float, re.findall(line, metrics))) for name, line in METRICS.items()
+        }
 
     before = counts()
-    answer = lab("run", "baseline", *limited_user, "--yes", *SHORT_RUN, f"--out={out}", caller=[sys.executable, "-c", PEAK])
-    assert answer.code in {0, 1, 3}, answer.text  # A thousand nodes on two cores can delay Consul or the probes.
+    answer = lab(
+        "run",
+        "baseline",
+        *limited_user,
+        "--yes",
+        *SHORT_RUN,
+        f"--out={out}",
+        caller=[sys.executable, "-c", PEAK],
+    )
+    assert answer.code in {0, 1, 3}, (
+        answer.text
+    )  # A thousand nodes on two cores can delay Consul or the probes.
     assert {verdict(out)["links"][link]["status"] for link in (0, 3, 4)} == {"quiet"}
-    costs = {"memory_kib": int(answer.text.split()[-1])} | {name: count - before[name] for name, count in counts().items()}
+    costs = {"memory_kib": int(answer.text.split()[-1])} | {
+        name: count - before[name] for name, count in counts().items()
+    }
     logging.getLogger(__name__).info("%s", costs)
     return costs
 
@@ -274,22 +419,40 @@ def test_baseline_holds_while_its_login_token_expires_twice(foreign, limited_use
 
 def killed_in_the_outage(limited_user, folder, *, with_agent):
     outage = ["--set=outage_s=200", "--set=faults.0.heal_at_s=200"]
-    with subprocess.Popen([*LAB, "run", "cascade", *limited_user, "--yes", *SMALL, *outage, f"--out={folder}"]) as run:
+    with subprocess.Popen(
+        [*LAB, "run", "cascade", *limited_user, "--yes", *SMALL, *outage, f"--out={folder}"]
+    ) as run:
         history = folder / "history.jsonl"
-        wait_for(lambda: run.poll() is not None or (history.exists() and '"witnessed"' in history.read_text()), 400)
+        wait_for(
+            lambda: (
+                run.poll() is not None
+                or (history.exists() and '"witnessed"' in history.read_text())
+            ),
+            400,
+        )
         assert run.poll() is None
         assert not is_healed()
         if with_agent:
-            run.send_signal(signal.SIGSTOP)  # Otherwise the runner starts a new watchdog within half a second.
-            watchdog = subprocess.run(["pgrep", "-P", str(run.pid), "-f", "lab.runner.watchdog"], capture_output=True, check=True)
+            run.send_signal(
+                signal.SIGSTOP
+            )  # Otherwise the runner starts a new watchdog within half a second.
+            watchdog = subprocess.run(
+                ["pgrep", "-P", str(run.pid), "-f", "lab.runner.watchdog"],
+                capture_output=True,
+                check=True,
+            )
             os.kill(int(watchdog.stdout), signal.SIGKILL)
             docker("exec", CORE, "pkill", "-KILL", "-f", "agent[.]daemon")
         run.kill()
 
 
-def test_a_pod_is_killed_and_replaced_with_the_documented_permissions(foreign, limited_user, tmp_path):
+def test_a_pod_is_killed_and_replaced_with_the_documented_permissions(
+    foreign, limited_user, tmp_path
+):
     kill = ["--set=faults=[{fault: kill-pod}]", "--pull-secret", str(foreign.login)]
-    answer = lab("run", "baseline", *limited_user, "--yes", *SHORT_RUN, *kill, f"--out={tmp_path / 'run'}")
+    answer = lab(
+        "run", "baseline", *limited_user, "--yes", *SHORT_RUN, *kill, f"--out={tmp_path / 'run'}"
+    )
     assert answer.code == 0, answer.text
     assert "1 pod was killed, and its replacement was Ready after" in answer.words
 
@@ -308,12 +471,16 @@ def test_lab_heal_works_after_runner_watchdog_and_agent_were_killed(limited_user
     assert is_healed()
 
 
-def test_a_thousand_other_nodes_cost_the_lab_and_the_api_server_nothing(foreign, limited_user, counting, tmp_path):
+def test_a_thousand_other_nodes_cost_the_lab_and_the_api_server_nothing(
+    foreign, limited_user, counting, tmp_path
+):
     few = measured_baseline(foreign, limited_user, counting, tmp_path / "few")
     foreign.add_fake_nodes(range(3, 1003))
     many = measured_baseline(foreign, limited_user, counting, tmp_path / "many")
     assert many["memory_kib"] < 1.1 * few["memory_kib"]
-    assert 0 < many["listed_bytes"] < few["listed_bytes"] + 1e6  # A single list of all nodes would exceed this.
+    assert (
+        0 < many["listed_bytes"] < few["listed_bytes"] + 1e6
+    )  # A single list of all nodes would exceed this.
     for name in ("bytes", "requests"):  # The lab polls its pods more often if they start later.
         assert 0 < many[name] < 2 * few[name]
 

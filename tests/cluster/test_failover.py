@@ -18,9 +18,16 @@ pytestmark = pytest.mark.cluster
 ONE_POD_PER_NODE = ("workload.pods=5", "expected.links=[]")
 
 
-def test_a_run_that_is_killed_during_stop_node_is_healed_and_the_next_run_kills_the_leader(tmp_path_factory, up):
+def test_a_run_that_is_killed_during_stop_node_is_healed_and_the_next_run_kills_the_leader(
+    tmp_path_factory, up
+):
     up()
-    with running_small(tmp_path_factory.mktemp("node"), *ONE_POD_PER_NODE, "outage_s=900", "faults=[{fault: stop-node}]") as run:
+    with running_small(
+        tmp_path_factory.mktemp("node"),
+        *ONE_POD_PER_NODE,
+        "outage_s=900",
+        "faults=[{fault: stop-node}]",
+    ) as run:
         run.await_event("fault", change="witnessed")
         cluster = open_main()
         node, containers = cluster.app_nodes[0], cluster.docker.nodes()
@@ -43,7 +50,9 @@ def test_a_run_that_is_killed_during_stop_node_is_healed_and_the_next_run_kills_
         wait_for(lambda: sorted(_consul_restarts(kube).values()) == [0, 0, 1])
         (killed,) = (address for address, restarts in _consul_restarts(kube).items() if restarts)
         logs = "".join(log.read_text() for log in run.folder.glob("logs/consul-?.log"))
-        assert _was_leader(cluster, killed, logs), f"the killed server {killed} was not the leader:\n{logs}"
+        assert _was_leader(cluster, killed, logs), (
+            f"the killed server {killed} was not the leader:\n{logs}"
+        )
     assert status() == CLEAN
 
 
@@ -55,7 +64,10 @@ def _failover(run):
 
 def _consul_restarts(kube):
     statuses = (pod["status"] for pod in kube.pods(label_selector("consul")))
-    return {f"{server['podIP']}:8300": server["containerStatuses"][0]["restartCount"] for server in statuses}
+    return {
+        f"{server['podIP']}:8300": server["containerStatuses"][0]["restartCount"]
+        for server in statuses
+    }
 
 
 def _was_leader(cluster, killed, logs):

@@ -24,15 +24,21 @@ CONFLICTING = {"network": NETWORK, "container": AGENT_CONTAINER, "volume": AGENT
 
 def create(kind: str, name: str) -> None:
     if kind == "image":
-        subprocess.run(["docker", "import", "-", name], input=bytes(10240), check=True)  # an empty archive
+        subprocess.run(
+            ["docker", "import", "-", name], input=bytes(10240), check=True
+        )  # an empty archive
     else:
-        docker(kind, "create", *(["--name", name, IMAGE, "nothing"] if kind == "container" else [name]))
+        docker(
+            kind, "create", *(["--name", name, IMAGE, "nothing"] if kind == "container" else [name])
+        )
 
 
 def object_ids(objects: dict[str, str]) -> dict[str, str]:
     """Return the id of each object; a recreated object of the same name would have another."""
     return {
-        kind: docker(kind, "inspect", "--format", "{{.CreatedAt}}" if kind == "volume" else "{{.Id}}", name)
+        kind: docker(
+            kind, "inspect", "--format", "{{.CreatedAt}}" if kind == "volume" else "{{.Id}}", name
+        )
         for kind, name in objects.items()
     }
 
@@ -46,7 +52,10 @@ def foreign_objects() -> Iterator[dict[str, str]]:
         create(kind, UNRELATED[kind])
     yield object_ids(UNRELATED)
     engine.ensure_engine(FakeProgress())
-    for kind, name in (*CONFLICTING.items(), *reversed(UNRELATED.items())):  # some are gone after a passed test
+    for kind, name in (
+        *CONFLICTING.items(),
+        *reversed(UNRELATED.items()),
+    ):  # some are gone after a passed test
         subprocess.run(["docker", kind, "rm", name], capture_output=True, check=False)
     lab("down")
 

@@ -57,7 +57,13 @@ def guarded(tmp_path_factory: pytest.TempPathFactory, up: Callable[[], None]) ->
     up()
     mine = tmp_path_factory.mktemp("mine")
     (mine / "kustomization.yaml").write_text(COMPONENT, encoding="utf-8")
-    return watched("baseline", tmp_path_factory.mktemp("guarded") / "run", *SHORT, *REMEDIES, f"components=[{mine}]")
+    return watched(
+        "baseline",
+        tmp_path_factory.mktemp("guarded") / "run",
+        *SHORT,
+        *REMEDIES,
+        f"components=[{mine}]",
+    )
 
 
 def key() -> bytes:
@@ -71,7 +77,10 @@ def test_only_the_owner_can_read_the_gossip_key_file(guarded: WatchedRun) -> Non
 
 def test_all_members_join_the_encrypted_pool(guarded: WatchedRun) -> None:
     """Without a working key, the other tests would search for a secret that was never used."""
-    lines = [json.loads(line) for line in (guarded.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()]
+    lines = [
+        json.loads(line)
+        for line in (guarded.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()
+    ]
     alive = [line["value"] for line in lines if line.get("series") == "members_alive"]
     assert max(value for value in alive if value is not None) == 2 + 3
     kube = Kube()
@@ -81,7 +90,11 @@ def test_all_members_join_the_encrypted_pool(guarded: WatchedRun) -> None:
 
 def test_every_pod_has_what_the_user_s_component_adds(guarded: WatchedRun) -> None:
     kube = Kube()
-    pods = [pod for pod in kube.pods(label_selector("app")) if "deletionTimestamp" not in pod["metadata"]]
+    pods = [
+        pod
+        for pod in kube.pods(label_selector("app"))
+        if "deletionTimestamp" not in pod["metadata"]
+    ]
     kube.close()
     assert [pod["metadata"]["annotations"]["remedy"] for pod in pods] == ["mine"] * 2
 
@@ -99,16 +112,26 @@ def test_no_file_output_or_process_of_the_run_reveals_the_key(guarded: WatchedRu
 
 def test_no_object_container_or_log_reveals_the_key(guarded: WatchedRun) -> None:
     kube, docker, cluster = Kube(), Docker(), open_main()
-    listed = [json.dumps(kube.get(f"/api/v1/namespaces/{NAMESPACE}/{kind}")) for kind in ("pods", "configmaps", "events")]
+    listed = [
+        json.dumps(kube.get(f"/api/v1/namespaces/{NAMESPACE}/{kind}"))
+        for kind in ("pods", "configmaps", "events")
+    ]
     kube.close()
     inspected = [json.dumps(docker.inspect(node.name)) for node in docker.nodes()]
-    logs = cluster.nodes.shell(cluster.core, f"cat /var/log/pods/{NAMESPACE}_*/*/*.log", timeout_s=60)
+    logs = cluster.nodes.shell(
+        cluster.core, f"cat /var/log/pods/{NAMESPACE}_*/*/*.log", timeout_s=60
+    )
     assert not any(guarded.has_secret(text.encode()) for text in (*listed, *inspected, logs))
 
 
 def test_three_vaults_are_up_and_every_login_succeeds(guarded: WatchedRun) -> None:
-    lines = [json.loads(line) for line in (guarded.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()]
-    last = {line["target"]: line["value"] for line in lines if line.get("series") == "vault_health_code"}
+    lines = [
+        json.loads(line)
+        for line in (guarded.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()
+    ]
+    last = {
+        line["target"]: line["value"] for line in lines if line.get("series") == "vault_health_code"
+    }
     assert sorted(last.values()) == [200, 429, 429]
     logins = [line["value"] for line in lines if line.get("series") == "vault_login_ms"]
     assert len(logins) > 3
@@ -150,7 +173,12 @@ def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None
     new = (KEYS_DIR / "gossip-2.key").read_bytes()
     assert new != key()
     kube = Kube()
-    running = [pod for name in ("app", "consul") for pod in kube.pods(label_selector(name)) if "deletionTimestamp" not in pod["metadata"]]
+    running = [
+        pod
+        for name in ("app", "consul")
+        for pod in kube.pods(label_selector(name))
+        if "deletionTimestamp" not in pod["metadata"]
+    ]
     kube.close()
     held = [_key_file(cluster, pod) for pod in running]
     assert len(held) == 2 + 3
@@ -165,16 +193,22 @@ def _key_file(cluster: Cluster, pod: Object) -> str:
 def _alive() -> int:
     """Return the members that a server considers alive. Old agents whose leave message it could not decrypt count until they fail."""
     try:
-        return list(Consul(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False).members().values()).count("alive")
+        return list(
+            Consul(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False).members().values()
+        ).count("alive")
     except LabError:
         return 0
 
 
-def test_component_brings_the_users_image_into_every_pod(tmp_path: Path, up: Callable[[], None], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_component_brings_the_users_image_into_every_pod(
+    tmp_path: Path, up: Callable[[], None], monkeypatch: pytest.MonkeyPatch
+) -> None:
     up()
     monkeypatch.chdir(tmp_path)
     build_plain_logger(tmp_path)
     run = watched("baseline", tmp_path / "run", *SHORT, "components=[plain-logger]")
     logs = dict(verdict(run.folder)["logs"])
     assert run.code in {0, 3}, run.output.decode()  # 3: too short to judge every link
-    assert logs["lost"] == logs["unaccounted"] == 0 < logs["delivered"]  # the last lines may still wait in their files
+    assert (
+        logs["lost"] == logs["unaccounted"] == 0 < logs["delivered"]
+    )  # the last lines may still wait in their files

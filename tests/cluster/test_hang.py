@@ -36,7 +36,9 @@ def signal_the_app(nodes, name):
             if grep -qszx 'app[.]py' $process/cmdline; then kill -{name} ${{process#/proc/}} && echo sent; fi
         done
     """
-    return sum(in_parallel(nodes, lambda node: docker("exec", node, "sh", "-c", script).count("sent")))
+    return sum(
+        in_parallel(nodes, lambda node: docker("exec", node, "sh", "-c", script).count("sent"))
+    )
 
 
 def test_a_hang_of_a_quarter_of_the_run_fails_a_quarter_of_the_requests(tmp_path, up):
@@ -57,8 +59,14 @@ def test_a_hang_of_a_quarter_of_the_run_fails_a_quarter_of_the_requests(tmp_path
     found = verdict(run.folder)
     users = found["requests"]["users"]["after_steady"]
     (limit,) = found["limits"]
-    timed_out = [request for request in read_requests(run.folder / "requests.csv") if request.failed and (request.latency_ms or 0) > 9000]
-    print(f"{users['failed']} of {users['n']} requests failed, {len(timed_out)} of them by time-out; {limit['reason']}")  # noqa: T201
+    timed_out = [
+        request
+        for request in read_requests(run.folder / "requests.csv")
+        if request.failed and (request.latency_ms or 0) > 9000
+    ]
+    print(  # noqa: T201
+        f"{users['failed']} of {users['n']} requests failed, {len(timed_out)} of them by time-out; {limit['reason']}"
+    )
     assert users["n"] == pytest.approx(RATE_PER_S * RUN_S, rel=0.03)
     assert len(timed_out) >= 0.9 * RATE_PER_S * (HANG_S - 10)
     assert 0.95 * HANG_S / RUN_S <= limit["value"] <= (HANG_S + RESTART_S_MAX) / RUN_S

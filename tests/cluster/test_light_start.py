@@ -11,20 +11,40 @@ pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 
 def images_in_nodes():
-    listings = (docker("exec", node.name, "ctr", "--namespace", "k8s.io", "images", "list", "--quiet") for node in Docker().nodes())
+    listings = (
+        docker("exec", node.name, "ctr", "--namespace", "k8s.io", "images", "list", "--quiet")
+        for node in Docker().nodes()
+    )
     names = (name.partition(":")[0] for listing in listings for name in listing.split())
     return {name.rpartition("/")[2] for name in names if "/cascade-lab/" in name}
 
 
 def test_a_shipper_test_starts_without_consul_and_lab_up_adds_it(tmp_path):
     assert lab("down").code == 0
-    tested = lab("shipper", "test", "syslog-ng", "--scenario", "control", "--out", str(tmp_path / "run"), timeout_s=3600)
+    tested = lab(
+        "shipper",
+        "test",
+        "syslog-ng",
+        "--scenario",
+        "control",
+        "--out",
+        str(tmp_path / "run"),
+        timeout_s=3600,
+    )
     assert tested.code == 0, tested.text
     assert "Applying the experiment's manifests" not in tested.text
     assert images_in_nodes() == {"kafka", "workload", "syslog-ng"}
-    wait_for(lambda: [pod["metadata"]["name"] for pod in open_main().kube().pods() if pod_ready(pod)] == ["kafka-0"], 60)
+    wait_for(
+        lambda: (
+            [pod["metadata"]["name"] for pod in open_main().kube().pods() if pod_ready(pod)]
+            == ["kafka-0"]
+        ),
+        60,
+    )
     assert [lab(command).code for command in ("doctor", "heal")] == [0, 0]
     assert status() == {"clusters": ["cascade-lab"], "open_faults": [], "leftovers": []}
     started = lab("up", timeout_s=3600)
-    assert (started.code, "was started for a shipper test" in started.words) == (0, True), started.text
+    assert (started.code, "was started for a shipper test" in started.words) == (0, True), (
+        started.text
+    )
     assert open_main().consul().leader()

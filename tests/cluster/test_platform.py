@@ -67,7 +67,9 @@ def recovered(platform):
         if kube.get(f"{DEPLOYMENTS}/app")["spec"].get("paused"):
             _reset_platform()
     with contextlib.closing(open_main().kube()) as kube:
-        wait_for(lambda: [pod_ready(pod) for pod in kube.pods(label_selector("app"))] == [True] * PODS)
+        wait_for(
+            lambda: [pod_ready(pod) for pod in kube.pods(label_selector("app"))] == [True] * PODS
+        )
     wait_for(kafka_answers)
 
 
@@ -78,8 +80,18 @@ def test_a_kubelet_that_restarts_leaves_the_pods_weight_alone():
     try:
         cluster.set_cpu_weights(50)
         cluster.nodes.shell(node, "systemctl restart kubelet", timeout_s=60)
-        wait_for(lambda: cluster.nodes.run(node, ["curl", "--fail", "--silent", "http://127.0.0.1:10248/healthz"]).code == 0)
-        assert cluster.nodes.shell(node, "systemctl show --property=Slice --value kubelet").strip() == KUBELET
+        wait_for(
+            lambda: (
+                cluster.nodes.run(
+                    node, ["curl", "--fail", "--silent", "http://127.0.0.1:10248/healthz"]
+                ).code
+                == 0
+            )
+        )
+        assert (
+            cluster.nodes.shell(node, "systemctl show --property=Slice --value kubelet").strip()
+            == KUBELET
+        )
         assert cluster.nodes.shell(node, f"systemctl is-active {PODS_SLICE}").strip() == "active"
         assert cluster.nodes.cpu_weights(node, wanted) == pytest.approx(wanted, rel=0.01)
     finally:
@@ -88,15 +100,30 @@ def test_a_kubelet_that_restarts_leaves_the_pods_weight_alone():
 
 def test_queries_from_outside_the_cluster_block_at_its_consul(tmp_path: Path) -> None:
     """Each blocking query is answered once, and then keeps its connection until the app changes."""
-    load = LocalLoadGenerator(LoadSettings(tmp_path / "locust.csv", 1, 0, CLOCK.now_s(), watches=20))
+    load = LocalLoadGenerator(
+        LoadSettings(tmp_path / "locust.csv", 1, 0, CLOCK.now_s(), watches=20)
+    )
     load.start("steady", DEADLINE_S)
     try:
-        (watchers,) = [child for child in psutil.Process().children() if "watchers.py" in " ".join(child.cmdline())]
+        (watchers,) = [
+            child
+            for child in psutil.Process().children()
+            if "watchers.py" in " ".join(child.cmdline())
+        ]
         give_up_s, held, before = CLOCK.now_s() + DEADLINE_S, set[int](), set[int]()
         while len(held) < 20 or held != before:
-            assert CLOCK.now_s() < give_up_s, f"{len(held)} of 20 are open, {len(held & before)} of them for 3 s"
+            assert CLOCK.now_s() < give_up_s, (
+                f"{len(held)} of 20 are open, {len(held & before)} of them for 3 s"
+            )
             CLOCK.sleep(3)
-            before, held = held, {line.laddr.port for line in watchers.net_connections() if line.status == psutil.CONN_ESTABLISHED}
+            before, held = (
+                held,
+                {
+                    line.laddr.port
+                    for line in watchers.net_connections()
+                    if line.status == psutil.CONN_ESTABLISHED
+                },
+            )
     finally:
         load.stop()
 
@@ -105,7 +132,10 @@ def test_a_workload_keeps_its_service_when_its_pod_is_replaced() -> None:
     cluster = open_main()
 
     def instances() -> list[set[str]]:
-        return [cluster.consul().healthy_instances(f"workload-{letter}") for letter in ascii_lowercase[:PODS]]
+        return [
+            cluster.consul().healthy_instances(f"workload-{letter}")
+            for letter in ascii_lowercase[:PODS]
+        ]
 
     wait_for(lambda: {len(service) for service in instances()} == {1}, DEADLINE_S)
     (old,), *others = instances()
@@ -148,12 +178,27 @@ def test_vault_instances_that_were_killed_come_back_sealed_and_up_unseals_them(u
 
 
 @pytest.mark.parametrize("name", [name for name in ACTIONS if name not in TESTED_IN_A_RUN])
-@pytest.mark.parametrize("is_timed", [pytest.param(False, id="eventually"), pytest.param(True, id="in-time", marks=pytest.mark.long)])
-def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str, is_timed: bool, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "is_timed",
+    [
+        pytest.param(False, id="eventually"),
+        pytest.param(True, id="in-time", marks=pytest.mark.long),
+    ],
+)
+def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(
+    name: str, is_timed: bool, tmp_path: Path
+) -> None:
     settings = SETTINGS.get(name, {})
     cluster, fault = open_main(), action_of(name, settings)
     assert not fault.is_active(cluster)
-    argv = [sys.executable, "-m", "tests.cluster.inject_fault", name, json.dumps(settings), str(tmp_path)]
+    argv = [
+        sys.executable,
+        "-m",
+        "tests.cluster.inject_fault",
+        name,
+        json.dumps(settings),
+        str(tmp_path),
+    ]
     run = subprocess.Popen(argv, stdout=subprocess.PIPE, text=True)
     try:
         assert run.stdout is not None
@@ -163,17 +208,27 @@ def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(name: str
     finally:
         run.kill()
         run.communicate()
-    changes = [json.loads(line).get("change") for line in (tmp_path / "history.jsonl").read_text(encoding="utf-8").splitlines()]
+    changes = [
+        json.loads(line).get("change")
+        for line in (tmp_path / "history.jsonl").read_text(encoding="utf-8").splitlines()
+    ]
     assert changes == [None, "open", "injected", "witnessed"]
     promised_s = BROKER_HEALED_WITHIN_S if fault.target == "broker" else HEAL_TIMEOUT_S
-    wait_for(lambda: not Ledger(paths.FAULT_LEDGER_FILE).open_entries(), promised_s if is_timed else DEADLINE_S)
+    wait_for(
+        lambda: not Ledger(paths.FAULT_LEDGER_FILE).open_entries(),
+        promised_s if is_timed else DEADLINE_S,
+    )
     assert not fault.is_active(cluster)
     assert status()["open_faults"] == []
 
 
 def _reset_platform():
     experiment = load_experiment(SMALL_EXPERIMENT, [f"workload.pods={PODS}"])
-    prepare.reset_cluster(prepare.Preparation(FakeProgress(), open_main(), experiment, overlays.Overlay.from_experiment(experiment)))
+    prepare.reset_cluster(
+        prepare.Preparation(
+            FakeProgress(), open_main(), experiment, overlays.Overlay.from_experiment(experiment)
+        )
+    )
 
 
 def _vault_health_codes() -> list[int]:

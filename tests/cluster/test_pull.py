@@ -24,9 +24,24 @@ from tests.support.stand_ins import serving
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
-SHORT = ("workload.pods=2", "steady_s=10", "outage_s=5", "flood_s=5", "recovery_s=10", "metastable_after_s=5")
+SHORT = (
+    "workload.pods=2",
+    "steady_s=10",
+    "outage_s=5",
+    "flood_s=5",
+    "recovery_s=10",
+    "metastable_after_s=5",
+)
 SHORT += ("workload.lines_per_request=20", "shape.capped=false")
-BUILT_NOT_PULLED = {"go-kind", "go-consul", "consul", "workload", "node-agent", "node-core", "node-app"}
+BUILT_NOT_PULLED = {
+    "go-kind",
+    "go-consul",
+    "consul",
+    "workload",
+    "node-agent",
+    "node-core",
+    "node-app",
+}
 """These images are always built: no registry has them, or their versions are compared (Consul)."""
 RESTARTED_WITHIN_S = 120.0
 """A broker starts in 5 to 10 s on two idle cores."""
@@ -42,7 +57,9 @@ def bare() -> Iterator[Path]:
     if missing_parts(build.default_parts()):
         assert lab("images", "build", timeout_s=3600).code == 0
     usual = cache()
-    place = Path(tempfile.mkdtemp(prefix="cascade-lab-bare-", dir="/var/tmp"))  # pytest would delete its folder too early.
+    place = Path(
+        tempfile.mkdtemp(prefix="cascade-lab-bare-", dir="/var/tmp")
+    )  # pytest would delete its folder too early.
     with serving(FakeProgress()) as address, pytest.MonkeyPatch.context() as patch:
         lab("down")
         for name in ("go", "tools"):
@@ -69,7 +86,11 @@ def test_a_bare_machine_pulls_what_a_registry_has_and_comes_up(bare: Path) -> No
     assert pull.pulled_parts() == pull.PULLABLE_PARTS
     made = set(json.loads((bare / "logs" / "timings.json").read_text(encoding="utf-8")))
     assert made == pull.PULLABLE_PARTS | BUILT_NOT_PULLED | {"kubectl"}
-    assert [name for name in set(containers.image_ids()) - before if not name.startswith(("cascade-lab/", "<none>"))] == []
+    assert [
+        name
+        for name in set(containers.image_ids()) - before
+        if not name.startswith(("cascade-lab/", "<none>"))
+    ] == []
 
 
 def test_a_node_with_a_docker_daemon_is_made_from_the_pulled_one(bare: Path) -> None:

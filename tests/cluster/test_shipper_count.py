@@ -28,10 +28,16 @@ def test_the_control_delivers_all_lines_and_a_certain_loss_is_counted_exactly(up
     (config := tmp_path / "syslog-ng.conf").write_text(CONFIG)
     (scenario := tmp_path / "lossy.yaml").write_text(SCENARIO)
     scenarios = ("--scenario", "control", "--scenario", str(scenario))
-    answer = lab("shipper", "test", str(config), *scenarios, "--out", str(tmp_path / "run"), timeout_s=1800)
+    answer = lab(
+        "shipper", "test", str(config), *scenarios, "--out", str(tmp_path / "run"), timeout_s=1800
+    )
     assert answer.code == 1, answer.text
     results = read_shipper_test(tmp_path / "run").results
-    control, lossy = (outcome.count for name in ("control", "lossy") for outcome in results[name].shippers.values())
+    control, lossy = (
+        outcome.count
+        for name in ("control", "lossy")
+        for outcome in results[name].shippers.values()
+    )
     assert control.whole == control.written > 100
     assert lossy.lost == lossy.written - lossy.whole == lossy.written // 10 > 10
     assert status() == CLEAN

@@ -17,11 +17,18 @@ DELAY_MS = 200
 PARTITION = "{fault: slow-network, path: clients-to-kafka, loss_ratio: 100 %, inject_at_s: START}"
 
 
-def test_two_paths_are_slow_at_once_a_killed_pod_is_replaced_and_a_killed_run_leaves_no_rule(tmp_path, up):
+def test_two_paths_are_slow_at_once_a_killed_pod_is_replaced_and_a_killed_run_leaves_no_rule(
+    tmp_path, up
+):
     up()
     paths = {"clients-to-kafka": "kafka_answer_ms", "between-consul-servers": "consul_write_ms"}
-    slow = [f"{{fault: slow-network, path: {path}, delay_ms: {DELAY_MS} ms, heal_at_s: 10}}" for path in paths]
-    faults = ", ".join([*slow, "{fault: kill-pod, heal_at_s: 10}", PARTITION.replace("START", "10")])
+    slow = [
+        f"{{fault: slow-network, path: {path}, delay_ms: {DELAY_MS} ms, heal_at_s: 10}}"
+        for path in paths
+    ]
+    faults = ", ".join(
+        [*slow, "{fault: kill-pod, heal_at_s: 10}", PARTITION.replace("START", "10")]
+    )
     with running_small(tmp_path, "outage_s=900", f"faults=[{faults}]") as run:
         run.await_event("fault", change="witnessed", number=3)
         assert not kafka_answers()
@@ -33,10 +40,16 @@ def test_two_paths_are_slow_at_once_a_killed_pod_is_replaced_and_a_killed_run_le
     wait_for(lambda: not _holders())
 
     history = History.read(run.folder / HISTORY_FILE)
-    by_number = {fault.number: fault for fault in history.faults}  # Faults that are due together open in any order.
+    by_number = {
+        fault.number: fault for fault in history.faults
+    }  # Faults that are due together open in any order.
     for number, series in enumerate(paths.values()):
         fault = by_number[number]
-        during = [one.value for one in history.samples(series) if fault.injected_s < one.at_s < fault.healed_s - 1 and one.value]
+        during = [
+            one.value
+            for one in history.samples(series)
+            if fault.injected_s < one.at_s < fault.healed_s - 1 and one.value
+        ]
         assert median(during) >= DELAY_MS, series
         assert fault.measured["delay_ms"] >= DELAY_MS
         assert fault.measured["held"] > fault.measured["not_held"] == 0
@@ -47,7 +60,9 @@ def test_two_paths_are_slow_at_once_a_killed_pod_is_replaced_and_a_killed_run_le
 @pytest.mark.long
 def test_packets_flow_again_when_the_agent_dies_although_the_rules_remain(tmp_path, up):
     up()
-    with running_small(tmp_path, "outage_s=900", f"faults=[{PARTITION.replace('START', '0')}]") as run:
+    with running_small(
+        tmp_path, "outage_s=900", f"faults=[{PARTITION.replace('START', '0')}]"
+    ) as run:
         run.await_event("fault", change="witnessed")
         assert not kafka_answers()
         (holder,) = _holders()
@@ -65,4 +80,6 @@ def _rules():
 
 
 def _holders():
-    return shell.run_unchecked(["pgrep", "-f", "lab-agent-.*/packet_queue.py"], timeout_s=10).out.split()
+    return shell.run_unchecked(
+        ["pgrep", "-f", "lab-agent-.*/packet_queue.py"], timeout_s=10
+    ).out.split()

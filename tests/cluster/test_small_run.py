@@ -31,7 +31,10 @@ def run(tmp_path_factory, up):
     """Return the finished run. A busy machine makes its verdict unknown, which changes nothing that these tests assert."""
     up()
     finished = watched(
-        SMALL_EXPERIMENT, tmp_path_factory.mktemp("small") / "run", "kafka.quota=true", f"kafka.quota_multiple={QUOTA_MULTIPLE}"
+        SMALL_EXPERIMENT,
+        tmp_path_factory.mktemp("small") / "run",
+        "kafka.quota=true",
+        f"kafka.quota_multiple={QUOTA_MULTIPLE}",
     )
     assert (finished.folder / "verdict.json").exists(), finished.output.decode()
     assert verdict(finished.folder)["status"] == "completed", finished.output.decode()
@@ -53,7 +56,11 @@ def test_no_line_is_lost(run):
     assert logs["lost"] == 0
     assert logs["written"] == logs["delivered"] + logs["backlog"]
     healed_s = history.first_event("fault", change="healed").at_s
-    shipped_before = max(sample.value or 0 for sample in history.samples("kafka_end_offset") if sample.at_s < healed_s - 10)
+    shipped_before = max(
+        sample.value or 0
+        for sample in history.samples("kafka_end_offset")
+        if sample.at_s < healed_s - 10
+    )
     assert logs["delivered"] > 1.2 * shipped_before > 0
 
 
@@ -61,7 +68,11 @@ def test_the_quota_is_set_kept_and_removed(run):
     events = list(History.read(run.folder / "history.jsonl").events_of("quota"))
     assert [event["change"] for event in events] == ["set", "checked", "removed"]
     quota = verdict(run.folder)["quota"]
-    assert events[1]["bytes_per_s"] == quota["bytes_per_s"] == pytest.approx(QUOTA_MULTIPLE * quota["normal_bytes_per_s"], rel=0.01)
+    assert (
+        events[1]["bytes_per_s"]
+        == quota["bytes_per_s"]
+        == pytest.approx(QUOTA_MULTIPLE * quota["normal_bytes_per_s"], rel=0.01)
+    )
     assert len(quota["client_ids"]) == 2
     assert open_main().broker_quota().read() is None
     assert status() == CLEAN
@@ -74,22 +85,37 @@ def test_requests_reach_the_app_through_the_balancer(run):
 
 def test_keys_are_in_one_file_that_only_its_owner_can_read(run: WatchedRun) -> None:
     assert stat.S_IMODE(paths.VAULT_KEYS.stat().st_mode) == 0o600
-    others = [leaf for leaf in paths.STATE.rglob("*") if leaf.is_file() and leaf != paths.VAULT_KEYS and leaf.parent != KEYS_DIR]
+    others = [
+        leaf
+        for leaf in paths.STATE.rglob("*")
+        if leaf.is_file() and leaf != paths.VAULT_KEYS and leaf.parent != KEYS_DIR
+    ]
     assert [leaf for leaf in others if run.has_secret(leaf.read_bytes())] == []
 
 
 def test_no_file_of_a_run_contains_a_secret(run: WatchedRun) -> None:
     folder = run.folder
-    assert {"history.jsonl", "verdict.json", "report.html", "experiment.json"} <= {leaf.name for leaf in folder.iterdir()}
+    assert {"history.jsonl", "verdict.json", "report.html", "experiment.json"} <= {
+        leaf.name for leaf in folder.iterdir()
+    }
     assert run.files_with_secret() == []
     assert not run.has_secret(run.output)
 
 
 def test_the_run_has_used_the_secrets(run: WatchedRun) -> None:
     """Without this check, the other tests could search for secrets that were never used."""
-    lines = [json.loads(line) for line in (run.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()]
-    logins = [line for line in lines if line.get("series") == "vault_login_ms" and line["value"] is not None]
-    deploys = [line for line in lines if line.get("series") == "deploy_ms" and line["value"] is not None]
+    lines = [
+        json.loads(line)
+        for line in (run.folder / "history.jsonl").read_text(encoding="utf-8").splitlines()
+    ]
+    logins = [
+        line
+        for line in lines
+        if line.get("series") == "vault_login_ms" and line["value"] is not None
+    ]
+    deploys = [
+        line for line in lines if line.get("series") == "deploy_ms" and line["value"] is not None
+    ]
     assert len(run.secrets) >= 4
     assert len(logins) > 3
     assert len(deploys) > 3
@@ -115,6 +141,8 @@ def test_no_kubernetes_object_or_container_contains_a_secret(run: WatchedRun) ->
 
 def test_no_pod_log_on_the_core_node_contains_a_secret(run: WatchedRun) -> None:
     cluster = open_main()
-    logs = cluster.nodes.shell(cluster.core, f"cat /var/log/pods/{NAMESPACE}_*/*/*.log", timeout_s=60)
+    logs = cluster.nodes.shell(
+        cluster.core, f"cat /var/log/pods/{NAMESPACE}_*/*/*.log", timeout_s=60
+    )
     assert "Vault server started" in logs
     assert not run.has_secret(logs.encode())

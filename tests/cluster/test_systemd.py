@@ -48,7 +48,9 @@ def stand_ins():
 @pytest.fixture(scope="module")
 def controllers():
     """Move the host's controllers to cgroup v2, and check at the end that the boxes have left nothing behind."""
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Otherwise a time-out would leave the host without its controllers.
+    signal.signal(
+        signal.SIGTERM, signal.default_int_handler
+    )  # Otherwise a time-out would leave the host without its controllers.
     state = machine()
     try:
         with cgroup2.controllers_moved():
@@ -83,7 +85,9 @@ def failed_lab_up(box):
 class TestReadme:
     def test_the_box_has_the_systemd_driver_and_a_user_without_root(self, box):
         succeeds(box, "dpkg-query --show systemd docker.io containerd runc python3")
-        facts = succeeds(box, "id -un && docker info --format '{{.CgroupDriver}} {{.CgroupVersion}} {{.Driver}}'")
+        facts = succeeds(
+            box, "id -un && docker info --format '{{.CgroupDriver}} {{.CgroupVersion}} {{.Driver}}'"
+        )
         assert facts.split() == [USER, "systemd", "2", "overlayfs"]
 
     def test_lab_up_pulls_the_images_and_starts_the_lab(self, box):
@@ -91,32 +95,58 @@ class TestReadme:
         succeeds(box, "make doctor")
 
     def test_pods_on_pulled_nodes_may_open_more_than_1024_files(self, box):
-        output = succeeds(box, f"{CACHE}/bin/kubectl --kubeconfig {paths.KUBECONFIG} --namespace lab exec kafka-0 -- sh -c 'ulimit -n'")
+        output = succeeds(
+            box,
+            f"{CACHE}/bin/kubectl --kubeconfig {paths.KUBECONFIG} --namespace lab exec kafka-0 -- sh -c 'ulimit -n'",
+        )
         assert int(output.split()[-1]) > 1024
 
     def test_the_cascade_ends_as_expected_beside_a_busy_loop_of_its_user(self, box):
-        answer = box.as_user("python3 -c 'while True: pass' & trap \"kill $!\" EXIT; make cascade", 1800)
+        answer = box.as_user(
+            "python3 -c 'while True: pass' & trap \"kill $!\" EXIT; make cascade", 1800
+        )
         run = max(box.host_path(CHECKOUT).glob("runs/*/verdict.json"), key=os.path.getmtime).parent
         assert answer.code == 0, answer.text
-        assert (read_header(run)["host"]["cgroup"], stored_settings(run)["cpu_weights"]) == ("v2", CASCADE_WEIGHTS)
-        assert stored_settings(run)["priority"] == {"weight": priority.WEIGHT, "includes_runner": True, "refusal": ""}
+        assert (read_header(run)["host"]["cgroup"], stored_settings(run)["cpu_weights"]) == (
+            "v2",
+            CASCADE_WEIGHTS,
+        )
+        assert stored_settings(run)["priority"] == {
+            "weight": priority.WEIGHT,
+            "includes_runner": True,
+            "refusal": "",
+        }
         assert succeeds(box, "cat /sys/fs/cgroup/cascadelab.slice/cpu.weight").split() == ["100"]
         assert "from-" not in succeeds(box, "ls /sys/fs/cgroup/cascadelab.slice")
 
     def test_a_quick_shipper_test_proves_its_faults_and_counts_all_lines(self, box):
-        answer = box.as_user(".venv/bin/lab shipper test syslog-ng --quick --out runs/shipper", 1500)
+        answer = box.as_user(
+            ".venv/bin/lab shipper test syslog-ng --quick --out runs/shipper", 1500
+        )
         assert answer.code in {0, 1}, answer.text
         results = read_shipper_test(box.host_path(f"{CHECKOUT}/runs/shipper")).results
-        assert {result.shippers["syslog-ng"].proof.happened for result in results.values()} == {True}
+        assert {result.shippers["syslog-ng"].proof.happened for result in results.values()} == {
+            True
+        }
         assert results["control"].shippers["syslog-ng"].count.missing == 0
 
     def test_lab_down_leaves_nothing(self, box):
         succeeds(box, "make lab-down", 600)
-        assert succeeds(box, "docker ps --all --quiet && docker volume ls --quiet && docker network ls -qf type=custom") == ""
+        assert (
+            succeeds(
+                box,
+                "docker ps --all --quiet && docker volume ls --quiet && docker network ls -qf type=custom",
+            )
+            == ""
+        )
         assert "198.19." not in box.as_root("sh", "-c", "ip route show table all && iptables-save")
-        assert USER not in box.as_root("ps", "-eo", "user").split(), box.as_root("ps", "-eo", "user,args")
+        assert USER not in box.as_root("ps", "-eo", "user").split(), box.as_root(
+            "ps", "-eo", "user,args"
+        )
         assert not box.host_path(str(paths.STATE)).exists()
-        assert "cascadelab" not in succeeds(box, "ls /sys/fs/cgroup && systemctl list-units --type=slice --state=active")
+        assert "cascadelab" not in succeeds(
+            box, "ls /sys/fs/cgroup && systemctl list-units --type=slice --state=active"
+        )
 
     def test_a_kubelet_that_keeps_exiting_ends_lab_up_with_its_error(self, box):
         """The device exists, so `lab doctor` is content, but no driver has its number."""
@@ -126,7 +156,12 @@ class TestReadme:
         assert "keeps exiting" in output
         assert "open /dev/kmsg" in output
         assert took_s < 120, "kubeadm alone waits for four minutes"
-        assert "/dev/kmsg" in box.host_path(f"{CACHE}/logs/kind-create-nodes/cascade-lab-control-plane/kubelet.log").read_text()
+        assert (
+            "/dev/kmsg"
+            in box.host_path(
+                f"{CACHE}/logs/kind-create-nodes/cascade-lab-control-plane/kubelet.log"
+            ).read_text()
+        )
         succeeds(box, "make lab-down", 600)
 
 

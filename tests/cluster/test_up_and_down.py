@@ -36,7 +36,9 @@ def test_after_a_killed_bring_up_down_leaves_nothing(before: dict[str, object]) 
     assert lab("down").code == 0
     starting = subprocess.Popen([*LAB, "up"], stdout=subprocess.DEVNULL)
     try:
-        wait_for(lambda: _running_nodes() == NODES or starting.poll() is not None, 3600)  # on a new machine images are built first
+        wait_for(
+            lambda: _running_nodes() == NODES or starting.poll() is not None, 3600
+        )  # on a new machine images are built first
         assert starting.poll() is None
     finally:
         starting.kill()
@@ -84,7 +86,9 @@ def test_after_a_killed_engine_up_makes_a_new_cluster(up: Callable[[], None]) ->
     assert left["leftovers"]
     answer = lab("up", timeout_s=600)
     assert answer.code == 0, answer.text
-    assert not old & {node.id for node in Docker().nodes()}  # The engine starts some nodes again, without their routes.
+    assert not old & {
+        node.id for node in Docker().nodes()
+    }  # The engine starts some nodes again, without their routes.
     assert status() == CLEAN
 
 
@@ -107,7 +111,11 @@ def _kill_engine() -> None:
     with contextlib.closing(Docker()) as docker:
         nodes = docker.nodes()
         inits = [docker.inspect(node.name)["State"]["Pid"] for node in nodes]
-    engines = [process.pid for process in psutil.process_iter(["cmdline"]) if mark in " ".join(process.info["cmdline"] or [])]
+    engines = [
+        process.pid
+        for process in psutil.process_iter(["cmdline"])
+        if mark in " ".join(process.info["cmdline"] or [])
+    ]
     killed = [psutil.Process(pid) for pid in (*engines, *inits) if psutil.pid_exists(pid)]
     for process in killed:
         with contextlib.suppress(psutil.NoSuchProcess):

@@ -40,7 +40,11 @@ class WatchedRun:
 
     def files_with_secret(self) -> list[Path]:
         """Return the run's files that include a secret, also among its saved logs."""
-        return [file for file in self.folder.rglob("*") if file.is_file() and self.has_secret(file.read_bytes())]
+        return [
+            file
+            for file in self.folder.rglob("*")
+            if file.is_file() and self.has_secret(file.read_bytes())
+        ]
 
 
 def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
@@ -48,12 +52,18 @@ def watched(experiment: str, folder: Path, *changes: str) -> WatchedRun:
     output, clock, leaked_to_processes = folder.parent / "output", SystemClock(), False
     with output.open("wb") as sink:
         words = set_options(*changes)
-        running = subprocess.Popen([*LAB, "run", experiment, "--out", str(folder), *words], stdout=sink, stderr=subprocess.STDOUT)
+        running = subprocess.Popen(
+            [*LAB, "run", experiment, "--out", str(folder), *words],
+            stdout=sink,
+            stderr=subprocess.STDOUT,
+        )
         end_s = clock.now_s() + ALLOWED_S
         try:
             while running.poll() is None and clock.now_s() < end_s:
                 known = _secrets()
-                leaked_to_processes = leaked_to_processes or any(secret in text for text in _processes() for secret in known)
+                leaked_to_processes = leaked_to_processes or any(
+                    secret in text for text in _processes() for secret in known
+                )
                 clock.sleep(SCAN_INTERVAL_S)
         finally:
             running.terminate()
@@ -67,7 +77,10 @@ def _secrets() -> tuple[bytes, ...]:
     if keys is None or keys.deployer is None:
         return ()
     hidden = [keys.unseal_key, keys.root_token, keys.deployer.role_id, keys.deployer.secret_id]
-    return (*(secret.get_secret_value().encode() for secret in hidden), *(file.read_bytes() for file in KEYS_DIR.glob("*.key")))
+    return (
+        *(secret.get_secret_value().encode() for secret in hidden),
+        *(file.read_bytes() for file in KEYS_DIR.glob("*.key")),
+    )
 
 
 def _processes() -> Iterator[bytes]:

@@ -11,7 +11,10 @@ from tests.browser.pages import accessibility_violations
 SITE = project() / "site"
 CHROMIUM = shutil.which("chromium")
 
-pytestmark = [pytest.mark.docs, pytest.mark.skipif(not SITE.exists(), reason="not built: make docs")]
+pytestmark = [
+    pytest.mark.docs,
+    pytest.mark.skipif(not SITE.exists(), reason="not built: make docs"),
+]
 
 
 @pytest.fixture(scope="module")
@@ -20,7 +23,10 @@ def browser() -> Iterator:
     if CHROMIUM is None:
         pytest.skip("no chromium on this machine: apt-get install chromium")
     with playwright.sync_playwright() as running:
-        opened = running.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox", "--disable-gpu", "--allow-file-access-from-files"])
+        opened = running.chromium.launch(
+            executable_path=CHROMIUM,
+            args=["--no-sandbox", "--disable-gpu", "--allow-file-access-from-files"],
+        )
         yield opened
         opened.close()
 
@@ -37,7 +43,9 @@ def browser() -> Iterator:
     ],
 )
 @pytest.mark.parametrize("width", [1280, 390])
-def test_a_page_works_offline_fits_the_window_and_is_accessible(browser, name: str, width: int) -> None:
+def test_a_page_works_offline_fits_the_window_and_is_accessible(
+    browser, name: str, width: int
+) -> None:
     page = browser.new_page(viewport={"width": width, "height": 800})
     requested: list[str] = []
     errors: list[str] = []
@@ -56,5 +64,7 @@ def test_a_page_works_offline_fits_the_window_and_is_accessible(browser, name: s
 def test_the_search_works_without_a_server(browser) -> None:
     page = browser.new_page(offline=True)
     page.goto(f"{(SITE / 'index.html').as_uri()}?q=kubeconfig")
-    page.wait_for_selector(".md-search-result a[href*='start/concepts.html']", state="attached", timeout=120_000)
+    page.wait_for_selector(
+        ".md-search-result a[href*='start/concepts.html']", state="attached", timeout=120_000
+    )
     page.close()

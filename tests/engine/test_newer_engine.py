@@ -47,16 +47,43 @@ def newer(tmp_path_factory):
     shell.run([NEWER, "true"], timeout_s=600)  # fetches it
     place = tmp_path_factory.mktemp("newer")
     line = f"unix://{place}/s"
-    argv = [NEWER, "dockerd", "--host", line, "--data-root", f"{place}/data", "--exec-root", f"{place}/exec", "--pidfile", f"{place}/pid"]
+    argv = [
+        NEWER,
+        "dockerd",
+        "--host",
+        line,
+        "--data-root",
+        f"{place}/data",
+        "--exec-root",
+        f"{place}/exec",
+        "--pidfile",
+        f"{place}/pid",
+    ]
     argv += ["--bridge", "none", "--iptables=false", "--ip-forward=false"]
     argv += (
-        ["--add-runtime", f"boundcaps={project()}/scripts/boundcaps", "--default-runtime", "boundcaps"] if missing_capabilities() else []
+        [
+            "--add-runtime",
+            f"boundcaps={project()}/scripts/boundcaps",
+            "--default-runtime",
+            "boundcaps",
+        ]
+        if missing_capabilities()
+        else []
     )
 
     def docker(*words, stdin=None):
-        return shell.run([NEWER, "docker", "--host", line, *words], timeout_s=60, stdin=stdin).strip()
+        return shell.run(
+            [NEWER, "docker", "--host", line, *words], timeout_s=60, stdin=stdin
+        ).strip()
 
-    with running(argv, place / "log", lambda: shell.run_unchecked([NEWER, "docker", "--host", line, "version"], timeout_s=60).code == 0):
+    with running(
+        argv,
+        place / "log",
+        lambda: (
+            shell.run_unchecked([NEWER, "docker", "--host", line, "version"], timeout_s=60).code
+            == 0
+        ),
+    ):
         yield docker, line
     assert str(place) not in Path("/proc/self/mounts").read_text()
     shutil.rmtree(place)
@@ -71,8 +98,26 @@ def image(newer, tmp_path_factory):
     (package,) = folder.glob("*.deb")
     shell.run(["dpkg-deb", "--extract", str(package), str(folder / "root")], timeout_s=60)
     (folder / "root/bin/timeout").symlink_to("busybox")
-    shell.run(["tar", "--create", "--directory", str(folder / "root"), "--file", str(folder / "tar"), "."], timeout_s=60)
-    return docker("import", "--change", 'CMD ["/bin/busybox", "sleep", "600"]', "-", "newer:1", stdin=folder / "tar")
+    shell.run(
+        [
+            "tar",
+            "--create",
+            "--directory",
+            str(folder / "root"),
+            "--file",
+            str(folder / "tar"),
+            ".",
+        ],
+        timeout_s=60,
+    )
+    return docker(
+        "import",
+        "--change",
+        'CMD ["/bin/busybox", "sleep", "600"]',
+        "-",
+        "newer:1",
+        stdin=folder / "tar",
+    )
 
 
 def test_the_newer_engine_uses_the_containerd_image_store(newer):

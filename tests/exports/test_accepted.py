@@ -20,7 +20,9 @@ NEEDS_PROMTOOL = pytest.mark.needs("promtool")
 
 @pytest.fixture(scope="module", params=["baseline", "cascade", "unknown"])
 def stored(request: pytest.FixtureRequest) -> StoredRun:
-    return StoredRun(f"20260115T093000Z-{request.param}", *getattr(histories, request.param)().judged())
+    return StoredRun(
+        f"20260115T093000Z-{request.param}", *getattr(histories, request.param)().judged()
+    )
 
 
 @pytest.fixture
@@ -35,7 +37,15 @@ def write(run: StoredRun, form: str, folder: Path) -> Path:
 
 
 def ran(*command: object, cwd: Path, **more: object) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(list(map(str, command)), cwd=cwd, capture_output=True, text=True, timeout=120, check=False, **more)  # type: ignore[call-overload,no-any-return]
+    return subprocess.run(
+        list(map(str, command)),
+        cwd=cwd,
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+        **more,
+    )  # type: ignore[call-overload,no-any-return]
 
 
 def test_junit_is_valid_for_jenkins(stored: StoredRun) -> None:
@@ -57,20 +67,40 @@ def test_promtool_accepts_the_summary(stored: StoredRun, tmp_path: Path) -> None
 @NEEDS_PROMTOOL
 def test_prometheus_backfills_the_series(cascade: StoredRun, tmp_path: Path) -> None:
     write(cascade, "openmetrics", tmp_path)
-    made = ran("promtool", "tsdb", "create-blocks-from", "openmetrics", "series.txt", "blocks", cwd=tmp_path)
+    made = ran(
+        "promtool",
+        "tsdb",
+        "create-blocks-from",
+        "openmetrics",
+        "series.txt",
+        "blocks",
+        cwd=tmp_path,
+    )
     assert made.returncode == 0, made.stderr
     (tmp_path / "blocks" / "wal").mkdir()
-    dumped = ran("promtool", "tsdb", "dump", "blocks", "--match={__name__='cascade_lab_nodes_not_ready'}", cwd=tmp_path)
+    dumped = ran(
+        "promtool",
+        "tsdb",
+        "dump",
+        "blocks",
+        "--match={__name__='cascade_lab_nodes_not_ready'}",
+        cwd=tmp_path,
+    )
     assert dumped.returncode == 0, dumped.stderr
     assert len(dumped.stdout.splitlines()) == len(cascade.history.samples("nodes_not_ready"))
 
 
 def test_the_parser_of_prometheus_client_reads_back_what_was_written(cascade: StoredRun) -> None:
     files = EXPORTERS_BY_FORMAT["openmetrics"](cascade)
-    families = {family.name: family for family in text_string_to_metric_families(files["series.txt"].decode())}
+    families = {
+        family.name: family
+        for family in text_string_to_metric_families(files["series.txt"].decode())
+    }
     counter = families["cascade_lab_evictions"]
     assert (counter.type, counter.samples[-1].value) == ("counter", 40.0)
-    assert {family.name for family in text_string_to_metric_families(files["summary.txt"].decode())} >= {"cascade_lab_link_peak"}
+    assert {
+        family.name for family in text_string_to_metric_families(files["summary.txt"].decode())
+    } >= {"cascade_lab_link_peak"}
 
 
 @pytest.fixture
@@ -85,7 +115,9 @@ def test_pandas_opens_the_series(cascade: StoredRun, parquet: str) -> None:
     assert list(frame.columns) == ["at_s", "series", "target", "value", "reason", "late", "world"]
     assert len(frame) == sum(1 for _ in cascade.samples())
     asked = frame[frame["series"] == "kafka_answer_ms"]
-    assert asked["value"].isna().sum() == sum(sample.value is None for sample in cascade.history.samples("kafka_answer_ms"))
+    assert asked["value"].isna().sum() == sum(
+        sample.value is None for sample in cascade.history.samples("kafka_answer_ms")
+    )
 
 
 def test_polars_opens_the_series(cascade: StoredRun, parquet: str) -> None:
@@ -101,7 +133,9 @@ def test_duckdb_opens_the_series(cascade: StoredRun, parquet: str) -> None:
         f"select target, count(*), max(value) from '{parquet}' where series = 'lease_gap_s' group by target order by target"
     ).fetchall()
     assert [row[0] for row in rows] == sorted(histories.NODES)
-    assert {row[1] for row in rows} == {len(cascade.history.samples("lease_gap_s", histories.NODES[0]))}
+    assert {row[1] for row in rows} == {
+        len(cascade.history.samples("lease_gap_s", histories.NODES[0]))
+    }
 
 
 def test_the_parquet_file_says_which_run_it_is(parquet: str) -> None:
@@ -129,7 +163,9 @@ def test_chaos_toolkit_validates_the_experiment(stored: StoredRun, tmp_path: Pat
     assert "experiment syntax and semantic look valid" in checked.stdout + checked.stderr
 
 
-def test_the_journal_has_the_shape_of_one_that_chaos_run_writes(stored: StoredRun, tmp_path: Path) -> None:
+def test_the_journal_has_the_shape_of_one_that_chaos_run_writes(
+    stored: StoredRun, tmp_path: Path
+) -> None:
     nothing = {"type": "process", "path": sys.executable, "arguments": "-V"}
     probe = {"type": "probe", "name": "a probe", "tolerance": 0, "provider": nothing}
     experiment = {
@@ -144,16 +180,25 @@ def test_the_journal_has_the_shape_of_one_that_chaos_run_writes(stored: StoredRu
     ours = json.loads(EXPORTERS_BY_FORMAT["chaostoolkit"](stored)["journal.json"])
     assert set(ours) == set(theirs)
     assert set(ours["run"][0]) == set(theirs["run"][0])
-    assert set(ours["steady_states"]["before"]["probes"][0]) == set(theirs["steady_states"]["before"]["probes"][0])
+    assert set(ours["steady_states"]["before"]["probes"][0]) == set(
+        theirs["steady_states"]["before"]["probes"][0]
+    )
 
 
 @pytest.mark.parametrize("code", [0, 1])
-def test_chaos_run_deviates_if_the_labs_run_fails(stored: StoredRun, tmp_path: Path, code: int) -> None:
+def test_chaos_run_deviates_if_the_labs_run_fails(
+    stored: StoredRun, tmp_path: Path, code: int
+) -> None:
     write(stored, "chaostoolkit", tmp_path)
-    (tmp_path / "lab").write_text(f"""#!/bin/sh\n[ "$1" = run ] && exit {code}\necho '"open_faults": []'\n""", encoding="utf-8")
+    (tmp_path / "lab").write_text(
+        f"""#!/bin/sh\n[ "$1" = run ] && exit {code}\necho '"open_faults": []'\n""",
+        encoding="utf-8",
+    )
     (tmp_path / "lab").chmod(0o755)
     assert chaos(tmp_path, "run", "experiment.json").returncode == code
-    assert json.loads((tmp_path / "journal.json").read_text(encoding="utf-8"))["deviated"] == bool(code)
+    assert json.loads((tmp_path / "journal.json").read_text(encoding="utf-8"))["deviated"] == bool(
+        code
+    )
     assert not list(tmp_path.glob(".lab-run-*"))
 
 

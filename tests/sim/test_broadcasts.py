@@ -60,7 +60,9 @@ def test_a_packet_takes_what_fits_and_fills_the_rest_with_short_messages() -> No
     assert queue.packet(70) == []
 
 
-def test_a_newer_message_about_the_same_name_replaces_the_older_and_is_sent_as_often_as_the_limit_says() -> None:
+def test_a_newer_message_about_the_same_name_replaces_the_older_and_is_sent_as_often_as_the_limit_says() -> (
+    None
+):
     queue = Queue()
     queue.add(1, SUSPECT)
     queue.add(1, DEAD)

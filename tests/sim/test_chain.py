@@ -47,21 +47,34 @@ def one_node() -> AppNodes:
 
 def shared(rigid: float, greedy: list[float]) -> tuple[AppNodes, np.ndarray]:
     node = one_node()
-    got = node.share_cpu(np.array([0.03]), np.array([rigid]), np.zeros(len(greedy), int), np.array(greedy), Costs(system_cores=0.02))
+    got = node.share_cpu(
+        np.array([0.03]),
+        np.array([rigid]),
+        np.zeros(len(greedy), int),
+        np.array(greedy),
+        Costs(system_cores=0.02),
+    )
     return node, got
 
 
 def test_a_node_with_spare_cpu_meets_every_demand() -> None:
     node, got = shared(0.2, [0.3, 0.1])
     assert list(got) == pytest.approx([0.3, 0.1])
-    assert (node.runtime_share[0], node.kubelet_share[0], node.app_share[0], node.is_full[0]) == (1.0, 1.0, 1.0, False)
+    assert (node.runtime_share[0], node.kubelet_share[0], node.app_share[0], node.is_full[0]) == (
+        1.0,
+        1.0,
+        1.0,
+        False,
+    )
     assert node.load[0] == pytest.approx(0.65)
 
 
 def test_a_full_node_leaves_the_system_its_share_and_splits_the_rest_evenly() -> None:
     costs = Costs(system_share=0.02, system_cores=0.04)
     node = one_node()
-    got = node.share_cpu(np.array([0.06]), np.array([0.2]), np.zeros(3, int), np.array([1.0, 1.0, 0.1]), costs)
+    got = node.share_cpu(
+        np.array([0.06]), np.array([0.2]), np.zeros(3, int), np.array([1.0, 1.0, 0.1]), costs
+    )
     assert node.runtime_share[0] == pytest.approx(0.02 / 0.10)
     assert node.kubelet_share[0] == pytest.approx(0.02 / 0.04)
     assert list(got) == pytest.approx([0.34, 0.34, 0.1])
@@ -79,13 +92,19 @@ def test_a_node_is_full_when_more_is_asked_of_it_for_some_seconds_in_a_row() -> 
 def test_the_runtimes_own_work_fills_a_node_and_does_not_starve_its_kubelet() -> None:
     node = one_node()
     node.share_cpu(np.array([5.0]), np.array([0.2]), np.zeros(0, int), np.zeros(0), COSTS)
-    assert (node.overloaded_s[0], node.load[0], node.kubelet_share[0]) == (1, pytest.approx(1.0), 1.0)
+    assert (node.overloaded_s[0], node.load[0], node.kubelet_share[0]) == (
+        1,
+        pytest.approx(1.0),
+        1.0,
+    )
 
 
 def ends(share: float, call_s: float, spread: float, timeout_s: float = 1000.0) -> int:
     """Simulate 400 s of one kubelet's loop with a period of 2 s."""
     loop, chance = KubeletLoop(2.0, timeout_s, np.array([2.0])), np.random.default_rng(2)
-    return sum(len(loop.simulate_second(np.array([share]), call_s, spread, chance)) for _ in range(400))
+    return sum(
+        len(loop.simulate_second(np.array([share]), call_s, spread, chance)) for _ in range(400)
+    )
 
 
 def test_a_kubelet_loop_slows_down_with_less_cpu() -> None:
@@ -155,22 +174,49 @@ def test_paced_arrivals_keep_their_rate() -> None:
 
 def with_fault(fault: dict[str, object]) -> Scenario:
     raw = load_experiment("cascade", ["outage_s=170"]).model_dump(mode="json")
-    return Scenario(Experiment.model_validate({**raw, "faults": [{"inject_at_s": 0.0, "heal_at_s": 40.0, **fault}]}))
+    return Scenario(
+        Experiment.model_validate(
+            {**raw, "faults": [{"inject_at_s": 0.0, "heal_at_s": 40.0, **fault}]}
+        )
+    )
 
 
 def test_each_fault_acts_when_the_experiment_says() -> None:
     paused = with_fault({"fault": "pause-broker"})
     begin = paused.outage
-    assert [paused.is_broker_up(begin + at_s) for at_s in (-1, 0, 39, 40)] == [True, False, False, True]
+    assert [paused.is_broker_up(begin + at_s) for at_s in (-1, 0, 39, 40)] == [
+        True,
+        False,
+        False,
+        True,
+    ]
     flapping = with_fault({"fault": "flap-broker", "away_s": 15.0, "back_s": 5.0})
-    assert [flapping.is_broker_up(begin + at_s) for at_s in (0, 14, 15, 19, 20)] == [False, False, True, True, False]
-    churning = with_fault({"fault": "churn-pods", "pods_low": 5, "pods_high": 10, "half_period_s": 15.0})
-    assert [churning.pods_wanted(begin + at_s) for at_s in (-1, 0, 15, 30, 40)] == [10, 5, 10, 5, 10]
-    assert with_fault({"fault": "stress-node", "nodes": 1, "workers": 2}).stress_workers_by_node(begin) == [2, 0, 0, 0, 0]
+    assert [flapping.is_broker_up(begin + at_s) for at_s in (0, 14, 15, 19, 20)] == [
+        False,
+        False,
+        True,
+        True,
+        False,
+    ]
+    churning = with_fault(
+        {"fault": "churn-pods", "pods_low": 5, "pods_high": 10, "half_period_s": 15.0}
+    )
+    assert [churning.pods_wanted(begin + at_s) for at_s in (-1, 0, 15, 30, 40)] == [
+        10,
+        5,
+        10,
+        5,
+        10,
+    ]
+    assert with_fault({"fault": "stress-node", "nodes": 1, "workers": 2}).stress_workers_by_node(
+        begin
+    ) == [2, 0, 0, 0, 0]
 
 
 def test_more_agents_mean_more_nodes_and_more_traffic_and_the_same_load_on_each() -> None:
-    small, large = (Scenario(load_experiment("cascade", changes)) for changes in ([], ["agents=100"]))
+    small, large = (
+        Scenario(load_experiment("cascade", changes)) for changes in ([], ["agents=100"])
+    )
     assert (large.pods, large.nodes) == (10 * small.pods, 10 * small.nodes)
     assert large.requests_per_s == 10 * small.requests_per_s
 
@@ -181,7 +227,9 @@ def test_a_simulated_baseline_holds_as_expected() -> None:
 
 
 @pytest.mark.parametrize("seed", [20190115, 1, 2, 3, 4, 10])
-def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_eviction(seed: int) -> None:
+def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_eviction(
+    seed: int,
+) -> None:
     verdict = judged("cascade", seed)
     assert set(range(10)) <= fired(verdict).keys()
     assert (verdict.as_expected, verdict.evidence.out_of_order) == (True, []), verdict.reasons
@@ -189,13 +237,19 @@ def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_ev
     assert not any("before the first eviction" in warning for warning in verdict.warnings)
 
 
-@pytest.mark.parametrize("changes", [(), ("workload.services=shared", "shape.pods_weight=275")], ids=["per-pod", "shared"])
+@pytest.mark.parametrize(
+    "changes",
+    [(), ("workload.services=shared", "shape.pods_weight=275")],
+    ids=["per-pod", "shared"],
+)
 def test_users_requests_fail_with_the_balancer(changes: tuple[str, ...]) -> None:
     """With a shared service and the usual weight, only one node is lost, so the balancer keeps answering."""
     limit = "limits=[{name: errors, series: requests_failed_ratio, max: 1 %}]"
     history, verdict = simulated("cascade", 20190115, limit, *changes)
     unanswered_s = sum(sample.value is None for sample in history.samples("lb_answer_ms"))
-    assert verdict.requests.failed == pytest.approx(unanswered_s * load_experiment("cascade").workload.requests_per_s, rel=0.1)
+    assert verdict.requests.failed == pytest.approx(
+        unanswered_s * load_experiment("cascade").workload.requests_per_s, rel=0.1
+    )
     assert verdict.limits[0].status == "broken"
 
 
@@ -213,7 +267,11 @@ def test_without_blocking_queries_the_nodes_are_lost_but_vault_and_the_deploys_w
 
 
 def test_a_longer_grace_period_keeps_the_nodes() -> None:
-    assert fired(judged("cascade", 1, "shape.node_grace_period_s=300", "recovery_s=60")).keys() & {2, 3, 4} == {2}
+    assert fired(judged("cascade", 1, "shape.node_grace_period_s=300", "recovery_s=60")).keys() & {
+        2,
+        3,
+        4,
+    } == {2}
 
 
 @pytest.mark.parametrize("seed", [1, 2])
@@ -222,11 +280,21 @@ def test_an_ordinary_day_holds_while_the_oldest_pods_are_replaced_one_at_a_time(
     assert verdict.as_expected, verdict.reasons
     running = [sample.value for sample in history.samples("pods_running")]
     assert (min(running), max(running), running[-1]) == (10, 11, 10)
-    ended = [int(event["pod"].removeprefix("app-")) for event in history.events_of("pod") if event["change"] == "terminating"]
+    ended = [
+        int(event["pod"].removeprefix("app-"))
+        for event in history.events_of("pod")
+        if event["change"] == "terminating"
+    ]
     assert (len(ended) >= 4, ended) == (True, sorted(ended))
-    nodes = {event["pod"]: event["node"] for event in history.events_of("pod") if event["change"] == "running"}
+    nodes = {
+        event["pod"]: event["node"]
+        for event in history.events_of("pod")
+        if event["change"] == "running"
+    }
     deleted = {event["pod"] for event in history.events_of("pod") if event["change"] == "deleted"}
-    assert list(Counter(node for pod, node in nodes.items() if pod not in deleted).values()) == [2] * 5
+    assert (
+        list(Counter(node for pod, node in nodes.items() if pod not in deleted).values()) == [2] * 5
+    )
 
 
 def test_with_one_service_for_all_queries_a_replaced_pod_takes_vault_down() -> None:
@@ -239,7 +307,9 @@ def test_a_cascade_with_a_shared_service_says_that_its_order_is_not_that_of_cont
 
 
 @pytest.mark.parametrize("evict", [True, False])
-def test_a_frozen_kubelet_loses_its_node_whatever_the_cap_and_its_pods_leave_only_if_they_are_evicted(evict: bool) -> None:
+def test_a_frozen_kubelet_loses_its_node_whatever_the_cap_and_its_pods_leave_only_if_they_are_evicted(
+    evict: bool,
+) -> None:
     settings = ["shape.cap_multiple=20", "outage_s=40", f"kubernetes.evict_pods={evict}"]
     outcome = simulate(load_experiment("domino", settings), COSTS)
     verdict = judge(History(outcome.events), parse_requests(outcome.requests))

@@ -17,8 +17,12 @@ def test_compiled_code_is_cached_by_source_digest_not_by_path():
     assert start_steady_pool.stats.cache_path == str(compiled.CACHE_FOLDER / "gossip")
 
 
-@pytest.mark.parametrize(("mode", "wrong"), [(0o755, "other users can enter"), (0, "cannot be written")])
-def test_a_folder_that_cannot_be_used_is_named_and_all_processes_share_another(mode, wrong, monkeypatch, tmp_path):
+@pytest.mark.parametrize(
+    ("mode", "wrong"), [(0o755, "other users can enter"), (0, "cannot be written")]
+)
+def test_a_folder_that_cannot_be_used_is_named_and_all_processes_share_another(
+    mode, wrong, monkeypatch, tmp_path
+):
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setenv(compiled.TEMPORARY_CACHE_VARIABLE, "")
     kept = compiled._cache_folder_for_sources()

@@ -17,7 +17,14 @@ from lab.sim.fit.observed import read_observations
 
 pytestmark = pytest.mark.slow
 
-TRUE = Costs(line_shipped_s=240e-6, pod_cores=0.0066, starved_pod_cores=0.0105, system_share=0.075, call_spread=0.6, starved_read_ms=900.0)
+TRUE = Costs(
+    line_shipped_s=240e-6,
+    pod_cores=0.0066,
+    starved_pod_cores=0.0105,
+    system_share=0.075,
+    call_spread=0.6,
+    starved_read_ms=900.0,
+)
 """These costs differ from the defaults, which exposes a fit that does not move."""
 
 BUSY = [
@@ -54,7 +61,12 @@ WITHIN = {
 
 
 def test_the_fit_recovers_known_costs_and_omits_unobserved_ones(tmp_path: Path) -> None:
-    seen = [read_observations(as_real(tmp_path / seed, load_experiment("cascade", [*BUSY, f"seed={seed}"]))) for seed in "12"]
+    seen = [
+        read_observations(
+            as_real(tmp_path / seed, load_experiment("cascade", [*BUSY, f"seed={seed}"]))
+        )
+        for seed in "12"
+    ]
     found = fit_costs(seen)
     for name, within in WITHIN.items():
         assert found[name].value == pytest.approx(getattr(TRUE, name), rel=within), name
@@ -67,15 +79,21 @@ def test_the_fit_recovers_known_costs_and_omits_unobserved_ones(tmp_path: Path) 
 def test_a_rolling_update_shows_the_work_to_create_and_to_remove_a_pod(tmp_path: Path) -> None:
     """The pause is so long that a node does only one step at a time."""
     costs = Costs(create_s=1.5, remove_s=1.0, turn_ms=10.0)
-    run = read_observations(as_real(tmp_path, load_experiment("ordinary-day", ["faults.1.pause_s=30"]), costs))
+    run = read_observations(
+        as_real(tmp_path, load_experiment("ordinary-day", ["faults.1.pause_s=30"]), costs)
+    )
     found = fit_costs([run])
     assert (found["create_s"].value, found["remove_s"].value) == pytest.approx((1.5, 1.0), rel=0.35)
     assert "system_share" not in found  # A starting pod is no backlog.
 
 
 def test_measure_sums_pending_pods_and_lost_nodes() -> None:
-    outcome = simulate(load_experiment("log-burst"), store.load_calibration(store.PER_POD_CALIBRATION).costs())
-    waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.sum_run_measures(History(outcome.events))
+    outcome = simulate(
+        load_experiment("log-burst"), store.load_calibration(store.PER_POD_CALIBRATION).costs()
+    )
+    waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.sum_run_measures(
+        History(outcome.events)
+    )
     assert 0 < waited_s < since_s
     assert lost_s > losses > 0
     assert member_s > 10 * 170
@@ -88,4 +106,6 @@ def test_quantiles_of_retried_calls_match_random_samples() -> None:
         while (call_s := 2.5 * chance.lognormal(0, 1.0)) > 4.0:
             waited_s += 4.0
         took_s.append(waited_s + call_s)
-    assert equations.call_time_quantiles(2.5, 1.0, 4.0) == pytest.approx(np.quantile(took_s, equations.RENEWAL_QUANTILES), rel=0.05)
+    assert equations.call_time_quantiles(2.5, 1.0, 4.0) == pytest.approx(
+        np.quantile(took_s, equations.RENEWAL_QUANTILES), rel=0.05
+    )

@@ -13,25 +13,44 @@ from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, STATE_BITS, SUSPECT
 pytestmark = pytest.mark.slow
 
 
-def a_pool(members: int, actions: list[Action] | None = None, rules: Rules | None = None, names: int = 0, seed: int = 1) -> GossipPool:
+def a_pool(
+    members: int,
+    actions: list[Action] | None = None,
+    rules: Rules | None = None,
+    names: int = 0,
+    seed: int = 1,
+) -> GossipPool:
     size = PoolSize(members, names or members, notes_max=10_000)
-    return GossipPool(size, rules or Rules(), np.random.default_rng(seed), actions or [], observers=[members - 1])
+    return GossipPool(
+        size, rules or Rules(), np.random.default_rng(seed), actions or [], observers=[members - 1]
+    )
 
 
 def churn(members: int, names: int, seed: int) -> list[Action]:
     """Script deaths, departures, joins, blocked windows and new keys at random moments."""
     chance = np.random.default_rng(seed)
-    actions = [Action(int(chance.integers(0, 60_000)), script.START, name, int(chance.integers(3))) for name in range(members, names)]
+    actions = [
+        Action(int(chance.integers(0, 60_000)), script.START, name, int(chance.integers(3)))
+        for name in range(members, names)
+    ]
     for member in range(5, members):
         at_ms, what = int(chance.integers(0, 60_000)), int(chance.integers(6))
         if what == 0:
             actions.append(Action(at_ms, script.KILL, member))
         elif what == 1:
-            actions += [Action(at_ms, script.LEAVE, member), Action(at_ms + 3000, script.KILL, member)]
+            actions += [
+                Action(at_ms, script.LEAVE, member),
+                Action(at_ms + 3000, script.KILL, member),
+            ]
         elif what == 2:
-            actions.append(Action(at_ms, script.BLOCK, member, at_ms + int(chance.integers(1, 30_000))))
+            actions.append(
+                Action(at_ms, script.BLOCK, member, at_ms + int(chance.integers(1, 30_000)))
+            )
         elif what == 3:
-            actions += [Action(at_ms, script.SET_KEY, member, 1), Action(at_ms, script.ACCEPT_KEYS, member, 3)]
+            actions += [
+                Action(at_ms, script.SET_KEY, member, 1),
+                Action(at_ms, script.ACCEPT_KEYS, member, 3),
+            ]
     return actions
 
 
@@ -48,11 +67,17 @@ def others(pool: GossipPool, member: int) -> np.ndarray:
 def test_a_quiet_pool_sends_a_ping_and_an_ack_a_second_and_loses_nobody() -> None:
     pool = a_pool(40)
     pool.run_until(60)
-    assert pool.sum_counter("packets") == 2 * pool.sum_counter("pings") == pytest.approx(2 * 40 * 60, abs=2 * 40)
+    assert (
+        pool.sum_counter("packets")
+        == 2 * pool.sum_counter("pings")
+        == pytest.approx(2 * 40 * 60, abs=2 * 40)
+    )
     assert (views(pool) == ALIVE).all()
 
 
-def test_a_killed_member_is_dead_for_all_no_sooner_than_the_shortest_suspicion_and_forgotten_later() -> None:
+def test_a_killed_member_is_dead_for_all_no_sooner_than_the_shortest_suspicion_and_forgotten_later() -> (
+    None
+):
     pool = a_pool(40, [Action(5000, script.KILL, 3)])
     pool.run_until(25)
     assert (others(pool, 3) == DEAD).all()
@@ -72,7 +97,11 @@ def test_a_member_that_leaves_gracefully_is_not_marked_failed() -> None:
 
 
 def test_a_join_spreads_quickly_unless_the_seed_member_is_blocked() -> None:
-    actions = [Action(1000, script.START, 30, 7), Action(900, script.BLOCK, 0, 5000), Action(1000, script.START, 31, 0)]
+    actions = [
+        Action(1000, script.START, 30, 7),
+        Action(900, script.BLOCK, 0, 5000),
+        Action(1000, script.START, 31, 0),
+    ]
     pool = a_pool(30, actions, names=32)
     pool.run_until(8)
     assert (views(pool)[:31, 30] == ALIVE).all()
@@ -90,9 +119,13 @@ def test_a_short_block_is_refuted_and_after_a_long_one_a_member_is_taken_back() 
     assert (views(pool) == ALIVE).all()
 
 
-def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lifeguard_prevents_it() -> None:
+def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lifeguard_prevents_it() -> (
+    None
+):
     def wrong(rules: Rules) -> int:
-        actions = [Action(at_ms, script.BLOCK, 3, at_ms + 15_000) for at_ms in range(5000, 120_000, 15_100)]
+        actions = [
+            Action(at_ms, script.BLOCK, 3, at_ms + 15_000) for at_ms in range(5000, 120_000, 15_100)
+        ]
         pool = a_pool(60, actions, rules)
         pool.mark_anomalous([3])
         pool.run_until(120)
@@ -103,7 +136,9 @@ def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lif
 
 def test_a_new_key_cuts_the_pool_in_two_until_the_keys_agree_again() -> None:
     half = range(12)
-    cut = [Action(5000, script.SET_KEY, member, 1) for member in half] + [Action(5000, script.ACCEPT_KEYS, member, 2) for member in half]
+    cut = [Action(5000, script.SET_KEY, member, 1) for member in half] + [
+        Action(5000, script.ACCEPT_KEYS, member, 2) for member in half
+    ]
     heal = [Action(120_000, script.SET_KEY, member, 0) for member in half] + [
         Action(120_000, script.ACCEPT_KEYS, member, 1) for member in half
     ]
@@ -124,7 +159,9 @@ def test_a_forgotten_dead_member_is_resurrected_by_a_peer_that_missed_its_death(
 
 
 @pytest.mark.parametrize(("push_pulls_max", "late"), [(0, False), (PUSH_PULLS_MAX, True)])
-def test_newer_versions_refuse_push_pulls_beyond_their_limit(push_pulls_max: int, late: bool) -> None:
+def test_newer_versions_refuse_push_pulls_beyond_their_limit(
+    push_pulls_max: int, late: bool
+) -> None:
     crowd = [Action(2000, script.START, name, 0) for name in range(50, 450)]
     pool = a_pool(50, crowd, Rules(push_pulls_max=push_pulls_max), names=450)
     pool.run_until(2.1)
@@ -134,7 +171,10 @@ def test_newer_versions_refuse_push_pulls_beyond_their_limit(push_pulls_max: int
 def check_arrays(pool: GossipPool) -> None:
     arrays, states, running = pool.arrays, views(pool), pool.running_mask
     for count, kind in (("serf_alive", ALIVE), ("serf_failed", DEAD)):
-        assert (arrays.members[count][running] == (arrays.pairs["serf_state"][running] == kind).sum(axis=1)).all()
+        assert (
+            arrays.members[count][running]
+            == (arrays.pairs["serf_state"][running] == kind).sum(axis=1)
+        ).all()
     assert (arrays.members["queue_length"] == (arrays.pairs["message_ref"] > 0).sum(axis=1)).all()
     assert ((arrays.pairs["suspicion_ref"] > 0)[running] == (states[running] == SUSPECT)).all()
     for member in np.flatnonzero(running):
@@ -156,8 +196,17 @@ def test_the_same_seed_gives_the_same_bytes_and_another_seed_does_not() -> None:
     for seed in (3, 3, 4):
         pool = a_pool(40, churn(40, 60, 1), names=60, seed=seed)
         pool.run_until(60)
-        parts = (pool.arrays.views, pool.arrays.pairs["serf_state"], pool.arrays.members["packets"], pool.observer_log)
-        runs.append(hashlib.sha256(b"".join(part.astype(np.int64).tobytes() for part in parts)).hexdigest()[:16])
+        parts = (
+            pool.arrays.views,
+            pool.arrays.pairs["serf_state"],
+            pool.arrays.members["packets"],
+            pool.observer_log,
+        )
+        runs.append(
+            hashlib.sha256(b"".join(part.astype(np.int64).tobytes() for part in parts)).hexdigest()[
+                :16
+            ]
+        )
     assert runs[0] == runs[1] != runs[2]
     assert runs[0] == GOLDEN
 

@@ -44,15 +44,23 @@ def test_a_deploy_wakes_only_the_services_without_instances() -> None:
 
 def test_a_new_pod_waits_for_a_name_and_takes_that_of_the_pod_that_leaves() -> None:
     services = three_services()
-    assert woken(services, SERVING, SERVING, SERVING, SERVING) == woken(services, SERVING, SERVING, SERVING, SERVING) == set()
+    assert (
+        woken(services, SERVING, SERVING, SERVING, SERVING)
+        == woken(services, SERVING, SERVING, SERVING, SERVING)
+        == set()
+    )
     assert woken(services, SERVING, LEFT, SERVING, SERVING) == {1}
     services.note_deploy()
     assert woken(services, SERVING, LEFT, SERVING, SERVING) == set()
     assert (services.name_of, services.instances.tolist()) == ({0: 0, 2: 2, 3: 1}, [1, 1, 1])
 
 
-@pytest.mark.parametrize(("other", "names"), [(NOT_SERVING, {0: 0, 1: 1, 2: 2}), (SERVING, {1: 1, 2: 2, 3: 0})])
-def test_a_pod_that_was_wrongly_marked_as_failed_keeps_its_name_unless_another_took_it(other: int, names: dict[int, int]) -> None:
+@pytest.mark.parametrize(
+    ("other", "names"), [(NOT_SERVING, {0: 0, 1: 1, 2: 2}), (SERVING, {1: 1, 2: 2, 3: 0})]
+)
+def test_a_pod_that_was_wrongly_marked_as_failed_keeps_its_name_unless_another_took_it(
+    other: int, names: dict[int, int]
+) -> None:
     services = three_services()
     for first in (FAILED, FAILED, SERVING, SERVING):
         woken(services, first, SERVING, SERVING, other)
@@ -62,11 +70,18 @@ def test_a_pod_that_was_wrongly_marked_as_failed_keeps_its_name_unless_another_t
 def test_a_waiting_query_is_not_woken_twice_and_a_login_waits_less_if_the_queue_drains() -> None:
     queries = WorkloadQueries(200, three_services(), 50)
     for at_s in range(60):
-        queries.simulate_second(np.array([SERVING if at_s % 2 else FAILED, SERVING, SERVING], np.int8))
-    assert (queries.extra_latency_ms(), queries.drained_ms(10)) == (pytest.approx(3000), pytest.approx(0, abs=200))
+        queries.simulate_second(
+            np.array([SERVING if at_s % 2 else FAILED, SERVING, SERVING], np.int8)
+        )
+    assert (queries.extra_latency_ms(), queries.drained_ms(10)) == (
+        pytest.approx(3000),
+        pytest.approx(0, abs=200),
+    )
     once = WorkloadQueries(200, three_services(), 100)
     once.simulate_second(np.array([LEFT, SERVING, SERVING], np.int8))
-    assert 10 * once.extra_latency_ms() - once.drained_ms(10) == pytest.approx(1000 / (1 - 0.2), rel=0.01)
+    assert 10 * once.extra_latency_ms() - once.drained_ms(10) == pytest.approx(
+        1000 / (1 - 0.2), rel=0.01
+    )
 
 
 def rate(*changes: str) -> float:
@@ -76,12 +91,19 @@ def rate(*changes: str) -> float:
 def test_the_servers_cap_limits_their_answers() -> None:
     """Servers with 0.1 cores each, which is 2.8 times their use, took 25 s for 3,000 queries. That run did not go into the costs."""
     assert 3000 / rate("shape.consul_cap_multiple=2.8") == pytest.approx(25, rel=0.2)
-    assert 0 < rate("shape.consul_cap_multiple=0.5") < rate("shape.consul_cap_multiple=3") < rate("shape.consul_cap_multiple=0")
+    assert (
+        0
+        < rate("shape.consul_cap_multiple=0.5")
+        < rate("shape.consul_cap_multiple=3")
+        < rate("shape.consul_cap_multiple=0")
+    )
     assert rate("shape.consul_cap_multiple=100") == rate("shape.consul_cap_multiple=0")
 
 
 def test_services_and_the_servers_cpu_grow_with_the_agents() -> None:
     experiments = (load_experiment("cascade", changes) for changes in ([], ["agents=100"]))
-    small, large = (create_queries(experiment, Scenario(experiment), Costs()) for experiment in experiments)
+    small, large = (
+        create_queries(experiment, Scenario(experiment), Costs()) for experiment in experiments
+    )
     assert (large.per_service, len(large.services.instances)) == (small.per_service, 100)
     assert large.answers_per_s == pytest.approx(10 * small.answers_per_s)

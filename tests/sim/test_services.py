@@ -18,7 +18,9 @@ ANSWERS_PER_S = 0.1 / EXACT.watch_answer_s
 
 
 def servers(costs: Costs = EXACT, watches: int = 0) -> ConsulServers:
-    return ConsulServers(PODS, PODS, costs, np.random.default_rng(1), SharedQueries(watches, 1, ANSWERS_PER_S))
+    return ConsulServers(
+        PODS, PODS, costs, np.random.default_rng(1), SharedQueries(watches, 1, ANSWERS_PER_S)
+    )
 
 
 def failing(count: int) -> list[tuple[int, str]]:
@@ -64,10 +66,15 @@ def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends
 
 
 def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones_do_not() -> None:
-    found = ConsulServers(1, PODS, EXACT, np.random.default_rng(1), SharedQueries(0, 1, ANSWERS_PER_S))
+    found = ConsulServers(
+        1, PODS, EXACT, np.random.default_rng(1), SharedQueries(0, 1, ANSWERS_PER_S)
+    )
     new = range(1, PODS)
     found.simulate_second(
-        1, [(1, "failed"), *((pod, "alive") for pod in new[1:])], [ClusterChange("pod", "a", "running", pod) for pod in new], 0.0
+        1,
+        [(1, "failed"), *((pod, "alive") for pod in new[1:])],
+        [ClusterChange("pod", "a", "running", pod) for pod in new],
+        0.0,
     )
     assert found.catalog_alive.sum() < RECONCILE_QUEUE_SIZE
     assert np.flatnonzero(~found.passing_instances(11)).tolist() == [1]
@@ -105,7 +112,9 @@ def vault() -> VaultModel:
     return VaultModel(EXACT, np.random.default_rng(1))
 
 
-def run(found: VaultModel, of: ConsulServers, seconds: range, owner_failed_at: int | None = None) -> None:
+def run(
+    found: VaultModel, of: ConsulServers, seconds: range, owner_failed_at: int | None = None
+) -> None:
     for at_s in seconds:
         found.simulate_second(at_s, of, owner_failed=at_s == owner_failed_at)
 
@@ -118,7 +127,9 @@ def test_at_rest_the_first_instance_leads_and_renews_its_session() -> None:
     assert found.login_ms(100, of) == pytest.approx(EXACT.login_ms + 10 * EXACT.write_ms, rel=0.05)
 
 
-def test_a_false_positive_on_the_sessions_node_costs_the_lock_at_once_and_for_the_lock_delay() -> None:
+def test_a_false_positive_on_the_sessions_node_costs_the_lock_at_once_and_for_the_lock_delay() -> (
+    None
+):
     found, of = vault(), servers()
     run(found, of, range(20), owner_failed_at=10)
     assert found.leader is None
@@ -177,7 +188,9 @@ def test_without_a_leader_the_balancer_keeps_serving_a_stale_configuration() -> 
     assert found.count_live_backends(np.ones(PODS, bool)) == PODS
 
 
-def test_a_deploy_takes_its_login_a_write_and_the_quiescence_and_fails_where_nobody_answers() -> None:
+def test_a_deploy_takes_its_login_a_write_and_the_quiescence_and_fails_where_nobody_answers() -> (
+    None
+):
     of, chance = servers(), np.random.default_rng(1)
     found, leads = Deploys(chance), vault()
     front = balancer(of)
@@ -187,7 +200,10 @@ def test_a_deploy_takes_its_login_a_write_and_the_quiescence_and_fails_where_nob
     assert 1000 < took_ms < 3500
     assert reason == ""
     leads.leader = None
-    assert found.simulate_deploy(14, leads, of, front) == (None, "failed at token: no answer, or too late")
+    assert found.simulate_deploy(14, leads, of, front) == (
+        None,
+        "failed at token: no answer, or too late",
+    )
     assert found.failed["token"] == 1
 
 

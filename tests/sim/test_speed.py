@@ -36,10 +36,17 @@ def churned(members: int, seconds: int) -> tuple[GossipPool, float]:
     moments = np.arange(1000, 1000 * seconds, every_ms)
     names = members + np.arange(len(moments))
     victims = np.concatenate([chance.permutation(np.arange(3, members)), names])[: len(moments)]
-    kills = np.stack([moments, np.full(len(moments), script.KILL), victims, np.zeros(len(moments), np.int64)], axis=1)
+    kills = np.stack(
+        [moments, np.full(len(moments), script.KILL), victims, np.zeros(len(moments), np.int64)],
+        axis=1,
+    )
     starts = np.stack([moments, np.full(len(moments), script.START), names, names % 3], axis=1)
     pool = create_pool(
-        PoolSize(members, members + len(moments)), Rules(), np.random.default_rng(2), np.concatenate([kills, starts]), observers=[0]
+        PoolSize(members, members + len(moments)),
+        Rules(),
+        np.random.default_rng(2),
+        np.concatenate([kills, starts]),
+        observers=[0],
     )
     begin_s = time.process_time()
     pool.run_until(seconds)
@@ -47,7 +54,9 @@ def churned(members: int, seconds: int) -> tuple[GossipPool, float]:
 
 
 @pytest.mark.timing
-def test_cost_grows_no_faster_than_the_power_1_2_of_the_members(record_property: Callable[[str, object], None]) -> None:
+def test_cost_grows_no_faster_than_the_power_1_2_of_the_members(
+    record_property: Callable[[str, object], None],
+) -> None:
     churned(3000, 2)
     sizes = (5_000, 10_000, 20_000, 41_000)
     costs = [churned(members, 120)[1] for members in sizes]
@@ -57,7 +66,9 @@ def test_cost_grows_no_faster_than_the_power_1_2_of_the_members(record_property:
 
 
 @pytest.mark.timing
-def test_1_000_members_each_exact_take_ten_minutes_in_ten_seconds(record_property: Callable[[str, object], None]) -> None:
+def test_1_000_members_each_exact_take_ten_minutes_in_ten_seconds(
+    record_property: Callable[[str, object], None],
+) -> None:
     """A member is replaced about every seven seconds."""
     churned(10, 2)
     pool, took_s = churned(1000, 600)
@@ -71,12 +82,36 @@ def test_a_cascade_among_41_000_agents_takes_two_hours_in_two_minutes_and_4_gib(
     tmp_path: Path, record_property: Callable[[str, object], None]
 ) -> None:
     """The time is the user and system CPU of the whole command, including history, verdict and report."""
-    options = [word for name, value in (TWO_HOURS | SHARED_SERVICE).items() for word in ("--set", f"{name}={value}")]
-    argv = [sys.executable, "-m", "lab.cli", "run", "log-burst", "--world", "sim", "--set", "agents=41000", "--verbose"]
+    options = [
+        word
+        for name, value in (TWO_HOURS | SHARED_SERVICE).items()
+        for word in ("--set", f"{name}={value}")
+    ]
+    argv = [
+        sys.executable,
+        "-m",
+        "lab.cli",
+        "run",
+        "log-burst",
+        "--world",
+        "sim",
+        "--set",
+        "agents=41000",
+        "--verbose",
+    ]
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    ran = subprocess.run([*argv, *options, "--out", str(tmp_path / "run")], capture_output=True, text=True, timeout=1800, check=False)
+    ran = subprocess.run(
+        [*argv, *options, "--out", str(tmp_path / "run")],
+        capture_output=True,
+        text=True,
+        timeout=1800,
+        check=False,
+    )
     used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    took_s, peak_gib = used.ru_utime - before.ru_utime + used.ru_stime - before.ru_stime, used.ru_maxrss / 2**20
+    took_s, peak_gib = (
+        used.ru_utime - before.ru_utime + used.ru_stime - before.ru_stime,
+        used.ru_maxrss / 2**20,
+    )
     record_property("took_s", took_s)
     record_property("peak_gib", peak_gib)
     assert ran.returncode in (0, 1), ran.stderr

@@ -23,7 +23,10 @@ def churn(chance: np.random.Generator) -> list[Action]:
     actions, living = [], list(range(3, MEMBERS))
     for newcomer, at_ms in enumerate(range(1000, 1000 * SECONDS, 400), MEMBERS):
         victim = living.pop(int(chance.integers(len(living))))
-        actions += [Action(at_ms, script.KILL, victim), Action(at_ms, script.START, newcomer, newcomer % 3)]
+        actions += [
+            Action(at_ms, script.KILL, victim),
+            Action(at_ms, script.START, newcomer, newcomer % 3),
+        ]
         living.append(newcomer)
     return actions
 
@@ -41,22 +44,42 @@ def told(kind: type[GossipPool], story: Story, seeds: range, scale: int = 1) -> 
     for seed in seeds:
         actions = story(np.random.default_rng([seed, 1]))
         names = max(MEMBERS, 1 + max(action.member for action in actions))
-        pool = kind(PoolSize(MEMBERS, names, scale=scale), Rules(), np.random.default_rng([seed, 2]), actions)
+        pool = kind(
+            PoolSize(MEMBERS, names, scale=scale),
+            Rules(),
+            np.random.default_rng([seed, 2]),
+            actions,
+        )
         pool.run_until(SECONDS)
-        listed = (pool.arrays.members[count][pool.running_mask].mean() * scale / MEMBERS for count in ("serf_alive", "serf_failed"))
-        found.append([pool.sum_counter("packets") / MEMBERS, pool.sum_counter("updates") / MEMBERS**2, *listed])
+        listed = (
+            pool.arrays.members[count][pool.running_mask].mean() * scale / MEMBERS
+            for count in ("serf_alive", "serf_failed")
+        )
+        found.append(
+            [
+                pool.sum_counter("packets") / MEMBERS,
+                pool.sum_counter("updates") / MEMBERS**2,
+                *listed,
+            ]
+        )
     return dict(zip(("packets", "updates", "alive", "failed"), np.mean(found, axis=0), strict=True))
 
 
 @pytest.mark.parametrize("story", [churn, cut])
 def test_a_pool_thinned_by_four_matches_the_exact_pool(story: Story) -> None:
     exact = told(GossipPool, story, range(2))
-    assert told(ThinnedPool, story, range(10, 14), scale=4) == pytest.approx(exact, rel=0.25, abs=0.05)
+    assert told(ThinnedPool, story, range(10, 14), scale=4) == pytest.approx(
+        exact, rel=0.25, abs=0.05
+    )
 
 
-def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_the_complete_pool() -> None:
+def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_the_complete_pool() -> (
+    None
+):
     deaths = [Action(5000, script.KILL, member) for member in range(103, 403)]
-    pool = ThinnedPool(PoolSize(2000, 2000, 500, 5), Rules(), np.random.default_rng(1), deaths, observers=[0])
+    pool = ThinnedPool(
+        PoolSize(2000, 2000, 500, 5), Rules(), np.random.default_rng(1), deaths, observers=[0]
+    )
     pool.run_until(60)
     noted = pool.observer_log[:, 2]
     assert len(noted) == 60
@@ -68,7 +91,10 @@ def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_
 
 
 def test_a_pool_is_thinned_where_it_is_too_large_for_an_exact_one() -> None:
-    kinds = [type(create_pool(PoolSize(members, members), Rules(), np.random.default_rng(1))) for members in (100, 41_003)]
+    kinds = [
+        type(create_pool(PoolSize(members, members), Rules(), np.random.default_rng(1)))
+        for members in (100, 41_003)
+    ]
     assert kinds == [GossipPool, ThinnedPool]
 
 
@@ -82,8 +108,20 @@ def tell(extrapolation: StatusExtrapolator, does: np.ndarray, status: np.ndarray
 
 def test_status_changes_are_extrapolated_to_members_in_the_same_state() -> None:
     others = np.array([False, True, True, True, True, True])
-    does = np.array([PROCESS_RUNNING, PROCESS_RUNNING, PROCESS_RUNNING, PROCESS_GONE, PROCESS_RUNNING, PROCESS_RUNNING], np.int8)
-    status = np.array([state.DEAD, state.ALIVE, state.ALIVE, state.DEAD, state.DEAD, state.ALIVE], np.int8)
+    does = np.array(
+        [
+            PROCESS_RUNNING,
+            PROCESS_RUNNING,
+            PROCESS_RUNNING,
+            PROCESS_GONE,
+            PROCESS_RUNNING,
+            PROCESS_RUNNING,
+        ],
+        np.int8,
+    )
+    status = np.array(
+        [state.DEAD, state.ALIVE, state.ALIVE, state.DEAD, state.DEAD, state.ALIVE], np.int8
+    )
     extrapolation = StatusExtrapolator(3, others, np.random.default_rng(1))
     extrapolation.record_status_change(PROCESS_RUNNING, state.ALIVE, state.DEAD)
     told = tell(extrapolation, does, status)

@@ -12,7 +12,10 @@ SEEDS = range(5)
 
 
 def test_ratios_are_taken_to_swim_seed_by_seed() -> None:
-    cells = {name: [Tally(false_positives=10, packets=100), Tally(false_positives=20, packets=100)] for name in LIFEGUARD_VARIANTS}
+    cells = {
+        name: [Tally(false_positives=10, packets=100), Tally(false_positives=20, packets=100)]
+        for name in LIFEGUARD_VARIANTS
+    }
     cells["Lifeguard"] = [Tally(false_positives=1, packets=100)] * 2
     found = {each.target: each.simulated for each in validate.lifeguard_rows(cells)}
     assert found["false positives, Lifeguard / SWIM"] == (0.1, 0.05)
@@ -21,10 +24,16 @@ def test_ratios_are_taken_to_swim_seed_by_seed() -> None:
 
 def test_tallies_are_deterministic_additive_and_lower_with_lifeguard() -> None:
     begin = ANOMALY_GRID.index(BlockingPattern(16_384, 64, 8))
-    first, again, guarded = (validate.simulate_anomalies(name, 1, range(begin, begin + 2)) for name in ("SWIM", "SWIM", "Lifeguard"))
+    first, again, guarded = (
+        validate.simulate_anomalies(name, 1, range(begin, begin + 2))
+        for name in ("SWIM", "SWIM", "Lifeguard")
+    )
     assert first == again
     assert first["false_positives"] > guarded["false_positives"]
-    assert first == sum((validate.simulate_anomalies("SWIM", 1, range(at, at + 1)) for at in (begin, begin + 1)), Tally())
+    assert first == sum(
+        (validate.simulate_anomalies("SWIM", 1, range(at, at + 1)) for at in (begin, begin + 1)),
+        Tally(),
+    )
 
 
 def test_the_messages_and_the_timers_of_whole_pools_lie_within_their_tolerance() -> None:

@@ -25,7 +25,9 @@ class PlatformAgent(FakeAgent):
     def __init__(self):
         super().__init__()
         self.caps = {"id-one": 0.2, "id-two": 0.25, "id-core": 0.3}
-        self.shippers = {f"{node}-{number}": "S" for node in ("id-one", "id-two") for number in range(3)}
+        self.shippers = {
+            f"{node}-{number}": "S" for node in ("id-one", "id-two") for number in range(3)
+        }
         self.replicas = 10
         self.files[MANIFEST] = "kube-controller-manager\0--controllers=*,tokencleaner"
 
@@ -50,7 +52,9 @@ class PlatformAgent(FakeAgent):
         if scaled := re.search(r"--replicas=(\d+)", argv[-1]):
             self.replicas = int(scaled[1])
         is_omitted = "status" in argv[-1] and not self.replicas
-        return 0, self.files[MANIFEST] if "grep" in argv[-1] else f"replicas={'' if is_omitted else self.replicas}"
+        return 0, self.files[MANIFEST] if "grep" in argv[
+            -1
+        ] else f"replicas={'' if is_omitted else self.replicas}"
 
 
 class FakeQueries:
@@ -72,7 +76,14 @@ class FakeJudge:
 
     def poll(self, awaited, *, judge_recovery, judge_calm=False):
         is_calm = judge_calm and self.is_calm
-        return Judgement(0, self._recorder.now_s(), list(self.fired.items()), self.recovered_at_s, self.decided_at_s, is_calm)
+        return Judgement(
+            0,
+            self._recorder.now_s(),
+            list(self.fired.items()),
+            self.recovered_at_s,
+            self.decided_at_s,
+            is_calm,
+        )
 
     def end(self): ...
 
@@ -92,8 +103,16 @@ class ActingRun:
         self.recorder.record("run", experiment=self.experiment.model_dump(mode="json"))
         self.judge, control = FakeJudge(self.recorder), ControlServer(self.state)
         control.reset(is_held=self.experiment.hold)
-        actions = ActionRunner("run", Targets(self.cluster, self.queries, QUERIES), self.ledger, self.recorder, FakeWatchdog())
-        self.response = Response(self.experiment, self.clock, self.recorder, actions, self.judge, control)
+        actions = ActionRunner(
+            "run",
+            Targets(self.cluster, self.queries, QUERIES),
+            self.ledger,
+            self.recorder,
+            FakeWatchdog(),
+        )
+        self.response = Response(
+            self.experiment, self.clock, self.recorder, actions, self.judge, control
+        )
         self.response.begin(0.0)
 
     def run_until(self, at_s):
@@ -107,4 +126,8 @@ class ActingRun:
         return History.read(self.folder / HISTORY_FILE)
 
     def times(self, change):
-        return [(event["action"], event.at_s) for event in self.history.events_of("action") if event["change"] == change]
+        return [
+            (event["action"], event.at_s)
+            for event in self.history.events_of("action")
+            if event["change"] == change
+        ]

@@ -13,7 +13,9 @@ def lose_node(story, lost_s, ready_s=None, node=APP_NODES[4]):
 
 def slow_consul(story, span_s):
     """Fire link 6, which recovers about 20 s after the period."""
-    return story.during("agent_read_ms", "agents", span_s, 5000, 5).during("consul_read_ms", "servers", span_s, 5000, 5)
+    return story.during("agent_read_ms", "agents", span_s, 5000, 5).during(
+        "consul_read_ms", "servers", span_s, 5000, 5
+    )
 
 
 def stop_vault(story, span_s):
@@ -29,7 +31,9 @@ def with_settings(story, **settings):
 def with_load(story, rate_per_s):
     """Record that the users began to send at this rate."""
     story.add(STEADY, "locust", change="start", profile="steady")
-    return story.asking(workload={**story.history().header["experiment"]["workload"], "requests_per_s": rate_per_s})
+    return story.asking(
+        workload={**story.history().header["experiment"]["workload"], "requests_per_s": rate_per_s}
+    )
 
 
 def with_caps(story):
@@ -41,14 +45,23 @@ def with_caps(story):
 def wait_for_core(story, span_s, nodes=APP_NODES, wait_share=0.9):
     """Let these nodes wait for a core in the period."""
     for node in APP_NODES:
-        story.during("node_core_wait_ratio", node, span_s, wait_share if node in nodes else 0.05, 0.05, every_s=2)
+        story.during(
+            "node_core_wait_ratio",
+            node,
+            span_s,
+            wait_share if node in nodes else 0.05,
+            0.05,
+            every_s=2,
+        )
     return story
 
 
 def fill_cores(story, span_s, target="host"):
     """Leave no CPU of this target idle in the period."""
     for name in ("host", "cpu0", "cpu1"):
-        story.during("host_idle_ratio", name, span_s, 0.01 if name == target else 0.3, 0.3, every_s=2)
+        story.during(
+            "host_idle_ratio", name, span_s, 0.01 if name == target else 0.3, 0.3, every_s=2
+        )
     return story
 
 

@@ -14,7 +14,9 @@ class FakeDocker:
 
     def __init__(self, *here):
         self.clusters = {
-            config.name: list(config.roles) for config in (main_config(), neighbour_config(0), neighbour_config(1)) if config.name in here
+            config.name: list(config.roles)
+            for config in (main_config(), neighbour_config(0), neighbour_config(1))
+            if config.name in here
         }
         self.states = {}
         self.started = "at noon"
@@ -26,11 +28,22 @@ class FakeDocker:
         self.agent = True
 
     def info(self):
-        return {"NCPU": 2, "MemTotal": 2**34, "KernelVersion": "6.1", "Architecture": "x86_64", "CgroupVersion": "2"}
+        return {
+            "NCPU": 2,
+            "MemTotal": 2**34,
+            "KernelVersion": "6.1",
+            "Architecture": "x86_64",
+            "CgroupVersion": "2",
+        }
 
     def nodes(self, cluster=CLUSTER):
         there = self.clusters.get(cluster, [])
-        return [SimpleNamespace(name=name, id=f"id-{name}", state=self.states.get(name, "running"), image="") for name in there]
+        return [
+            SimpleNamespace(
+                name=name, id=f"id-{name}", state=self.states.get(name, "running"), image=""
+            )
+            for name in there
+        ]
 
     def inspect(self, name):
         return {
@@ -44,7 +57,10 @@ class FakeDocker:
 
     def node_addresses(self, cluster=CLUSTER):
         first = {name: 1 + 10 * place for place, name in enumerate(self.clusters)}
-        return {name: f"198.18.1.{first[cluster] + place}" for place, name in enumerate(self.clusters.get(cluster, ()))}
+        return {
+            name: f"198.18.1.{first[cluster] + place}"
+            for place, name in enumerate(self.clusters.get(cluster, ()))
+        }
 
     def published_ports(self, cluster=CLUSTER):
         return []
@@ -118,5 +134,6 @@ def clusters(docker, agent=None, clock=None):
     """Return the lab's main cluster and two neighbour clusters on this engine."""
     agent = agent or FakeAgent()
     return [
-        KindCluster(docker, agent, clock or FakeClock(), config) for config in (main_config(), neighbour_config(0), neighbour_config(1))
+        KindCluster(docker, agent, clock or FakeClock(), config)
+        for config in (main_config(), neighbour_config(0), neighbour_config(1))
     ]

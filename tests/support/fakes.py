@@ -129,7 +129,9 @@ class FakeAgent:
         self.claimed_by = ""
 
     def __call__(self, command: str, /, *, within_s: float = 0.0, **params: Any) -> Any:
-        inspect.signature(getattr(Handlers, command)).bind(None, **params)  # The real agent must accept these parameters.
+        inspect.signature(getattr(Handlers, command)).bind(
+            None, **params
+        )  # The real agent must accept these parameters.
         self.asked.append(command)
         return getattr(self, command)(**params)
 
@@ -210,7 +212,10 @@ class FakeCluster:
 
     def __init__(self, agent: FakeAgent | None = None, clock: Any = None) -> None:
         self.agent = agent or FakeAgent()
-        self.nodes = Nodes(self.agent, lambda: {name: f"id-{name}" for name in (self.core, self.control, *self.app_nodes)})
+        self.nodes = Nodes(
+            self.agent,
+            lambda: {name: f"id-{name}" for name in (self.core, self.control, *self.app_nodes)},
+        )
         self.clock = clock or SystemClock()
         self.deaf = False
 
@@ -221,7 +226,9 @@ class FakeCluster:
 class FakeSizing:
     """Stands in for `NodeSizing`, and settles on this experiment after a call of `meanwhile`."""
 
-    def __init__(self, experiment: Any, meanwhile: Any = lambda: None, changed_setup: str = "") -> None:
+    def __init__(
+        self, experiment: Any, meanwhile: Any = lambda: None, changed_setup: str = ""
+    ) -> None:
         self.experiment = experiment
         self.meanwhile = meanwhile
         self.changed_setup = changed_setup
@@ -268,7 +275,11 @@ class FakeWorld:
 
     def probes(self) -> list[Any]:
         running = Reading("pods_running", "lab", self.pods - self.pods_missing)
-        steady = [Reading("nodes_not_ready", "cluster", 0.0), running, Reading("consul_read_ms", "servers", 2.0)]
+        steady = [
+            Reading("nodes_not_ready", "cluster", 0.0),
+            running,
+            Reading("consul_read_ms", "servers", 2.0),
+        ]
         return [SimpleProbe("steady", 0.02, 60.0, lambda: steady)]
 
     def watches(self) -> list[Any]:
@@ -287,7 +298,14 @@ class FakeWorld:
         return []
 
     def count_log_lines(self) -> dict[str, Any]:
-        return {"written": 3, "delivered": 3, "backlog": 0, "gone_with_pod": 0, "unaccounted": 0, "duplicates": 0}
+        return {
+            "written": 3,
+            "delivered": 3,
+            "backlog": 0,
+            "gone_with_pod": 0,
+            "unaccounted": 0,
+            "duplicates": 0,
+        }
 
 
 class FakeWatchdog:

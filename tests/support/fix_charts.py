@@ -14,7 +14,9 @@ from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches.check import differences
 from tests.support.shipper_inputs import HELM
 
-STATE = AddVolume("state", "/var/lib/agent", {"hostPath": {"path": "/var/lib/agent", "type": "DirectoryOrCreate"}})
+STATE = AddVolume(
+    "state", "/var/lib/agent", {"hostPath": {"path": "/var/lib/agent", "type": "DirectoryOrCreate"}}
+)
 _DAEMON_SET = """\
 apiVersion: apps/v1
 kind: DaemonSet
@@ -100,7 +102,10 @@ config:
         Name stdout
         Match *
 """,
-    "".join(f"    {{{{- tpl .Values.config.{name} $ | nindent 4 }}}}\n" for name in ("service", "inputs", "filters", "outputs")),
+    "".join(
+        f"    {{{{- tpl .Values.config.{name} $ | nindent 4 }}}}\n"
+        for name in ("service", "inputs", "filters", "outputs")
+    ),
 )
 KAFKA_FRAGMENT = """\
 config:
@@ -190,7 +195,10 @@ def setting(*path_and_value, file="main.conf", action="set"):
 
 def patched(edits, path="chart", **options):
     """Return the new text of each file by its path in the current folder, after checking that they render exactly the edits."""
-    source, programs = ShipperInput(path=path, **options), {"helm": lambda: HELM, "kubectl": kubectl}
+    source, programs = (
+        ShipperInput(path=path, **options),
+        {"helm": lambda: HELM, "kubectl": kubectl},
+    )
     draft = read_input(source, **programs)
     expected = apply_edits(draft, source, edits)
 

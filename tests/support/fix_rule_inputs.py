@@ -22,7 +22,10 @@ IMAGES = {
     "otel-collector": "otel/opentelemetry-collector-contrib:0.158.0",
     "filebeat": "docker.elastic.co/beats/filebeat:9.5.0",
 }
-STATE = {"mounts": [{"name": "data", "mountPath": "/data"}], "volumes": [{"name": "data", "hostPath": {"path": "/var/agent"}}]}
+STATE = {
+    "mounts": [{"name": "data", "mountPath": "/data"}],
+    "volumes": [{"name": "data", "hostPath": {"path": "/var/agent"}}],
+}
 
 
 @dataclass(frozen=True)
@@ -43,7 +46,11 @@ class Shipper:
         return replace(self, terms=terms)
 
     def usable(self, allowed=()):
-        return {name: fix for name, fix in self.fixes(allowed).items() if fix.edits and set(fix.choices) <= set(allowed)}
+        return {
+            name: fix
+            for name, fix in self.fixes(allowed).items()
+            if fix.edits and set(fix.choices) <= set(allowed)
+        }
 
     def edited(self, edits):
         return replace(self, draft=apply_edits(self.draft, self.source, edits))
@@ -67,25 +74,50 @@ def read(folder, path, **options):
 
 def deploy(folder, program, files, *, container=None, set_values=(), **pod):
     """Return a DaemonSet that starts with the files whose names begin with `main`. A file is a text or a tree."""
-    files = files if isinstance(files, dict) and any(name.startswith("main") for name in files) else {"main.yaml": files}
+    files = (
+        files
+        if isinstance(files, dict) and any(name.startswith("main") for name in files)
+        else {"main.yaml": files}
+    )
     arguments = [
-        word for name in files if name.startswith("main") for word in ("-c" if program == "filebeat" else "--config", f"/config/{name}")
+        word
+        for name in files
+        if name.startswith("main")
+        for word in ("-c" if program == "filebeat" else "--config", f"/config/{name}")
     ]
-    objects = manifests(container={"image": IMAGES[program], "args": arguments, **(container or {})}, **pod)
-    objects[0]["data"] = {name: text if isinstance(text, str) else yaml.safe_dump(text, sort_keys=False) for name, text in files.items()}
+    objects = manifests(
+        container={"image": IMAGES[program], "args": arguments, **(container or {})}, **pod
+    )
+    objects[0]["data"] = {
+        name: text if isinstance(text, str) else yaml.safe_dump(text, sort_keys=False)
+        for name, text in files.items()
+    }
     write(folder, {"input.yaml": objects})
     return read(folder, folder / "input.yaml", set_values=list(set_values))
 
 
 def fluent_bit(tail=None, output=None, **rest):
-    inputs = [{"name": "tail", "path": POD_LOGS, "tag": "kube.*", **(tail or {})}, *rest.pop("inputs", ())]
-    outputs = [{"match": "kube.*", **(output or {"name": "kafka", "brokers": "b.example:9092"})}, *rest.pop("outputs", ())]
-    return {"pipeline": {"inputs": inputs, "filters": rest.pop("filters", []), "outputs": outputs}, **rest}
+    inputs = [
+        {"name": "tail", "path": POD_LOGS, "tag": "kube.*", **(tail or {})},
+        *rest.pop("inputs", ()),
+    ]
+    outputs = [
+        {"match": "kube.*", **(output or {"name": "kafka", "brokers": "b.example:9092"})},
+        *rest.pop("outputs", ()),
+    ]
+    return {
+        "pipeline": {"inputs": inputs, "filters": rest.pop("filters", []), "outputs": outputs},
+        **rest,
+    }
 
 
 def collector(receiver=None, exporters=None, processors=("batch",), **rest):
     exporters = exporters or {"kafka": {"brokers": ["b.example:9092"]}}
-    pipeline = {"receivers": ["filelog"], "processors": list(processors), "exporters": list(exporters)}
+    pipeline = {
+        "receivers": ["filelog"],
+        "processors": list(processors),
+        "exporters": list(exporters),
+    }
     return {
         "receivers": {"filelog": {"include": [POD_LOGS], **(receiver or {})}},
         "processors": {name: {} for name in processors},
@@ -96,5 +128,15 @@ def collector(receiver=None, exporters=None, processors=("batch",), **rest):
 
 
 def filebeat(source=None, **rest):
-    output = {} if any(key.startswith("output") for key in rest) else {"output.kafka": {"hosts": ["b.example:9092"], "topic": "events"}}
-    return {"filebeat.inputs": [{"type": "filestream", "id": "pods", "paths": [POD_LOGS], **(source or {})}], **output, **rest}
+    output = (
+        {}
+        if any(key.startswith("output") for key in rest)
+        else {"output.kafka": {"hosts": ["b.example:9092"], "topic": "events"}}
+    )
+    return {
+        "filebeat.inputs": [
+            {"type": "filestream", "id": "pods", "paths": [POD_LOGS], **(source or {})}
+        ],
+        **output,
+        **rest,
+    }

@@ -7,9 +7,15 @@ from tests.support.recordings import recorded, recorded_requests
 
 def with_failures(verdict, requests, deploys):
     """Return a copy in which this many of 1,000 requests and of 100 deploys failed."""
-    users = verdict.requests.users["after_steady"].model_copy(update={"n": 1000, "failed": requests})
-    summary = verdict.requests.model_copy(update={"users": verdict.requests.users | {"after_steady": users}})
-    return with_link(verdict, 9, evidence={"deploys": 100, "failed": deploys}).model_copy(update={"requests": summary})
+    users = verdict.requests.users["after_steady"].model_copy(
+        update={"n": 1000, "failed": requests}
+    )
+    summary = verdict.requests.model_copy(
+        update={"users": verdict.requests.users | {"after_steady": users}}
+    )
+    return with_link(verdict, 9, evidence={"deploys": 100, "failed": deploys}).model_copy(
+        update={"requests": summary}
+    )
 
 
 def with_users_p99(verdict, steady_ms, later_ms):
@@ -25,7 +31,9 @@ def _quiet_from(first_link, verdict):
     for link in range(first_link, 11):
         verdict = with_link(verdict, link, status="quiet", fired_at_s=None)
     claims = verdict.evidence.claims.model_copy(update={"pods_evicted_share": 0.0})
-    return with_failures(verdict, 0, 0).model_copy(update={"evidence": verdict.evidence.model_copy(update={"claims": claims})})
+    return with_failures(verdict, 0, 0).model_copy(
+        update={"evidence": verdict.evidence.model_copy(update={"claims": claims})}
+    )
 
 
 COLLAPSE = with_failures(judge(recorded("example"), recorded_requests("example")), 230, 13)

@@ -19,9 +19,15 @@ from tests.support.acting import ActingRun
 def held_run(folder, *settings):
     """Yield the run. Its `address` is that of the live page, and `unlocked_address` also has the secret."""
     run, clock, stop = ActingRun(folder, "hold=true", *settings), SystemClock(), threading.Event()
-    page = LivePage(GrowingRun(HistoryTail.for_run(run.folder).read_new_events, clock), lambda: None)
+    page = LivePage(
+        GrowingRun(HistoryTail.for_run(run.folder).read_new_events, clock), lambda: None
+    )
     buttons = Buttons(run.state, clock)
-    site = LocalSite(lambda address: page.answer(dict(parse_qsl(urlsplit(address).query))), listen(0), post=buttons.answer)
+    site = LocalSite(
+        lambda address: page.answer(dict(parse_qsl(urlsplit(address).query))),
+        listen(0),
+        post=buttons.answer,
+    )
 
     def advance():
         while not stop.wait(0.02):
@@ -31,7 +37,10 @@ def held_run(folder, *settings):
     with run_lock(run.state / "run.lock", clock) as lock:
         lock.record_run_folder(run.folder)
         buttons.publish_address(run.folder, site.address)
-        run.address, run.unlocked_address = site.address, (run.state / CONTROL_FOLDER_NAME / PAGE_ADDRESS_FILE).read_text()
+        run.address, run.unlocked_address = (
+            site.address,
+            (run.state / CONTROL_FOLDER_NAME / PAGE_ADDRESS_FILE).read_text(),
+        )
         for thread in threads:
             thread.start()
         try:

@@ -25,7 +25,11 @@ def varint(number):
 
 
 def field(number, value):
-    return varint(number << 3) + varint(value) if isinstance(value, int) else varint(number << 3 | 2) + varint(len(value)) + value
+    return (
+        varint(number << 3) + varint(value)
+        if isinstance(value, int)
+        else varint(number << 3 | 2) + varint(len(value)) + value
+    )
 
 
 def numbered(count):
@@ -36,7 +40,10 @@ def push_builders(now_s):
     """Return the functions that build pushes. An entry has its age in seconds, its line and its metadata."""
 
     def stream(*entries, **labels):
-        return {"stream": labels or {"job": "a"}, "values": [[str((now_s - age_s) * 10**9), *rest] for age_s, *rest in entries]}
+        return {
+            "stream": labels or {"job": "a"},
+            "values": [[str((now_s - age_s) * 10**9), *rest] for age_s, *rest in entries],
+        }
 
     def together(*streams):
         return JSON, json.dumps({"streams": streams}).encode()
@@ -45,7 +52,10 @@ def push_builders(now_s):
         return together(stream(*entries, **labels))
 
     def protobuf(*entries, labels=b'{job="a"}'):
-        body = b"".join(field(2, field(1, field(1, now_s - age_s)) + field(2, line.encode())) for age_s, line in entries)
+        body = b"".join(
+            field(2, field(1, field(1, now_s - age_s)) + field(2, line.encode()))
+            for age_s, line in entries
+        )
         return PROTOBUF, bytes(cramjam.snappy.compress_raw(field(1, field(1, labels) + body)))
 
     def large(count, first=0):
@@ -71,7 +81,10 @@ def cases_of_order_and_time(now_s):
         "a line 61 minutes behind its stream": [push(one), push((HOUR_S + 60, "late"), two)],
         "a line 61 minutes behind an earlier one of its push": [push(one, (HOUR_S + 60, "late"))],
         "a line 61 minutes behind a later one of its push": [push((HOUR_S + 60, "late"), one)],
-        "a line 61 minutes behind another stream": [push(one), push((HOUR_S + 60, "late"), job="b")],
+        "a line 61 minutes behind another stream": [
+            push(one),
+            push((HOUR_S + 60, "late"), job="b"),
+        ],
         "a line 6 days old": [push((6 * DAY_S, "old"))],
         "a line 8 days old": [push((8 * DAY_S, "old"), one)],
         "a line 8 minutes ahead": [push(one, (-480, "early"))],
@@ -84,7 +97,11 @@ def cases_of_order_and_time(now_s):
         "a line again with another time": [push(one), push((1, "one"))],
         "a line again with other labels": [push(one), push(one, job="b")],
         "a line again with other metadata": [push((*one, {"id": "1"})), push((*one, {"id": "2"}))],
-        "a line again 61 minutes behind its stream": [push((HOUR_S + 60, "late")), push(one), push((HOUR_S + 60, "late"))],
+        "a line again 61 minutes behind its stream": [
+            push((HOUR_S + 60, "late")),
+            push(one),
+            push((HOUR_S + 60, "late")),
+        ],
     }
 
 
@@ -105,12 +122,18 @@ def cases_of_size_and_form(now_s):
         "15 labels": [push(one, **numbered(15))],
         "15 labels and service_name": [push(one, service_name="a", **numbered(15))],
         "16 labels beside a valid stream": [together(stream(one, **numbered(16)), stream(two))],
-        "a label's value of 2049 bytes beside a valid stream": [together(stream(one, job="x" * 2049), stream(two))],
-        "a label's name with a dot beside a valid stream": [together(stream(one, **{"a.b": "x"}), stream(two))],
+        "a label's value of 2049 bytes beside a valid stream": [
+            together(stream(one, job="x" * 2049), stream(two))
+        ],
+        "a label's name with a dot beside a valid stream": [
+            together(stream(one, **{"a.b": "x"}), stream(two))
+        ],
         "a label's name with a dot as protobuf": [protobuf(one, labels=b'{a.b="x"}')],
         "no stream": [together()],
         "a stream without lines": [push()],
-        "a time that is a number": [together({"stream": {"job": "a"}, "values": [[now_s * 10**9, "one"]]})],
+        "a time that is a number": [
+            together({"stream": {"job": "a"}, "values": [[now_s * 10**9, "one"]]})
+        ],
         "a body that is not JSON": [(JSON, b"one")],
         "3.9 MiB at once": [large(40)],
         "4.1 MiB at once": [large(42)],
@@ -121,7 +144,9 @@ def cases_of_size_and_form(now_s):
 
 
 def ask(url, tenant, content_type=JSON, body=None):
-    request = urllib.request.Request(url, body, {"X-Scope-OrgID": tenant, "Content-Type": content_type})
+    request = urllib.request.Request(
+        url, body, {"X-Scope-OrgID": tenant, "Content-Type": content_type}
+    )
     try:
         with urllib.request.urlopen(request, timeout=60) as response:
             return response.status, response.read()
@@ -131,7 +156,14 @@ def ask(url, tenant, content_type=JSON, body=None):
 
 def main(url):
     now_s, table = int(SystemClock().utc().timestamp()), csv.writer(sys.stdout, lineterminator="\n")
-    query = urllib.parse.urlencode({"query": '{service_name=~".+"}', "start": now_s - 9 * DAY_S, "end": now_s + HOUR_S, "limit": 10_000})
+    query = urllib.parse.urlencode(
+        {
+            "query": '{service_name=~".+"}',
+            "start": now_s - 9 * DAY_S,
+            "end": now_s + HOUR_S,
+            "limit": 10_000,
+        }
+    )
     table.writerow(["pushes", "statuses", "lines"])
     statuses = {
         name: [ask(f"{url}/loki/api/v1/push", str(number), *push)[0] for push in pushes]
@@ -140,8 +172,16 @@ def main(url):
     ask(f"{url}/flush", "0", body=b"")  # Queries find old lines only in the store.
     SystemClock().sleep(FLUSH_S)
     for number, name in enumerate(statuses):
-        streams = json.loads(ask(f"{url}/loki/api/v1/query_range?{query}", str(number))[1])["data"]["result"]
-        table.writerow([name, " ".join(map(str, statuses[name])), sum(len(stream["values"]) for stream in streams)])
+        streams = json.loads(ask(f"{url}/loki/api/v1/query_range?{query}", str(number))[1])["data"][
+            "result"
+        ]
+        table.writerow(
+            [
+                name,
+                " ".join(map(str, statuses[name])),
+                sum(len(stream["values"]) for stream in streams),
+            ]
+        )
 
 
 if __name__ == "__main__":

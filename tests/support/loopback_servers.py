@@ -35,10 +35,26 @@ COLLECTOR = golang.binary_path("otelcol-contrib")
 
 def shipper(name, *outputs, host="logs.example"):
     """Return a deployment with an output for each pair of a kind and an address."""
-    pems = certificates._client_pem("ca"), certificates._issue("broker", (host, "127.0.0.1")), certificates._private_key_pem("broker")
+    pems = (
+        certificates._client_pem("ca"),
+        certificates._issue("broker", (host, "127.0.0.1")),
+        certificates._private_key_pem("broker"),
+    )
     workload = ShipperWorkload("DaemonSet", name, name, "shipper", {})
     own = tuple(Output((), kind=kind, addresses=(address,)) for kind, address in outputs)
-    return Deployment(name, "config", "fluent-bit", (), workload, (), (), (), "0", BrokerCertificate(*pems), outputs=own)
+    return Deployment(
+        name,
+        "config",
+        "fluent-bit",
+        (),
+        workload,
+        (),
+        (),
+        (),
+        "0",
+        BrokerCertificate(*pems),
+        outputs=own,
+    )
 
 
 class PodProxy:
@@ -48,7 +64,9 @@ class PodProxy:
         self._pool = urllib3.PoolManager(retries=False)
 
     def request(self, method, target, **options):
-        port, path = re.fullmatch(r"/api/v1/namespaces/lab/pods/shipper-servers:(\d+)/proxy(/.*)", target).groups()
+        port, path = re.fullmatch(
+            r"/api/v1/namespaces/lab/pods/shipper-servers:(\d+)/proxy(/.*)", target
+        ).groups()
         return self._pool.urlopen(method, f"http://127.0.0.1:{port}{path}", **options)
 
     def close(self):
@@ -64,7 +82,10 @@ class Servers:
 
     def connect(self, output, node="one", *, client_certificate=True, timeout_s=60):
         frontend = self.plan.frontends[output]
-        options = {"timeout": timeout_s, "source_address": ("127.0.0.1" if node == "one" else "127.0.2.7", 0)}
+        options = {
+            "timeout": timeout_s,
+            "source_address": ("127.0.0.1" if node == "one" else "127.0.2.7", 0),
+        }
         if not frontend.address.tls:
             return http.client.HTTPConnection("127.0.0.1", frontend.port, **options)
         context = ssl.create_default_context(cafile=self.folder / "ca.pem")
@@ -75,7 +96,12 @@ class Servers:
     def send(self, output, path, body=None, headers=None, **options):
         """Return the status and the body of the answer."""
         with closing(self.connect(output, **options)) as connection:
-            connection.request("GET" if body is None else "POST", path, body, {"Content-Type": "application/json", **(headers or {})})
+            connection.request(
+                "GET" if body is None else "POST",
+                path,
+                body,
+                {"Content-Type": "application/json", **(headers or {})},
+            )
             response = connection.getresponse()
             return response.status, response.read()
 
@@ -100,8 +126,13 @@ def _free_ports():
 def running_servers(folder, deployments):
     """Start what these deployments need, or skip the test if this machine lacks a program."""
     first_port, reservation = _free_ports()
-    config, scratch, faults, code = (folder / name for name in ("config", "scratch", "faults", receiver.__name__.replace(".", "/")))
-    layout = Layout("127.0.0.1", first_port, str(config), str(scratch), str(faults), str(OPENSEARCH))
+    config, scratch, faults, code = (
+        folder / name
+        for name in ("config", "scratch", "faults", receiver.__name__.replace(".", "/"))
+    )
+    layout = Layout(
+        "127.0.0.1", first_port, str(config), str(scratch), str(faults), str(OPENSEARCH)
+    )
     plan, processes = plan_servers(deployments, layout), {}
     present = {
         "opensearch": shutil.which("java") and OPENSEARCH.exists(),
@@ -112,18 +143,34 @@ def running_servers(folder, deployments):
             require("haproxy")
         if missing := [program for program in plan.programs if not present.get(program, True)]:
             pytest.skip(f"this machine has no {', '.join(missing)}")
-        pems = {f"{role}.pem": certificates._client_pem(role) for role in ("ca", "certificate", "key")}
-        for path, files in {config: pod.config_files(plan, SOURCES), code: pod.code_files(), scratch: {}, faults: {}, folder: pems}.items():
+        pems = {
+            f"{role}.pem": certificates._client_pem(role) for role in ("ca", "certificate", "key")
+        }
+        for path, files in {
+            config: pod.config_files(plan, SOURCES),
+            code: pod.code_files(),
+            scratch: {},
+            faults: {},
+            folder: pems,
+        }.items():
             path.mkdir(parents=True, exist_ok=True)
             for name, text in files.items():
                 (path / name).write_text(text)
         for program in plan.programs:
             first, *rest = pod.commands(layout)[program]
             # Without `site`, Python finds only the pod's code and the packages, and not this checkout.
-            argv = {"python3": [sys.executable, "-S"], "/otelcol-contrib": [COLLECTOR]}.get(first, [first])
-            env = {"PYTHONPATH": str(Path(urllib3.__file__).parents[1])} if program == "receiver" else None
+            argv = {"python3": [sys.executable, "-S"], "/otelcol-contrib": [COLLECTOR]}.get(
+                first, [first]
+            )
+            env = (
+                {"PYTHONPATH": str(Path(urllib3.__file__).parents[1])}
+                if program == "receiver"
+                else None
+            )
             log = stack.enter_context((folder / f"{program}.log").open("w"))
-            processes[program] = stack.enter_context(subprocess.Popen([*argv, *rest], cwd=folder, env=env, stdout=log, stderr=log))
+            processes[program] = stack.enter_context(
+                subprocess.Popen([*argv, *rest], cwd=folder, env=env, stdout=log, stderr=log)
+            )
             stack.callback(processes[program].kill)
         kube = stack.enter_context(closing(Kube(PodProxy())))
 
@@ -133,4 +180,6 @@ def running_servers(folder, deployments):
             kube.get(proxy_path(layout, "lab", "/ready"))
 
         assert poll_cluster(FakeCluster(), check, 90) is None
-        yield Servers(plan, HttpDestination(kube, SystemClock(), deployments, layout), processes, folder)
+        yield Servers(
+            plan, HttpDestination(kube, SystemClock(), deployments, layout), processes, folder
+        )

@@ -10,7 +10,13 @@ from http.server import BaseHTTPRequestHandler
 from urllib.parse import parse_qs, urlsplit
 
 OURS = {"app.kubernetes.io/part-of": "cascade-lab"}
-VERSION = {"Version": "28.0.1", "ApiVersion": "1.45", "MinAPIVersion": "1.24", "Os": "linux", "Arch": "amd64"}
+VERSION = {
+    "Version": "28.0.1",
+    "ApiVersion": "1.45",
+    "MinAPIVersion": "1.24",
+    "Os": "linux",
+    "Arch": "amd64",
+}
 DOCKER = {"Components": [{"Name": "Engine", "Version": "28.0.1"}]}
 PODMAN = {"Components": [{"Name": "Podman Engine", "Version": "5.4.2"}]}
 INFO = {
@@ -36,7 +42,11 @@ class MockEngine:
 
     def add(self, kind, name, labels=(), **more):
         """Add an object, and return its name."""
-        named = {"Names": [f"/{name}"], "State": "running", "Image": "some", "ImageID": "some"} if kind == "containers" else {"Name": name}
+        named = (
+            {"Names": [f"/{name}"], "State": "running", "Image": "some", "ImageID": "some"}
+            if kind == "containers"
+            else {"Name": name}
+        )
         self.has[kind].append({"Id": name, "Labels": dict(labels), **named, **more})
         return name
 
@@ -51,10 +61,16 @@ class MockEngine:
             return 200, {"_ping": "OK", "version": self.version, "info": self.info}[words[0]]
         if words[0] == "distribution":
             threading.Event().wait(self.registry_delay_s)
-            return (500, {"message": self.refusal}) if self.refusal else (200, {"Descriptor": {}, "Platforms": []})
+            return (
+                (500, {"message": self.refusal})
+                if self.refusal
+                else (200, {"Descriptor": {}, "Platforms": []})
+            )
         kind, listed = words[0], self.has.get(words[0], [])
         if (method == "GET" and kind == words[-1]) or words[1:] == ["json"]:
-            found = [each for each in listed if _fits(each, json.loads(query.get("filters", ["{}"])[0]))]
+            found = [
+                each for each in listed if _fits(each, json.loads(query.get("filters", ["{}"])[0]))
+            ]
             return 200, {"Volumes": found} if kind == "volumes" else found
         if method == "DELETE" and words[1] in self.names(kind):
             self.has[kind] = [each for each in listed if each["Id"] != words[1]]
@@ -65,7 +81,9 @@ class MockEngine:
 def _fits(thing, filters):
     labels = {f"{name}={text}" for name, text in thing["Labels"].items()} | set(thing["Labels"])
     names = {f"^/{thing['Id']}$", thing["Id"]}
-    return labels.issuperset(filters.get("label", ())) and (not filters.get("name") or bool(names & set(filters["name"])))
+    return labels.issuperset(filters.get("label", ())) and (
+        not filters.get("name") or bool(names & set(filters["name"]))
+    )
 
 
 @contextmanager
@@ -79,7 +97,13 @@ def served(engine, place):
         def answer(self):
             parts = urlsplit(self.path)
             status, found = engine.answer(self.command, parts.path, parse_qs(parts.query))
-            body = b"" if found is None else found.encode() if isinstance(found, str) else json.dumps(found).encode()
+            body = (
+                b""
+                if found is None
+                else found.encode()
+                if isinstance(found, str)
+                else json.dumps(found).encode()
+            )
             self.send_response(status)
             self.send_header("Content-Type", "application/json")
             self.send_header("Api-Version", VERSION["ApiVersion"])

@@ -14,8 +14,42 @@ OTHER_SETS = {"slow", "browser", "cluster", "docs", "timing"}
 QUICK_FOLDERS = ("tests/unit/", "tests/sim/")
 """`make test` collects only these folders."""
 BASIC_PROGRAMS = (
-    *("awk", "basename", "bash", "cat", "chmod", "cmp", "cp", "cut", "date", "dirname", "echo", "env", "false", "find", "grep", "head"),
-    *("id", "ln", "ls", "make", "mkdir", "mktemp", "mv", "nice", "printf", "readlink", "rm", "rmdir", "sed", "seq", "sh", "sleep"),
+    *(
+        "awk",
+        "basename",
+        "bash",
+        "cat",
+        "chmod",
+        "cmp",
+        "cp",
+        "cut",
+        "date",
+        "dirname",
+        "echo",
+        "env",
+        "false",
+        "find",
+        "grep",
+        "head",
+    ),
+    *(
+        "id",
+        "ln",
+        "ls",
+        "make",
+        "mkdir",
+        "mktemp",
+        "mv",
+        "nice",
+        "printf",
+        "readlink",
+        "rm",
+        "rmdir",
+        "sed",
+        "seq",
+        "sh",
+        "sleep",
+    ),
     *("sort", "tail", "tee", "touch", "tr", "true", "uname", "wc", "xargs"),
 )
 """Every machine that can run `make setup` has these programs."""
@@ -31,7 +65,9 @@ def pytest_configure(config):
 def pytest_itemcollected(item):
     marks = {mark.name for mark in item.iter_markers()}
     if not marks & OTHER_SETS:
-        item.add_marker("quick" if "needs" not in marks and item.nodeid.startswith(QUICK_FOLDERS) else "slow")
+        item.add_marker(
+            "quick" if "needs" not in marks and item.nodeid.startswith(QUICK_FOLDERS) else "slow"
+        )
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -45,8 +81,13 @@ def pytest_runtest_setup(item):
 def pytest_runtest_makereport(item):
     report = yield
     if report.skipped and item.get_closest_marker("quick"):
-        vars(report).pop("wasxfail", None)  # With this attribute, the failure would not change the exit code.
-        report.outcome, report.longrepr = "failed", f"A quick test may not skip: {report.longrepr}. {HINT}"
+        vars(report).pop(
+            "wasxfail", None
+        )  # With this attribute, the failure would not change the exit code.
+        report.outcome, report.longrepr = (
+            "failed",
+            f"A quick test may not skip: {report.longrepr}. {HINT}",
+        )
     return report
 
 
@@ -54,7 +95,10 @@ def pytest_runtest_makereport(item):
 def pytest_make_collect_report():
     report = yield
     if report.skipped and report.nodeid.startswith(QUICK_FOLDERS):
-        report.outcome, report.longrepr = "failed", f"A whole file may not skip: {report.longrepr}. Next: skip inside a slow test"
+        report.outcome, report.longrepr = (
+            "failed",
+            f"A whole file may not skip: {report.longrepr}. Next: skip inside a slow test",
+        )
     return report
 
 
@@ -85,6 +129,12 @@ class ProgramGuard:
         if event != "subprocess.Popen" or not self.is_quick:
             return
         program = Path(os.fsdecode(arguments[0]))
-        is_installed = program.is_absolute() and any(map(program.is_relative_to, self.installed_folders))
-        if is_installed and program.name not in BASIC_PROGRAMS and program.parent != Path(sys.executable).parent:
+        is_installed = program.is_absolute() and any(
+            map(program.is_relative_to, self.installed_folders)
+        )
+        if (
+            is_installed
+            and program.name not in BASIC_PROGRAMS
+            and program.parent != Path(sys.executable).parent
+        ):
             pytest.fail(f"A quick test may not start {program}. {HINT}")

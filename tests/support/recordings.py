@@ -36,4 +36,6 @@ def with_experiment(history, **fields):
     def changed(event):
         return replace(event, fields={**event.fields, "experiment": event["experiment"] | fields})
 
-    return History([changed(event) if "experiment" in event.fields else event for event in history.events])
+    return History(
+        [changed(event) if "experiment" in event.fields else event for event in history.events]
+    )

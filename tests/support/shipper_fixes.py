@@ -24,15 +24,39 @@ FIXES = (
         scenarios=("outage",),
         pairs=(Pair(scenario="outage", missing_with=0, missing_without=190, test="test-1"),),
     ),
-    TriedFix(name="frequent-scan", state="not needed", cause="It looks for new files every 60 s.", scenarios=("outage",)),
-    TriedFix(name="small-queue", state="harmful", cause="Its queue is lost at a kill.", scenarios=("kill-in-outage",), worse=("outage",)),
-    TriedFix(name="keep-offsets", state="not allowed", cause="It forgets its offsets.", choices=("root",), scenarios=("rolling-update",)),
-    TriedFix(name="unknown-topic", state="no setting", cause="librdkafka discards its queue.", scenarios=("topic-recreated",)),
+    TriedFix(
+        name="frequent-scan",
+        state="not needed",
+        cause="It looks for new files every 60 s.",
+        scenarios=("outage",),
+    ),
+    TriedFix(
+        name="small-queue",
+        state="harmful",
+        cause="Its queue is lost at a kill.",
+        scenarios=("kill-in-outage",),
+        worse=("outage",),
+    ),
+    TriedFix(
+        name="keep-offsets",
+        state="not allowed",
+        cause="It forgets its offsets.",
+        choices=("root",),
+        scenarios=("rolling-update",),
+    ),
+    TriedFix(
+        name="unknown-topic",
+        state="no setting",
+        cause="librdkafka discards its queue.",
+        scenarios=("topic-recreated",),
+    ),
 )
 
 
 def _costing(memory_bytes, **counts):
-    return outcome(**counts).model_copy(update={"cost": Cost(memory_bytes=memory_bytes, disk_bytes=0)})
+    return outcome(**counts).model_copy(
+        update={"cost": Cost(memory_bytes=memory_bytes, disk_bytes=0)}
+    )
 
 
 OUTCOMES = {
@@ -47,9 +71,18 @@ OUTCOMES = {
 def store_fix(folder, outcomes=OUTCOMES, **changes):
     """Store a fix that is partial, unless `changes` replaces fields of its result."""
     folder.mkdir(exist_ok=True)
-    shippers = tuple(FLUENT_BIT.model_copy(update={"name": name}) for name in ("without-one", "agent-a", "agent-b"))
+    shippers = tuple(
+        FLUENT_BIT.model_copy(update={"name": name})
+        for name in ("without-one", "agent-a", "agent-b")
+    )
     judge_folder(store(folder / "test-1", outcomes, shippers=shippers)).write_files()
-    fields = {"outcome": "partly fixed", "name": "agent", "command": "lab shipper fix ./chart", "diff": DIFF, "fixes": FIXES}
+    fields = {
+        "outcome": "partly fixed",
+        "name": "agent",
+        "command": "lab shipper fix ./chart",
+        "diff": DIFF,
+        "fixes": FIXES,
+    }
     fields |= {"test": "test-1", "original": "agent-a", "patched": "agent-b", "buffer_bytes": 10**9}
     (folder / RESULT_FILE).write_text(FixResult(**fields | changes).model_dump_json())
     (folder / PATCH_FILE).write_text(DIFF)

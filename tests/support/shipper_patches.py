@@ -16,13 +16,23 @@ PROGRAMS = {"helm": lambda: HELM, "kubectl": kubectl}
 
 def git(folder, *words, stdin=b""):
     env = {"PATH": os.environ["PATH"], "GIT_CONFIG_GLOBAL": os.devnull, "GIT_CONFIG_NOSYSTEM": "1"}
-    result = subprocess.run(["git", *words], cwd=folder, input=stdin, capture_output=True, env=env, timeout=30, check=False)
+    result = subprocess.run(
+        ["git", *words],
+        cwd=folder,
+        input=stdin,
+        capture_output=True,
+        env=env,
+        timeout=30,
+        check=False,
+    )
     assert result.returncode == 0, result.stderr.decode(errors="replace")
 
 
 def snapshot(folder):
     """Return the content of each file below a folder."""
-    files = (path for path in Path(folder).rglob("*") if path.is_file() and ".git" not in path.parts)
+    files = (
+        path for path in Path(folder).rglob("*") if path.is_file() and ".git" not in path.parts
+    )
     return {path.relative_to(folder).as_posix(): path.read_bytes() for path in files}
 
 
@@ -51,4 +61,8 @@ def changed_names(patch):
 
 def lines_of(patch, sign):
     """Return the added or the removed lines, without their indentation."""
-    return [line[1:].strip() for line in patch.shown_diff().splitlines() if line.startswith(sign) and not line.startswith(sign * 3 + " ")]
+    return [
+        line[1:].strip()
+        for line in patch.shown_diff().splitlines()
+        if line.startswith(sign) and not line.startswith(sign * 3 + " ")
+    ]

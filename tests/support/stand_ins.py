@@ -33,7 +33,9 @@ from lab.images.table import Image, image_of_part
 from lab.live.console import terminal
 
 RECIPE_FOLDER = Path(__file__).parents[1] / "data" / "official-images"
-FACTS: Mapping[str, Any] = YAML(typ="safe").load((RECIPE_FOLDER / "facts.yaml").read_text(encoding="utf-8"))
+FACTS: Mapping[str, Any] = YAML(typ="safe").load(
+    (RECIPE_FOLDER / "facts.yaml").read_text(encoding="utf-8")
+)
 """This holds the known properties of each official image, by name."""
 RECIPES = {"kindest-node": "node"}
 """This maps a part to the folder with its Dockerfile, where the names differ. A part without a Dockerfile is used unchanged."""
@@ -41,7 +43,9 @@ RECIPES = {"kindest-node": "node"}
 FOLDER = "look-alikes"
 """This cache folder holds the registry's storage and containerd 2."""
 CONTAINERD = ("containerd", "containerd-shim-runc-v2", "ctr")
-MANIFEST, INDEX = (f"application/vnd.docker.distribution.manifest.{kind}v2+json" for kind in ("", "list."))
+MANIFEST, INDEX = (
+    f"application/vnd.docker.distribution.manifest.{kind}v2+json" for kind in ("", "list.")
+)
 CONFIG = """\
 version: 0.1
 log: {{level: error}}
@@ -80,7 +84,9 @@ def registry_command(address: str) -> list[str]:
     """Write the registry's config, and return the command that serves the cached stand-ins at this address. It needs no engine."""
     place = cache() / FOLDER
     place.mkdir(parents=True, exist_ok=True)
-    (place / "registry.yml").write_text(CONFIG.format(folder=place / "registry", address=address), encoding="utf-8")
+    (place / "registry.yml").write_text(
+        CONFIG.format(folder=place / "registry", address=address), encoding="utf-8"
+    )
     return ["docker-registry", "serve", str(place / "registry.yml")]
 
 
@@ -89,7 +95,11 @@ def install_registry(progress: Progress) -> None:
     if not shell.which("docker-registry"):
         with progress.step("Installing docker-registry with apt-get"):
             quiet = {"DEBIAN_FRONTEND": "noninteractive"}
-            shell.run(["apt-get", "install", "--yes", "--no-install-recommends", "docker-registry"], timeout_s=300, env=quiet)
+            shell.run(
+                ["apt-get", "install", "--yes", "--no-install-recommends", "docker-registry"],
+                timeout_s=300,
+                env=quiet,
+            )
 
 
 def _await(address: str) -> None:
@@ -108,7 +118,9 @@ def _fill(progress: Progress, address: str, place: Path) -> None:
     for part in sorted(PULLABLE_PARTS):
         image = image_of_part(part)
         recipe = RECIPE_FOLDER / RECIPES.get(part, part)
-        digest = hashlib.sha256(f"{containers.image_id(image.tag)} {FACTS[official(image)[0]]}".encode())
+        digest = hashlib.sha256(
+            f"{containers.image_id(image.tag)} {FACTS[official(image)[0]]}".encode()
+        )
         for file in sorted(recipe.glob("*")):
             digest.update(file.read_bytes())
         made_from = place / f"{part}.made-from"
@@ -128,7 +140,10 @@ def _fill(progress: Progress, address: str, place: Path) -> None:
 def _build(image: Image, recipe: Path, tag: str, place: Path) -> None:
     """Build the image's Dockerfile, extended by the properties in facts.yaml."""
     facts = FACTS[official(image)[0]]
-    properties = [f"USER {facts['user'].get('name', facts['user']['id'])}", f"ENV PATH={facts['path']}"]
+    properties = [
+        f"USER {facts['user'].get('name', facts['user']['id'])}",
+        f"ENV PATH={facts['path']}",
+    ]
     properties += [f"VOLUME {json.dumps(facts['volumes'])}"] if facts["volumes"] else []
     properties += [f"ENTRYPOINT {json.dumps(facts['entrypoint'])}"]
     with tempfile.TemporaryDirectory(dir=place) as room:
@@ -143,7 +158,18 @@ def _build(image: Image, recipe: Path, tag: str, place: Path) -> None:
         with (context / "Dockerfile").open("a", encoding="utf-8") as dockerfile:
             dockerfile.write("\n".join(properties) + "\n")
         shell.run(
-            ["docker", "build", "--quiet", "--force-rm", "--pull=false", "--network", "none", "--tag", tag, str(context)],
+            [
+                "docker",
+                "build",
+                "--quiet",
+                "--force-rm",
+                "--pull=false",
+                "--network",
+                "none",
+                "--tag",
+                tag,
+                str(context),
+            ],
             timeout_s=900,
             env=containers.CLASSIC_BUILDER,
         )
@@ -162,12 +188,22 @@ def _add_kind_and_containerd(context: Path, place: Path) -> None:
         shell.run(build, timeout_s=golang.BUILD_TIMEOUT_S, env=golang.go_environment(), cwd=module)
     for program in CONTAINERD:
         os.link(place / program, context / program)
-    fetched = [str(golang.find_go()), "mod", "download", "-json", f"sigs.k8s.io/kind@v{versions.KIND}"]
+    fetched = [
+        str(golang.find_go()),
+        "mod",
+        "download",
+        "-json",
+        f"sigs.k8s.io/kind@v{versions.KIND}",
+    ]
     kind = Path(json.loads(shell.run(fetched, timeout_s=600, env=golang.go_environment()))["Dir"])
     shutil.copytree(kind / "images" / "base" / "files", context / "kind")
     source = (kind / "pkg" / "build" / "nodeimage" / "const_storage.go").read_text(encoding="utf-8")
     constants = dict(re.findall(r'^const (\w+) = "(.*)"', source, re.MULTILINE))
-    manifest = re.sub(r"` \+ (\w+) \+ `", lambda found: constants[found[1]], source.split("const defaultStorageManifest = `")[1])
+    manifest = re.sub(
+        r"` \+ (\w+) \+ `",
+        lambda found: constants[found[1]],
+        source.split("const defaultStorageManifest = `")[1],
+    )
     (context / "default-storage.yaml").write_text(manifest.split("`")[0], encoding="utf-8")
 
 
@@ -175,7 +211,8 @@ def _name_images(tag: str) -> None:
     """Name the images as kind's build does: Kubernetes' also by their archive names, and the sandbox image as containerd expects it."""
     with containers.temporary_container(tag) as container:
         sandbox = containers.exec_in_container(
-            container, ["sed", "-n", 's/.*sandbox_image = "\\(.*\\)"/\\1/p', "/etc/containerd/config.toml"]
+            container,
+            ["sed", "-n", 's/.*sandbox_image = "\\(.*\\)"/\\1/p', "/etc/containerd/config.toml"],
         ).strip()
         with nodes.running_containerd(container) as ctr:
             for name in shell.run([*ctr, "list", "--quiet"], timeout_s=60).split():
@@ -197,18 +234,36 @@ def _make_index(place: str, tag: str, platforms: list[str]) -> None:
         system, machine = platform.split("/")
         blob = json.dumps({**config, "os": system, "architecture": machine}).encode()
         upload = requests.post(f"{place}/blobs/uploads/", timeout=60)
-        there = requests.put(upload.headers["Location"], params={"digest": _digest(blob)}, data=blob, timeout=60)
+        there = requests.put(
+            upload.headers["Location"], params={"digest": _digest(blob)}, data=blob, timeout=60
+        )
         there.raise_for_status()
-        one = json.dumps({**manifest, "config": {**manifest["config"], "digest": _digest(blob), "size": len(blob)}}).encode()
+        one = json.dumps(
+            {
+                **manifest,
+                "config": {**manifest["config"], "digest": _digest(blob), "size": len(blob)},
+            }
+        ).encode()
         _put(f"{place}/manifests/{_digest(one)}", one, MANIFEST)
         listed.append(
-            {"mediaType": MANIFEST, "size": len(one), "digest": _digest(one), "platform": {"os": system, "architecture": machine}}
+            {
+                "mediaType": MANIFEST,
+                "size": len(one),
+                "digest": _digest(one),
+                "platform": {"os": system, "architecture": machine},
+            }
         )
-    _put(f"{place}/manifests/{tag}", json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": listed}).encode(), INDEX)
+    _put(
+        f"{place}/manifests/{tag}",
+        json.dumps({"schemaVersion": 2, "mediaType": INDEX, "manifests": listed}).encode(),
+        INDEX,
+    )
 
 
 def _put(url: str, content: bytes, media_type: str) -> None:
-    requests.put(url, data=content, headers={"Content-Type": media_type}, timeout=60).raise_for_status()
+    requests.put(
+        url, data=content, headers={"Content-Type": media_type}, timeout=60
+    ).raise_for_status()
 
 
 def _digest(content: bytes) -> str:
@@ -221,8 +276,12 @@ def main() -> None:
     shown = terminal()
     engine.ensure_engine(shown)
     with serving(shown, int(sys.argv[1]) if len(sys.argv) > 1 else 5000) as address:
-        shown.line(f"Look-alikes of the official images are at {address} until this is ended (Ctrl-C). To use them from an empty cache:")
-        shown.line(f"  lab down; CASCADE_LAB_CACHE=/var/tmp/empty CASCADE_LAB_REGISTRY={address} make cascade")
+        shown.line(
+            f"Look-alikes of the official images are at {address} until this is ended (Ctrl-C). To use them from an empty cache:"
+        )
+        shown.line(
+            f"  lab down; CASCADE_LAB_CACHE=/var/tmp/empty CASCADE_LAB_REGISTRY={address} make cascade"
+        )
         with contextlib.suppress(KeyboardInterrupt):
             signal.pause()
 

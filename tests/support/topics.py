@@ -12,7 +12,9 @@ from lab.logs.arrivals import LineArrivals
 
 
 def line(pod, seq):
-    return json.dumps({"pod": pod, "seq": seq, "at": 1.5, "message": f"line:{pod}:{seq}: GET / 200 {'x' * 90}"}).encode()
+    return json.dumps(
+        {"pod": pod, "seq": seq, "at": 1.5, "message": f"line:{pod}:{seq}: GET / 200 {'x' * 90}"}
+    ).encode()
 
 
 def batch(values, base=0, codec=0):
@@ -49,14 +51,18 @@ class FakeTopics:
         self.closed = False
 
     def send(self, topic, values, after_s=0.0, partition=0):
-        self.batches.setdefault(Partition(topic, partition), []).append((self.clock.now_s() + after_s, values))
+        self.batches.setdefault(Partition(topic, partition), []).append(
+            (self.clock.now_s() + after_s, values)
+        )
 
     def partitions(self):
         return list(self.batches)
 
     def fetch(self, partition, offset):
         found, end = b"", 0
-        for values in (values for at_s, values in self.batches.get(partition, ()) if at_s <= self.clock.now_s()):
+        for values in (
+            values for at_s, values in self.batches.get(partition, ()) if at_s <= self.clock.now_s()
+        ):
             found = batch(values, end) if end == offset else found
             end += len(values)
         return found, end

@@ -10,7 +10,9 @@ from lab.platform.cluster import PlatformCluster
 def own_state_files(tmp_path_factory):
     """Move the marker of a run with several clusters, which every cleanup deletes, and the folder of Vault's keys, which dry runs read."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(paths, "CLUSTER_GROUP_MARKER", tmp_path_factory.mktemp("state") / "cluster-group")
+        patch.setattr(
+            paths, "CLUSTER_GROUP_MARKER", tmp_path_factory.mktemp("state") / "cluster-group"
+        )
         patch.setattr(PlatformCluster, "state", tmp_path_factory.mktemp("keys"))
         yield
 

@@ -43,7 +43,11 @@ def test_a_stored_run_gives_its_verdict_links_and_series(stored: Path) -> None:
 def test_a_stored_shipper_test_is_also_a_sequence() -> None:
     judged = api.open_run(Path(__file__).parents[1] / "data" / "recorded" / "shipper-test-format-1")
     folder, test, scorecard = judged
-    assert (judged[0], judged[1:]) == (folder, (test, scorecard)) == (judged.folder, (judged.test, judged.scorecard))
+    assert (
+        (judged[0], judged[1:])
+        == (folder, (test, scorecard))
+        == (judged.folder, (judged.test, judged.scorecard))
+    )
 
 
 def test_a_missing_sample_is_not_a_number(stored: Path) -> None:
@@ -70,7 +74,9 @@ def test_judging_writes_the_verdict_and_the_page(stored: Path) -> None:
 
 
 @pytest.mark.slow
-def test_an_experiment_runs_in_the_simulator(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_experiment_runs_in_the_simulator(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     run = api.run("cascade", world="sim", settings=SHORT, out=tmp_path / "run")
     output = capsys.readouterr()
     assert run.folder == tmp_path / "run"
@@ -86,9 +92,13 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     monkeypatch.setattr("lab.clusters.kind.bring_up.is_up", lambda: False)
     monkeypatch.setattr("lab.clusters.kind.engine.find_running_engine", lambda: None)
     monkeypatch.setattr(
-        "lab.backends.kind.local_lab._ensure_engine_and_images", lambda *_, **__: calls.append("cluster") or pytest.exit("it was started")
+        "lab.backends.kind.local_lab._ensure_engine_and_images",
+        lambda *_, **__: calls.append("cluster") or pytest.exit("it was started"),
     )
-    monkeypatch.setattr("lab.testing.ChildProcess", lambda *_, **__: calls.append("reaper") or SimpleNamespace(release=dict, code=0))
+    monkeypatch.setattr(
+        "lab.testing.ChildProcess",
+        lambda *_, **__: calls.append("reaper") or SimpleNamespace(release=dict, code=0),
+    )
     return calls
 
 
@@ -103,7 +113,9 @@ def started(monkeypatch: pytest.MonkeyPatch) -> list[str]:
         ({"components": "there/is/none"}, "use the component there/is/none"),
     ],
 )
-def test_a_wrong_argument_is_refused_before_anything_starts(arguments: dict[str, Any], message: str, started: list[str]) -> None:
+def test_a_wrong_argument_is_refused_before_anything_starts(
+    arguments: dict[str, Any], message: str, started: list[str]
+) -> None:
     with pytest.raises(api.LabError, match=message):
         api.run("cascade", **arguments)
     assert started == []
@@ -136,7 +148,9 @@ def test_the_first_test_on_containers_says_how_long_it_takes(
     monkeypatch.setattr("lab.images.state.missing_image_share", lambda **_: 1.0)
     pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3])')
     shown = pytester.runpytest_inprocess("-p", "no:cacheprovider").stdout.str()
-    assert "up to about 10 minutes on 2 cores, because images must be pulled or built first" in shown
+    assert (
+        "up to about 10 minutes on 2 cores, because images must be pulled or built first" in shown
+    )
     assert started == ["reaper", "cluster"]
 
 
@@ -145,13 +159,25 @@ def test_the_api_and_the_plugin_run_on_an_existing_cluster(
     stored: Path, started: list[str], pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     installs, expected = [], []
-    monkeypatch.setattr("lab.adapters.kubeconfig.resolve_context", lambda name, _: Context(name, "/kubeconfig", "https://127.0.0.1:1"))
+    monkeypatch.setattr(
+        "lab.adapters.kubeconfig.resolve_context",
+        lambda name, _: Context(name, "/kubeconfig", "https://127.0.0.1:1"),
+    )
     monkeypatch.setattr(remote, "deployed", lambda target, *_: nullcontext(installs.append(target)))
-    monkeypatch.setattr(runner, "run", lambda _, experiment, *__: expected.append(experiment.expected) or JudgedRun.read(stored))
+    monkeypatch.setattr(
+        runner,
+        "run",
+        lambda _, experiment, *__: expected.append(experiment.expected) or JudgedRun.read(stored),
+    )
     api.run("cascade", context="staging", images_from="registry.example/team")
-    pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3], context="other")')
+    pytester.makepyfile(
+        'def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3], context="other")'
+    )
     pytester.runpytest_inprocess("-p", "no:cacheprovider")
-    assert [(target.context.name, target.registry) for target in installs] == [("staging", "registry.example/team"), ("other", "")]
+    assert [(target.context.name, target.registry) for target in installs] == [
+        ("staging", "registry.example/team"),
+        ("other", ""),
+    ]
     assert ([each.verdict for each in expected], started) == (["held", "held"], [])
 
 
@@ -166,7 +192,11 @@ def test_a_users_test_passes_or_fails_by_the_links_that_it_names(tmp_path: Path)
         "    cascade_lab('cascade', quiet=[0, 4], world='sim', settings=SHORT)\n"
     )
     ran = subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"], cwd=tmp_path, capture_output=True, text=True, check=False
+        [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        check=False,
     )
     assert "1 failed, 1 passed" in ran.stdout, ran.stdout + ran.stderr
     assert "links that must stay quiet fired: 0 (Kafka away)" in ran.stdout
@@ -178,5 +208,7 @@ def test_a_users_test_passes_or_fails_by_the_links_that_it_names(tmp_path: Path)
 def test_a_pytest_that_does_not_use_the_plugin_imports_nothing_for_it() -> None:
     heavy = "{'numpy', 'pydantic', 'rich', 'typer', 'docker', 'lab.api'}"
     command = f"import lab.pytest_plugin, sys; sys.exit(str({heavy} & set(sys.modules)) if {heavy} & set(sys.modules) else 0)"
-    ran = subprocess.run([sys.executable, "-c", command], capture_output=True, text=True, check=False)
+    ran = subprocess.run(
+        [sys.executable, "-c", command], capture_output=True, text=True, check=False
+    )
     assert (ran.returncode, ran.stderr) == (0, "")

@@ -37,7 +37,11 @@ def start_bootstrap(folder, minor=11, other=""):
     version = re.search(r"uv_version=(\S+)", BOOTSTRAP.read_text())[1]
     programs = folder / "tools" / "bin"
     programs.mkdir(parents=True)
-    mocks = {"python3": PYTHON.format(real=sys.executable, minor=minor), "uv": UV.format(version=version, other=other), "sleep": SLEEP}
+    mocks = {
+        "python3": PYTHON.format(real=sys.executable, minor=minor),
+        "uv": UV.format(version=version, other=other),
+        "sleep": SLEEP,
+    }
     mocks["python"] = WITHOUT_NETWORK_SETTINGS
     for name, text in mocks.items():
         (programs / name).write_text(text)
@@ -47,7 +51,12 @@ def start_bootstrap(folder, minor=11, other=""):
     shim.write_text(f'#!/bin/sh\nexec "{programs}/python3" "$@"\n')
     shim.chmod(0o755)
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    return subprocess.Popen([BOOTSTRAP, folder], env={"PATH": f"{shim.parent}:{programs}:/usr/bin:/bin"}, text=True, **pipes)
+    return subprocess.Popen(
+        [BOOTSTRAP, folder],
+        env={"PATH": f"{shim.parent}:{programs}:/usr/bin:/bin"},
+        text=True,
+        **pipes,
+    )
 
 
 def bootstrap(folder, minor=11, other="", sync_status=0):
@@ -77,9 +86,13 @@ def test_a_failed_step_ends_the_script_with_its_exit_code(tmp_path):
     assert "compiling" not in ran.stdout
 
 
-@pytest.mark.parametrize(("minor", "used"), [(10, "python3.13"), (11, "python3"), (14, "python3"), (15, "python3.13")])
+@pytest.mark.parametrize(
+    ("minor", "used"), [(10, "python3.13"), (11, "python3"), (14, "python3"), (15, "python3.13")]
+)
 def test_an_unsupported_python_is_replaced_by_a_supported_one(tmp_path, minor, used):
-    pythons = re.findall(r"--python \S*/(\S+)$", bootstrap(tmp_path, minor, "/opt/python3.13").stdout, re.MULTILINE)
+    pythons = re.findall(
+        r"--python \S*/(\S+)$", bootstrap(tmp_path, minor, "/opt/python3.13").stdout, re.MULTILINE
+    )
     assert set(pythons) == {used}
 
 

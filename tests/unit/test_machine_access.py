@@ -22,7 +22,11 @@ KERNEL = re.compile(r"/(proc|sys)(/[^:]*)?")
 
 def reads_kernel(text: str) -> bool:
     nodes = list(ast.walk(ast.parse(text)))
-    texts = [node.value for node in nodes if isinstance(node, ast.Constant) and isinstance(node.value, str)]
+    texts = [
+        node.value
+        for node in nodes
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+    ]
     imported = [name.name for node in nodes if isinstance(node, ast.Import) for name in node.names]
     imported += [node.module or "" for node in nodes if isinstance(node, ast.ImportFrom)]
     return any(map(KERNEL.fullmatch, texts)) or "psutil" in imported
@@ -31,7 +35,9 @@ def reads_kernel(text: str) -> bool:
 @pytest.mark.slow
 def test_only_the_agent_and_the_engine_s_start_read_the_kernel_s_files() -> None:
     found = {
-        str(path.relative_to(project())) for path in (project() / "lab").rglob("*.py") if reads_kernel(path.read_text(encoding="utf-8"))
+        str(path.relative_to(project()))
+        for path in (project() / "lab").rglob("*.py")
+        if reads_kernel(path.read_text(encoding="utf-8"))
     }
     assert {path for path in found if not path.startswith(ALLOWED)} == set()
     assert {"lab/agent/processes.py", *ALLOWED[1:]} <= found

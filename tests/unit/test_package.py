@@ -13,7 +13,14 @@ from lab.core.paths import project
 
 pytestmark = pytest.mark.slow
 
-BESIDE = ("images", "loadtests", "manifests", "scripts/boundcaps", "kind-config.yaml", "kind-neighbour.yaml")
+BESIDE = (
+    "images",
+    "loadtests",
+    "manifests",
+    "scripts/boundcaps",
+    "kind-config.yaml",
+    "kind-neighbour.yaml",
+)
 """What `lab up` and `lab run` read of a checkout."""
 
 
@@ -28,7 +35,11 @@ def installed(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def files(place: Path) -> set[str]:
-    return {str(file.relative_to(place)) for file in place.rglob("*") if file.is_file() and "__pycache__" not in file.parts}
+    return {
+        str(file.relative_to(place))
+        for file in place.rglob("*")
+        if file.is_file() and "__pycache__" not in file.parts
+    }
 
 
 def test_the_wheel_has_every_file_that_the_lab_reads(installed: Path) -> None:
@@ -41,9 +52,18 @@ def test_the_wheel_has_every_file_that_the_lab_reads(installed: Path) -> None:
             assert files(there) == files(here)
 
 
-def test_an_installed_lab_rehearses_a_run_in_an_empty_folder(installed: Path, tmp_path: Path) -> None:
+def test_an_installed_lab_rehearses_a_run_in_an_empty_folder(
+    installed: Path, tmp_path: Path
+) -> None:
     command = "from lab.cli.main import main; main()"
-    words = ["run", "baseline", "--dry-run", "--verbose", "--set", "components=[manifests/mitigations/sidecar-limit]"]
+    words = [
+        "run",
+        "baseline",
+        "--dry-run",
+        "--verbose",
+        "--set",
+        "components=[manifests/mitigations/sidecar-limit]",
+    ]
     ran = subprocess.run(
         [sys.executable, "-c", command, *words],
         cwd=tmp_path,

@@ -40,11 +40,27 @@ def run_pytest(tmp_path):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
     (tmp_path / "bin/made-up-tool").chmod(0o755)
-    env = {"PATH": f"{tmp_path}/bin:{os.environ['PATH']}", "PYTHONPATH": str(project()), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    env = {
+        "PATH": f"{tmp_path}/bin:{os.environ['PATH']}",
+        "PYTHONPATH": str(project()),
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+    }
 
     def run(mark):
-        command = [sys.executable, "-m", "pytest", "-v", "--tb=line", "-p", "tests.support.quick", "-m", mark]
-        return subprocess.run(command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False).stdout
+        command = [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-v",
+            "--tb=line",
+            "-p",
+            "tests.support.quick",
+            "-m",
+            mark,
+        ]
+        return subprocess.run(
+            command, cwd=tmp_path, env=env, capture_output=True, text=True, check=False
+        ).stdout
 
     return run
 
@@ -59,9 +75,15 @@ def test_a_quick_test_fails_if_it_skips_or_starts_another_program(run_pytest):
 
 
 def test_all_other_tests_are_slow_and_may_do_both(run_pytest):
-    assert outcomes(run_pytest("slow")) == {"needs": "PASSED", "slow_skip": "SKIPPED", "elsewhere": "PASSED"}
+    assert outcomes(run_pytest("slow")) == {
+        "needs": "PASSED",
+        "slow_skip": "SKIPPED",
+        "elsewhere": "PASSED",
+    }
 
 
 def test_a_file_that_skips_is_an_error(run_pytest, tmp_path):
-    (tmp_path / "tests/unit/test_rules.py").write_text("import pytest; pytest.importorskip('made_up_package')")
+    (tmp_path / "tests/unit/test_rules.py").write_text(
+        "import pytest; pytest.importorskip('made_up_package')"
+    )
     assert "A whole file may not skip" in run_pytest("quick")

@@ -15,16 +15,25 @@ from tests.support.fakes import FakeClock, FakeCluster, eventually
 def example(title, folder):
     """Execute the code block with this title, and return its names."""
     text = (project() / "tests/data/recorded/extend-bc6257d.txt").read_text()
-    (folder / "example.py").write_text(re.search(rf'```python title="{title}"\n(.*?)```', text, re.DOTALL)[1])
+    (folder / "example.py").write_text(
+        re.search(rf'```python title="{title}"\n(.*?)```', text, re.DOTALL)[1]
+    )
     return runpy.run_path(str(folder / "example.py"))
 
 
 def test_the_released_fault_is_injected_seen_and_undone_by_the_agent(tmp_path):
-    fault, cluster = example("lab/faults/pause_broker.py", tmp_path)["PauseBroker"](fault="pause-broker"), FakeCluster()
+    fault, cluster = (
+        example("lab/faults/pause_broker.py", tmp_path)["PauseBroker"](fault="pause-broker"),
+        FakeCluster(),
+    )
     cluster.nodes.register_undo("run/0", undo_commands(fault, cluster), 60)
     assert not fault.has_effect(cluster)
     fault.inject(cluster)
-    assert (fault.is_active(cluster), fault.has_effect(cluster), fault.witness(cluster)) == (True, True, True)
+    assert (fault.is_active(cluster), fault.has_effect(cluster), fault.witness(cluster)) == (
+        True,
+        True,
+        True,
+    )
     cluster.nodes.undo_all()
     assert not fault.is_active(cluster)
 
@@ -54,4 +63,7 @@ def test_the_released_probe_measures_the_broker(tmp_path):
         return values if "shipped_lines_per_s" in values else None
 
     values = eventually(readings)
-    assert (values["shipped_lines_per_s"], values.keys()) == (50, {"kafka_answer_ms", "kafka_end_offset", "shipped_lines_per_s"})
+    assert (values["shipped_lines_per_s"], values.keys()) == (
+        50,
+        {"kafka_answer_ms", "kafka_end_offset", "shipped_lines_per_s"},
+    )

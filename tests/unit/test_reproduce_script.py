@@ -31,7 +31,11 @@ RESULTS = {"history.jsonl", "report.html", "openmetrics", "csv", "junit"}
 
 class Checkout:
     def __init__(self, folder):
-        self.root, self.cwd, self.log = folder / "a checkout", folder / "else where", folder / "calls"
+        self.root, self.cwd, self.log = (
+            folder / "a checkout",
+            folder / "else where",
+            folder / "calls",
+        )
         self.lab, self.out = self.root / ".venv/bin/lab", self.cwd / "my results"
         for path in (self.lab.parent, self.root / "scripts", self.cwd):
             path.mkdir(parents=True)
@@ -42,8 +46,19 @@ class Checkout:
 
     def start(self, arguments=("my results",), **variables):
         env = {**os.environ, "CALLS": str(self.log), **variables}
-        pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-        return subprocess.Popen([self.script, *arguments], cwd=self.cwd, env=env, text=True, start_new_session=True, **pipes)
+        pipes = {
+            "stdin": subprocess.DEVNULL,
+            "stdout": subprocess.PIPE,
+            "stderr": subprocess.STDOUT,
+        }
+        return subprocess.Popen(
+            [self.script, *arguments],
+            cwd=self.cwd,
+            env=env,
+            text=True,
+            start_new_session=True,
+            **pipes,
+        )
 
     def run(self, *arguments, **variables):
         with self.start(*arguments, **variables) as script:
@@ -76,7 +91,10 @@ def test_the_default_folder_is_in_runs(checkout):
     assert len(list(checkout.cwd.glob("runs/*-reproduce/diff.html"))) == 1
 
 
-@pytest.mark.parametrize(("call", "code"), [("run ordinary-day", 1), ("run ordinary-day", 4), ("run cascade", 70), ("down", 4)])
+@pytest.mark.parametrize(
+    ("call", "code"),
+    [("run ordinary-day", 1), ("run ordinary-day", 4), ("run cascade", 70), ("down", 4)],
+)
 def test_a_failure_sets_the_exit_code_but_costs_no_report(checkout, call, code):
     assert checkout.run(FAILS=call, CODE=str(code)) == code
     assert names(checkout.out / "ordinary-day") == names(checkout.out / "cascade") == RESULTS
@@ -96,12 +114,17 @@ def test_a_lab_that_did_not_start_is_removed(checkout):
 
 def test_a_fresh_clone_is_installed_first(checkout):
     checkout.lab.rename(checkout.root / "fake")
-    (checkout.root / "Makefile").write_text("lab-up:\n\tcp -p fake .venv/bin/lab && .venv/bin/lab up\n")
+    (checkout.root / "Makefile").write_text(
+        "lab-up:\n\tcp -p fake .venv/bin/lab && .venv/bin/lab up\n"
+    )
     assert checkout.run() == 0
     assert checkout.calls[:2] == ["up", "run ordinary-day"]
 
 
-@pytest.mark.parametrize(("send", "number"), [(os.killpg, signal.SIGINT), (os.kill, signal.SIGTERM), (os.kill, signal.SIGHUP)])
+@pytest.mark.parametrize(
+    ("send", "number"),
+    [(os.killpg, signal.SIGINT), (os.kill, signal.SIGTERM), (os.kill, signal.SIGHUP)],
+)
 @pytest.mark.parametrize("call", ["up", "run ordinary-day"])
 def test_after_a_signal_the_command_heals_and_then_the_lab_is_removed(checkout, call, send, number):
     with checkout.start(HANGS=call) as script:
@@ -111,7 +134,10 @@ def test_after_a_signal_the_command_heals_and_then_the_lab_is_removed(checkout, 
     assert checkout.calls[-3:] == [call, "healed", "down"]
 
 
-@pytest.mark.parametrize(("arguments", "code"), [(["--help"], 0), (["--out"], 2), (["a", "b"], 2), ([""], 2), ([".."], 2)])
+@pytest.mark.parametrize(
+    ("arguments", "code"),
+    [(["--help"], 0), (["--out"], 2), (["a", "b"], 2), ([""], 2), ([".."], 2)],
+)
 def test_help_and_wrong_arguments_do_not_touch_the_lab(checkout, arguments, code):
     assert (checkout.run(arguments), checkout.calls) == (code, [])
     assert checkout.output

@@ -22,8 +22,12 @@ from tests.support import histories
 from tests.support.fakes import FakeClock
 
 MARK = "s3cr3t"
-DEPLOYER = AppRoleCredentials(role_id=SecretStr(f"{MARK}-role"), secret_id=SecretStr(f"{MARK}-secret"))
-KEYS = VaultKeys(unseal_key=SecretStr(f"{MARK}-key"), root_token=SecretStr(f"{MARK}-root"), deployer=DEPLOYER)
+DEPLOYER = AppRoleCredentials(
+    role_id=SecretStr(f"{MARK}-role"), secret_id=SecretStr(f"{MARK}-secret")
+)
+KEYS = VaultKeys(
+    unseal_key=SecretStr(f"{MARK}-key"), root_token=SecretStr(f"{MARK}-root"), deployer=DEPLOYER
+)
 TOKEN = SecretStr(f"{MARK}-token")
 
 
@@ -87,7 +91,11 @@ def test_no_secret_is_in_the_history_the_verdict_or_the_report_of_a_run(tmp_path
     assert len([line for line in told if line.get("reason", "").startswith("failed at")]) == 5
     story = histories.platform()
     for line in told:
-        story.add(100.0, "sample", **{name: line[name] for name in line if name not in ("seq", "at_s", "kind", "cause")})
+        story.add(
+            100.0,
+            "sample",
+            **{name: line[name] for name in line if name not in ("seq", "at_s", "kind", "cause")},
+        )
     history: History = story.history()
     found = judge(history, histories.requests())
     for text in (path.read_text(encoding="utf-8"), found.to_json(), render_report(history, found)):

@@ -28,8 +28,18 @@ USER, HOME = "user", "/home/user"
 CHECKOUT, CACHE = f"{HOME}/cascade-lab", f"{HOME}/.cache/cascade-lab"
 CA_BUNDLE = "/etc/ssl/certs/ca-certificates.crt"
 MASKED_UNITS = (
-    *("systemd-sysctl.service", "systemd-binfmt.service", "systemd-modules-load.service", "systemd-pstore.service"),
-    *("systemd-random-seed.service", "console-getty.service", "getty@tty1.service", "getty-static.service"),
+    *(
+        "systemd-sysctl.service",
+        "systemd-binfmt.service",
+        "systemd-modules-load.service",
+        "systemd-pstore.service",
+    ),
+    *(
+        "systemd-random-seed.service",
+        "console-getty.service",
+        "getty@tty1.service",
+        "getty-static.service",
+    ),
     *("apt-daily.timer", "apt-daily-upgrade.timer", "fstrim.timer"),
 )
 """These units would change the host's kernel, need a console, or take CPU during a run."""
@@ -53,7 +63,8 @@ mount --make-rshared /
 exec env -i container=box /lib/systemd/systemd
 """
 TRACEBACK = re.compile(
-    r"Traceback \(most recent call last\)|Exception ignored|:\d+: \w*Warning: |^goroutine \d+ \[|\.go:\d+$", re.MULTILINE
+    r"Traceback \(most recent call last\)|Exception ignored|:\d+: \w*Warning: |^goroutine \d+ \[|\.go:\d+$",
+    re.MULTILINE,
 )
 BOOT_TIMEOUT_S = 120
 
@@ -63,21 +74,61 @@ class Box:
 
     def __init__(self, root, pid, logs, on_exit):
         self.root, self.pid, self.logs, self._on_exit = root, pid, logs, on_exit
-        self.variables = {"SSL_CERT_FILE": CA_BUNDLE}  # uv and the conda client read the system's certificates only with this.
+        self.variables = {
+            "SSL_CERT_FILE": CA_BUNDLE
+        }  # uv and the conda client read the system's certificates only with this.
 
     def as_root(self, *argv):
         return shell.run(
-            ["nsenter", f"--target={self.pid}", "--all", "env", "-i", "PATH=/usr/sbin:/usr/bin", *argv], timeout_s=BOOT_TIMEOUT_S
+            [
+                "nsenter",
+                f"--target={self.pid}",
+                "--all",
+                "env",
+                "-i",
+                "PATH=/usr/sbin:/usr/bin",
+                *argv,
+            ],
+            timeout_s=BOOT_TIMEOUT_S,
         )
 
     def as_user(self, command, timeout_s=120):
         """Run a shell command in the user's checkout, and show and log its output. A traceback or a warning of Python fails the test."""
         # As a unit, the command is in the box's cgroup. With this kill mode, a process that it leaves behind stays.
-        unit = ["systemd-run", "--quiet", "--wait", "--pipe", "--collect", "--expand-environment=no", "--property=KillMode=process"]
-        unit += [f"--uid={USER}", f"--working-directory={CHECKOUT}", *(f"--setenv={name}={text}" for name, text in self.variables.items())]
-        argv = ["nsenter", f"--target={self.pid}", "--all", *unit, "timeout", "--kill-after=60", str(timeout_s), "sh", "-c", command]
+        unit = [
+            "systemd-run",
+            "--quiet",
+            "--wait",
+            "--pipe",
+            "--collect",
+            "--expand-environment=no",
+            "--property=KillMode=process",
+        ]
+        unit += [
+            f"--uid={USER}",
+            f"--working-directory={CHECKOUT}",
+            *(f"--setenv={name}={text}" for name, text in self.variables.items()),
+        ]
+        argv = [
+            "nsenter",
+            f"--target={self.pid}",
+            "--all",
+            *unit,
+            "timeout",
+            "--kill-after=60",
+            str(timeout_s),
+            "sh",
+            "-c",
+            command,
+        ]
         self._show(f"\n$ {command}\n")
-        process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace")
+        process = subprocess.Popen(
+            argv,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            errors="replace",
+        )
         with process, ExitStack() as on_exit:
             on_exit.callback(process.kill)  # After an interrupt, it would wait for the unit.
             output = "".join(map(self._show, process.stdout))
@@ -94,7 +145,11 @@ class Box:
 
     def serve(self, argv):
         """Run a program of the host in the box's network, until the box ends."""
-        self._on_exit.enter_context(_running(["nsenter", f"--target={self.pid}", "--net", *argv], self.logs / f"{argv[0]}.log"))
+        self._on_exit.enter_context(
+            _running(
+                ["nsenter", f"--target={self.pid}", "--net", *argv], self.logs / f"{argv[0]}.log"
+            )
+        )
 
     def host_path(self, path):
         """Return where the host finds a file of the box."""
@@ -123,13 +178,32 @@ def booted(name, pristine_root, controllers):
         group = on_exit.enter_context(_cgroup(f"cascade-lab-{name}", controllers))
         # The cgroup namespace comes last, because its root is the cgroup of the process that creates it.
         join = f'echo 0 >{shlex.quote(str(group / "cgroup.procs"))} && exec unshare --cgroup sh -ec "$@"'
-        unshare = ["unshare", "--mount", "--pid", "--net", "--ipc", "--uts", "--fork", "--kill-child", "--propagation=private"]
-        outer = on_exit.enter_context(_running([*unshare, "sh", "-c", join, "sh", BOOT_SCRIPT, str(root)], logs / "boot.log"))
+        unshare = [
+            "unshare",
+            "--mount",
+            "--pid",
+            "--net",
+            "--ipc",
+            "--uts",
+            "--fork",
+            "--kill-child",
+            "--propagation=private",
+        ]
+        outer = on_exit.enter_context(
+            _running([*unshare, "sh", "-c", join, "sh", BOOT_SCRIPT, str(root)], logs / "boot.log")
+        )
         wait_for(lambda: outer.poll() is not None or _systemd_listens(outer), BOOT_TIMEOUT_S)
         assert outer.poll() is None, (logs / "boot.log").read_text()
         box = Box(root, outer.children()[0].pid, logs, on_exit)
         on_exit.callback(box.save_logs)
-        slirp = ["slirp4netns", "--configure", "--mtu=65520", "--disable-host-loopback", str(box.pid), "tap0"]
+        slirp = [
+            "slirp4netns",
+            "--configure",
+            "--mtu=65520",
+            "--disable-host-loopback",
+            str(box.pid),
+            "tap0",
+        ]
         on_exit.enter_context(_running(slirp, logs / "slirp4netns.log"))
         wait_for(lambda: box.as_root("ip", "route", "show", "default"), 30)
         box.as_root("systemctl", "start", "dbus.service", "docker.service")
@@ -137,7 +211,10 @@ def booted(name, pristine_root, controllers):
 
 
 def _systemd_listens(outer):
-    return any(first.name() == "systemd" and Path(f"/proc/{first.pid}/root/run/systemd/private").exists() for first in outer.children())
+    return any(
+        first.name() == "systemd" and Path(f"/proc/{first.pid}/root/run/systemd/private").exists()
+        for first in outer.children()
+    )
 
 
 def _configure_system(root):
@@ -147,12 +224,20 @@ def _configure_system(root):
         "etc/resolv.conf": "nameserver 10.0.2.3\n",  # slirp4netns forwards this to the host's resolver.
         "etc/ssl/host-ca.pem": Path(ssl.get_default_verify_paths().cafile or CA_BUNDLE).read_text(),
     }
-    docker = {"features": {"containerd-snapshotter": True}}  # This is the default from Docker 29 on.
+    docker = {
+        "features": {"containerd-snapshotter": True}
+    }  # This is the default from Docker 29 on.
     if missing_capabilities():
         shutil.copy(project() / "scripts" / "boundcaps", root / "usr/local/bin")
-        docker |= {"runtimes": {"boundcaps": {"path": "/usr/local/bin/boundcaps"}}, "default-runtime": "boundcaps"}
+        docker |= {
+            "runtimes": {"boundcaps": {"path": "/usr/local/bin/boundcaps"}},
+            "default-runtime": "boundcaps",
+        }
         no_limits = "[Service]\nOOMScoreAdjust=0\nLimitNOFILE=\nLimitNPROC=\nLimitCORE=\n"
-        files |= {f"etc/systemd/system/{unit}.service.d/limits.conf": no_limits for unit in ("docker", "containerd")}
+        files |= {
+            f"etc/systemd/system/{unit}.service.d/limits.conf": no_limits
+            for unit in ("docker", "containerd")
+        }
     files["etc/docker/daemon.json"] = json.dumps(docker)
     for name, text in files.items():
         (root / name).parent.mkdir(exist_ok=True)
@@ -166,7 +251,9 @@ def _configure_system(root):
 
 
 def _add_user(root):
-    shell.run(["chroot", str(root), "useradd", "--create-home", "--groups=docker", USER], timeout_s=60)
+    shell.run(
+        ["chroot", str(root), "useradd", "--create-home", "--groups=docker", USER], timeout_s=60
+    )
     checkout = root / CHECKOUT.lstrip("/")
     checkout.mkdir()
     cgroup2.copy_of_lab(checkout)
@@ -177,7 +264,10 @@ def _add_user(root):
 def _cgroup(name, controllers):
     """Yield a new cgroup that has exactly these controllers, and remove it with its subgroups on exit."""
     top = cgroup2.unified_root()
-    parent, added = top / name, set(controllers) - set((top / "cgroup.subtree_control").read_text().split())
+    parent, added = (
+        top / name,
+        set(controllers) - set((top / "cgroup.subtree_control").read_text().split()),
+    )
     with ExitStack() as on_exit:
         _switch_controllers(top, "+", added)
         on_exit.callback(_switch_controllers, top, "-", added)
@@ -189,7 +279,9 @@ def _cgroup(name, controllers):
 
 def _switch_controllers(group, sign, controllers):
     if controllers:
-        (group / "cgroup.subtree_control").write_text(" ".join(f"{sign}{name}" for name in controllers))
+        (group / "cgroup.subtree_control").write_text(
+            " ".join(f"{sign}{name}" for name in controllers)
+        )
 
 
 def _remove_cgroup(group):
@@ -206,7 +298,13 @@ def _remove_folder(folder):
 def _running(argv, log):
     """Run a program until the block ends, or this process does. Ctrl-C does not reach it, so the logs can still be saved."""
     with log.open("ab") as output:
-        process = psutil.Popen([*DIES_WITH_PARENT, *argv], stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+        process = psutil.Popen(
+            [*DIES_WITH_PARENT, *argv],
+            stdin=subprocess.DEVNULL,
+            stdout=output,
+            stderr=output,
+            start_new_session=True,
+        )
     try:
         yield process
     finally:

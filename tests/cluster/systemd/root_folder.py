@@ -34,11 +34,17 @@ def ensure(progress):
     log.unlink(missing_ok=True)
     shutil.rmtree(root, ignore_errors=True)
     options = ["--variant=minbase", f"--include={','.join(PACKAGES)}", "--dpkgopt=force-unsafe-io"]
-    options += ['--aptopt=Acquire::Check-Valid-Until "false"']  # A mirror's copy of a testing release can be out of date.
+    options += [
+        '--aptopt=Acquire::Check-Valid-Until "false"'
+    ]  # A mirror's copy of a testing release can be out of date.
     with progress.step(f"Making a root folder of Debian {RELEASE}", TIMEOUT_S) as step:
         step.set_detail(f"log {log}")
         # With a mount namespace, an interrupt leaves no mounts.
-        shell.run(["unshare", "--mount", "mmdebstrap", *options, RELEASE, str(root)], timeout_s=TIMEOUT_S, log=log)
+        shell.run(
+            ["unshare", "--mount", "mmdebstrap", *options, RELEASE, str(root)],
+            timeout_s=TIMEOUT_S,
+            log=log,
+        )
     stamp.write_text(wanted)
     return root
 

@@ -53,9 +53,13 @@ def _handler(state):
 
         def answer(self):
             parts = urlsplit(self.path)
-            state.asked.append((self.command, parts.path, dict(parse_qsl(parts.query, keep_blank_values=True))))
+            state.asked.append(
+                (self.command, parts.path, dict(parse_qsl(parts.query, keep_blank_values=True)))
+            )
             state.bodies.append(self.rfile.read(int(self.headers.get("Content-Length") or 0)))
-            route = state.routes.get(f"{self.command} {parts.path}", (404, {"message": "no such thing"}))
+            route = state.routes.get(
+                f"{self.command} {parts.path}", (404, {"message": "no such thing"})
+            )
             if callable(route):
                 route(self)
             else:

@@ -48,7 +48,12 @@ def test_a_wrong_answer_is_a_failure(server, balancer, path, answer, call, cause
 
 @pytest.mark.parametrize(
     ("answer", "served"),
-    [((200, b"/canary/canary-7\n"), True), ((200, b"/canary/canary-6\n"), False), ((404, b""), False), ((503, b"none"), False)],
+    [
+        ((200, b"/canary/canary-7\n"), True),
+        ((200, b"/canary/canary-6\n"), False),
+        ((404, b""), False),
+        ((503, b"none"), False),
+    ],
 )
 def test_a_canary_is_served_only_if_the_response_names_it(server, balancer, answer, served):
     server.routes["GET /canary/canary-7"] = answer
@@ -56,5 +61,7 @@ def test_a_canary_is_served_only_if_the_response_names_it(server, balancer, answ
 
 
 def test_the_canary_address_matches_its_service_manifest():
-    spec = YAML(typ="safe").load((project() / "manifests/core/canary-service.yaml").read_text())["spec"]
+    spec = YAML(typ="safe").load((project() / "manifests/core/canary-service.yaml").read_text())[
+        "spec"
+    ]
     assert (spec["clusterIP"], spec["ports"][0]["port"]) == adapter.CANARY_ADDRESS

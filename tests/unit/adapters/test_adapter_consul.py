@@ -9,7 +9,10 @@ from adapter_fakes import silent
 from lab.adapters.consul import Consul, PoolView
 from lab.core.errors import Unavailable
 
-MEMBERS = [{"Name": name, "Status": status} for name, status in (("a", 1), ("b", 2), ("c", 3), ("d", 4), ("e", 9))]
+MEMBERS = [
+    {"Name": name, "Status": status}
+    for name, status in (("a", 1), ("b", 2), ("c", 3), ("d", 4), ("e", 9))
+]
 
 
 @pytest.fixture
@@ -20,7 +23,10 @@ def client(server):
 
 
 def test_a_consistent_read_sets_the_parameter_and_decodes_the_value(server, client):
-    server.routes["GET /v1/kv/lab/probe"] = (200, [{"Key": "lab/probe", "Value": base64.b64encode(b"1").decode()}])
+    server.routes["GET /v1/kv/lab/probe"] = (
+        200,
+        [{"Key": "lab/probe", "Value": base64.b64encode(b"1").decode()}],
+    )
     assert client.read("lab/probe", consistent=True) == b"1"
     assert "consistent" in server.asked[0][2]
 
@@ -56,7 +62,9 @@ def test_leader_and_counters_are_read(server, client):
 def test_a_failure_says_its_cause(server, answer, cause):
     server.routes["PUT /v1/kv/lab/probe"] = answer
     with pytest.raises(Unavailable, match=cause):
-        Consul(server.port, timeout_s=0.1 if answer is silent else 30, keep=False).write("lab/probe", "17")
+        Consul(server.port, timeout_s=0.1 if answer is silent else 30, keep=False).write(
+            "lab/probe", "17"
+        )
 
 
 def test_a_refused_connection_raises_unavailable(closed_port):
@@ -86,10 +94,15 @@ def test_the_client_reconnects_after_the_server_closes_an_idle_connection(server
 
 def test_a_pool_view_uses_a_single_connection(server, client):
     server.routes |= {
-        "GET /v1/agent/self": (200, {"Config": {"NodeName": "a"}, "Stats": {"serf_lan": {"health_score": "3"}}}),
+        "GET /v1/agent/self": (
+            200,
+            {"Config": {"NodeName": "a"}, "Stats": {"serf_lan": {"health_score": "3"}}},
+        ),
         "GET /v1/agent/members": (200, MEMBERS),
     }
-    assert client.gossip_pool_view() == PoolView("a", 3, {"a": "alive", "b": "leaving", "c": "left", "d": "failed", "e": "none"})
+    assert client.gossip_pool_view() == PoolView(
+        "a", 3, {"a": "alive", "b": "leaving", "c": "left", "d": "failed", "e": "none"}
+    )
     assert server.connections == 1
 
 
@@ -101,10 +114,18 @@ def test_healthy_instances_are_named_by_node_and_id(server, client):
 
 
 def test_an_instance_is_registered_and_deregistered(server, client):
-    server.routes |= {"PUT /v1/catalog/register": (200, b"true"), "PUT /v1/catalog/deregister": (200, b"true")}
+    server.routes |= {
+        "PUT /v1/catalog/register": (200, b"true"),
+        "PUT /v1/catalog/deregister": (200, b"true"),
+    }
     client.register("canary-7", "canary", ("198.19.192.90", 8090))
     client.deregister("canary-7")
     put, taken = (json.loads(body) for body in server.bodies)
     assert (put["node"], put["address"]) == ("canary", "198.19.192.90")
-    assert put["service"] == {"ID": "canary-7", "Service": "canary", "Address": "198.19.192.90", "Port": 8090}
+    assert put["service"] == {
+        "ID": "canary-7",
+        "Service": "canary",
+        "Address": "198.19.192.90",
+        "Port": 8090,
+    }
     assert (taken["node"], taken["serviceid"]) == ("canary", "canary-7")

@@ -19,7 +19,13 @@ API = "/v1.41"
 def container(name, role="worker", state="running", mounts=(), network="lab"):
     labels = {"io.x-k8s.kind.cluster": "cascade-lab", "io.x-k8s.kind.role": role}
     networks = {"Networks": {network: {"IPAddress": "198.18.1.2"}}}
-    common = {"Labels": labels, "State": state, "Image": "node:1", "Mounts": list(mounts), "NetworkSettings": networks}
+    common = {
+        "Labels": labels,
+        "State": state,
+        "Image": "node:1",
+        "Mounts": list(mounts),
+        "NetworkSettings": networks,
+    }
     return {"Id": f"id-{name}", "Names": [f"/{name}"], **common}
 
 
@@ -46,16 +52,24 @@ def inspected(engine, **found):
 
 
 def test_nodes_are_the_clusters_containers_by_name(engine, docker):
-    engine.routes[f"GET {API}/containers/json"] = (200, [container("n2", state="exited"), container("n1", "control-plane")])
+    engine.routes[f"GET {API}/containers/json"] = (
+        200,
+        [container("n2", state="exited"), container("n1", "control-plane")],
+    )
     assert [(node.name, node.id, node.role, node.state) for node in docker.nodes()] == [
         ("n1", "id-n1", "control-plane", "running"),
         ("n2", "id-n2", "worker", "exited"),
     ]
-    assert json.loads(engine.asked[-2][2]["filters"]) == {"label": ["io.x-k8s.kind.cluster=cascade-lab"]}
+    assert json.loads(engine.asked[-2][2]["filters"]) == {
+        "label": ["io.x-k8s.kind.cluster=cascade-lab"]
+    }
 
 
 def test_a_cluster_of_the_same_name_on_another_network_is_not_the_labs(engine, docker):
-    engine.routes[f"GET {API}/containers/json"] = (200, [container("n1"), container("n2", network="kind")])
+    engine.routes[f"GET {API}/containers/json"] = (
+        200,
+        [container("n1"), container("n2", network="kind")],
+    )
     assert [node.name for node in docker.nodes()] == ["n1"]
     assert [node.name for node in docker.foreign_nodes()] == ["n2"]
     assert docker.node_addresses() == {"n1": "198.18.1.2"}
@@ -96,7 +110,10 @@ def test_an_exec_runs_until_its_input_is_closed(engine, docker):
         said.append("closed")
         handler.close_connection = True
 
-    engine.routes |= {f"POST {API}/containers/n1/exec": (201, {"Id": "e1"}), f"POST {API}/exec/e1/start": converse}
+    engine.routes |= {
+        f"POST {API}/containers/n1/exec": (201, {"Id": "e1"}),
+        f"POST {API}/exec/e1/start": converse,
+    }
     engine.routes[f"GET {API}/exec/e1/json"] = (200, {"Running": True})
     line, program = docker.exec_attached("n1", ["cat"])
     assert docker.exec_is_running(program)
@@ -116,11 +133,17 @@ def agent_of(engine):
     labels = {"app.kubernetes.io/part-of": "cascade-lab"}
 
     def made(*there, sessions=None, volume_labels=labels, parent="/cascadelab", driver="cgroupfs"):
-        found = [{"Id": "old", "State": state, "ImageID": image, "Mounts": [{"Name": volume}]} for state, image, volume in there]
+        found = [
+            {"Id": "old", "State": state, "ImageID": image, "Mounts": [{"Name": volume}]}
+            for state, image, volume in there
+        ]
         engine.routes |= {
             f"GET {API}/images/{AGENT_IMAGE}/json": (200, {"Id": "new"}),
             f"GET {API}/containers/json": (200, found),
-            f"GET {API}/containers/old/json": (200, {"ExecIDs": sessions, "HostConfig": {"CgroupParent": parent}}),
+            f"GET {API}/containers/old/json": (
+                200,
+                {"ExecIDs": sessions, "HostConfig": {"CgroupParent": parent}},
+            ),
             f"DELETE {API}/containers/old": (204, b""),
             f"GET {API}/info": (200, {"DockerRootDir": "/data", "CgroupDriver": driver}),
             f"POST {API}/volumes/create": (201, {"Name": AGENT_VOLUME, "Labels": volume_labels}),
@@ -144,19 +167,29 @@ START = ["/volumes/create", "/containers/create", "/containers/made/start"]
         ([], None, START),
         ([("running", "new", AGENT_VOLUME)], None, []),
         ([("running", "old", AGENT_VOLUME)], None, ["/containers/old", *START]),
-        ([("running", "new", "")], None, ["/containers/old", *START]),  # an earlier version's, with a folder of the caller
+        (
+            [("running", "new", "")],
+            None,
+            ["/containers/old", *START],
+        ),  # an earlier version's, with a folder of the caller
         ([("running", "old", "")], ["a run"], []),
         ([("exited", "new", AGENT_VOLUME)], None, ["/containers/old", *START]),
     ],
 )
-def test_an_outdated_node_agent_is_replaced_unless_it_is_in_use(engine, docker, agent_of, there, sessions, changed):
+def test_an_outdated_node_agent_is_replaced_unless_it_is_in_use(
+    engine, docker, agent_of, there, sessions, changed
+):
     agent_of(*there, sessions=sessions)
     assert docker.ensure_agent() == AGENT_CONTAINER
     assert changes(engine) == changed
 
 
-@pytest.mark.parametrize(("driver", "parent"), [("cgroupfs", "/cascadelab"), ("systemd", "cascadelab.slice")])
-def test_a_node_agent_outside_the_labs_cgroup_is_replaced_by_one_inside(engine, docker, agent_of, driver, parent):
+@pytest.mark.parametrize(
+    ("driver", "parent"), [("cgroupfs", "/cascadelab"), ("systemd", "cascadelab.slice")]
+)
+def test_a_node_agent_outside_the_labs_cgroup_is_replaced_by_one_inside(
+    engine, docker, agent_of, driver, parent
+):
     agent_of(("running", "new", AGENT_VOLUME), parent="", driver=driver)
     docker.ensure_agent()
     assert json.loads(engine.bodies[-2])["HostConfig"]["CgroupParent"] == parent
@@ -220,14 +253,22 @@ def test_a_long_error_of_the_engine_keeps_its_cause(engine, docker, agent_of):
 
 
 @pytest.mark.parametrize(("code", "offered"), [(0, True), (1, False), (127, None)])
-def test_a_device_is_looked_for_in_a_container_that_is_removed(engine, docker, agent_of, code, offered):
+def test_a_device_is_looked_for_in_a_container_that_is_removed(
+    engine, docker, agent_of, code, offered
+):
     agent_of()
-    engine.routes |= {f"POST {API}/containers/made/wait": (200, {"StatusCode": code}), f"DELETE {API}/containers/made": (204, b"")}
+    engine.routes |= {
+        f"POST {API}/containers/made/wait": (200, {"StatusCode": code}),
+        f"DELETE {API}/containers/made": (204, b""),
+    }
     assert docker.offers_device("/dev/kmsg") is offered
     assert engine.asked[-1][:2] == ("DELETE", f"{API}/containers/made")
 
 
 def test_no_device_is_looked_for_without_an_image(engine, docker):
-    engine.routes[f"GET {API}/images/{AGENT_IMAGE}/json"] = (404, {"message": f"No such image: {AGENT_IMAGE}"})
+    engine.routes[f"GET {API}/images/{AGENT_IMAGE}/json"] = (
+        404,
+        {"message": f"No such image: {AGENT_IMAGE}"},
+    )
     assert docker.offers_device("/dev/kmsg") is None
     assert changes(engine) == []

@@ -49,12 +49,19 @@ class FakeBroker:
         if key == LIST_OFFSETS:
             named = ListOffsetsResponse[version].ListOffsetsTopicResponse
             part = named.ListOffsetsPartitionResponse(
-                version=version, partition_index=0, error_code=self.error, timestamp=-1, offset=self.end, leader_epoch=0
+                version=version,
+                partition_index=0,
+                error_code=self.error,
+                timestamp=-1,
+                offset=self.end,
+                leader_epoch=0,
             )
             topic = named(version=version, name="logs", partitions=[part])
             response = ListOffsetsResponse[version](throttle_time_ms=0, topics=[topic])
         else:
-            response = MetadataResponse[version](throttle_time_ms=0, brokers=[], cluster_id="x", controller_id=1, topics=[])
+            response = MetadataResponse[version](
+                throttle_time_ms=0, brokers=[], cluster_id="x", controller_id=1, topics=[]
+            )
         response.with_header(correlation_id=number)
         return response.encode(framed=True, header=True)
 

@@ -30,7 +30,10 @@ def kube(server, closed_port, tmp_path, monkeypatch):
 
 
 def listed(*names):
-    return {"metadata": {"resourceVersion": "10"}, "items": [{"metadata": {"name": name}} for name in names]}
+    return {
+        "metadata": {"resourceVersion": "10"},
+        "items": [{"metadata": {"name": name}} for name in names],
+    }
 
 
 def streaming(*lines, hold=None):
@@ -56,7 +59,9 @@ def event(kind, name, **more):
 
 def test_collections_are_listed_as_plain_objects(server, kube):
     server.routes |= {f"GET {path}": (200, listed("a")) for path in (NODES, PODS)}
-    assert [item["metadata"]["name"] for item in (*kube.nodes(), *kube.pods("app=app"))] == ["a"] * 2
+    assert [item["metadata"]["name"] for item in (*kube.nodes(), *kube.pods("app=app"))] == [
+        "a"
+    ] * 2
     assert server.asked[1] == ("GET", PODS, {"labelSelector": "app=app"})
 
 
@@ -66,9 +71,16 @@ def test_a_watch_starts_at_the_resource_version_of_the_list(server, kube):
     objects, version = source.list()
     server.routes[f"GET {PODS}"] = streaming(event("ADDED", "b"), event("DELETED", "a"))
     seen = [(kind, item["metadata"]["name"]) for kind, item in source.watch(version)]
-    assert ([item["metadata"]["name"] for item in objects], seen) == (["a"], [("ADDED", "b"), ("DELETED", "a")])
+    assert ([item["metadata"]["name"] for item in objects], seen) == (
+        ["a"],
+        [("ADDED", "b"), ("DELETED", "a")],
+    )
     asked = server.asked[-1][2]
-    assert (asked["watch"], asked["resourceVersion"], asked["labelSelector"]) == ("1", "10", "app.kubernetes.io/name=app")
+    assert (asked["watch"], asked["resourceVersion"], asked["labelSelector"]) == (
+        "1",
+        "10",
+        "app.kubernetes.io/name=app",
+    )
 
 
 def test_existing_events_are_skipped(server, kube):
@@ -92,7 +104,9 @@ def test_status_410_raises_version_too_old(server, kube):
     server.routes[f"GET {NODES}"] = (410, {"message": "too old"})
     with pytest.raises(VersionTooOld):
         kube.nodes_collection().watch("1")
-    server.routes[f"GET {NODES}"] = streaming({"type": "ERROR", "object": {"code": 410, "message": "too old"}})
+    server.routes[f"GET {NODES}"] = streaming(
+        {"type": "ERROR", "object": {"code": 410, "message": "too old"}}
+    )
     with pytest.raises(VersionTooOld, match="too old"):
         list(kube.nodes_collection().watch("1"))
 
@@ -135,20 +149,43 @@ def test_a_secret_is_applied_and_appears_only_in_the_request_body(server, kube):
     kube.apply_secret("gossip", {"gossip.json": SecretStr("precious")})
     assert kinds == ["application/apply-patch+yaml"]  # A merge patch would not create the Secret.
     sent = json.loads(server.bodies[-1])
-    assert (sent["kind"], sent["metadata"]["name"], sent["data"]) == ("Secret", "gossip", {"gossip.json": "cHJlY2lvdXM="})
+    assert (sent["kind"], sent["metadata"]["name"], sent["data"]) == (
+        "Secret",
+        "gossip",
+        {"gossip.json": "cHJlY2lvdXM="},
+    )
     server.routes[f"PATCH {path}"] = (500, {"message": "no"})
     with pytest.raises(Unavailable) as caught:
         kube.apply_secret("gossip", {"gossip.json": SecretStr("precious")})
-    assert not [word for word in ("precious", "cHJl") if word in f"{caught.value} {caught.value!r} {server.asked}"]
+    assert not [
+        word
+        for word in ("precious", "cHJl")
+        if word in f"{caught.value} {caught.value!r} {server.asked}"
+    ]
 
 
 @pytest.mark.parametrize(
     ("call", "route", "query", "body"),
     [
-        (lambda kube: kube.scale("app", 60), f"PATCH {APPS}/deployments/app/scale", {}, {"spec": {"replicas": 60}}),
+        (
+            lambda kube: kube.scale("app", 60),
+            f"PATCH {APPS}/deployments/app/scale",
+            {},
+            {"spec": {"replicas": 60}},
+        ),
         (lambda kube: kube.merge(APPS, {"paused": None}), f"PATCH {APPS}", {}, {"paused": None}),
-        (lambda kube: kube.delete_pods("app=app"), f"DELETE {PODS}", {"labelSelector": "app=app"}, {"gracePeriodSeconds": 0}),
-        (lambda kube: kube.delete(APPS), "none, as it is gone already", {}, {"propagationPolicy": "Background"}),
+        (
+            lambda kube: kube.delete_pods("app=app"),
+            f"DELETE {PODS}",
+            {"labelSelector": "app=app"},
+            {"gracePeriodSeconds": 0},
+        ),
+        (
+            lambda kube: kube.delete(APPS),
+            "none, as it is gone already",
+            {},
+            {"propagationPolicy": "Background"},
+        ),
     ],
 )
 def test_a_change_reaches_the_server(server, kube, call, route, query, body):
@@ -201,7 +238,9 @@ def test_a_missing_or_invalid_kubeconfig_suggests_lab_up(tmp_path, text):
 
 
 def test_the_client_key_is_written_to_the_folder_of_the_kubeconfig(tmp_path):
-    data = base64.b64encode(str(tmp_path).encode()).decode()  # The kubernetes package writes each distinct key only once.
+    data = base64.b64encode(
+        str(tmp_path).encode()
+    ).decode()  # The kubernetes package writes each distinct key only once.
     config = {
         "current-context": "it",
         "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],

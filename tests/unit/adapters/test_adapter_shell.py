@@ -43,7 +43,11 @@ def test_a_slow_program_times_out():
 def test_end_all_kills_the_programs_of_other_threads_with_their_children(tmp_path):
     os.mkfifo(fifo := tmp_path / "fifo")
     with ThreadPoolExecutor() as pool:
-        running = pool.submit(shell.run_unchecked, ["sh", "-c", f"(sleep 60; echo survived) >{fifo} & wait"], timeout_s=120)
+        running = pool.submit(
+            shell.run_unchecked,
+            ["sh", "-c", f"(sleep 60; echo survived) >{fifo} & wait"],
+            timeout_s=120,
+        )
         with fifo.open() as grandchild:
             while not running.done():
                 shell.terminate_all()
@@ -55,7 +59,9 @@ def test_a_pipe_connects_two_programs(tmp_path):
     assert (tmp_path / "out").read_text() == "through\n"
 
 
-@pytest.mark.parametrize(("left", "right"), [("exit 4", "cat >/dev/null"), ("echo x", "cat >/dev/null; exit 4")])
+@pytest.mark.parametrize(
+    ("left", "right"), [("exit 4", "cat >/dev/null"), ("echo x", "cat >/dev/null; exit 4")]
+)
 def test_a_pipe_fails_when_either_side_does(left, right):
     with pytest.raises(LabError, match="4"):
         shell.pipe(["sh", "-c", left], ["sh", "-c", right], timeout_s=60)

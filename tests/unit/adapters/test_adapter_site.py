@@ -16,7 +16,10 @@ from lab.core.errors import Refused
 
 @pytest.fixture
 def port():
-    site = LocalSite(lambda address: SimpleNamespace(status=200, kind="text/plain", body=address.encode()), listen(0))
+    site = LocalSite(
+        lambda address: SimpleNamespace(status=200, kind="text/plain", body=address.encode()),
+        listen(0),
+    )
     assert site.address.startswith("http://127.0.0.1:")
     threading.Thread(target=site.serve).start()
     yield urlsplit(site.address).port
@@ -30,15 +33,22 @@ def ask(port, method, host):
         return reply.status, reply.read(), reply.headers
 
 
-@pytest.mark.parametrize(("method", "host", "page"), [("GET", "localhost:8321", b"/a?b=1"), ("HEAD", HOST, b"")])
+@pytest.mark.parametrize(
+    ("method", "host", "page"), [("GET", "localhost:8321", b"/a?b=1"), ("HEAD", HOST, b"")]
+)
 def test_page_is_served_with_its_type_and_not_cached(port, method, host, page):
     status, body, headers = ask(port, method, host)
     assert (status, body) == (200, page)
-    assert (headers["Content-Type"], headers["Content-Length"], headers["Cache-Control"]) == ("text/plain", "6", "no-store")
+    assert (headers["Content-Type"], headers["Content-Length"], headers["Cache-Control"]) == (
+        "text/plain",
+        "6",
+        "no-store",
+    )
 
 
 @pytest.mark.parametrize(
-    ("method", "host", "status"), [("POST", HOST, 501), ("GET", "evil.example:8321", 403), ("GET", f"{HOST}.example", 403)]
+    ("method", "host", "status"),
+    [("POST", HOST, 501), ("GET", "evil.example:8321", 403), ("GET", f"{HOST}.example", 403)],
 )
 def test_post_and_foreign_host_headers_are_rejected(port, method, host, status):
     assert ask(port, method, host)[0] == status

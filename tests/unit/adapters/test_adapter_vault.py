@@ -43,7 +43,11 @@ def test_init_returns_keys_that_the_repr_hides(server, vault):
     }
     assert not vault.initialized()
     keys = vault.init()
-    assert (keys.unseal_key.get_secret_value(), keys.root_token.get_secret_value(), keys.deployer) == ("the-key", "the-root", None)
+    assert (
+        keys.unseal_key.get_secret_value(),
+        keys.root_token.get_secret_value(),
+        keys.deployer,
+    ) == ("the-key", "the-root", None)
     assert "the-" not in repr(keys)
 
 
@@ -61,7 +65,10 @@ def test_the_deployer_is_created_even_if_approle_is_already_enabled(server, vaul
         "POST /v1/auth/approle/role/deployer/secret-id": (200, {"data": {"secret_id": "s"}}),
     }
     deployer = vault.create_deployer_role(ROOT)
-    assert (deployer.role_id.get_secret_value(), deployer.secret_id.get_secret_value()) == ("r", "s")
+    assert (deployer.role_id.get_secret_value(), deployer.secret_id.get_secret_value()) == (
+        "r",
+        "s",
+    )
 
 
 def test_an_auth_method_that_is_refused_for_another_reason_is_a_failure(server, vault):
@@ -70,11 +77,16 @@ def test_an_auth_method_that_is_refused_for_another_reason_is_a_failure(server, 
         vault.create_deployer_role(ROOT)
 
 
-@pytest.mark.parametrize(("answer", "cause"), [((307, b""), "307 "), (b"the-token", "200 without JSON"), (silent, "timed out after 0.1 s")])
+@pytest.mark.parametrize(
+    ("answer", "cause"),
+    [((307, b""), "307 "), (b"the-token", "200 without JSON"), (silent, "timed out after 0.1 s")],
+)
 def test_a_redirect_invalid_json_or_timeout_fails_without_quoting_a_token(server, answer, cause):
     server.routes["POST /v1/auth/approle/login"] = answer
     with pytest.raises(Unavailable) as failure:
-        Vault(0, Endpoints(vaults=(server.port,)), timeout_s=0.1 if answer is silent else 30).login(DEPLOYER)
+        Vault(0, Endpoints(vaults=(server.port,)), timeout_s=0.1 if answer is silent else 30).login(
+            DEPLOYER
+        )
     assert failure.value.cause == cause
 
 
@@ -82,7 +94,10 @@ def test_login_returns_a_token_that_can_revoke_itself(server, vault):
     revoked = []
     server.routes |= {
         "POST /v1/auth/approle/login": (200, {"auth": {"client_token": "the-token"}}),
-        "POST /v1/auth/token/revoke-self": lambda handler: (revoked.append(handler.headers["X-Vault-Token"]), handler.give(204, b"")),
+        "POST /v1/auth/token/revoke-self": lambda handler: (
+            revoked.append(handler.headers["X-Vault-Token"]),
+            handler.give(204, b""),
+        ),
     }
     token = vault.login(DEPLOYER)
     vault.revoke(token)
@@ -95,9 +110,17 @@ def test_secrets_that_the_server_echoes_are_removed_from_errors(server, vault):
         said = {"errors": [f"{handler.headers.get('X-Vault-Token')} {server.bodies[-1].decode()}"]}
         handler.give(400, said)
 
-    for path in ("POST /v1/auth/approle/login", "POST /v1/auth/token/revoke-self", "PUT /v1/sys/unseal"):
+    for path in (
+        "POST /v1/auth/approle/login",
+        "POST /v1/auth/token/revoke-self",
+        "PUT /v1/sys/unseal",
+    ):
         server.routes[path] = repeat
-    for call in (lambda: vault.login(DEPLOYER), lambda: vault.revoke(SecretStr("the-token")), lambda: vault.unseal(SecretStr("the-key"))):
+    for call in (
+        lambda: vault.login(DEPLOYER),
+        lambda: vault.revoke(SecretStr("the-token")),
+        lambda: vault.unseal(SecretStr("the-key")),
+    ):
         with pytest.raises(Unavailable) as failure:
             call()
         assert "the-" not in f"{failure.value}{failure.value!r}"

@@ -10,7 +10,12 @@ KIND = {"io.x-k8s.kind.cluster": "cascade-lab"}
 
 
 def node(engine, name, network):
-    return engine.add("containers", name, KIND, NetworkSettings={"Networks": {network: {"IPAddress": "198.18.1.2"}}})
+    return engine.add(
+        "containers",
+        name,
+        KIND,
+        NetworkSettings={"Networks": {network: {"IPAddress": "198.18.1.2"}}},
+    )
 
 
 @pytest.fixture
@@ -60,4 +65,7 @@ def test_the_labs_objects_are_recognised_by_their_label(engine, docker, name):
     docker.remove_network()
     docker.remove_agent()
     assert engine.names("volumes") == []
-    assert (engine.names("networks"), engine.names("containers")) == (["kind"], ["cascade-lab-worker"])
+    assert (engine.names("networks"), engine.names("containers")) == (
+        ["kind"],
+        ["cascade-lab-worker"],
+    )

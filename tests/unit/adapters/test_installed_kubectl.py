@@ -15,7 +15,9 @@ from tests.support.fakes import FakeProgress
         (("kubectl.1.33.sha256", "kubectl.old", "kubectl-oidc"), "bin/kubectl"),
     ],
 )
-def test_the_newest_version_beside_a_linked_kubectl_is_used(tmp_path, monkeypatch, siblings, expected):
+def test_the_newest_version_beside_a_linked_kubectl_is_used(
+    tmp_path, monkeypatch, siblings, expected
+):
     for folder in ("bin", "sdk"):
         (tmp_path / folder).mkdir()
     for name in ("kubectl", *siblings):

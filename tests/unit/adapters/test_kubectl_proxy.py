@@ -38,7 +38,9 @@ def certificate(tmp_path_factory):
     file = tmp_path_factory.mktemp("tls") / "server.pem"
     request = "openssl req -x509 -config /dev/null -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=mock -keyout -"
     extensions = ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "subjectKeyIdentifier=none"]
-    file.write_bytes(subprocess.run([*request.split(), *extensions], capture_output=True, check=True).stdout)
+    file.write_bytes(
+        subprocess.run([*request.split(), *extensions], capture_output=True, check=True).stdout
+    )
     return file
 
 
@@ -58,7 +60,10 @@ class MockCluster:
             handler.give(401, {"message": "Unauthorized"})
 
     def context(self, user, server=None):
-        cluster = {"server": server or f"https://127.0.0.1:{self.server.port}", "certificate-authority": str(self.certificate)}
+        cluster = {
+            "server": server or f"https://127.0.0.1:{self.server.port}",
+            "certificate-authority": str(self.certificate),
+        }
         config = {
             "clusters": [{"name": "c", "cluster": cluster}],
             "users": [{"name": "u", "user": user}],
@@ -80,16 +85,27 @@ def cluster(certificate, tmp_path):
 
 
 def plugin(script):
-    return {"exec": {"apiVersion": API_VERSION, "command": "sh", "args": ["-c", script], "interactiveMode": "IfAvailable"}}
+    return {
+        "exec": {
+            "apiVersion": API_VERSION,
+            "command": "sh",
+            "args": ["-c", script],
+            "interactiveMode": "IfAvailable",
+        }
+    }
 
 
 def proxies(pid=None):
     children = psutil.Process(pid).children(recursive=True)
-    return [child for child in children if not has_ended(child) and child.name().startswith("kubectl")]
+    return [
+        child for child in children if not has_ended(child) and child.name().startswith("kubectl")
+    ]
 
 
 def test_requests_impersonate_the_user_of_the_context_and_keep_the_path_of_the_server(cluster):
-    with cluster.open({"token": "secret-1", "as": "viewer"}, f"https://127.0.0.1:{cluster.server.port}/prefix") as kube:
+    with cluster.open(
+        {"token": "secret-1", "as": "viewer"}, f"https://127.0.0.1:{cluster.server.port}/prefix"
+    ) as kube:
         assert kube.get("/me", {"labelSelector": "a in (b,c)"}) == {"user": "viewer"}
     assert cluster.server.asked == [("GET", "/prefix/me", {"labelSelector": "a in (b,c)"})]
 
@@ -113,7 +129,9 @@ def test_a_token_file_may_end_with_a_newline_and_is_read_again_after_a_401(clust
 
 def test_the_plugin_runs_once_per_token_for_all_clients(cluster, tmp_path):
     calls = tmp_path / "calls"
-    context = cluster.context(plugin(f"echo >> {calls}; {PRINT_TOKEN} secret-$(grep -c '' {calls})"))
+    context = cluster.context(
+        plugin(f"echo >> {calls}; {PRINT_TOKEN} secret-$(grep -c '' {calls})")
+    )
     with closing(ScopedKube(context)) as kube:
         for number in (1, 2, 3):
             cluster.token = f"secret-{number}"
@@ -128,8 +146,12 @@ def test_the_server_may_be_written_without_a_scheme(cluster):
         assert kube.get("/me") == {"user": "owner"}
 
 
-def test_a_rejected_token_is_an_error_and_does_not_restart_kubectl_for_each_request(cluster, monkeypatch):
-    monkeypatch.setattr("lab.adapters.kubectl_proxy.RESTART_INTERVAL_S", 3600)  # A slow host must stay within the interval.
+def test_a_rejected_token_is_an_error_and_does_not_restart_kubectl_for_each_request(
+    cluster, monkeypatch
+):
+    monkeypatch.setattr(
+        "lab.adapters.kubectl_proxy.RESTART_INTERVAL_S", 3600
+    )  # A slow host must stay within the interval.
     with cluster.open({"token": "secret-0"}) as kube:
         before = proxies()
         with pytest.raises(Unavailable, match="401 Unauthorized"):
@@ -141,10 +163,16 @@ def test_a_rejected_token_is_an_error_and_does_not_restart_kubectl_for_each_requ
     ("script", "cause", "shown"),
     [
         ("echo Your session has ended >&2; exit 255", "exit code 255", "Your session has ended\n"),
-        (f"{PRINT_TOKEN} secret-1 | sed s,token,expirationTimestamp,", "not a valid ExecCredential", ""),
+        (
+            f"{PRINT_TOKEN} secret-1 | sed s,token,expirationTimestamp,",
+            "not a valid ExecCredential",
+            "",
+        ),
     ],
 )
-def test_a_failed_login_is_refused_with_the_plugins_message_and_without_the_token(cluster, capsys, script, cause, shown):
+def test_a_failed_login_is_refused_with_the_plugins_message_and_without_the_token(
+    cluster, capsys, script, cause, shown
+):
     with pytest.raises(Refused, match=cause) as refused:
         cluster.open(plugin(script))
     assert "secret" not in f"{refused.value} {refused.value.__cause__}"
@@ -158,11 +186,16 @@ def test_a_plugin_that_hangs_times_out(cluster, monkeypatch):
 
 
 def test_a_refused_connection_is_named(cluster, closed_port):
-    with cluster.open({"token": "secret-1"}, f"https://127.0.0.1:{closed_port}") as kube, pytest.raises(Unavailable, match="refused"):
+    with (
+        cluster.open({"token": "secret-1"}, f"https://127.0.0.1:{closed_port}") as kube,
+        pytest.raises(Unavailable, match="refused"),
+    ):
         kube.nodes()
 
 
-@pytest.mark.parametrize(("user", "cause"), [({"tokenFile": "missing"}, "missing: no such file"), ({}, "no credentials")])
+@pytest.mark.parametrize(
+    ("user", "cause"), [({"tokenFile": "missing"}, "missing: no such file"), ({}, "no credentials")]
+)
 def test_a_context_that_kubectl_cannot_use_is_refused(cluster, user, cause):
     with pytest.raises(Refused, match=cause):
         cluster.open(user)
@@ -207,19 +240,29 @@ while True:
 """
 
 
-def test_the_proxy_prompts_on_the_terminal_is_private_survives_ctrl_c_and_exits_with_a_killed_lab(cluster):
+def test_the_proxy_prompts_on_the_terminal_is_private_survives_ctrl_c_and_exits_with_a_killed_lab(
+    cluster,
+):
     context = cluster.context(plugin(f'printf "Code: " >&2; read code; {PRINT_TOKEN} "$code"'))
     keyboard, terminal = pty.openpty()
     argv = [sys.executable, "-c", CLIENT, context.name, context.files, context.server]
-    with subprocess.Popen(argv, stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True) as lab:
+    with subprocess.Popen(
+        argv, stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.PIPE, start_new_session=True
+    ) as lab:
         try:
             assert lab.stderr.read(6) == b"Code: "
             os.write(keyboard, b"secret-1\n")
             assert lab.stdout.readline() == b"owner\n"
             (proxy,) = proxies(lab.pid)
-            folder = next(Path(word.partition("=")[2]).parent for word in proxy.cmdline() if word.startswith("--unix-socket"))
+            folder = next(
+                Path(word.partition("=")[2]).parent
+                for word in proxy.cmdline()
+                if word.startswith("--unix-socket")
+            )
             assert stat.S_IMODE(folder.stat().st_mode) == 0o700
-            assert [one for one in proxy.net_connections("tcp") if one.status == psutil.CONN_LISTEN] == []
+            assert [
+                one for one in proxy.net_connections("tcp") if one.status == psutil.CONN_LISTEN
+            ] == []
             os.killpg(lab.pid, signal.SIGINT)
             os.write(keyboard, b"\n")
             assert (lab.stdout.readline(), proxies(lab.pid)) == (b"owner\n", [proxy])

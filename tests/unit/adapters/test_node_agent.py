@@ -43,8 +43,14 @@ class Engine:
                     line.sendall(self._frame(2, b"MemoryError"))
                     return
                 if request["order"] != "hang":
-                    reply = {"failed": ["read x", "no"]} if request["order"] == "fail" else {"answer": request}
-                    framed = self._frame(1, json.dumps({"id": request["id"], **reply}).encode() + b"\n")
+                    reply = (
+                        {"failed": ["read x", "no"]}
+                        if request["order"] == "fail"
+                        else {"answer": request}
+                    )
+                    framed = self._frame(
+                        1, json.dumps({"id": request["id"], **reply}).encode() + b"\n"
+                    )
                     line.sendall(framed[:20])
                     line.sendall(framed[20:])
         self.over.set()
@@ -63,7 +69,10 @@ def agent():
 
 def test_each_command_gets_its_own_reply(agent):
     found = {}
-    threads = [threading.Thread(target=lambda n=n: found.update({n: agent("echo", n=n)["n"]})) for n in range(20)]
+    threads = [
+        threading.Thread(target=lambda n=n: found.update({n: agent("echo", n=n)["n"]}))
+        for n in range(20)
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -113,8 +122,16 @@ def test_a_session_brings_its_own_program(tmp_path):
     """The second session finds the program already unpacked."""
     for _ in range(2):
         request = b'{"id": 1, "order": "claim", "who": "a test"}\n'
-        env = {"LAB_AGENT_FOLDER": "/dev/null/none", "TMPDIR": str(tmp_path), "PATH": os.environ["PATH"]}
+        env = {
+            "LAB_AGENT_FOLDER": "/dev/null/none",
+            "TMPDIR": str(tmp_path),
+            "PATH": os.environ["PATH"],
+        }
         ran = subprocess.run(
-            [sys.executable, *SESSION_COMMAND[1:]], input=packed_agent_code() + request, env=env, capture_output=True, check=True
+            [sys.executable, *SESSION_COMMAND[1:]],
+            input=packed_agent_code() + request,
+            env=env,
+            capture_output=True,
+            check=True,
         )
         assert "NotADirectoryError" in json.loads(ran.stdout)["failed"][1]

@@ -26,4 +26,7 @@ UNKNOWN = "install these programs with your distribution's package manager: dock
     ],
 )
 def test_each_distribution_gets_its_own_command(release, command):
-    assert packages.install_command(["docker", "dockerd", "ip", "mvn"], packages.distribution(release)) == command
+    assert (
+        packages.install_command(["docker", "dockerd", "ip", "mvn"], packages.distribution(release))
+        == command
+    )

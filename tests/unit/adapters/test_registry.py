@@ -13,7 +13,10 @@ from tests.support.mock_engine import MockEngine, served
         ("toomanyrequests: You have reached your unauthenticated pull rate limit.", True),
         ("unauthorized: authentication required", True),
         ("dial tcp: lookup registry.example: no such host", False),
-        ("pull access denied for one, repository does not exist or may require 'docker login'", False),
+        (
+            "pull access denied for one, repository does not exist or may require 'docker login'",
+            False,
+        ),
     ],
 )
 def test_a_registry_that_refuses_is_quoted(says, login, tmp_path, monkeypatch):

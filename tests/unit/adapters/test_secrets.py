@@ -15,7 +15,17 @@ KEYS = VaultKeys(
 )
 
 
-@pytest.mark.parametrize("shown", [repr(KEYS), str(KEYS), f"{KEYS}", KEYS.model_dump_json(), str(KEYS.model_dump()), repr([KEYS.deployer])])
+@pytest.mark.parametrize(
+    "shown",
+    [
+        repr(KEYS),
+        str(KEYS),
+        f"{KEYS}",
+        KEYS.model_dump_json(),
+        str(KEYS.model_dump()),
+        repr([KEYS.deployer]),
+    ],
+)
 def test_no_form_of_a_key_shows_it(shown):
     assert "the-" not in shown
 
@@ -30,7 +40,9 @@ def test_keys_round_trip_through_a_file_with_mode_0600(tmp_path):
     assert [leaf.name for leaf in tmp_path.iterdir()] == ["vault.json"]
 
 
-@pytest.mark.parametrize("text", ['{"unseal_key": "the-key"}', '{"unseal_key": "the-key", "root_token": 7}', "the-key"])
+@pytest.mark.parametrize(
+    "text", ['{"unseal_key": "the-key"}', '{"unseal_key": "the-key", "root_token": 7}', "the-key"]
+)
 def test_a_broken_file_is_refused_without_quoting_it(tmp_path, text):
     place = tmp_path / "vault.json"
     place.write_text(text)

@@ -32,7 +32,11 @@ def test_a_new_command_works_on_kind_and_is_denied_on_an_existing_cluster(declar
 
 def test_an_allowed_command_goes_to_each_node_and_its_replies_are_merged(declare):
     declare(on_existing=True, merge=sum)
-    agents = Agents(lambda requests, _: [OwnNodeHandlers().dispatch(request) for request in requests.values()], "a", ["a", "b", "c"])
+    agents = Agents(
+        lambda requests, _: [OwnNodeHandlers().dispatch(request) for request in requests.values()],
+        "a",
+        ["a", "b", "c"],
+    )
     assert send(agents, Handlers.count, ["b", "c"]) == 2
 
 
@@ -42,7 +46,17 @@ def test_a_command_for_several_nodes_cannot_be_declared_without_a_merge(declare)
 
 
 @pytest.mark.parametrize(
-    "name", ["pin", "write_cap", "cpu_settings", "thaw", "raise_inotify", "restore_inotify", "blackhole", "raise_priority"]
+    "name",
+    [
+        "pin",
+        "write_cap",
+        "cpu_settings",
+        "thaw",
+        "raise_inotify",
+        "restore_inotify",
+        "blackhole",
+        "raise_priority",
+    ],
 )
 def test_commands_for_host_settings_are_denied_on_an_existing_cluster(name):
     with pytest.raises(CommandFailed, match="not allowed"):

@@ -6,7 +6,9 @@ from lab.agent.consul_logs import ConsulLogs
 from lab.agent.failure import CommandFailed
 
 FULL = "2026-01-01T00:00:00Z stdout F [WARN] memberlist: handler queue full, dropping message (3) from=198.19.5.6:19002\n"
-OTHER = "2026-01-01T00:00:00Z stdout F [WARN] memberlist: Refuting a suspect message (from: app-1)\n"
+OTHER = (
+    "2026-01-01T00:00:00Z stdout F [WARN] memberlist: Refuting a suspect message (from: app-1)\n"
+)
 
 
 @pytest.fixture
@@ -28,7 +30,11 @@ def test_only_the_agents_of_a_node_count(tmp_path, log):
     log(FULL, pod="kube-system_consul_uid")
     log(FULL, node="n2")
     logs = ConsulLogs()
-    assert [logs.count_dropped_messages(tmp_path / node) for node in ("n1", "n2", "n1")] == [2, 1, 2]
+    assert [logs.count_dropped_messages(tmp_path / node) for node in ("n1", "n2", "n1")] == [
+        2,
+        1,
+        2,
+    ]
     with pytest.raises(CommandFailed, match=r"no .*n3"):
         logs.count_dropped_messages(tmp_path / "n3")
 

@@ -13,8 +13,12 @@ def test_a_log_has_the_lines_of_the_run_from_all_its_files(tmp_path):
     folder.mkdir(parents=True)
     rotated = b"1970-01-01T00:00:09.1Z stdout F too early\n1970-01-01T00:00:11.123456789Z stdout F rotated\n"
     (folder / "0.log.19700101-000011.gz").write_bytes(gzip.compress(rotated))
-    (folder / "0.log").write_bytes(b"1970-01-01T02:00:12+02:00 stderr F panic \xff\n1970-01-01T02:0")
-    (tmp_path / "docker.json").write_text(json.dumps({"time": "1970-01-01T00:00:13Z", "log": "restarted\n"}))
+    (folder / "0.log").write_bytes(
+        b"1970-01-01T02:00:12+02:00 stderr F panic \xff\n1970-01-01T02:0"
+    )
+    (tmp_path / "docker.json").write_text(
+        json.dumps({"time": "1970-01-01T00:00:13Z", "log": "restarted\n"})
+    )
     (folder / "1.log").symlink_to("/docker.json")
     assert read_container_log(tmp_path, "consul-0_uid", "consul", 10) == [
         "1970-01-01T00:00:11.123+00:00 rotated",
@@ -29,7 +33,10 @@ def test_the_logs_of_other_namespaces_are_not_read(tmp_path):
 
 
 def test_the_size_limit_keeps_a_rare_message_among_repeated_ones():
-    lines = [f"2026-01-01T00:00:{number // 20:02} [ERR] http: Request GET /v1/health/service/workload-{number}" for number in range(1000)]
+    lines = [
+        f"2026-01-01T00:00:{number // 20:02} [ERR] http: Request GET /v1/health/service/workload-{number}"
+        for number in range(1000)
+    ]
     lines.insert(510, rare := "2026-01-01T00:00:25 [WARN] raft: stepping down")
     text, left_out = fit_lines(lines, 2000)
     kept = text.splitlines()

@@ -60,7 +60,9 @@ def call(session, request):
 def agent(coordinator, tmp_path):
     """Yield a function that starts an agent and returns its queue. The agent stops before its socket is closed."""
     with contextlib.ExitStack() as agents:
-        yield lambda **options: agents.enter_context(running_agent(coordinator, tmp_path, **options))
+        yield lambda **options: agents.enter_context(
+            running_agent(coordinator, tmp_path, **options)
+        )
 
 
 @contextlib.contextmanager
@@ -70,7 +72,10 @@ def running_agent(coordinator, folder, token="secret", silence_s=60.0):
     class Recording(Handlers):
         def __init__(self, owner):
             super().__init__(owner)
-            self.undo, self.client_lock = Undo(self.dispatch, owner, folder), ClientLock(owner, folder)
+            self.undo, self.client_lock = (
+                Undo(self.dispatch, owner, folder),
+                ClientLock(owner, folder),
+            )
 
         def save_text(self, text):
             calls.put(text)
@@ -93,7 +98,9 @@ def running_agent(coordinator, folder, token="secret", silence_s=60.0):
 
 def registered(coordinator):
     session = coordinator("session")
-    assert any("answer" in call(session, REGISTER_UNDO) for _ in range(1000))  # Retry until the agent is connected.
+    assert any(
+        "answer" in call(session, REGISTER_UNDO) for _ in range(1000)
+    )  # Retry until the agent is connected.
     return session
 
 
@@ -115,4 +122,7 @@ def test_a_fault_is_undone_when_heartbeats_stop_on_an_open_connection(coordinato
 
 def test_an_agent_without_the_token_gets_no_commands(coordinator, agent):
     assert agent(token="guessed").get(timeout=20) == "disconnected"
-    assert call(coordinator("session"), REGISTER_UNDO)["failed"] == ["reach the agent on one", "it is not connected"]
+    assert call(coordinator("session"), REGISTER_UNDO)["failed"] == [
+        "reach the agent on one",
+        "it is not connected",
+    ]

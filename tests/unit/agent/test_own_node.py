@@ -22,23 +22,41 @@ def write(file, text):
     [
         (
             False,
-            {"kubepods.slice": 624, "system.slice": 100, "system.slice/kubelet.service": "kubelet", "system.slice/c.service": "runtime"},
+            {
+                "kubepods.slice": 624,
+                "system.slice": 100,
+                "system.slice/kubelet.service": "kubelet",
+                "system.slice/c.service": "runtime",
+            },
             2.21,
         ),
         (
             True,
-            {"kubepods": 16384, "system.slice": 1024, "system.slice/kubelet.service": "kubelet", "system.slice/c.service": "runtime"},
+            {
+                "kubepods": 16384,
+                "system.slice": 1024,
+                "system.slice/kubelet.service": "kubelet",
+                "system.slice/c.service": "runtime",
+            },
             0.94,
         ),
         (
             False,
-            {"kubepods.slice": 624, "runtime.slice": 100, "system.slice": 100, "runtime.slice/k": "kubelet", "system.slice/c": "runtime"},
+            {
+                "kubepods.slice": 624,
+                "runtime.slice": 100,
+                "system.slice": 100,
+                "runtime.slice/k": "kubelet",
+                "system.slice/c": "runtime",
+            },
             3.88,
         ),
     ],
     ids=["cgroup v2", "cgroup v1 with cgroupfs", "a slice each"],
 )
-def test_the_cores_that_kubelet_and_runtime_keep_follow_from_the_cgroup_weights(tmp_path_factory, monkeypatch, v1, groups, kept_cores):
+def test_the_cores_that_kubelet_and_runtime_keep_follow_from_the_cgroup_weights(
+    tmp_path_factory, monkeypatch, v1, groups, kept_cores
+):
     host, proc = tmp_path_factory.mktemp("h"), tmp_path_factory.mktemp("p")
     root = host / "sys/fs/cgroup" / ("cpu" if v1 else "")
     write(root / ("cpu.cfs_quota_us" if v1 else "cgroup.controllers"), "-1")
@@ -68,7 +86,11 @@ def test_only_processes_in_the_lab_s_pods_are_found(tmp_path):
         4: "/system.slice",
     }
     for pid, group in groups.items():
-        for name, text in {"comm": "java", "cgroup": f"0::{group}", "stat": f"{pid} (java) S 0"}.items():
+        for name, text in {
+            "comm": "java",
+            "cgroup": f"0::{group}",
+            "stat": f"{pid} (java) S 0",
+        }.items():
             write(tmp_path / "proc" / str(pid) / name, text)
     found = processes.find_by_program(own_node.lab_pod_uids(tmp_path), "java", tmp_path / "proc")
     assert sorted((process.pid, process.pod) for process in found) == [(1, UID), (2, UID)]
@@ -82,15 +104,33 @@ def test_only_processes_in_the_lab_s_pods_are_found(tmp_path):
         ("system.slice", "system.slice/c", 20),
         ("", "system.slice/c", None),
     ],
-    ids=["a cgroup each", "one cgroup, as on k3s", "one within the other", "the root cgroup, which has the pods too"],
+    ids=[
+        "a cgroup each",
+        "one cgroup, as on k3s",
+        "one within the other",
+        "the root cgroup, which has the pods too",
+    ],
 )
-def test_kubelet_and_runtime_are_measured_by_their_own_cgroups(tmp_path_factory, kubelet, runtime, used_s):
+def test_kubelet_and_runtime_are_measured_by_their_own_cgroups(
+    tmp_path_factory, kubelet, runtime, used_s
+):
     host, proc = tmp_path_factory.mktemp("h"), tmp_path_factory.mktemp("p")
     root = host / "sys/fs/cgroup"
     write(root / "cgroup.controllers", "cpu")
-    for group, seconds in {"": 100, "kubepods.slice": 60, "system.slice": 20, "system.slice/k": 2, "system.slice/c": 3}.items():
+    for group, seconds in {
+        "": 100,
+        "kubepods.slice": 60,
+        "system.slice": 20,
+        "system.slice/k": 2,
+        "system.slice/c": 3,
+    }.items():
         write(root / group / "cpu.stat", f"usage_usec {seconds * 10**6}\n")
-        write(root / group / "cgroup.procs", " ".join(str(pid) for pid, its in ((7, kubelet), (os.getpid(), runtime)) if its == group))
+        write(
+            root / group / "cgroup.procs",
+            " ".join(
+                str(pid) for pid, its in ((7, kubelet), (os.getpid(), runtime)) if its == group
+            ),
+        )
     write(proc / "7/comm", "kubelet\n")
     (host / "run/crio").mkdir(parents=True)
     with socket.socket(socket.AF_UNIX) as listening:

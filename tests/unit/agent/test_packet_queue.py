@@ -15,7 +15,9 @@ class Kernel:
 
     def decide(self, verdict, packet, *, and_earlier=False):
         for one in [one for one in self.queued if one == packet or (and_earlier and one < packet)]:
-            {ACCEPT: self.passed, DROP: self.dropped}[verdict].append((one, self.now_s - self.queued.pop(one)))
+            {ACCEPT: self.passed, DROP: self.dropped}[verdict].append(
+                (one, self.now_s - self.queued.pop(one))
+            )
 
 
 def sent(packets, delay_s, jitter_s=0.0, loss_ratio=0.0, seed=1):
@@ -35,7 +37,12 @@ def sent(packets, delay_s, jitter_s=0.0, loss_ratio=0.0, seed=1):
 def test_each_packet_is_held_for_the_delay_and_the_time_is_measured():
     kernel, counters = sent(range(1, 501), 0.05)
     assert [held_s for _, held_s in kernel.passed] == pytest.approx([0.05] * 500, abs=0.0011)
-    assert counters == {"held": 500, "dropped": 0, "not_held": 0, "held_s": pytest.approx(sum(held_s for _, held_s in kernel.passed))}
+    assert counters == {
+        "held": 500,
+        "dropped": 0,
+        "not_held": 0,
+        "held_s": pytest.approx(sum(held_s for _, held_s in kernel.passed)),
+    }
 
 
 def test_jitter_keeps_the_order_and_about_the_mean():
@@ -50,7 +57,9 @@ def test_jitter_keeps_the_order_and_about_the_mean():
 @pytest.mark.parametrize("loss_ratio", [0.05, 1])
 def test_the_share_of_dropped_packets_follows_the_setting_and_the_seed(loss_ratio):
     kernel, counters = sent(range(1, 10_001), 0.01, loss_ratio=loss_ratio)
-    assert counters["dropped"] == len(kernel.dropped) == pytest.approx(10_000 * loss_ratio, rel=0.15)
+    assert (
+        counters["dropped"] == len(kernel.dropped) == pytest.approx(10_000 * loss_ratio, rel=0.15)
+    )
     assert kernel.dropped == sent(range(1, 10_001), 0.01, loss_ratio=loss_ratio)[0].dropped
 
 

@@ -51,7 +51,11 @@ def test_pods_are_those_with_a_running_process(tmp_path):
     """A pod's cgroup spells its uid with `_`, and that of a Guaranteed pod is one level higher."""
     one, two, three = (f"{number}5a2c209-d5be-46aa-89aa-dbd1f0bec144" for number in (1, 2, 3))
     slices = "0::/docker/{}/kubelet.slice/kubelet-kubepods{}-pod{}.slice/cri-containerd-2.scope\n"
-    process(tmp_path, 1, slices.format(ONE, "-burstable.slice/kubelet-kubepods-burstable", one.replace("-", "_")))
+    process(
+        tmp_path,
+        1,
+        slices.format(ONE, "-burstable.slice/kubelet-kubepods-burstable", one.replace("-", "_")),
+    )
     process(tmp_path, 2, slices.format(ONE, "", two.replace("-", "_")))
     process(tmp_path, 3, slices.format(ONE, "", three.replace("-", "_")), "Z")
     process(tmp_path, 4, slices.format(OTHER, "", three.replace("-", "_")))
@@ -82,7 +86,11 @@ def test_a_new_process_is_checked_again_for_a_while(tmp_path):
 
 
 def test_the_process_tree_has_the_children_and_their_command_lines():
-    with subprocess.Popen([sys.executable, "-c", "print(); input()", "a-child"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
+    with subprocess.Popen(
+        [sys.executable, "-c", "print(); input()", "a-child"],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as child:
         child.stdout.readline()  # Until then, the child may have this process's command line.
         found, elsewhere = process_tree(os.getpid()), local_processes.process_tree(os.getpid())
         child.communicate(b"\n")
@@ -94,7 +102,9 @@ def test_the_process_tree_has_the_children_and_their_command_lines():
 
 def test_used_cpu_is_that_of_the_kernel():
     before_s = time.process_time()
-    assert before_s - 0.02 <= cpu_used_s(os.getpid()) <= time.process_time() + 0.02  # The kernel counts in steps of 10 ms.
+    assert (
+        before_s - 0.02 <= cpu_used_s(os.getpid()) <= time.process_time() + 0.02
+    )  # The kernel counts in steps of 10 ms.
     assert cpu_used_s(UNUSED_PID) == 0
 
 
@@ -153,9 +163,16 @@ def test_the_children_of_a_loop_are_found_after_its_shell_has_exited():
     """The shell can exit between two scans, which leaves its child without a known parent."""
     name = f"lab-test-orphan-{os.getpid()}"
     script = "sleep 60 & echo $!; read -r _"
-    with subprocess.Popen(["sh", "-c", script, name], start_new_session=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as shell:
+    with subprocess.Popen(
+        ["sh", "-c", script, name],
+        start_new_session=True,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as shell:
         orphan = int(shell.stdout.readline())
-        (session,) = set(loop_shells(name).values())  # The child has the shell's name until it executes `sleep`.
+        (session,) = set(
+            loop_shells(name).values()
+        )  # The child has the shell's name until it executes `sleep`.
         shell.kill()
     assert [process.pid for process in find_by_session([session])] == [orphan]
     os.kill(orphan, signal.SIGKILL)

@@ -18,7 +18,11 @@ GOAWAY = bytes.fromhex("000008070000000000") + bytes(8)
 @pytest.fixture
 def runtime(tmp_path_factory):
     """Start a runtime that answers one call with `pieces`, and then closes the connection unless it hangs."""
-    place, over, threads = tmp_path_factory.mktemp("r") / "s", threading.Event(), []  # A socket path has at most 107 bytes.
+    place, over, threads = (
+        tmp_path_factory.mktemp("r") / "s",
+        threading.Event(),
+        [],
+    )  # A socket path has at most 107 bytes.
 
     def serve(listener, pieces, hang):
         connected, _ = listener.accept()
@@ -35,7 +39,9 @@ def runtime(tmp_path_factory):
         listener.listen()
 
         def start(*pieces, hang=False):
-            threads.append(threading.Thread(target=serve, args=(listener, pieces, hang), daemon=True))
+            threads.append(
+                threading.Thread(target=serve, args=(listener, pieces, hang), daemon=True)
+            )
             threads[-1].start()
             return place
 
@@ -51,7 +57,12 @@ def test_an_answer_may_come_in_pieces(runtime):
 
 
 @pytest.mark.parametrize(
-    ("pieces", "why"), [([SETTINGS + TRAILERS], "rejected"), ([SETTINGS + GOAWAY], "rejected"), ([SETTINGS], "closed the connection")]
+    ("pieces", "why"),
+    [
+        ([SETTINGS + TRAILERS], "rejected"),
+        ([SETTINGS + GOAWAY], "rejected"),
+        ([SETTINGS], "closed the connection"),
+    ],
 )
 def test_a_refusal_fails(runtime, pieces, why):
     with pytest.raises(CommandFailed, match=why):
@@ -67,4 +78,6 @@ def test_a_silent_runtime_and_a_missing_one_fail(runtime, tmp_path):
 
 def test_half_a_frame_is_no_answer_yet():
     whole = SETTINGS + HEADERS + MESSAGE
-    assert [has_complete_reply(whole[:length]) for length in (0, 5, 12, len(whole) - 1, len(whole))] == [False] * 4 + [True]
+    assert [
+        has_complete_reply(whole[:length]) for length in (0, 5, 12, len(whole) - 1, len(whole))
+    ] == [False] * 4 + [True]

@@ -24,9 +24,15 @@ class Session:
     """Runs the agent as its container does, without installed packages and with only the folder `agent` to import."""
 
     def __init__(self, folder, owner):
-        env = {"PYTHONPATH": str(project() / "lab"), "LAB_AGENT_FOLDER": str(folder), "PATH": os.environ["PATH"]}
+        env = {
+            "PYTHONPATH": str(project() / "lab"),
+            "LAB_AGENT_FOLDER": str(folder),
+            "PATH": os.environ["PATH"],
+        }
         argv = [sys.executable, "-S", "-m", "agent", owner]
-        self.process = subprocess.Popen(argv, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(
+            argv, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        )
 
     def call(self, command, **params):
         self.process.stdin.write(json.dumps({"id": 7, "order": command, **params}) + "\n")
@@ -35,7 +41,12 @@ class Session:
 
     def register_undo(self, loop, after_s=LATER_S, name="a fault"):
         """Register a fault that is undone by ending a loop."""
-        return self.call("register_undo", name=name, commands=[{"order": "end_loop", "name": loop.name}], after_s=after_s)
+        return self.call(
+            "register_undo",
+            name=name,
+            commands=[{"order": "end_loop", "name": loop.name}],
+            after_s=after_s,
+        )
 
 
 @pytest.fixture
@@ -61,7 +72,9 @@ def loop():
         process.kill()
 
 
-def test_the_undo_is_on_disk_when_registering_returns_and_deleted_when_cleared(start, loop, tmp_path):
+def test_the_undo_is_on_disk_when_registering_returns_and_deleted_when_cleared(
+    start, loop, tmp_path
+):
     session = start()
     assert session.register_undo(loop) == {"id": 7, "answer": None}
     (file,) = (tmp_path / "undo").iterdir()
@@ -71,9 +84,14 @@ def test_the_undo_is_on_disk_when_registering_returns_and_deleted_when_cleared(s
 
 
 def test_an_undo_file_of_the_released_agent_is_executed(start, loop, tmp_path):
-    steps = [{"order": "send_signal", "nodes": ["4f" * 32], "program": "java", "number": 18}, {"order": "end_loop", "name": loop.name}]
+    steps = [
+        {"order": "send_signal", "nodes": ["4f" * 32], "program": "java", "number": 18},
+        {"order": "end_loop", "name": loop.name},
+    ]
     (tmp_path / "undo").mkdir()
-    (tmp_path / "undo/run%2F0.json").write_text(json.dumps({"name": "run/0", "orders": steps, "by_s": 1e12, "owner": "dead"}))
+    (tmp_path / "undo/run%2F0.json").write_text(
+        json.dumps({"name": "run/0", "orders": steps, "by_s": 1e12, "owner": "dead"})
+    )
     assert start().call("undo_all")["answer"] == []
     assert loop.wait(1) == -signal.SIGKILL
     assert list((tmp_path / "undo").iterdir()) == []
@@ -92,7 +110,9 @@ def test_a_session_undoes_its_faults_when_its_input_ends(start, loop, tmp_path):
     assert list((tmp_path / "undo").iterdir()) == []
 
 
-def test_the_next_session_undoes_the_faults_of_a_killed_session_but_not_of_a_running_one(start, loop, tmp_path):
+def test_the_next_session_undoes_the_faults_of_a_killed_session_but_not_of_a_running_one(
+    start, loop, tmp_path
+):
     session, other = start(), start()
     session.register_undo(loop)
     assert other.call("undo_all")["answer"] == []
@@ -166,7 +186,10 @@ def test_saved_texts_and_counters_outlive_a_session(start, tmp_path):
     session = start()
     assert session.call("load_text", name="machine")["answer"] == "as it was"
     assert session.call("load_text", name="another")["answer"] == ""
-    assert b64decode(session.call("counters")["answer"]["app-1"]) == b"x" * (COUNTER_FILE_BYTES_MAX - 3) + b"end"
+    assert (
+        b64decode(session.call("counters")["answer"]["app-1"])
+        == b"x" * (COUNTER_FILE_BYTES_MAX - 3) + b"end"
+    )
     session.call("delete_counters")
     assert list(counters.iterdir()) == []
 
@@ -186,7 +209,9 @@ def test_one_owner_has_the_lab_until_its_last_session_ends(start):
 
 
 def test_end_loop_refuses_a_name_without_the_lab_prefix(start):
-    with subprocess.Popen(["sh", "-c", "sleep 60; true", "sh"], start_new_session=True) as somebody_s:
+    with subprocess.Popen(
+        ["sh", "-c", "sleep 60; true", "sh"], start_new_session=True
+    ) as somebody_s:
         assert "names of loops begin with lab-" in start().call("end_loop", name="sh")["failed"][1]
         assert somebody_s.poll() is None
         os.killpg(somebody_s.pid, signal.SIGKILL)

@@ -11,7 +11,9 @@ from lab.agent import daemon
 from lab.agent.commands import Handlers
 
 TEXT = "x" * 300_000
-REQUEST = json.dumps({"session": "s", "id": 1, "order": "load_text", "name": "large"}).encode() + b"\n"
+REQUEST = (
+    json.dumps({"session": "s", "id": 1, "order": "load_text", "name": "large"}).encode() + b"\n"
+)
 
 
 class LargeReply(Handlers):
@@ -32,7 +34,9 @@ def connect(monkeypatch):
     coordinator.settimeout(20)
 
     def start(silence_s):
-        serving = threading.Thread(target=daemon.Sessions(agent, LargeReply, silence_s).serve, daemon=True)
+        serving = threading.Thread(
+            target=daemon.Sessions(agent, LargeReply, silence_s).serve, daemon=True
+        )
         coordinator.sendall(REQUEST)
         serving.start()
         return coordinator, serving

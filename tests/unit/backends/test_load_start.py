@@ -23,13 +23,18 @@ class Machine:
         spare_s = 2 * window_s * self.spare_share(self.elapsed_s)
         idle_s, self.work_s = max(0, spare_s - self.work_s), max(0, self.work_s - spare_s)
         self.busy_s = 0 if idle_s else self.busy_s + window_s
-        self.busy_s_max, self.elapsed_s = max(self.busy_s_max, self.busy_s), self.elapsed_s + window_s
+        self.busy_s_max, self.elapsed_s = (
+            max(self.busy_s_max, self.busy_s),
+            self.elapsed_s + window_s,
+        )
         self.clock.sleep(window_s)
         return idle_s / (2 * window_s)
 
 
 @pytest.mark.parametrize(("spare_share", "allowed_s"), [(0.6, 11), (0.2, 35), (0.1, 65)])
-def test_opening_the_queries_never_saturates_the_machine_for_a_lease_interval(spare_share, allowed_s):
+def test_opening_the_queries_never_saturates_the_machine_for_a_lease_interval(
+    spare_share, allowed_s
+):
     machine = Machine(lambda _: spare_share)
     load_start.open_queries(FakeProgress(), machine, machine, 2050)
     assert machine.queries == 2050

@@ -25,7 +25,10 @@ NODE_LOST = Event(0, 0, "node", None, {"node": "a", "ready": "Unknown"})
 
 
 def ready(name, is_ready=True, **metadata):
-    return {"metadata": {"name": name, **metadata}, "status": {"conditions": [{"type": "Ready", "status": str(is_ready)}]}}
+    return {
+        "metadata": {"name": name, **metadata},
+        "status": {"conditions": [{"type": "Ready", "status": str(is_ready)}]},
+    }
 
 
 class Collapsed:
@@ -38,7 +41,9 @@ class Collapsed:
 
     def __init__(self):
         self.clock, self.lifted_s = FakeClock(), None
-        self.docker = SimpleNamespace(nodes=lambda _: [SimpleNamespace(state="running")] * 2, has_agent=lambda: False)
+        self.docker = SimpleNamespace(
+            nodes=lambda _: [SimpleNamespace(state="running")] * 2, has_agent=lambda: False
+        )
 
     def remove_cpu_limits(self):
         self.lifted_s = self.clock.now
@@ -94,7 +99,9 @@ def run(cluster, *events, then=lambda: None, **options):
 
 def test_the_report_is_written_after_the_caps_are_lifted_and_before_the_wait_for_a_pod_that_stays():
     cluster, seen = Collapsed(), []
-    assert run(cluster, STEADY_END, then=lambda: seen.append((cluster.lifted_s, cluster.free_s))) == ""
+    assert (
+        run(cluster, STEADY_END, then=lambda: seen.append((cluster.lifted_s, cluster.free_s))) == ""
+    )
     assert (seen, cluster.free_s) == ([(1000, 0)], 30)
 
 
@@ -118,20 +125,35 @@ def test_the_app_is_awaited_after_an_error_too():
     assert cluster.free_s == 30
 
 
-@pytest.mark.parametrize(("events", "is_marked"), [((STEADY_END, NODE_LOST), True), ((NODE_LOST, STEADY_END), False)])
-def test_only_a_node_lost_after_the_steady_phase_makes_the_next_run_recreate_the_cluster(events, is_marked):
+@pytest.mark.parametrize(
+    ("events", "is_marked"), [((STEADY_END, NODE_LOST), True), ((NODE_LOST, STEADY_END), False)]
+)
+def test_only_a_node_lost_after_the_steady_phase_makes_the_next_run_recreate_the_cluster(
+    events, is_marked
+):
     run(Collapsed(), *events)
-    assert (paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text() == bring_up.COLLAPSED_STAMP) == is_marked
+    assert (
+        paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text() == bring_up.COLLAPSED_STAMP
+    ) == is_marked
 
 
 @pytest.mark.parametrize(("lost", "is_marked"), [("a", False), ("b", True)])
 def test_the_cluster_is_kept_if_it_lost_only_the_node_that_the_run_stopped(lost, is_marked):
-    start = Event(0, 0, "fault", None, {"change": "open", "effects": ["nodes-stopped"], "nodes": ["a"]})
-    run(Collapsed(), start, STEADY_END, Event(0, 0, "node", None, {"node": lost, "ready": "Unknown"}))
+    start = Event(
+        0, 0, "fault", None, {"change": "open", "effects": ["nodes-stopped"], "nodes": ["a"]}
+    )
+    run(
+        Collapsed(),
+        start,
+        STEADY_END,
+        Event(0, 0, "node", None, {"node": lost, "ready": "Unknown"}),
+    )
     assert paths.CLUSTER_STAMP.exists() == is_marked
 
 
-@pytest.mark.parametrize(("events", "waited_s"), [((STEADY_END, NODE_LOST), 0), ((STEADY_END,), 30)])
+@pytest.mark.parametrize(
+    ("events", "waited_s"), [((STEADY_END, NODE_LOST), 0), ((STEADY_END,), 30)]
+)
 def test_the_app_of_a_cluster_that_the_next_run_removes_is_not_awaited(events, waited_s):
     run(cluster := Collapsed(), *events, has_next_run=True)
     assert cluster.free_s == waited_s
@@ -140,9 +162,15 @@ def test_the_app_of_a_cluster_that_the_next_run_removes_is_not_awaited(events, w
 @pytest.mark.parametrize(
     ("broken", "seen"),
     [
-        ("request_page", "2 of 2 nodes are Ready, 1 of 2 app pods run, but could not ask a silent service: timed out"),
+        (
+            "request_page",
+            "2 of 2 nodes are Ready, 1 of 2 app pods run, but could not ask a silent service: timed out",
+        ),
         ("remove_cpu_limits", "the CPU caps are not lifted: timed out"),
-        ("remove_cpu_limits", "the app does not answer yet: 1 of 2 nodes are Ready, 0 of 2 app pods run"),
+        (
+            "remove_cpu_limits",
+            "the app does not answer yet: 1 of 2 nodes are Ready, 0 of 2 app pods run",
+        ),
     ],
 )
 def test_an_app_that_does_not_return_is_a_warning_with_what_was_last_seen(broken, seen):
@@ -185,7 +213,9 @@ def status(monkeypatch, capsys):
     def status(cluster, **options):
         monkeypatch.setattr(status_command.engine, "find_running_engine", lambda: True)
         monkeypatch.setattr(status_command, "open_clusters", lambda: [cluster])
-        monkeypatch.setattr(status_command.leftovers, "read_status", lambda *_: LabInventory(["lab"], [], []))
+        monkeypatch.setattr(
+            status_command.leftovers, "read_status", lambda *_: LabInventory(["lab"], [], [])
+        )
         status_command.status(**options)
         return " ".join(capsys.readouterr().out.split())
 
@@ -195,7 +225,12 @@ def status(monkeypatch, capsys):
 def test_lab_status_counts_nodes_and_pods(status):
     assert "1 of 2 nodes are Ready pods 0 of 2 app pods run" in status(Collapsed())
     counts = {"nodes_ready": 1, "nodes": 2, "pods_running": 0, "pods_wanted": 2}
-    assert json.loads(status(Collapsed(), as_json=True)) == {"clusters": ["lab"], "open_faults": [], "leftovers": [], **counts}
+    assert json.loads(status(Collapsed(), as_json=True)) == {
+        "clusters": ["lab"],
+        "open_faults": [],
+        "leftovers": [],
+        **counts,
+    }
 
 
 def test_lab_status_does_not_wait_for_an_api_server_that_hangs(status, monkeypatch):

@@ -25,20 +25,30 @@ def config(tmp_path):
 
 
 def with_config(path, shipper="fluent-bit"):
-    return load_experiment("log-loss", [f"workload.shipper={shipper}", f"workload.shipper_config={path}"])
+    return load_experiment(
+        "log-loss", [f"workload.shipper={shipper}", f"workload.shipper_config={path}"]
+    )
 
 
 def test_the_probes_find_a_deployments_container_as_the_own_shipper(config):
     experiment = load_experiment("cascade", [f"workload.deployment={config}"])
     (spec,) = pod_specs(shipper_input.deployment_of(experiment).objects)
-    status = {"containerStatuses": [{"name": container["name"], "state": {}} for container in spec["containers"]]}
+    status = {
+        "containerStatuses": [
+            {"name": container["name"], "state": {}} for container in spec["containers"]
+        ]
+    }
     found = shipper_containers([{"metadata": {"name": "pod"}, "spec": spec, "status": status}])
-    assert [container.shipper for container in found] == [shipper.name for shipper in experiment.workload.shippers]
+    assert [container.shipper for container in found] == [
+        shipper.name for shipper in experiment.workload.shippers
+    ]
 
 
 def test_an_experiment_serves_only_kafka(config):
     def deployment():
-        return shipper_input.deployment_of(load_experiment("cascade", [f"workload.deployment={config}"]))
+        return shipper_input.deployment_of(
+            load_experiment("cascade", [f"workload.deployment={config}"])
+        )
 
     config.write_text(fluent_bit() + "    - {name: loki, host: store.example}\n")
     assert [output.kind for output in deployment().outputs] == ["kafka"]
@@ -46,7 +56,14 @@ def test_an_experiment_serves_only_kafka(config):
     config.write_text(fluent_bit("host: store.example").replace("name: kafka", "name: loki"))
     with pytest.raises(Refused, match=r"loki to store\.example.*no destination but Kafka"):
         deployment()
-    write(config.parent, {config.name: manifests("url: http://store.example/loki/api/v1/push", container={"image": "alloy:1"})})
+    write(
+        config.parent,
+        {
+            config.name: manifests(
+                "url: http://store.example/loki/api/v1/push", container={"image": "alloy:1"}
+            )
+        },
+    )
     with pytest.raises(Refused, match="an experiment needs a config with a Kafka output"):
         deployment()
 
@@ -54,13 +71,23 @@ def test_an_experiment_serves_only_kafka(config):
 def test_no_password_is_stored_with_a_run(config):
     config.write_text(CONFIG.replace("name: kafka,", f"name: kafka, {LOGIN}: planted-password,"))
     facts = json.dumps(
-        shipper_input.deployment_facts(shipper_input.deployment_of(load_experiment("cascade", [f"workload.deployment={config}"])))
+        shipper_input.deployment_facts(
+            shipper_input.deployment_of(
+                load_experiment("cascade", [f"workload.deployment={config}"])
+            )
+        )
     )
     assert "accepts the user and the password" in facts
     assert "planted" not in facts
 
     config.write_text(CONFIG.replace("name: kafka,", f'name: kafka, {LOGIN}: "${{PASSWORD}}",'))
-    experiment = load_experiment("cascade", [f"workload.deployment={config}", "workload.deployment.set_values=[PASSWORD=planted-password]"])
+    experiment = load_experiment(
+        "cascade",
+        [
+            f"workload.deployment={config}",
+            "workload.deployment.set_values=[PASSWORD=planted-password]",
+        ],
+    )
     with pytest.raises(Refused, match="its value is a secret") as refusal:
         shipper_input.deployment_of(experiment)
     assert "planted" not in str(refusal.value)
@@ -71,7 +98,11 @@ def test_no_password_is_stored_with_a_run(config):
     [
         ("${KAFKA}", "kafka-0.events.svc:9092", r"does not connect to \$KAFKA"),
         ("${KAFKA_TOPIC}", "shop.logs", r"does not write to \$KAFKA_TOPIC"),
-        ("pipeline:", "includes: [more.yaml]\npipeline:", "more.yaml, but only the file itself is copied"),
+        (
+            "pipeline:",
+            "includes: [more.yaml]\npipeline:",
+            "more.yaml, but only the file itself is copied",
+        ),
         ("  outputs:", " outputs:", "line"),
     ],
 )

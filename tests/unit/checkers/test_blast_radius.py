@@ -12,7 +12,12 @@ from tests.support.attempts import one_per_round
 from tests.support.histories import APP_NODES, END, OUTAGE
 
 LAYOUT = [list(APP_NODES[:2]), list(APP_NODES[2:4]), []]
-PODS = {"a": (1, APP_NODES[0]), "b": (1, APP_NODES[1]), "c": (2, APP_NODES[2]), "d": (2, APP_NODES[3])}
+PODS = {
+    "a": (1, APP_NODES[0]),
+    "b": (1, APP_NODES[1]),
+    "c": (2, APP_NODES[2]),
+    "d": (2, APP_NODES[3]),
+}
 
 
 def story(silent=None, fault="stress-node", requests_per_s=2):
@@ -25,7 +30,11 @@ def story(silent=None, fault="stress-node", requests_per_s=2):
         run.add(1, "pod", pod=pod, node=node, change="running", cluster=cluster)
     for at_s in range(2, int(END), 2):
         periods = dict.fromkeys(PODS, (0, 0)) | silent
-        run.add(at_s, "answers", pods=[pod for pod, (begin_s, end_s) in periods.items() if not begin_s < at_s < end_s])
+        run.add(
+            at_s,
+            "answers",
+            pods=[pod for pod, (begin_s, end_s) in periods.items() if not begin_s < at_s < end_s],
+        )
     return run
 
 
@@ -35,7 +44,9 @@ def replace_pod(run, old, new, at_s, cluster=1):
 
 
 def lose_node(run, node, begin_s, end_s):
-    return run.add(begin_s, "node", node=node, ready="Unknown").add(end_s, "node", node=node, ready="True")
+    return run.add(begin_s, "node", node=node, ready="Unknown").add(
+        end_s, "node", node=node, ready="True"
+    )
 
 
 def radius_of(run):
@@ -45,8 +56,16 @@ def radius_of(run):
 @pytest.mark.parametrize(("silent_s", "down"), [(30, 0), (32, 1)])
 def test_a_pod_is_down_after_more_than_30_seconds(silent_s, down):
     radius = radius_of(story({"b": (60, 60 + silent_s)}))
-    assert (radius.pods, radius.pods_down, radius.pods_not_hit, radius.pods_not_hit_down) == (4, down, 3, down)
-    assert [cluster.outcome for cluster in radius.clusters] == ["recovered" if down else "unaffected", "unaffected"]
+    assert (radius.pods, radius.pods_down, radius.pods_not_hit, radius.pods_not_hit_down) == (
+        4,
+        down,
+        3,
+        down,
+    )
+    assert [cluster.outcome for cluster in radius.clusters] == [
+        "recovered" if down else "unaffected",
+        "unaffected",
+    ]
 
 
 @pytest.mark.parametrize(("answers_at_s", "gaps_s"), [(80, []), (100, [(60, 100)])])
@@ -58,16 +77,24 @@ def test_the_gap_of_an_evicted_pod_ends_when_its_last_replacement_answers(answer
 
 
 def test_a_pod_of_another_cluster_is_no_replacement():
-    run = story({"a": (60, END), "c2": (0, 80)}).add(70, "pod", pod="a", change="evicting", cluster=1)
+    run = story({"a": (60, END), "c2": (0, 80)}).add(
+        70, "pod", pod="a", change="evicting", cluster=1
+    )
     radius = radius_of(replace_pod(run, "c", "c2", 72, cluster=2))
-    assert [(cluster.pods_down, cluster.outcome) for cluster in radius.clusters] == [(1, "not recovered"), (0, "recovered")]
+    assert [(cluster.pods_down, cluster.outcome) for cluster in radius.clusters] == [
+        (1, "not recovered"),
+        (0, "recovered"),
+    ]
     assert (radius.pods_down_share, radius.pods_not_hit_down_share) == (0.25, 0)
 
 
 @pytest.mark.parametrize(("ready_at_s", "after_s"), [(120, 70), (END - 10, None), (END + 2, None)])
 def test_a_cluster_has_not_recovered_before_its_nodes_have_stayed_ready(ready_at_s, after_s):
     clusters = radius_of(lose_node(story(), APP_NODES[2], 60, ready_at_s)).clusters
-    assert [(cluster.nodes_lost, cluster.recovered_after_s) for cluster in clusters] == [(0, None), (1, after_s)]
+    assert [(cluster.nodes_lost, cluster.recovered_after_s) for cluster in clusters] == [
+        (0, None),
+        (1, after_s),
+    ]
 
 
 def test_a_kafka_outage_hits_all_pods():
@@ -95,7 +122,9 @@ def test_the_verdict_of_a_single_cluster_has_no_blast_radius():
 
 @pytest.mark.slow
 def test_report_exports_and_sweep_show_each_cluster():
-    history, verdict = lose_node(story({"a": (60, 100), "b": (70, END)}), APP_NODES[0], 60, 100).judged()
+    history, verdict = lose_node(
+        story({"a": (60, 100), "b": (70, END)}), APP_NODES[0], 60, 100
+    ).judged()
     assert (
         summarize_run(history, verdict)
         .replace("\xa0", " ")
@@ -105,13 +134,30 @@ def test_report_exports_and_sweep_show_each_cluster():
         )
     )
     page = render_report(history, verdict)
-    assert (page.count(": never down"), page.count(": down from"), page.count("<h3>Cluster ")) == (2, 2, 2)
+    assert (page.count(": never down"), page.count(": down from"), page.count("<h3>Cluster ")) == (
+        2,
+        2,
+        2,
+    )
     run = StoredRun("run", history, verdict)
-    assert EXPORTERS_BY_FORMAT["csv"](run)["clusters.csv"].decode().splitlines()[1].endswith(",1,2,1,2,2,not recovered,")
-    assert b'name="pods_down_share" value="0.5"' in EXPORTERS_BY_FORMAT["junit"](run)["junit.xml"]
-    assert b'cascade_lab_cluster_pods_down{cluster="2"' in EXPORTERS_BY_FORMAT["openmetrics"](run)["summary.txt"]
-    runs = {("small",): [verdict]}
-    assert "| small | 1 | 50 % | 33 % | 1 | not seen | 0 | 0 s |" in render_markdown(["arm"], one_per_round(runs)).replace("\xa0", " ")
     assert (
-        render_csv(["arm"], one_per_round(runs)).splitlines()[1].count(",0.5,0.333333,1,inf,0,0,,,," + "," * 7 + ",round 1,") == 1
+        EXPORTERS_BY_FORMAT["csv"](run)["clusters.csv"]
+        .decode()
+        .splitlines()[1]
+        .endswith(",1,2,1,2,2,not recovered,")
+    )
+    assert b'name="pods_down_share" value="0.5"' in EXPORTERS_BY_FORMAT["junit"](run)["junit.xml"]
+    assert (
+        b'cascade_lab_cluster_pods_down{cluster="2"'
+        in EXPORTERS_BY_FORMAT["openmetrics"](run)["summary.txt"]
+    )
+    runs = {("small",): [verdict]}
+    assert "| small | 1 | 50 % | 33 % | 1 | not seen | 0 | 0 s |" in render_markdown(
+        ["arm"], one_per_round(runs)
+    ).replace("\xa0", " ")
+    assert (
+        render_csv(["arm"], one_per_round(runs))
+        .splitlines()[1]
+        .count(",0.5,0.333333,1,inf,0,0,,,," + "," * 7 + ",round 1,")
+        == 1
     )  # The run has no sizing.

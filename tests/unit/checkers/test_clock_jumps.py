@@ -17,6 +17,10 @@ def test_a_jump_only_causes_a_warning():
 
 
 def test_a_node_that_starves_during_a_jump_keeps_its_real_gap():
-    story = with_jump().series("lease_gap_s", APP_NODES[0], lambda at_s: at_s - 90 + 39 * (at_s > 100) if 90 <= at_s <= 120 else at_s % 2)
+    story = with_jump().series(
+        "lease_gap_s",
+        APP_NODES[0],
+        lambda at_s: at_s - 90 + 39 * (at_s > 100) if 90 <= at_s <= 120 else at_s % 2,
+    )
     result = story.link(2)
     assert (result.evidence["nodes"], result.peak) == ([APP_NODES[0]], 30)

@@ -10,7 +10,13 @@ from tests.support.histories import END, OUTAGE, baseline
 
 PAUSE = {"fault": "pause-broker", "inject_at_s": 0, "heal_at_s": 45}
 KILLS = {"fault": "kill-pod", "inject_at_s": 0, "heal_at_s": 45, "every_s": 4.5}
-DELAY = {"fault": "slow-network", "path": "between-consul-servers", "delay_ms": 100, "inject_at_s": 0, "heal_at_s": 45}
+DELAY = {
+    "fault": "slow-network",
+    "path": "between-consul-servers",
+    "delay_ms": 100,
+    "inject_at_s": 0,
+    "heal_at_s": 45,
+}
 
 
 def inject(story, name, begin_s, end_s, *, hits=(), measured=None, **fields):
@@ -28,7 +34,13 @@ def run_of(plan, begin_s=0.1, end_s=45.1, **done):
 
 
 def packets(held, dropped, not_held):
-    return {"path": DELAY["path"], "delay_ms": 100, "held": held, "dropped": dropped, "not_held": not_held}
+    return {
+        "path": DELAY["path"],
+        "delay_ms": 100,
+        "held": held,
+        "dropped": dropped,
+        "not_held": not_held,
+    }
 
 
 def hits(with_pods, empty=0):
@@ -37,29 +49,41 @@ def hits(with_pods, empty=0):
 
 def reasons(story):
     history = story.history()
-    return [shortfall.reason for shortfall in find_shortfalls(history, RunTimes.from_history(history))]
+    return [
+        shortfall.reason for shortfall in find_shortfalls(history, RunTimes.from_history(history))
+    ]
 
 
 SHORT_RUNS = {
     "pause-broker lasted 30.0 s instead of 45 s": lambda: run_of(PAUSE, 0, 30),
-    "pause-broker lasted 0.0 s instead of 3 s": lambda: run_of(PAUSE | {"heal_at_s": 3}, 3.5, 3.523),
+    "pause-broker lasted 0.0 s instead of 3 s": lambda: run_of(
+        PAUSE | {"heal_at_s": 3}, 3.5, 3.523
+    ),
     "pause-broker began 20 s late": lambda: run_of(PAUSE, 20, 65),
     "kill-shipper began 30 s late": lambda: run_of(PAUSE | {"fault": "kill-shipper"}, 30),
     "kill-pod hit pods 1 of 10 planned times": lambda: run_of(KILLS, hits=hits(1)),
     "kill-pod hit pods 7 of 10 planned times": lambda: run_of(KILLS, hits=hits(7, empty=3)),
-    "slow-network on between-consul-servers lasted 0.1 s instead of 45 s": lambda: run_of(DELAY, 0, 0.1),
-    "slow-network on between-consul-servers missed 999,990 of 1,000,000 packets": lambda: run_of(DELAY, measured=packets(10, 0, 999_990)),
+    "slow-network on between-consul-servers lasted 0.1 s instead of 45 s": lambda: run_of(
+        DELAY, 0, 0.1
+    ),
+    "slow-network on between-consul-servers missed 999,990 of 1,000,000 packets": lambda: run_of(
+        DELAY, measured=packets(10, 0, 999_990)
+    ),
 }
 HARMLESS_RUNS = {
     "as planned": lambda: run_of(PAUSE),
     "a slow injection": lambda: run_of(PAUSE, 4),
     "a slow heal": lambda: run_of(PAUSE, 0, 60),
     "a pause of a second": lambda: run_of(PAUSE | {"heal_at_s": 1}, 0.4, 1),
-    "a kill has no length": lambda: run_of(PAUSE | {"fault": "kill-shipper", "heal_at_s": 2}, 1.9, 2),
+    "a kill has no length": lambda: run_of(
+        PAUSE | {"fault": "kill-shipper", "heal_at_s": 2}, 1.9, 2
+    ),
     "one empty hit": lambda: run_of(KILLS, hits=hits(9, empty=1)),
     "a few missed packets": lambda: run_of(DELAY, measured=packets(1900, 0, 100)),
     "a partition": lambda: run_of(DELAY, measured=packets(0, 500, 0)),
-    "the run ends first": lambda: run_of(KILLS | {"heal_at_s": 3000}, 0, END - OUTAGE + 0.1, hits=hits(2)),
+    "the run ends first": lambda: run_of(
+        KILLS | {"heal_at_s": 3000}, 0, END - OUTAGE + 0.1, hits=hits(2)
+    ),
     "a setting of another version": lambda: run_of(PAUSE | {"heal_at_s": "later"}),
 }
 
@@ -74,7 +98,9 @@ def test_a_small_difference_is_no_shortfall(name):
     assert reasons(HARMLESS_RUNS[name]()) == []
 
 
-@pytest.mark.parametrize(("first", "second"), [({"number": 1}, {"number": 0}), ({}, {})], ids=["numbered", "older"])
+@pytest.mark.parametrize(
+    ("first", "second"), [({"number": 1}, {"number": 0}), ({}, {})], ids=["numbered", "older"]
+)
 def test_each_of_two_faults_of_one_kind_is_compared_with_its_own_plan(first, second):
     story = baseline().asking(faults=[PAUSE | {"inject_at_s": 20}, PAUSE | {"heal_at_s": 5}])
     inject(story, "pause-broker", 0, 5, **first)
@@ -83,7 +109,10 @@ def test_each_of_two_faults_of_one_kind_is_compared_with_its_own_plan(first, sec
 
 
 def with_limits(story):
-    limits = [{"name": name, "series": "nodes_not_ready", "max": 0, **period} for name, period in (("early", {"to_s": 10}), ("all", {}))]
+    limits = [
+        {"name": name, "series": "nodes_not_ready", "max": 0, **period}
+        for name, period in (("early", {"to_s": 10}), ("all", {}))
+    ]
     return story.asking(limits=limits, expected={"verdict": "held", "limits_only": True})
 
 
@@ -106,7 +135,9 @@ def test_a_shortfall_rules_out_held_and_leaves_the_time_before_the_fault_alone()
 
 def test_a_shortfall_does_not_excuse_a_failure_during_the_fault():
     story = lose_node(delayed_from_20_s(not_held=9000), OUTAGE + 25, OUTAGE + 40)
-    verdict = story.series("nodes_not_ready", "cluster", lambda at_s: int(OUTAGE + 25 <= at_s < OUTAGE + 40)).verdict()
+    verdict = story.series(
+        "nodes_not_ready", "cluster", lambda at_s: int(OUTAGE + 25 <= at_s < OUTAGE + 40)
+    ).verdict()
     assert verdict.link(3).status == "fired"
     assert verdict.limits[1].status == "broken"
     assert exit_code_of(verdict) == 1

@@ -11,7 +11,9 @@ from tests.support.histories import APP_NODES, END, FLOOD, OUTAGE
 def with_backlog(story, shape):
     """Remove the synthetic burst, and give the run this backlog from the outage on."""
     story.drop_kind("locust").drop("log_backlog_bytes")
-    return story.series("log_backlog_bytes", APP_NODES[0], lambda at_s: 400 if at_s < OUTAGE else shape(at_s))
+    return story.series(
+        "log_backlog_bytes", APP_NODES[0], lambda at_s: 400 if at_s < OUTAGE else shape(at_s)
+    )
 
 
 def draining_until(end_s):
@@ -20,9 +22,14 @@ def draining_until(end_s):
 
 @pytest.mark.parametrize("end_s", [130, 200])
 def test_the_flood_ends_when_the_backlog_has_drained_and_a_small_later_one_does_not_count(end_s):
-    history, verdict = with_backlog(histories.cascade(), lambda at_s: 20_000 if at_s == 250 else draining_until(end_s)(at_s)).judged()
+    history, verdict = with_backlog(
+        histories.cascade(), lambda at_s: 20_000 if at_s == 250 else draining_until(end_s)(at_s)
+    ).judged()
     assert flood_period_s(history, RunTimes.from_history(history)) == (FLOOD, end_s)
-    assert (verdict.link(10).fired_at_s, verdict.link(1).evidence["behind_s"]) == (end_s + 60, end_s - OUTAGE)
+    assert (verdict.link(10).fired_at_s, verdict.link(1).evidence["behind_s"]) == (
+        end_s + 60,
+        end_s - OUTAGE,
+    )
 
 
 @pytest.mark.parametrize(
@@ -39,6 +46,8 @@ def test_a_backlog_that_never_drains_decides_link_10_only_if_it_has_stalled(shap
 
 
 def test_a_link_that_fires_later_does_not_count():
-    story = with_backlog(histories.contained(), draining_until(130)).during("agent_read_ms", "agents", (220, 225), 3000, 2)
+    story = with_backlog(histories.contained(), draining_until(130)).during(
+        "agent_read_ms", "agents", (220, 225), 3000, 2
+    )
     result = story.link(10)
     assert (result.status, result.reason.endswith("link 6 fired later")) == ("quiet", True)

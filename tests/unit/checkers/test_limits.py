@@ -53,34 +53,55 @@ def slow_reads() -> Story:
         ({"series": "vault_login_ms", "max": 500}, "unknown", None, "there is no value of vault_login_ms"),
     ],
 )  # fmt: skip
-def test_a_limit_is_kept_broken_or_unknown(limit: dict[str, Any], status: str, value: float | None, said: str) -> None:
+def test_a_limit_is_kept_broken_or_unknown(
+    limit: dict[str, Any], status: str, value: float | None, said: str
+) -> None:
     _, verdict = judged(slow_reads(), {"name": "mine", **limit})
     (found,) = verdict.limits
-    assert (found.status, found.value) == (status, pytest.approx(value) if value is not None else None)
+    assert (found.status, found.value) == (
+        status,
+        pytest.approx(value) if value is not None else None,
+    )
     assert said in found.reason.replace("\u00a0", " ")
 
 
 def test_half_of_the_values_missing_is_not_kept() -> None:
-    story = baseline().series("pods_running", "lab", lambda at_s: 50 if at_s % 3 < 1 else None, reason="no answer")
+    story = baseline().series(
+        "pods_running", "lab", lambda at_s: 50 if at_s % 3 < 1 else None, reason="no answer"
+    )
     _, verdict = judged(story, {"name": "pods", "series": "pods_running", "min": 50})
-    assert (verdict.limits[0].status, verdict.verdict, verdict.as_expected) == ("unknown", "unknown", False)
+    assert (verdict.limits[0].status, verdict.verdict, verdict.as_expected) == (
+        "unknown",
+        "unknown",
+        False,
+    )
     assert "of 240 samples of pods_running are missing" in verdict.reasons[0]
 
 
 def test_a_broken_limit_fails_a_run_whose_hypothesis_held_by_its_name_everywhere() -> None:
-    history, verdict = judged(baseline(), P95, {"name": "pods", "series": "pods_running", "min": 50})
+    history, verdict = judged(
+        baseline(), P95, {"name": "pods", "series": "pods_running", "min": 50}
+    )
     assert (verdict.verdict, verdict.as_expected) == ("held", False)
-    assert verdict.reasons[0].startswith("the limit users' p95 was broken: request_latency_ms_p95 was 11\u00a0ms in the recovery phase")
+    assert verdict.reasons[0].startswith(
+        "the limit users' p95 was broken: request_latency_ms_p95 was 11\u00a0ms in the recovery phase"
+    )
     page = render_report(history, verdict)
     assert "limit users&#39; p95: broken" in page
     cases = {case.name: case.outcome for case in build_test_cases(StoredRun("x", history, verdict))}
-    assert (cases["limit users' p95"], cases["limit pods"], cases["the run is as expected"]) == ("failure", "passed", "failure")
+    assert (cases["limit users' p95"], cases["limit pods"], cases["the run is as expected"]) == (
+        "failure",
+        "passed",
+        "failure",
+    )
 
 
 def test_several_runs_say_how_often_each_limit_was_broken() -> None:
     _, bad = judged(baseline(), P95)
     _, good = judged(baseline(), {**P95, "max": 11})
-    assert "  limit users' p95: broken in 2 of 3 (9 to 100 %), kept in 1 of 3 (0 to 91 %)" in list(summarize_repeats([bad, good, bad]))
+    assert "  limit users' p95: broken in 2 of 3 (9 to 100 %), kept in 1 of 3 (0 to 91 %)" in list(
+        summarize_repeats([bad, good, bad])
+    )
     row = next(csv.DictReader(io.StringIO(render_csv(["arm"], one_per_round({("old",): [bad]})))))
     assert row["limit users' p95"] == "broken"
 
@@ -88,28 +109,58 @@ def test_several_runs_say_how_often_each_limit_was_broken() -> None:
 @pytest.mark.parametrize(
     ("limit", "said"),
     [
-        ("{name: a, series: consul_reed_ms, max: 5}", "there is no series consul_reed_ms, did you mean consul_read_ms"),
+        (
+            "{name: a, series: consul_reed_ms, max: 5}",
+            "there is no series consul_reed_ms, did you mean consul_read_ms",
+        ),
         ("{name: a, series: consul_read_ms}", "a needs max or min"),
         (
             "{name: a, series: consul_read_ms, max: 5, during: flod}",
             "limits.0.during is flod; allowed: steady, outage, flood or recovery, or null",
         ),
         ("{name: a, series: consul_read_ms, max: 5, during: flood, to_s: 5s}", "use one of them"),
-        ("{name: a, series: consul_read_ms, max: 5, from_s: 2m, to_s: 1m}", "is not after its from_s (120)"),
-        ("{name: a, series: consul_read_ms, max: 5, from_s: 1h}", "must be before the end of the recovery phase"),
-        ("{name: a, series: lease_gap_s, max: 5}, {name: a, series: lease_gap_s, max: 6}", "is used twice"),
-        ("{name: a, series: requests_failed_ratio, max: 5}", "requests_failed_ratio is from 0 to 1, so 5 % is 0.05"),
-        ("{name: a, series: request_latency_ms_p99, max: 20s}", "request_latency_ms without an answer counts as 10000"),
-        ("{name: a, series: requests_failed_ratio, max: 1}", "can never be broken: requests_failed_ratio is from 0 to 1, so 1 % is 0.01"),
+        (
+            "{name: a, series: consul_read_ms, max: 5, from_s: 2m, to_s: 1m}",
+            "is not after its from_s (120)",
+        ),
+        (
+            "{name: a, series: consul_read_ms, max: 5, from_s: 1h}",
+            "must be before the end of the recovery phase",
+        ),
+        (
+            "{name: a, series: lease_gap_s, max: 5}, {name: a, series: lease_gap_s, max: 6}",
+            "is used twice",
+        ),
+        (
+            "{name: a, series: requests_failed_ratio, max: 5}",
+            "requests_failed_ratio is from 0 to 1, so 5 % is 0.05",
+        ),
+        (
+            "{name: a, series: request_latency_ms_p99, max: 20s}",
+            "request_latency_ms without an answer counts as 10000",
+        ),
+        (
+            "{name: a, series: requests_failed_ratio, max: 1}",
+            "can never be broken: requests_failed_ratio is from 0 to 1, so 1 % is 0.01",
+        ),
         ("{name: a, series: nodes_not_ready, min: 0}", "can never be broken"),
         ("{name: a, series: nodes_not_ready, max: -1}", "nodes_not_ready is never below 0"),
         (
             "{name: a, series: request_latency_ms_p98, max: 5}",
             "request_latency_ms can end with _p50, _p90, _p95, _p99, _p99.9, _max, _mean",
         ),
-        ("{name: a, series: lease_gap_s, max: 5 %}", "5 % does not fit lease_gap_s; allowed: a number, also with ms or s or min"),
-        ("{name: a, series: shipped_lines_per_s, min: 5 s}", "5 s does not fit shipped_lines_per_s; allowed: a number"),
-        ("{name: a, series: kubelet_list_age_s, max: 5}", "is not measured in this experiment: it needs shape.runtime dockerd"),
+        (
+            "{name: a, series: lease_gap_s, max: 5 %}",
+            "5 % does not fit lease_gap_s; allowed: a number, also with ms or s or min",
+        ),
+        (
+            "{name: a, series: shipped_lines_per_s, min: 5 s}",
+            "5 s does not fit shipped_lines_per_s; allowed: a number",
+        ),
+        (
+            "{name: a, series: kubelet_list_age_s, max: 5}",
+            "is not measured in this experiment: it needs shape.runtime dockerd",
+        ),
     ],
 )
 def test_a_limit_that_cannot_be_checked_is_refused_before_the_run(limit: str, said: str) -> None:
@@ -120,7 +171,9 @@ def test_a_limit_that_cannot_be_checked_is_refused_before_the_run(limit: str, sa
 
 def test_a_limit_on_the_logs_of_an_experiment_without_kafka_is_refused() -> None:
     with pytest.raises(Refused, match="it needs workload"):
-        load_experiment("gossip-poison", ["limits=[{name: a, series: log_backlog_bytes_max, max: 5 MB}]"])
+        load_experiment(
+            "gossip-poison", ["limits=[{name: a, series: log_backlog_bytes_max, max: 5 MB}]"]
+        )
 
 
 @pytest.mark.parametrize(
@@ -135,7 +188,9 @@ def test_a_limit_on_the_logs_of_an_experiment_without_kafka_is_refused() -> None
     ],
 )
 def test_a_limit_may_be_written_with_a_unit(series: str, written: str, value: float) -> None:
-    (limit,) = load_experiment("cascade", [f"limits=[{{name: a, series: {series}, max: {written}}}]"]).limits
+    (limit,) = load_experiment(
+        "cascade", [f"limits=[{{name: a, series: {series}, max: {written}}}]"]
+    ).limits
     assert limit.max == value
 
 

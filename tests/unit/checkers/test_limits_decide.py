@@ -27,12 +27,17 @@ CONSUL = {"name": "Consul", "series": "consul_p99_ms", "max": "100 ms"}
 
 
 def source(*limits, **fields):
-    return ExperimentSource("slo.yaml", json.dumps({"name": "slo", "title": "t", "hypothesis": "h", "limits": limits, **fields}))
+    return ExperimentSource(
+        "slo.yaml",
+        json.dumps({"name": "slo", "title": "t", "hypothesis": "h", "limits": limits, **fields}),
+    )
 
 
 def asking(story, *limits, **fields):
     experiment = load_experiment(source(*limits, **fields))
-    return story.asking(**experiment.model_dump(mode="json", include={"limits", "expected", "hypothesis_links"}))
+    return story.asking(
+        **experiment.model_dump(mode="json", include={"limits", "expected", "hypothesis_links"})
+    )
 
 
 @pytest.mark.parametrize(
@@ -48,11 +53,16 @@ def test_exit_code_follows_the_limits_whatever_the_links_do(story, limits, code,
     history, verdict = asking(story(), *limits).judged()
     assert (exit_code_of(verdict), headline(verdict)) == (code, said)
     assert (verdict.link(3).status == "fired") == (story is cascade)
-    assert any(case.outcome == "failure" for case in build_test_cases(StoredRun("x", history, verdict))) == (code == 1)
+    assert any(
+        case.outcome == "failure" for case in build_test_cases(StoredRun("x", history, verdict))
+    ) == (code == 1)
 
 
 def test_kept_limits_prove_nothing_if_the_fault_had_no_effect():
-    assert asking(cascade().drop_kind("fault", change="witnessed"), KEPT).verdict().verdict == "unknown"
+    assert (
+        asking(cascade().drop_kind("fault", change="witnessed"), KEPT).verdict().verdict
+        == "unknown"
+    )
 
 
 @pytest.mark.parametrize("fields", [{"hypothesis_links": [3]}, {"expected": {"verdict": "held"}}])
@@ -67,7 +77,10 @@ def test_limits_still_decide_in_a_stored_experiment_and_with_a_fix():
     assert load_experiment(written, expect_to_hold(experiment)).expected.limits_only
 
 
-@pytest.mark.parametrize(("fields", "said"), [({}, "or limits"), ({"expected": {"verdict": "held", "limits_only": True}}, "needs limits")])
+@pytest.mark.parametrize(
+    ("fields", "said"),
+    [({}, "or limits"), ({"expected": {"verdict": "held", "limits_only": True}}, "needs limits")],
+)
 def test_file_that_nothing_decides_is_refused(fields, said):
     with pytest.raises(Refused, match=said):
         load_experiment(source(**fields))
@@ -76,7 +89,10 @@ def test_file_that_nothing_decides_is_refused(fields, said):
 @pytest.mark.parametrize(("story", "status"), [(baseline, "kept"), (cascade, "broken")])
 def test_consul_p99_is_the_figure_of_the_summary(story, status):
     verdict = asking(story(), CONSUL).verdict()
-    assert (verdict.limits[0].status, verdict.limits[0].value) == (status, KeyFigures.from_verdict(verdict).consul_ms_p99_peak)
+    assert (verdict.limits[0].status, verdict.limits[0].value) == (
+        status,
+        KeyFigures.from_verdict(verdict).consul_ms_p99_peak,
+    )
 
 
 def test_consul_p99_is_unknown_without_the_reads_through_the_agents():
@@ -85,15 +101,25 @@ def test_consul_p99_is_unknown_without_the_reads_through_the_agents():
 
 def test_plan_summary_and_overview_show_units():
     history, verdict = asking(baseline(), KEPT).judged()
-    overview = render_report(history, verdict).partition('id="overview"')[2].partition("</section>")[0]
+    overview = (
+        render_report(history, verdict).partition('id="overview"')[2].partition("</section>")[0]
+    )
     assert "kept, 8\u00a0ms" in overview
-    for text in (overview, limit_plan_lines(load_experiment(source(KEPT)))[0], " ".join(screen_lines(history, verdict, 20))):
+    for text in (
+        overview,
+        limit_plan_lines(load_experiment(source(KEPT)))[0],
+        " ".join(screen_lines(history, verdict, 20)),
+    ):
         assert "at most 2 s" in " ".join(text.split())
 
 
 @pytest.mark.parametrize(
     ("value", "series", "text"),
-    [(0.015, "requests_failed_ratio_max", "1.5 %"), (5e6, "log_backlog_bytes_max", "5 MB"), (12345, "shipper_lost_lines", "12,345 lines")],
+    [
+        (0.015, "requests_failed_ratio_max", "1.5 %"),
+        (5e6, "log_backlog_bytes_max", "5 MB"),
+        (12345, "shipper_lost_lines", "12,345 lines"),
+    ],
 )
 def test_value_has_the_unit_of_its_series(value, series, text):
     assert format_value(value, series, 3).replace("\u00a0", " ") == text
@@ -101,13 +127,27 @@ def test_value_has_the_unit_of_its_series(value, series, text):
 
 def test_rounding_does_not_hide_why_a_limit_is_broken():
     story = baseline().series("vault_login_ms", "vault", lambda _: 100.04)
-    assert asking(story, {"name": "a", "series": "vault_login_ms", "max": 100}).verdict().limits[0].summary == "broken, 100.04\u00a0ms"
+    assert (
+        asking(story, {"name": "a", "series": "vault_login_ms", "max": 100})
+        .verdict()
+        .limits[0]
+        .summary
+        == "broken, 100.04\u00a0ms"
+    )
 
 
 def test_statistics_of_failed_requests_show_a_short_total_outage():
     endings = ("", "_mean", "_p50", "_p99", "_max")
-    story = asking(baseline(), *({"name": f"a{end}", "series": f"requests_failed_ratio{end}", "max": "50 %"} for end in endings))
-    sent = [request._replace(failed=RECOVERY <= request.at_s < RECOVERY + 20) for request in requests()]
+    story = asking(
+        baseline(),
+        *(
+            {"name": f"a{end}", "series": f"requests_failed_ratio{end}", "max": "50 %"}
+            for end in endings
+        ),
+    )
+    sent = [
+        request._replace(failed=RECOVERY <= request.at_s < RECOVERY + 20) for request in requests()
+    ]
     overall, mean, *others = (limit.value for limit in judge(story.history(), sent).limits)
     assert 0.05 < overall == mean < 0.15
     assert others == [0, 1, 1]

@@ -37,23 +37,41 @@ def figures_by_series(verdict):
 
 
 def checked(history, users, *limits):
-    limited = with_experiment(history, limits=[{"name": str(number), **limit} for number, limit in enumerate(limits)])
+    limited = with_experiment(
+        history, limits=[{"name": str(number), **limit} for number, limit in enumerate(limits)]
+    )
     return check_limits(limited, RunTimes.from_history(limited), users)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("run", ["example", "shared-service", "quota-fix", "ordinary-day", "format-1"])
+@pytest.mark.parametrize(
+    "run", ["example", "shared-service", "quota-fix", "ordinary-day", "format-1"]
+)
 def test_a_limit_just_above_each_figure_is_kept_and_one_just_below_is_broken(run):
-    history, users, rng = recorded(run), recorded_requests(run), np.random.default_rng([SEED, len(run)])
-    figures = {series: figure for series, figure in figures_by_series(judge(history, users)).items() if figure is not None}
+    history, users, rng = (
+        recorded(run),
+        recorded_requests(run),
+        np.random.default_rng([SEED, len(run)]),
+    )
+    figures = {
+        series: figure
+        for series, figure in figures_by_series(judge(history, users)).items()
+        if figure is not None
+    }
     assert len(figures) >= 7
     limits, expected = [], []
     for series, figure in figures.items():
-        least = 0.05 if series == "vault_outage_s" else 1e-4  # The summary rounds it to a tenth of a second.
+        least = (
+            0.05 if series == "vault_outage_s" else 1e-4
+        )  # The summary rounds it to a tenth of a second.
         for sign, status in ((1, "kept"), (-1, "broken")):
-            limits.append({"series": series, "max": figure + sign * (least + rng.uniform(0, 0.002) * figure)})
+            limits.append(
+                {"series": series, "max": figure + sign * (least + rng.uniform(0, 0.002) * figure)}
+            )
             expected.append((series, status))
-    assert [(result.series, result.status) for result in checked(history, users, *limits)] == expected
+    assert [
+        (result.series, result.status) for result in checked(history, users, *limits)
+    ] == expected
 
 
 @pytest.mark.slow
@@ -62,10 +80,14 @@ def test_the_example_breaks_a_limit_of_10_failed_deploys_with_the_count_of_its_s
     assert (result.status, result.value) == ("broken", 16)
 
 
-@pytest.mark.parametrize("series", ["requests_failed_ratio", "requests_failed_ratio_max", "request_latency_ms_p95"])
+@pytest.mark.parametrize(
+    "series", ["requests_failed_ratio", "requests_failed_ratio_max", "request_latency_ms_p95"]
+)
 def test_the_order_in_which_requests_are_stored_does_not_matter(series):
     by_start = sorted(requests(), key=lambda request: request.at_s)
-    by_start[::70] = [request._replace(latency_ms=10_003.0, failed=True) for request in by_start[::70]]
+    by_start[::70] = [
+        request._replace(latency_ms=10_003.0, failed=True) for request in by_start[::70]
+    ]
     by_end = sorted(by_start, key=lambda request: request.at_s + (request.latency_ms or 0) / 1000)
     assert by_end != by_start
     limit = {"series": series, "max": 9_999 if "latency" in series else 0.99}
@@ -90,25 +112,50 @@ def test_a_limit_on_one_target_of_several_names_it():
 
 @pytest.mark.parametrize(("failover_s", "status"), [(0, "kept"), (15, "broken")])
 def test_vault_has_a_leader_if_any_instance_is_active(failover_s, status):
-    story = baseline().during("vault_leader", "vault-0", (0, 100), 1, 0).during("vault_leader", "vault-1", (100 + failover_s, 999), 1, 0)
+    story = (
+        baseline()
+        .during("vault_leader", "vault-0", (0, 100), 1, 0)
+        .during("vault_leader", "vault-1", (100 + failover_s, 999), 1, 0)
+    )
     assert checked(story.history(), None, {"series": "vault_leader", "min": 1})[0].status == status
 
 
-@pytest.mark.parametrize("series", ["evictions_total", "leader_changes", "members_returned", "shipper_restarts_total"])
-@pytest.mark.parametrize(("period", "increase"), [({}, 5), ({"from_s": 60}, 1), ({"to_s": 60}, 4), ({"from_s": 160}, 0)])
+@pytest.mark.parametrize(
+    "series", ["evictions_total", "leader_changes", "members_returned", "shipper_restarts_total"]
+)
+@pytest.mark.parametrize(
+    ("period", "increase"), [({}, 5), ({"from_s": 60}, 1), ({"to_s": 60}, 4), ({"from_s": 160}, 0)]
+)
 def test_a_counter_counts_its_increase_within_the_period(series, period, increase):
-    story = baseline().drop(series).series(series, "lab", lambda at_s: 2 + 4 * (at_s > OUTAGE + 22) + (at_s > OUTAGE + 150))
+    story = (
+        baseline()
+        .drop(series)
+        .series(series, "lab", lambda at_s: 2 + 4 * (at_s > OUTAGE + 22) + (at_s > OUTAGE + 150))
+    )
     (result,) = checked(story.history(), None, {"series": series, "max": 0, **period})
     assert (result.value, result.status) == (increase, "broken" if increase else "kept")
 
 
 @pytest.mark.parametrize(
-    ("series", "source"), [("deploys_failed", "deploy_ms"), ("vault_outage_s", "vault_login_ms"), ("leader_changes", "leader_changes")]
+    ("series", "source"),
+    [
+        ("deploys_failed", "deploy_ms"),
+        ("vault_outage_s", "vault_login_ms"),
+        ("leader_changes", "leader_changes"),
+    ],
 )
 @pytest.mark.parametrize("bound", [{"max": 1000}, {"min": 1000}])
-def test_a_counter_that_was_not_measured_neither_keeps_a_maximum_nor_breaks_a_minimum(series, source, bound):
-    events = [event for event in platform().history().events if event.get("series") != source or event.at_s < 120]
-    (result,) = checked(History([replace(event) for event in events]), None, {"series": series, **bound})
+def test_a_counter_that_was_not_measured_neither_keeps_a_maximum_nor_breaks_a_minimum(
+    series, source, bound
+):
+    events = [
+        event
+        for event in platform().history().events
+        if event.get("series") != source or event.at_s < 120
+    ]
+    (result,) = checked(
+        History([replace(event) for event in events]), None, {"series": series, **bound}
+    )
     assert result.status == "unknown"
 
 
@@ -131,24 +178,55 @@ def test_a_limit_on_any_series_that_the_experiment_does_not_measure_is_refused(n
     names = [name for name, series in SERIES.items() if need in series.needs]
     assert names
     for name in names:
-        fields = {"name": "a", "title": "t", "hypothesis": "h", "limits": [{"name": "mine", "series": name, "max": 0.5}], **WITHOUT[need]}
+        fields = {
+            "name": "a",
+            "title": "t",
+            "hypothesis": "h",
+            "limits": [{"name": "mine", "series": name, "max": 0.5}],
+            **WITHOUT[need],
+        }
         with pytest.raises(Refused, match="is not measured in this experiment: it needs"):
             load_experiment(ExperimentSource("a.yaml", json.dumps(fields)))
 
 
 def test_a_hypothesis_on_vault_is_refused_with_several_clusters():
-    with pytest.raises(Refused, match=r"link 7, which is not measured in this experiment: it needs clusters\.count 1"):
+    with pytest.raises(
+        Refused,
+        match=r"link 7, which is not measured in this experiment: it needs clusters\.count 1",
+    ):
         load_experiment("small-clusters", ["clusters.count=2", "hypothesis_links=[7]"])
 
 
 def test_the_name_of_each_series_ends_with_its_unit():
-    suffixes = {"_per_s": Unit.PER_S, "_ms": Unit.MS, "_s": Unit.S, "_bytes": Unit.BYTES, "_ratio": Unit.SHARE, "_cores": Unit.CORES}
+    suffixes = {
+        "_per_s": Unit.PER_S,
+        "_ms": Unit.MS,
+        "_s": Unit.S,
+        "_bytes": Unit.BYTES,
+        "_ratio": Unit.SHARE,
+        "_cores": Unit.CORES,
+    }
     for name, series in SERIES.items():
-        named = next((unit for suffix, unit in suffixes.items() if name.removesuffix("_max").endswith(suffix)), None)
+        named = next(
+            (
+                unit
+                for suffix, unit in suffixes.items()
+                if name.removesuffix("_max").endswith(suffix)
+            ),
+            None,
+        )
         assert series.unit in ([named] if named else [Unit.COUNT, Unit.LINES]), name
 
 
 @pytest.mark.slow
 def test_the_table_names_the_probe_that_wrote_each_series_of_a_real_run():
-    written = {(event["series"], event["probe"]) for event in recorded("example").events_of("sample") if event["series"] in SERIES}
-    assert {(name, probe) for name, probe in written if SERIES[name].probes and probe not in SERIES[name].probes} == set()
+    written = {
+        (event["series"], event["probe"])
+        for event in recorded("example").events_of("sample")
+        if event["series"] in SERIES
+    }
+    assert {
+        (name, probe)
+        for name, probe in written
+        if SERIES[name].probes and probe not in SERIES[name].probes
+    } == set()

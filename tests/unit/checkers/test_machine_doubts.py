@@ -27,7 +27,10 @@ NODE = APP_NODES[4]
 LOST_S = 100
 BEFORE_LOSS_S = (LOST_S - 22, LOST_S + 2)
 STALL_S = (100, 115)
-QUICK_READS = {"limits": [{"name": "reads", "series": "consul_read_ms", "max": 100}], "expected": {"verdict": "held", "limits_only": True}}
+QUICK_READS = {
+    "limits": [{"name": "reads", "series": "consul_read_ms", "max": 100}],
+    "expected": {"verdict": "held", "limits_only": True},
+}
 
 
 def capped():
@@ -44,9 +47,15 @@ def doubts_of(story):
 
 def test_a_node_that_waited_for_a_core_is_uncertain_and_the_rest_stands():
     history, verdict = wait_for_core(lost_node(), BEFORE_LOSS_S, [NODE]).judged()
-    assert (verdict.verdict, verdict.doubts[0].name, verdict.doubts[0].links) == ("unknown", "saturation", [3])
+    assert (verdict.verdict, verdict.doubts[0].name, verdict.doubts[0].links) == (
+        "unknown",
+        "saturation",
+        [3],
+    )
     assert "it waited for a core for 90% of the time" in verdict.reasons[0]
-    assert "The lost nodes (link 3) are uncertain. Links 4 to 10 stayed quiet." in summarize_run(history, verdict)
+    assert "The lost nodes (link 3) are uncertain. Links 4 to 10 stayed quiet." in summarize_run(
+        history, verdict
+    )
 
 
 def test_a_stall_that_takes_the_nodes_down_is_named_once():
@@ -59,18 +68,28 @@ def test_a_node_that_dies_on_a_busy_machine_without_waiting_is_a_real_failure():
 
 
 def test_a_node_that_waited_but_got_its_cap_is_a_real_failure():
-    story = wait_for_core(lost_node(), BEFORE_LOSS_S, [NODE]).during("node_cpu_cores", NODE, BEFORE_LOSS_S, CAP_CORES, 0.09, every_s=2)
+    story = wait_for_core(lost_node(), BEFORE_LOSS_S, [NODE]).during(
+        "node_cpu_cores", NODE, BEFORE_LOSS_S, CAP_CORES, 0.09, every_s=2
+    )
     assert (story.verdict().verdict, doubts_of(story)) == ("deviated", [])
 
 
 def test_a_node_that_stays_away_long_after_the_wait_is_a_real_failure():
     verdict = wait_for_core(lose_node(capped(), LOST_S), BEFORE_LOSS_S, [NODE]).verdict()
     assert (verdict.verdict, verdict.link(3).status) == ("deviated", "fired")
-    assert f"the machine itself was saturated before it lost {NODE}, so" in " ".join(verdict.warnings)
+    assert f"the machine itself was saturated before it lost {NODE}, so" in " ".join(
+        verdict.warnings
+    )
 
 
-@pytest.mark.parametrize(("down_s", "answer"), [((125, 270), "unknown"), ((200, 270), "deviated")], ids=["at once", "after a break"])
-def test_a_collapse_is_uncertain_only_if_it_follows_the_starved_node_without_a_break(down_s, answer):
+@pytest.mark.parametrize(
+    ("down_s", "answer"),
+    [((125, 270), "unknown"), ((200, 270), "deviated")],
+    ids=["at once", "after a break"],
+)
+def test_a_collapse_is_uncertain_only_if_it_follows_the_starved_node_without_a_break(
+    down_s, answer
+):
     story = stop_vault(wait_for_core(lost_node(), BEFORE_LOSS_S, [NODE]), down_s)
     assert story.verdict().verdict == answer
 
@@ -90,26 +109,40 @@ def test_an_older_history_takes_low_use_on_a_full_core_for_a_wait(target, span_s
     assert fill_cores(lost_node(), span_s, target).verdict().verdict == answer
 
 
-@pytest.mark.parametrize(("cap_share", "grace_s", "doubts"), [(0.99, 12, []), (0.6, 12, ["saturation"]), (0.99, 20, ["saturation"])])
+@pytest.mark.parametrize(
+    ("cap_share", "grace_s", "doubts"),
+    [(0.99, 12, []), (0.6, 12, ["saturation"]), (0.99, 20, ["saturation"])],
+)
 def test_the_share_of_the_cap_counts_in_the_grace_period(cap_share, grace_s, doubts):
     story = fill_cores(lost_node().asking(shape={"node_grace_period_s": grace_s}), BEFORE_LOSS_S)
-    story.during("node_cpu_cores", NODE, (LOST_S - 12, LOST_S), cap_share * CAP_CORES, 0.05, every_s=2)
+    story.during(
+        "node_cpu_cores", NODE, (LOST_S - 12, LOST_S), cap_share * CAP_CORES, 0.05, every_s=2
+    )
     assert doubts_of(story) == doubts
     assert ("it got 60% of its cap" in story.verdict().reasons[0]) == (cap_share == 0.6)
 
 
-@pytest.mark.parametrize(("multiple", "advice"), [(2.4, "--set shape.cap_multiple=2"), (2, "use fewer pods")])
+@pytest.mark.parametrize(
+    ("multiple", "advice"), [(2.4, "--set shape.cap_multiple=2"), (2, "use fewer pods")]
+)
 def test_a_saturated_run_never_suggests_a_multiple_below_2(multiple, advice):
-    story = wait_for_core(lost_node().asking(shape={"cap_multiple": multiple}), BEFORE_LOSS_S, [NODE])
+    story = wait_for_core(
+        lost_node().asking(shape={"cap_multiple": multiple}), BEFORE_LOSS_S, [NODE]
+    )
     assert story.verdict().reasons[0].endswith(advice)
 
 
 def test_saturation_only_warns_of_later_losses_and_of_nodes_without_caps():
     later = lose_node(lost_node(), 70, 90, APP_NODES[0])
-    for story in (later, lose_node(with_settings(platform(), is_compared=False), LOST_S, LOST_S + 20)):
+    for story in (
+        later,
+        lose_node(with_settings(platform(), is_compared=False), LOST_S, LOST_S + 20),
+    ):
         verdict = fill_cores(story, BEFORE_LOSS_S).verdict()
         assert verdict.verdict == "deviated"
-        assert f"the machine itself was saturated before it lost {NODE}, so" in " ".join(verdict.warnings)
+        assert f"the machine itself was saturated before it lost {NODE}, so" in " ".join(
+            verdict.warnings
+        )
 
 
 @pytest.mark.parametrize(
@@ -134,7 +167,9 @@ def test_a_slow_consul_is_uncertain_while_most_nodes_wait(nodes, stall_s, doubts
     ],
     ids=["slow calls", "time-outs", "refused calls", "limited by their caps", "idle machine"],
 )
-def test_an_older_history_takes_slow_runtimes_on_a_full_machine_for_a_stall(took_ms, reason, cap_share, busy_s, doubts):
+def test_an_older_history_takes_slow_runtimes_on_a_full_machine_for_a_stall(
+    took_ms, reason, cap_share, busy_s, doubts
+):
     story = fill_cores(slow_consul(capped(), STALL_S), busy_s)
     for node in APP_NODES[:3]:
         story.series("node_cpu_cores", node, constant(cap_share * CAP_CORES), every_s=2)
@@ -155,7 +190,11 @@ def test_a_limit_that_is_broken_only_in_a_stall_is_unknown():
 
 def test_a_limit_that_is_broken_again_after_a_stall_is_broken():
     story = wait_for_core(capped().asking(**QUICK_READS), STALL_S)
-    story.series("consul_read_ms", "servers", lambda at_s: 5000 if 100 <= at_s < 115 or 220 <= at_s < 225 else 5)
+    story.series(
+        "consul_read_ms",
+        "servers",
+        lambda at_s: 5000 if 100 <= at_s < 115 or 220 <= at_s < 225 else 5,
+    )
     assert (story.verdict().verdict, exit_code_of(story.verdict())) == ("deviated", 1)
 
 
@@ -176,7 +215,9 @@ def test_a_stall_does_not_excuse_a_long_outage_that_began_in_it(until_s, answer)
 
 def test_a_stall_does_not_excuse_a_limit_on_a_node_that_got_its_cpu():
     limits = [{"name": "nodes", "series": "nodes_lost", "max": 0}]
-    story = wait_for_core(lost_node().asking(**QUICK_READS | {"limits": limits}), BEFORE_LOSS_S, APP_NODES[:4])
+    story = wait_for_core(
+        lost_node().asking(**QUICK_READS | {"limits": limits}), BEFORE_LOSS_S, APP_NODES[:4]
+    )
     assert story.verdict().verdict == "deviated"
 
 
@@ -188,16 +229,34 @@ def test_a_broken_limit_fails_a_run_whose_links_are_uncertain():
 
 
 def expecting(links, ready_s=None):
-    return lose_node(platform(), LOST_S, ready_s).asking(expected={"verdict": "deviated", "links": links})
+    return lose_node(platform(), LOST_S, ready_s).asking(
+        expected={"verdict": "deviated", "links": links}
+    )
 
 
 @pytest.mark.parametrize(
     ("stolen", "ready_s", "links", "code"),
-    [(0.18, None, [3, 6], 3), (0.06, None, [3, 6], 1), (0.18, 130, [3, 6], 1), (0.18, None, [3], 0), (0.18, None, [3, 4, 6], 1)],
-    ids=["all three", "little steal time", "the node returned", "no link is missing", "an earlier link is missing"],
+    [
+        (0.18, None, [3, 6], 3),
+        (0.06, None, [3, 6], 1),
+        (0.18, 130, [3, 6], 1),
+        (0.18, None, [3], 0),
+        (0.18, None, [3, 4, 6], 1),
+    ],
+    ids=[
+        "all three",
+        "little steal time",
+        "the node returned",
+        "no link is missing",
+        "an earlier link is missing",
+    ],
 )
-def test_a_quiet_link_is_uncertain_if_steal_time_was_high_and_a_node_never_returned(stolen, ready_s, links, code):
-    verdict = expecting(links, ready_s).series("host_stolen_ratio", "host", constant(stolen)).verdict()
+def test_a_quiet_link_is_uncertain_if_steal_time_was_high_and_a_node_never_returned(
+    stolen, ready_s, links, code
+):
+    verdict = (
+        expecting(links, ready_s).series("host_stolen_ratio", "host", constant(stolen)).verdict()
+    )
     assert (verdict.verdict, exit_code_of(verdict)) == ("deviated", code)
 
 
@@ -216,7 +275,9 @@ def test_a_quiet_link_is_uncertain_if_the_machine_became_faster(factor, links, c
 def test_a_slower_machine_leaves_the_quiet_links():
     history, verdict = at_speed(lost_node(), 0.5).judged()
     assert (verdict.verdict, verdict.doubts[0].name) == ("unknown", "slower-machine")
-    assert "The lost nodes (link 3) are uncertain. Links 4 to 10 stayed quiet." in summarize_run(history, verdict)
+    assert "The lost nodes (link 3) are uncertain. Links 4 to 10 stayed quiet." in summarize_run(
+        history, verdict
+    )
     assert at_speed(platform(), 0.5).verdict().as_expected
 
 
@@ -225,7 +286,9 @@ def test_a_slower_machine_leaves_the_quiet_links():
     [(230, None, "unknown"), (None, None, "deviated"), (230, 200, "deviated")],
     ids=["returns long after it", "never returns", "another node is lost later"],
 )
-def test_a_slowdown_explains_only_the_nodes_that_were_lost_in_it_and_returned(ready_s, later_loss_s, answer):
+def test_a_slowdown_explains_only_the_nodes_that_were_lost_in_it_and_returned(
+    ready_s, later_loss_s, answer
+):
     story = lose_node(capped(), LOST_S, ready_s)
     if later_loss_s:
         lose_node(story, later_loss_s, ready_s, APP_NODES[0])
@@ -257,10 +320,17 @@ def test_the_speed_counts_in_the_planned_flood(planned_s, doubts):
 
 @pytest.mark.parametrize(
     ("achieved", "is_fixed", "warning"),
-    [(2.7, False, "2.70 times their use instead of 2.4 times"), (2.2, False, "less capacity"), (2.5, False, ""), (2.7, True, "")],
+    [
+        (2.7, False, "2.70 times their use instead of 2.4 times"),
+        (2.2, False, "less capacity"),
+        (2.5, False, ""),
+        (2.7, True, ""),
+    ],
 )
 def test_a_run_that_sized_its_own_nodes_warns_of_a_wrong_multiple(achieved, is_fixed, warning):
-    verdict = with_settings(platform(), sizing={"asked_multiple": 2.4, "achieved_multiple": achieved, "fixed": is_fixed}).verdict()
+    verdict = with_settings(
+        platform(), sizing={"asked_multiple": 2.4, "achieved_multiple": achieved, "fixed": is_fixed}
+    ).verdict()
     assert verdict.as_expected
     assert len(verdict.warnings) == bool(warning)
     assert warning in "".join(verdict.warnings)

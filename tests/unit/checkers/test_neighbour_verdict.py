@@ -16,14 +16,28 @@ def test_a_run_without_a_neighbour_has_no_verdict_on_one() -> None:
 @pytest.mark.parametrize(
     ("change", "condition", "reason"),
     [
-        (lambda s: s.add(70, "node", node=histories.NODES[3], ready="Unknown"), "calm", "its nodes stayed Ready"),
+        (
+            lambda s: s.add(70, "node", node=histories.NODES[3], ready="Unknown"),
+            "calm",
+            "its nodes stayed Ready",
+        ),
         (churned, "poisoned", "link 5 (Gossip churns): 12 members failed, in a pool of 33"),
-        (lambda s: s.during("neighbour_agent_read_ms", "agents", (70, 90), 3000, 2), "poisoned", "link 6"),
-        (lambda s: churned(s).add(70, "neighbour_node", node=NODES[1], ready="Unknown"), "unknown", "its own nodes had trouble: link 3"),
+        (
+            lambda s: s.during("neighbour_agent_read_ms", "agents", (70, 90), 3000, 2),
+            "poisoned",
+            "link 6",
+        ),
+        (
+            lambda s: churned(s).add(70, "neighbour_node", node=NODES[1], ready="Unknown"),
+            "unknown",
+            "its own nodes had trouble: link 3",
+        ),
         (lambda s: s.drop("neighbour_agent_read_ms"), "unknown", "link 6"),
     ],
 )
-def test_neighbour_is_poisoned_if_its_agents_degrade_while_its_nodes_are_healthy(change, condition: str, reason: str) -> None:
+def test_neighbour_is_poisoned_if_its_agents_degrade_while_its_nodes_are_healthy(
+    change, condition: str, reason: str
+) -> None:
     neighbour = change(story()).verdict().evidence.neighbour
     assert (neighbour.condition, reason in neighbour.reason) == (condition, True)
 
@@ -43,7 +57,12 @@ def test_neighbour_pool_figures_come_from_its_own_agents() -> None:
     run.add(120, "neighbour_member_change", member="app-3", state="alive", living=False)
     run.series("neighbour_gossip_fp", "agents", between(110, 130, constant(1), constant(0)), 5)
     after = run.verdict().evidence.neighbour.after_the_kills
-    assert (after.phantoms, after.false_positives_at_any.peak, after.agent_reads_after.failed, after.server_reads_after) == (1, 1, 0, None)
+    assert (
+        after.phantoms,
+        after.false_positives_at_any.peak,
+        after.agent_reads_after.failed,
+        after.server_reads_after,
+    ) == (1, 1, 0, None)
 
 
 @pytest.mark.slow
@@ -51,13 +70,21 @@ def test_neighbour_pool_figures_come_from_its_own_agents() -> None:
     ("pool", "expected", "ill", "as_expected", "said"),
     [
         ("shared", "poisoned", True, True, "the neighbour was poisoned: "),
-        ("shared", "poisoned", False, False, "the neighbour was calm, but was expected to be poisoned: "),
+        (
+            "shared",
+            "poisoned",
+            False,
+            False,
+            "the neighbour was calm, but was expected to be poisoned: ",
+        ),
         ("own", "calm", False, True, "the neighbour was calm: "),
         ("own", "calm", True, False, "the neighbour was poisoned, but was expected to be calm: "),
         ("shared", "unasked", False, True, "the neighbour was calm: "),
     ],
 )
-def test_a_run_is_as_expected_if_its_neighbour_is(pool: str, expected: str, ill: bool, as_expected: bool, said: str) -> None:
+def test_a_run_is_as_expected_if_its_neighbour_is(
+    pool: str, expected: str, ill: bool, as_expected: bool, said: str
+) -> None:
     run = story(pool, expected)
     judged = (churned(run) if ill else run).verdict()
     assert (judged.verdict, judged.as_expected) == ("deviated", as_expected)

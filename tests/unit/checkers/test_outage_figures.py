@@ -21,7 +21,9 @@ MUST_NOT_GROW = {"verdict": "held", "links": [], "backlog_may_grow": False}
 def with_backlog(shape: histories.Shape, expected: dict = MUST_NOT_GROW) -> Verdict:
     """Judge a run whose nodes hold, and in which one node has this backlog after the steady phase."""
     story = histories.baseline().asking(expected=expected, hypothesis_links=[3, 4, 6])
-    return story.series("log_backlog_bytes", APP_NODES[0], lambda at_s: 500 if at_s < OUTAGE else shape(at_s)).verdict()
+    return story.series(
+        "log_backlog_bytes", APP_NODES[0], lambda at_s: 500 if at_s < OUTAGE else shape(at_s)
+    ).verdict()
 
 
 def growing(at_s: float) -> float:
@@ -59,8 +61,12 @@ def test_noise_neither_hides_a_growth_nor_makes_one(seed: int) -> None:
 
 def test_a_shipper_that_is_behind_before_the_fault_cannot_hide_its_growth() -> None:
     story = histories.baseline().asking(expected=MUST_NOT_GROW, hypothesis_links=[3, 4, 6])
-    verdict = story.series("log_backlog_bytes", APP_NODES[0], lambda at_s: 2e6 + growing(at_s)).verdict()
-    assert verdict.link(1).evidence["backlog_growth_bytes_per_s"] == pytest.approx(20_000, rel=0.01)  # The other nodes add noise.
+    verdict = story.series(
+        "log_backlog_bytes", APP_NODES[0], lambda at_s: 2e6 + growing(at_s)
+    ).verdict()
+    assert verdict.link(1).evidence["backlog_growth_bytes_per_s"] == pytest.approx(
+        20_000, rel=0.01
+    )  # The other nodes add noise.
     assert not verdict.as_expected
 
 
@@ -72,16 +78,23 @@ def test_growth_in_a_steady_phase_as_long_as_the_watch_is_no_noise() -> None:
 
 
 def test_a_draining_backlog_has_a_negative_growth() -> None:
-    assert with_backlog(lambda at_s: 5e6 - 1000 * at_s).link(1).evidence["backlog_growth_bytes_per_s"] == pytest.approx(-1000, rel=0.05)
+    assert with_backlog(lambda at_s: 5e6 - 1000 * at_s).link(1).evidence[
+        "backlog_growth_bytes_per_s"
+    ] == pytest.approx(-1000, rel=0.05)
 
 
 def test_a_backlog_without_samples_at_the_end_is_unknown() -> None:
     verdict = with_backlog(lambda at_s: growing(at_s) if at_s < END - 90 else None)
-    assert (verdict.verdict, "unknown whether the backlog keeps growing" in verdict.reasons[0]) == ("unknown", True)
+    assert (verdict.verdict, "unknown whether the backlog keeps growing" in verdict.reasons[0]) == (
+        "unknown",
+        True,
+    )
 
 
 def test_node_seconds_add_up_over_the_nodes_until_the_run_ends() -> None:
-    assert histories.cascade().link(3).evidence["not_ready_node_s"] == (END - 112) + (190 - 118) + (222 - 141) + (END - 150)
+    assert histories.cascade().link(3).evidence["not_ready_node_s"] == (END - 112) + (190 - 118) + (
+        222 - 141
+    ) + (END - 150)
     assert histories.baseline().link(3).evidence["not_ready_node_s"] == 0
 
 
@@ -97,8 +110,12 @@ def test_node_seconds_add_up_over_the_nodes_until_the_run_ends() -> None:
         ((100, 120), (205, END), 105),
     ],
 )
-def test_vaults_outage_counts_each_second_once(inactive_s: tuple, failing_s: tuple, outage_s: float) -> None:
-    story = histories.platform().during("vault_health_code", "vault-0", inactive_s, 429, 200, every_s=2)
+def test_vaults_outage_counts_each_second_once(
+    inactive_s: tuple, failing_s: tuple, outage_s: float
+) -> None:
+    story = histories.platform().during(
+        "vault_health_code", "vault-0", inactive_s, 429, 200, every_s=2
+    )
     for target in ("vault-0", "vault-1"):
         story.during("vault_login_ms", target, failing_s, None, 30, every_s=6)
     assert story.link(7).evidence["outage_s"] == pytest.approx(outage_s, abs=min(outage_s, 4))
@@ -106,8 +123,15 @@ def test_vaults_outage_counts_each_second_once(inactive_s: tuple, failing_s: tup
 
 def test_a_sweep_prints_the_range_and_says_if_stored_runs_lack_a_quantity() -> None:
     held = histories.baseline().verdict()
-    lost = [histories.with_link(held, 3, evidence={"not_ready_node_s": node_s}) for node_s in (10, 20, 30, 40, 50, 60, 70, 80, 900)]
-    runs = {("many",): lost, ("older",): [held, histories.with_link(held, 3, evidence={})], ("slow",): [with_backlog(growing)]}
+    lost = [
+        histories.with_link(held, 3, evidence={"not_ready_node_s": node_s})
+        for node_s in (10, 20, 30, 40, 50, 60, 70, 80, 900)
+    ]
+    runs = {
+        ("many",): lost,
+        ("older",): [held, histories.with_link(held, 3, evidence={})],
+        ("slow",): [with_backlog(growing)],
+    }
     table = render_markdown(["arm"], one_per_round(runs))
     assert "| node-seconds NotReady | 50 (10 to 900) | 0, from 1 of 2 runs | 0 |" in table
     assert 'With "slow", the backlog of logs kept growing' in table

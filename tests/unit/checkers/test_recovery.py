@@ -21,8 +21,17 @@ BACK_S = 184.0
 
 def acted(story, action, started_s, ended_s=None, *, step=0, **trigger):
     fields = {"action": action, "number": 1}
-    story.asking(**({"hold": True} if step is None else {"runbook": [{"action": action, **trigger}]}))
-    story.add(started_s, "action", change="started", step=step, settings={"for_s": None, "steps": 2}, **fields)
+    story.asking(
+        **({"hold": True} if step is None else {"runbook": [{"action": action, **trigger}]})
+    )
+    story.add(
+        started_s,
+        "action",
+        change="started",
+        step=step,
+        settings={"for_s": None, "steps": 2},
+        **fields,
+    )
     story.add(started_s + 1, "action", change="witnessed", evidence="<b>seen</b>", **fields)
     if ended_s is not None:
         story.add(ended_s - 10, "action", change="released", **fields)
@@ -33,7 +42,14 @@ def brief_collapse():
     """Return `contained` with 30 of its 50 pods evicted, instead of 10."""
     story = histories.contained()
     for pod in range(10, 30):
-        story.add(126.0, "pod", pod=f"app-{pod}", node=histories.APP_NODES[0], change="evicting", reason="DeletionByTaintManager")
+        story.add(
+            126.0,
+            "pod",
+            pod=f"app-{pod}",
+            node=histories.APP_NODES[0],
+            change="evicting",
+            reason="DeletionByTaintManager",
+        )
     return story
 
 
@@ -45,11 +61,16 @@ def test_recovery_counts_from_the_first_action_for_the_platform_and_each_link():
     recovery = acted(histories.contained(), "add-app-cpu", 130).verdict().recovery
     assert (recovery.status, recovery.after_s) == ("recovered", BACK_S - 130)
     assert {link.link: link.after_s for link in recovery.links}[3] == 12
-    assert recovery.requests == sum(request.by_user and 130 <= request.at_s < BACK_S for request in histories.requests()) > 0
+    assert (
+        recovery.requests
+        == sum(request.by_user and 130 <= request.at_s < BACK_S for request in histories.requests())
+        > 0
+    )
 
 
 @pytest.mark.parametrize(
-    ("ended_s", "status", "after_s"), [(220, "recovered", 90), (END - 10, "unknown", None), (None, "not recovered", None)]
+    ("ended_s", "status", "after_s"),
+    [(220, "recovered", 90), (END - 10, "unknown", None), (None, "not recovered", None)],
 )
 def test_recovery_needs_the_full_load_for_the_stable_time(ended_s, status, after_s):
     history, verdict = acted(histories.contained(), "shed-queries", 130, ended_s).judged()
@@ -66,20 +87,29 @@ def test_recovery_needs_the_full_load_for_the_stable_time(ended_s, status, after
     ],
 )
 def test_a_run_without_actions_needs_the_same_evidence_for_a_recovery(until_s, lasted, ending):
-    history, verdict = histories.contained().during("pods_terminating", "lab", (124, until_s), 10, 0).judged()
+    history, verdict = (
+        histories.contained().during("pods_terminating", "lab", (124, until_s), 10, 0).judged()
+    )
     assert (verdict.link(10).status, verdict.metastable.verdict) == ("quiet", lasted)
     assert summarize_run(history, verdict).endswith(f"the system {ending}")
 
 
 def test_a_failure_without_a_fault_is_no_recovery():
-    history, verdict = histories.baseline().add(100, "node", node=histories.APP_NODES[0], ready="Unknown").judged()
+    history, verdict = (
+        histories.baseline().add(100, "node", node=histories.APP_NODES[0], ready="Unknown").judged()
+    )
     assert (verdict.link(10).status, verdict.metastable.verdict) == ("unknown", None)
-    assert "the system had not recovered by the end: the nodes had not returned to normal." in summarize_run(history, verdict)
+    assert (
+        "the system had not recovered by the end: the nodes had not returned to normal."
+        in summarize_run(history, verdict)
+    )
 
 
 @pytest.mark.slow
 def test_a_run_that_was_stopped_early_says_nothing_about_a_recovery():
-    stopped = histories.cascade().add(END - 1, "recovery", state="stopped early, because the expected links have fired")
+    stopped = histories.cascade().add(
+        END - 1, "recovery", state="stopped early, because the expected links have fired"
+    )
     assert ">did not recover<" in render_report(*histories.cascade().judged())
     assert ">did not recover<" not in render_report(*stopped.judged())
     assert "recover" not in summarize_run(*stopped.judged())
@@ -90,24 +120,39 @@ def test_the_runner_learns_the_time_at_which_the_verdict_decides_link_10():
     decided_at_s = judge_so_far(history, [], judge_recovery=False).metastable_decided_at_s
     assert decided_at_s == verdict.metastable.judged_at_s
     for end_s, fired in ((decided_at_s - 2, []), (decided_at_s + 2, [(10, decided_at_s)])):
-        so_far = judge_so_far(History([event for event in history.events if event.at_s <= end_s]), [10], judge_recovery=False)
+        so_far = judge_so_far(
+            History([event for event in history.events if event.at_s <= end_s]),
+            [10],
+            judge_recovery=False,
+        )
         assert (so_far.fired, so_far.metastable_decided_at_s) == (fired, decided_at_s)
 
 
 def test_the_runner_does_not_wait_for_link_10_where_waiting_cannot_decide_it():
     calm, cascade = histories.baseline().judged()[0], histories.cascade().judged()[0]
-    unprobed = History([event for event in cascade.events if event.get("series") != "kafka_answer_ms"])
+    unprobed = History(
+        [event for event in cascade.events if event.get("series") != "kafka_answer_ms"]
+    )
     for history in (calm, unprobed):
-        assert judge_so_far(history, [], judge_recovery=False).metastable_decided_at_s == history.phase_span_s("steady")[1]
+        assert (
+            judge_so_far(history, [], judge_recovery=False).metastable_decided_at_s
+            == history.phase_span_s("steady")[1]
+        )
 
 
 def test_a_relapse_moves_the_recovery():
-    story = acted(histories.contained(), "add-app-cpu", 130).during("nodes_not_ready", "cluster", (230, 240), 1, 0)
+    story = acted(histories.contained(), "add-app-cpu", 130).during(
+        "nodes_not_ready", "cluster", (230, 240), 1, 0
+    )
     assert story.verdict().recovery.after_s == 110
 
 
 def test_a_trigger_that_never_fired_makes_the_verdict_unknown():
-    verdict = histories.baseline().asking(runbook=[{"action": "add-app-cpu", "after_link": 4}, {"action": "scale-app"}]).verdict()
+    verdict = (
+        histories.baseline()
+        .asking(runbook=[{"action": "add-app-cpu", "after_link": 4}, {"action": "scale-app"}])
+        .verdict()
+    )
     assert verdict.verdict == "unknown"
     assert "its trigger, link 4, never fired" in verdict.reasons[0]
     assert verdict.recovery.actions[1].reason == "it follows add-app-cpu, which never started"
@@ -117,26 +162,45 @@ def test_the_runner_sees_links_and_the_recovery_only_once_they_have_happened():
     events = histories.contained().history().events
 
     def judged(until_s):
-        found = judge_so_far(History([event for event in events if event.at_s <= until_s]), [4], judge_recovery=True)
+        found = judge_so_far(
+            History([event for event in events if event.at_s <= until_s]), [4], judge_recovery=True
+        )
         return found.fired, found.recovered_at_s
 
-    assert [judged(at_s) for at_s in (120, 200, 230)] == [([], None), ([(4, 124)], None), ([(4, 124)], BACK_S)]
+    assert [judged(at_s) for at_s in (120, 200, 230)] == [
+        ([], None),
+        ([(4, 124)], None),
+        ([(4, 124)], BACK_S),
+    ]
 
 
 def test_a_run_that_ended_early_never_says_that_it_did_not_recover():
     story = histories.contained().during("pods_running", "lab", (END - 2, END), 0, histories.PODS)
     assert story.link(4).recovered_at_s is None
     judged_seq = max(event.seq for event in story.history().events if event.at_s < END - 3)
-    history, verdict = story.add(END - 1, "recovery", state="ended early", judged_seq=judged_seq).judged()
+    history, verdict = story.add(
+        END - 1, "recovery", state="ended early", judged_seq=judged_seq
+    ).judged()
     assert (verdict.recovery.status, verdict.recovery.ended_early) == ("recovered", True)
     assert "the system recovered" in summarize_run(history, verdict)
 
 
 @pytest.mark.slow
 def test_actions_by_hand_become_a_runbook_that_can_be_loaded(tmp_path):
-    run = judge_and_report(histories.store(acted(histories.contained(), "shed-queries", 130, 220, step=None).history(), tmp_path / "run"))
+    run = judge_and_report(
+        histories.store(
+            acted(histories.contained(), "shed-queries", 130, 220, step=None).history(),
+            tmp_path / "run",
+        )
+    )
     (step,) = load_runbook(str(run.folder / "runbook.yaml"))
-    assert (step.action, step.after_link, step.wait_s, step.for_s, step.steps) == ("shed-queries", 4, 6, 80, 2)
+    assert (step.action, step.after_link, step.wait_s, step.for_s, step.steps) == (
+        "shed-queries",
+        4,
+        6,
+        80,
+        2,
+    )
     page = (run.folder / "report.html").read_text()
     assert "after_link: 4" in page
     assert "<b>seen" not in page
@@ -145,23 +209,42 @@ def test_actions_by_hand_become_a_runbook_that_can_be_loaded(tmp_path):
 
 @pytest.mark.slow
 def test_stored_runs_are_compared_with_their_control(tmp_path):
-    stories = {"cpu": acted(brief_collapse(), "add-app-cpu", 130), "none": acted(histories.cascade(), "do-nothing", 130, 140)}
-    compare_runbooks([str(histories.store(story.history(), tmp_path / name)) for name, story in stories.items()], tmp_path / "out")
-    rows = [line.split(" | ")[:2] for line in (tmp_path / "out" / "recovery.md").read_text().splitlines()[2:4]]
+    stories = {
+        "cpu": acted(brief_collapse(), "add-app-cpu", 130),
+        "none": acted(histories.cascade(), "do-nothing", 130, 140),
+    }
+    compare_runbooks(
+        [str(histories.store(story.history(), tmp_path / name)) for name, story in stories.items()],
+        tmp_path / "out",
+    )
+    rows = [
+        line.split(" | ")[:2]
+        for line in (tmp_path / "out" / "recovery.md").read_text().splitlines()[2:4]
+    ]
     assert rows == [["| none (stored)", "not within 160 s"], ["| cpu (stored)", "54 s"]]
-    assert (tmp_path / "out" / "recovery.html").read_text().count("<polyline") == 2 * 3  # These runs have no requests to chart.
+    assert (tmp_path / "out" / "recovery.html").read_text().count(
+        "<polyline"
+    ) == 2 * 3  # These runs have no requests to chart.
 
 
 @pytest.mark.slow
-def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued(tmp_path, monkeypatch):
+def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued(
+    tmp_path, monkeypatch
+):
     ran = []
 
     def run(_runner, planned, experiment, *_, keep_caps):
         ran.append(action := experiment.runbook[0].action)
-        story = acted(histories.cascade() if action == "do-nothing" else brief_collapse(), action, 130, 140)
+        story = acted(
+            histories.cascade() if action == "do-nothing" else brief_collapse(), action, 130, 140
+        )
         return judge_and_report(histories.store(story.history(), tmp_path / planned.folder)).verdict
 
-    for name, fake in (("run", run), ("prepare", lambda *_: None), ("_verify_inputs", lambda _: None)):
+    for name, fake in (
+        ("run", run),
+        ("prepare", lambda *_: None),
+        ("_verify_inputs", lambda _: None),
+    ):
         monkeypatch.setattr(f"lab.studies.containers.ContainerRunner.{name}", fake)
     for _ in range(2):
         compare_runbooks(["shed-queries"], tmp_path)
@@ -179,10 +262,16 @@ def test_a_run_that_never_collapsed_is_no_recovery(tmp_path, monkeypatch, collap
     def run(_runner, planned, experiment, *_, keep_caps):
         action = experiment.runbook[0].action
         story = histories.cascade() if action == "do-nothing" else next(with_action)
-        return judge_and_report(histories.store(acted(story, action, 130, 140).history(), tmp_path / planned.folder)).verdict
+        return judge_and_report(
+            histories.store(acted(story, action, 130, 140).history(), tmp_path / planned.folder)
+        ).verdict
 
     with_action = iter([histories.contained(), *(brief_collapse() for _ in range(collapses))])
-    for name, fake in (("run", run), ("prepare", lambda *_: None), ("_verify_inputs", lambda _: None)):
+    for name, fake in (
+        ("run", run),
+        ("prepare", lambda *_: None),
+        ("_verify_inputs", lambda _: None),
+    ):
         monkeypatch.setattr(f"lab.studies.containers.ContainerRunner.{name}", fake)
     compare_runbooks(["shed-queries"], tmp_path, repeat=collapses + 1)
     for name in ("recovery.md", "recovery.html", "table.md", "sweep.html"):
@@ -192,4 +281,7 @@ def test_a_run_that_never_collapsed_is_no_recovery(tmp_path, monkeypatch, collap
         assert ("Not decided: a comparison needs 3 collapses" not in text) == is_decided, name
     assert "| shed-queries | no collapse |" in (tmp_path / "recovery.md").read_text()
     with (tmp_path / "runs.csv").open() as rows:
-        assert [row["recovered_after_s"] for row in csv.DictReader(rows)][collapses + 1 :] == ["", *["54"] * collapses]
+        assert [row["recovered_after_s"] for row in csv.DictReader(rows)][collapses + 1 :] == [
+            "",
+            *["54"] * collapses,
+        ]

@@ -17,7 +17,12 @@ from tests.support.histories import END, FLOOD, OUTAGE, baseline, cascade, const
 
 
 def row(name, dropped=0, backlog=0, **more):
-    counts = {"written": 30_000, "delivered": 30_000 - dropped - backlog, "dropped": dropped, "backlog": backlog}
+    counts = {
+        "written": 30_000,
+        "delivered": 30_000 - dropped - backlog,
+        "dropped": dropped,
+        "backlog": backlog,
+    }
     return {
         **dict.fromkeys(COUNT_FIELDS["accounting"], 0),
         **counts,
@@ -30,7 +35,10 @@ def row(name, dropped=0, backlog=0, **more):
 def run(*rows, limits=(), story=cascade):
     """Return a run in which 100 lines are written per second, and the shippers need 20 s after Kafka's return unless they stall."""
     story = story().drop_kind("accounting").asking(limits=list(limits))
-    totals = {name: sum(one.get(name, 0) for one in rows) for name in (*COUNT_FIELDS["accounting"], "filtered")}
+    totals = {
+        name: sum(one.get(name, 0) for one in rows)
+        for name in (*COUNT_FIELDS["accounting"], "filtered")
+    }
     story.add(END + 4, "accounting", shippers=list(rows), **totals)
     story.series("log_written_lines", "lab", lambda at_s: 100 * at_s)
     for one in rows:
@@ -47,13 +55,25 @@ def run(*rows, limits=(), story=cascade):
 
 def test_result_has_loss_costs_and_the_time_of_the_missing_lines():
     (result,) = run(row("fluent-bit", dropped=1000))[1].shippers
-    assert (result.lost, result.memory_bytes_max, result.cpu_burst_cores, result.cpu_us_per_line) == (1000, 12e6, 0.15, 100)
-    assert (result.catch_up_s, result.missing_periods) == (pytest.approx(20, abs=2), [(OUTAGE, OUTAGE + 10, 1.0)])
+    assert (
+        result.lost,
+        result.memory_bytes_max,
+        result.cpu_burst_cores,
+        result.cpu_us_per_line,
+    ) == (1000, 12e6, 0.15, 100)
+    assert (result.catch_up_s, result.missing_periods) == (
+        pytest.approx(20, abs=2),
+        [(OUTAGE, OUTAGE + 10, 1.0)],
+    )
 
 
 def test_shipper_that_is_still_behind_shows_a_lower_bound_for_its_time():
     (result,) = run(row("filebeat", backlog=900))[1].shippers
-    assert shipper_cells(result)[COLUMNS.index("Time to catch up")].split() == ["over", f"{END - FLOOD:.0f}", "s"]
+    assert shipper_cells(result)[COLUMNS.index("Time to catch up")].split() == [
+        "over",
+        f"{END - FLOOD:.0f}",
+        "s",
+    ]
 
 
 @pytest.mark.slow
@@ -72,7 +92,11 @@ def test_shipper_that_is_still_behind_shows_a_lower_bound_for_its_time():
     ],
 )
 def test_limit_applies_to_the_worst_shipper(series, most, counts, status):
-    _, verdict = run(row("rsyslog"), row("own", **counts), limits=[{"name": "mine", "series": series, "max": most}])
+    _, verdict = run(
+        row("rsyslog"),
+        row("own", **counts),
+        limits=[{"name": "mine", "series": series, "max": most}],
+    )
     assert (verdict.limits[0].status, verdict.as_expected) == (status, status == "kept")
 
 
@@ -81,7 +105,10 @@ def test_limit_applies_to_the_worst_shipper(series, most, counts, status):
     ("rows", "sentence"),
     [
         ([row("fluent-bit", 1000)], "The shipper fluent-bit lost 1,000 of 30,000 log lines. "),
-        ([row("own", backlog=7, stuck=False)], "Your shipper was still behind when the count ended, and 7 of 30,000 log lines never"),
+        (
+            [row("own", backlog=7, stuck=False)],
+            "Your shipper was still behind when the count ended, and 7 of 30,000 log lines never",
+        ),
         (
             [row("rsyslog"), row("filebeat", backlog=9000, stuck=True)],
             "1 of 2 shippers did not deliver every line: filebeat stopped delivering, and 9,000 of 30,000 log lines never arrived. ",
@@ -93,7 +120,9 @@ def test_limit_applies_to_the_worst_shipper(series, most, counts, status):
     ],
 )
 def test_the_sentence_after_the_collapse_states_the_lost_lines(rows, sentence):
-    assert f"{summarize_run(*run(*rows))} ".partition("had not returned to normal. ")[2].startswith(sentence)
+    assert f"{summarize_run(*run(*rows))} ".partition("had not returned to normal. ")[2].startswith(
+        sentence
+    )
 
 
 @pytest.mark.slow
@@ -105,8 +134,14 @@ def test_report_and_exports_have_the_lost_lines():
         for name, text in EXPORTERS_BY_FORMAT[form](StoredRun("run", history, verdict)).items()
     }
     assert '<property name="lost_lines.fluent-bit" value="1234" />' in files["junit.xml"]
-    assert [one["lost"] for one in csv.DictReader(io.StringIO(files["shippers.csv"]))] == ["0", "1234"]
-    assert any('fate="lost"' in line and "fluent-bit" in line and line.endswith(" 1234.0") for line in files["summary.txt"].splitlines())
+    assert [one["lost"] for one in csv.DictReader(io.StringIO(files["shippers.csv"]))] == [
+        "0",
+        "1234",
+    ]
+    assert any(
+        'fate="lost"' in line and "fluent-bit" in line and line.endswith(" 1234.0")
+        for line in files["summary.txt"].splitlines()
+    )
     page = render_report(history, verdict)
     assert ('<b class="status fired">1,234 (' in page, page.count('<i class="gap"')) == (True, 1)
 
@@ -118,14 +153,20 @@ def test_run_with_missing_lines_keeps_its_verdict_but_is_never_green(counts):
     page, terminal = render_report(history, verdict), "\n".join(result_lines(history, verdict))
     junit = EXPORTERS_BY_FORMAT["junit"](StoredRun("run", history, verdict))["junit.xml"].decode()
     assert verdict.as_expected
-    shown = ['class="badge yes"' not in page, "lab shipper test fluent-bit\n" in terminal, "LINES ARE MISSING" in terminal]
+    shown = [
+        'class="badge yes"' not in page,
+        "lab shipper test fluent-bit\n" in terminal,
+        "LINES ARE MISSING" in terminal,
+    ]
     assert [*shown, "never arrived</skipped>" in junit] == [bool(counts)] * 4
 
 
 def test_lines_that_a_config_drops_before_the_fault_are_reported_apart():
     history, verdict = run(row("own", filtered=27_000, delivered=3000))
     assert (verdict.as_expected, verdict.has_missing_lines) == (True, False)
-    assert "own left out about 90\u00a0% of the lines even before the fault" in "\n".join(result_lines(history, verdict))
+    assert "own left out about 90\u00a0% of the lines even before the fault" in "\n".join(
+        result_lines(history, verdict)
+    )
 
 
 def test_sweep_figure_is_that_of_the_users_shipper():
@@ -136,8 +177,13 @@ def test_sweep_figure_is_that_of_the_users_shipper():
 
 def test_report_lists_what_the_lab_changed_in_a_deployment():
     history, verdict = run(row("own"))
-    history.header.fields["deployment"] = {"substitutions": ["<b>broker</b> leads to the lab"], "left_out": ["ServiceMonitor x"]}
-    section = render_report(history, verdict).partition('id="deployment"')[2].partition("</section>")[0]
+    history.header.fields["deployment"] = {
+        "substitutions": ["<b>broker</b> leads to the lab"],
+        "left_out": ["ServiceMonitor x"],
+    }
+    section = (
+        render_report(history, verdict).partition('id="deployment"')[2].partition("</section>")[0]
+    )
     assert ("&lt;b&gt;broker" in section, "<li>ServiceMonitor x</li>" in section) == (True, True)
 
 

@@ -18,9 +18,14 @@ HANG_S = (FLOOD, FLOOD + 60)
 
 
 def sent(rate_per_s=RATE_PER_S, pause_s=(0, 0), failing_s=(0, 0)):
-    moments_s = [STEADY + number / rate_per_s for number in range(round((END - STEADY) * rate_per_s))]
+    moments_s = [
+        STEADY + number / rate_per_s for number in range(round((END - STEADY) * rate_per_s))
+    ]
     moments_s = [at_s for at_s in moments_s if not pause_s[0] <= at_s < pause_s[1]]
-    return [LoadRequest(at_s, "steady", "page", 5.0, failing_s[0] <= at_s < failing_s[1]) for at_s in moments_s]
+    return [
+        LoadRequest(at_s, "steady", "page", 5.0, failing_s[0] <= at_s < failing_s[1])
+        for at_s in moments_s
+    ]
 
 
 def judged(requests, *limits, story=None, rate_per_s=RATE_PER_S):
@@ -40,17 +45,27 @@ def test_a_hang_breaks_the_limit_at_the_full_rate():
 
 
 def test_a_hang_in_which_the_users_stopped_sending_keeps_no_limit():
-    requests = [request for request in sent(failing_s=HANG_S) if not request.failed or request.at_s % 10 < 2]
+    requests = [
+        request for request in sent(failing_s=HANG_S) if not request.failed or request.at_s % 10 < 2
+    ]
     verdict = judged(requests, ERRORS)
     assert verdict.limits[0].value < ERRORS["max"]
     assert (statuses(verdict), exit_code_of(verdict)) == (["unknown"], 3)
     assert "the users sent 1,920 of 2,400 requests" in verdict.reasons[0]
 
 
-@pytest.mark.parametrize("series", ["requests_failed", "request_latency_ms_p99", "requests_failed_ratio_max"])
+@pytest.mark.parametrize(
+    "series", ["requests_failed", "request_latency_ms_p99", "requests_failed_ratio_max"]
+)
 def test_a_pause_takes_away_only_the_limits_on_its_requests(series):
     limits = [
-        {"name": phase, "series": series, "max": 0.5 if "failed" in series else 500, "during": phase} for phase in ("outage", "flood")
+        {
+            "name": phase,
+            "series": series,
+            "max": 0.5 if "failed" in series else 500,
+            "during": phase,
+        }
+        for phase in ("outage", "flood")
     ]
     verdict = judged(sent(pause_s=(FLOOD, FLOOD + 10)), *limits, PODS)
     assert statuses(verdict) == ["kept", "unknown", "kept"]
@@ -60,7 +75,10 @@ def test_a_pause_takes_away_only_the_limits_on_its_requests(series):
 def test_a_pause_in_the_steady_phase_matters_only_to_a_limit_on_it():
     requests = sent(pause_s=(OUTAGE - 20, OUTAGE - 10))
     assert statuses(judged(requests, ERRORS)) == ["kept"]
-    assert statuses(judged(requests, ERRORS, {**ERRORS, "name": "before", "during": "steady"})) == ["kept", "unknown"]
+    assert statuses(judged(requests, ERRORS, {**ERRORS, "name": "before", "during": "steady"})) == [
+        "kept",
+        "unknown",
+    ]
 
 
 def test_a_load_that_ended_early_keeps_no_limit():
@@ -70,7 +88,10 @@ def test_a_load_that_ended_early_keeps_no_limit():
 @pytest.mark.parametrize("limits", [[ERRORS], [PODS], []])
 def test_a_rate_that_the_machine_cannot_reach_proves_nothing(limits):
     verdict = judged(sent(0.8 * RATE_PER_S), *limits)
-    assert (verdict.verdict, [doubt.name for doubt in verdict.doubts]) == ("unknown", ["short-load"])
+    assert (verdict.verdict, [doubt.name for doubt in verdict.doubts]) == (
+        "unknown",
+        ["short-load"],
+    )
 
 
 def test_a_short_load_excuses_no_failed_requests():
@@ -104,4 +125,6 @@ def test_a_load_that_kept_its_rate_raises_nothing(requests, rate_per_s):
 def test_the_simulators_sample_of_a_high_rate_is_no_shortfall():
     assert SIMULATED_REQUESTS_PER_S_MAX == REQUESTS_WRITTEN_MAX
     story = baseline().opened(world="simulated")
-    assert statuses(judged(sent(REQUESTS_WRITTEN_MAX), ERRORS, story=story, rate_per_s=500)) == ["kept"]
+    assert statuses(judged(sent(REQUESTS_WRITTEN_MAX), ERRORS, story=story, rate_per_s=500)) == [
+        "kept"
+    ]

@@ -8,7 +8,18 @@ from lab.checkers.recovery import measure_recovery
 from lab.checkers.run_times import RunTimes
 from lab.runner.link_judge import judge_so_far
 from tests.support import neighbours
-from tests.support.histories import APP_NODES, END, NODES, OUTAGE, baseline, between, cascade, constant, contained, platform
+from tests.support.histories import (
+    APP_NODES,
+    END,
+    NODES,
+    OUTAGE,
+    baseline,
+    between,
+    cascade,
+    constant,
+    contained,
+    platform,
+)
 
 SOURCES = {
     "kafka_answer_ms": 0,
@@ -32,7 +43,14 @@ SOURCES = {
 }
 NEVER_SKIPPED = ("kafka_answer_ms", "vault_health_code", "lb_answer_ms")
 """Their probes always ask, so any sample without a value is a request that got no answer."""
-KUBERNETES = ("lease_gap_s", "nodes_not_ready", "evictions_total", "pods_running", "pods_pending", "pods_terminating")
+KUBERNETES = (
+    "lease_gap_s",
+    "nodes_not_ready",
+    "evictions_total",
+    "pods_running",
+    "pods_pending",
+    "pods_terminating",
+)
 
 
 def blanked(story, *series, from_s=OUTAGE, to_s=END, reason=None):
@@ -40,19 +58,31 @@ def blanked(story, *series, from_s=OUTAGE, to_s=END, reason=None):
     for key, samples in story.samples.items():
         if key[0] in series:
             kept = [sample for sample in samples if not from_s <= sample[0] < to_s]
-            failed = [(at_s, kind, own | {"value": None, "reason": reason}) for at_s, kind, own in samples if from_s <= at_s < to_s]
-            story.samples[key] = sorted([*kept, *(failed if reason else ())], key=lambda sample: sample[0])
+            failed = [
+                (at_s, kind, own | {"value": None, "reason": reason})
+                for at_s, kind, own in samples
+                if from_s <= at_s < to_s
+            ]
+            story.samples[key] = sorted(
+                [*kept, *(failed if reason else ())], key=lambda sample: sample[0]
+            )
     return story
 
 
 def without_kubernetes(story, from_s):
-    story.events = [event for event in story.events if event[0] < from_s or event[1] not in {"node", "pod", "kube_event"}]
+    story.events = [
+        event
+        for event in story.events
+        if event[0] < from_s or event[1] not in {"node", "pod", "kube_event"}
+    ]
     return blanked(story, *KUBERNETES, from_s=from_s, reason="connection refused")
 
 
 def status_of(story, link):
     """Judge one link, without the series of the others, which take time to build."""
-    story.samples = {key: samples for key, samples in story.samples.items() if SOURCES.get(key[0]) == link}
+    story.samples = {
+        key: samples for key, samples in story.samples.items() if SOURCES.get(key[0]) == link
+    }
     history = story.history()
     return check_link(LINKS[link], history, RunTimes.from_history(history)).status
 
@@ -70,7 +100,9 @@ def test_the_table_has_every_link_and_all_are_quiet_while_they_are_seen():
 )
 def test_a_link_whose_source_is_lost_is_never_quiet(series, link, loss):
     is_unanswered = "reason" in loss and series in NEVER_SKIPPED
-    assert status_of(blanked(platform(), series, **loss), link) == ("fired" if is_unanswered else "unknown")
+    assert status_of(blanked(platform(), series, **loss), link) == (
+        "fired" if is_unanswered else "unknown"
+    )
 
 
 def test_a_short_gap_is_tolerated():
@@ -80,7 +112,9 @@ def test_a_short_gap_is_tolerated():
 def test_a_run_that_loses_kubernetes_is_unknown_even_if_its_hypothesis_has_only_nodes_and_pods():
     verdict = without_kubernetes(baseline().asking(hypothesis_links=[3, 4]), OUTAGE).verdict()
     assert (verdict.verdict, verdict.as_expected) == ("unknown", False)
-    assert verdict.link(3).reason == "nodes_not_ready was not measured for 240 of 240 s, first at 45 s"
+    assert (
+        verdict.link(3).reason == "nodes_not_ready was not measured for 240 of 240 s, first at 45 s"
+    )
 
 
 def test_an_api_server_that_hangs_is_not_taken_for_starved_or_ready_nodes():
@@ -88,18 +122,34 @@ def test_an_api_server_that_hangs_is_not_taken_for_starved_or_ready_nodes():
     for node in NODES:
         story.series("lease_gap_s", node, between(100, END, lambda at_s: at_s - 99, constant(1)))
     verdict = story.verdict()
-    assert (verdict.verdict, verdict.link(3).status, verdict.link(4).status) == ("unknown", "unknown", "unknown")
+    assert (verdict.verdict, verdict.link(3).status, verdict.link(4).status) == (
+        "unknown",
+        "unknown",
+        "unknown",
+    )
     assert "lost sight of Kubernetes: from 94 s on" in verdict.reasons[0]
 
 
 @pytest.mark.parametrize("series", ["pods_running", "consul_read_ms"])
 def test_a_limit_on_a_series_that_ends_early_is_unknown(series):
     story = baseline().asking(limits=[{"name": "mine", "series": series, "max": 100}])
-    assert [one.verdict().limits[0].status for one in (story.copy(), blanked(story, series, from_s=100))] == ["kept", "unknown"]
+    assert [
+        one.verdict().limits[0].status for one in (story.copy(), blanked(story, series, from_s=100))
+    ] == ["kept", "unknown"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("series", [None, "nodes_not_ready", "pods_running", "pods_terminating", "consul_read_ms", "members_alive"])
+@pytest.mark.parametrize(
+    "series",
+    [
+        None,
+        "nodes_not_ready",
+        "pods_running",
+        "pods_terminating",
+        "consul_read_ms",
+        "members_alive",
+    ],
+)
 def test_a_recovery_that_was_not_seen_to_last_is_unknown_and_does_not_end_the_run(series):
     history, verdict = blanked(contained(), series, from_s=240).judged()
     assert measure_recovery(history, verdict.links).status == ("unknown" if series else "recovered")
@@ -113,14 +163,25 @@ def test_nodes_that_were_last_seen_lost_do_not_show_a_lasting_failure():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("series", ["lease_gap_s", "nodes_not_ready", "members_alive", "agent_read_ms"])
+@pytest.mark.parametrize(
+    "series", ["lease_gap_s", "nodes_not_ready", "members_alive", "agent_read_ms"]
+)
 def test_a_neighbour_that_is_out_of_sight_is_not_calm(series):
-    assert blanked(neighbours.story(), f"neighbour_{series}", from_s=100).verdict().evidence.neighbour.condition == "unknown"
+    assert (
+        blanked(neighbours.story(), f"neighbour_{series}", from_s=100)
+        .verdict()
+        .evidence.neighbour.condition
+        == "unknown"
+    )
 
 
 @pytest.mark.parametrize(
     ("changes", "answer"),
-    [(["changed"], "unknown"), (["restored", "restored"], "held"), (["restored", "not restored"], "unknown")],
+    [
+        (["changed"], "unknown"),
+        (["restored", "restored"], "held"),
+        (["restored", "not restored"], "unknown"),
+    ],
     ids=["today", "restored by an older version", "not restored by an older version"],
 )
 def test_the_verdict_tells_of_a_cpu_weight_that_changed(changes, answer):
@@ -129,7 +190,9 @@ def test_the_verdict_tells_of_a_cpu_weight_that_changed(changes, answer):
         story.add(100 + number, "cpu_weight", node=APP_NODES[0], group="pods", change=change)
     verdict = story.verdict()
     assert verdict.verdict == answer
-    assert (f"a CPU weight changed on {APP_NODES[0]}" in " ".join(verdict.reasons)) == (answer == "unknown")
+    assert (f"a CPU weight changed on {APP_NODES[0]}" in " ".join(verdict.reasons)) == (
+        answer == "unknown"
+    )
 
 
 def test_a_changed_cap_or_priority_is_a_warning():

@@ -26,6 +26,8 @@ def test_busy_cores_alone_do_not_fire_the_link():
 
 @pytest.mark.parametrize(("used_cores", "is_blocked"), [(15.9, False), (8.0, True)])
 def test_a_runtime_is_called_blocked_only_if_cpu_was_available(used_cores, is_blocked):
-    story = uncapped(used_cores).during("container_status_ms", NODE, (100, 220), None, 3.0, every_s=10)
+    story = uncapped(used_cores).during(
+        "container_status_ms", NODE, (100, 220), None, 3.0, every_s=10
+    )
     result = story.link(2)
     assert (result.status, "although CPU was available" in result.reason) == ("fired", is_blocked)

@@ -47,7 +47,10 @@ def test_the_links_that_fired_before_the_interrupt_still_count():
 
 def test_only_a_limit_whose_period_had_ended_stays_kept():
     periods = [{"to_s": 10}, {"during": "outage"}, {"to_s": 100}, {"during": "flood"}, {}]
-    limits = [{"name": f"limit-{place}", "series": "nodes_not_ready", "max": 0, **period} for place, period in enumerate(periods)]
+    limits = [
+        {"name": f"limit-{place}", "series": "nodes_not_ready", "max": 0, **period}
+        for place, period in enumerate(periods)
+    ]
 
     verdict = interrupted(baseline().asking(limits=limits).history(), OUTAGE + 80)
 

@@ -26,7 +26,16 @@ def without_probes(history, names, *, recorded_as):
     events = [event for event in history.events if event.get("probe") not in names]
     ran = {event["probe"] for event in history.events_of("sample") if "probe" in event.fields}
     if recorded_as != "unlisted":
-        events.insert(1, Event(0, 0.0, "probes", None, {"names": sorted(ran if recorded_as == "started" else ran - set(names))}))
+        events.insert(
+            1,
+            Event(
+                0,
+                0.0,
+                "probes",
+                None,
+                {"names": sorted(ran if recorded_as == "started" else ran - set(names))},
+            ),
+        )
     return renumbered(events)
 
 
@@ -35,12 +44,17 @@ def without_probes(history, names, *, recorded_as):
 def test_removing_any_probe_that_the_hypothesis_needs_never_leaves_held(run):
     history, rng = recorded(run), np.random.default_rng([SEED, len(run)])
     assert judge(without_probes(history, [], recorded_as="started"), None).as_expected
-    ran = sorted({event["probe"] for event in history.events_of("sample") if "probe" in event.fields})
+    ran = sorted(
+        {event["probe"] for event in history.events_of("sample") if "probe" in event.fields}
+    )
     sources = {name for link in history.experiment.hypothesis_links for name in LINKS[link].sources}
     needed = [probe for probe in ran if any(probe in SERIES[name].probes for name in sources)]
     assert len(needed) >= 10
     for probe in needed:
-        removed, recorded_as = [probe, *rng.choice(ran, rng.integers(2))], rng.choice(["started", "unlisted"])
+        removed, recorded_as = (
+            [probe, *rng.choice(ran, rng.integers(2))],
+            rng.choice(["started", "unlisted"]),
+        )
         verdict = judge(without_probes(history, removed, recorded_as=recorded_as), None)
         assert (verdict.verdict, exit_code_of(verdict)) == ("unknown", 3), (removed, recorded_as)
 
@@ -48,7 +62,10 @@ def test_removing_any_probe_that_the_hypothesis_needs_never_leaves_held(run):
 @pytest.mark.slow
 @pytest.mark.parametrize("recorded_as", ["started", "absent", "unlisted"])
 def test_a_stored_fix_without_vaults_samples_is_unknown(recorded_as):
-    verdict = judge(without_probes(recorded("quota-fix"), ["vault", "vault_login"], recorded_as=recorded_as), None)
+    verdict = judge(
+        without_probes(recorded("quota-fix"), ["vault", "vault_login"], recorded_as=recorded_as),
+        None,
+    )
     assert exit_code_of(verdict) == 3
     assert any(reason.startswith("link 7 (Vault down)") for reason in verdict.reasons)
 
@@ -62,7 +79,11 @@ def test_a_probe_that_the_hypothesis_does_not_need_may_be_missing():
 @pytest.mark.parametrize(("story", "answer"), [(baseline, "unknown"), (cascade, "deviated")])
 def test_a_probe_that_raised_an_error_is_a_doubt_with_its_cause(story, answer):
     crash = reason_fields("the probe raised KeyError: 'Stats'", ReasonCode.PROBE_FAILED)
-    verdict = story().add(100, "sample", series="mine", target="", value=None, probe="mine", **crash).verdict()
+    verdict = (
+        story()
+        .add(100, "sample", series="mine", target="", value=None, probe="mine", **crash)
+        .verdict()
+    )
     assert (verdict.verdict, exit_code_of(verdict)) == (answer, 3)
     assert verdict.reasons[0] == "the probe mine crashed: the probe raised KeyError: 'Stats'"
 
@@ -93,6 +114,12 @@ def test_crashes_of_checks_rule_out_a_pass_but_excuse_no_failure(story, answer, 
 
 def test_the_checkers_know_no_fault_by_name_and_read_no_raw_experiment():
     names = "|".join(map(re.escape, [*ACTIONS, *OPERATOR_ACTIONS]))
-    pattern = re.compile(rf"\b({names})\b|\[\"experiment\"\]|lab\.faults\.(?!effects|table|operator_action|fault\b)")
-    found = [(file.name, match[0]) for file in (project() / "lab/checkers").rglob("*.py") for match in pattern.finditer(file.read_text())]
+    pattern = re.compile(
+        rf"\b({names})\b|\[\"experiment\"\]|lab\.faults\.(?!effects|table|operator_action|fault\b)"
+    )
+    found = [
+        (file.name, match[0])
+        for file in (project() / "lab/checkers").rglob("*.py")
+        for match in pattern.finditer(file.read_text())
+    ]
     assert found == []

@@ -22,7 +22,9 @@ STAGING = Context("staging", "/kubeconfig", "https://127.0.0.1:1")
 
 
 def unknown(verdict: Verdict) -> Verdict:
-    return verdict.model_copy(update={"verdict": "unknown", "as_expected": False, "reasons": ["this machine was busy"]})
+    return verdict.model_copy(
+        update={"verdict": "unknown", "as_expected": False, "reasons": ["this machine was busy"]}
+    )
 
 
 class FakeBackends:
@@ -31,7 +33,9 @@ class FakeBackends:
     The n-th run that sizes its own nodes gets a cap of n tenths of a core, and is added to `sized`. `sizing` of a run is its cap in tenths.
     """
 
-    def __init__(self, monkeypatch: pytest.MonkeyPatch, outcome: Callable[[str, Experiment], Verdict]) -> None:
+    def __init__(
+        self, monkeypatch: pytest.MonkeyPatch, outcome: Callable[[str, Experiment], Verdict]
+    ) -> None:
         self.outcome = outcome
         self.runs: list[SimpleNamespace] = []
         self.simulated: list[Experiment] = []
@@ -45,9 +49,13 @@ class FakeBackends:
         replacements = {
             "lab.backends.kind.runner.run": self._run_on_kind,
             "lab.backends.kind.local_lab.ensure_can_build": lambda _: self.events.append("engine"),
-            "lab.backends.kind.prepare.prebuild_images": lambda _, experiments: self.events.append(f"build {len(experiments)}"),
+            "lab.backends.kind.prepare.prebuild_images": lambda _, experiments: self.events.append(
+                f"build {len(experiments)}"
+            ),
             "lab.backends.kind.prepare.images_to_load": lambda _: {},
-            "lab.backends.existing.runner.run": lambda _, *arguments: self._run(*arguments, sizing=None),
+            "lab.backends.existing.runner.run": lambda _, *arguments: self._run(
+                *arguments, sizing=None
+            ),
             "lab.backends.existing.remote.deployed": self._deployed,
             "lab.adapters.kubeconfig.resolve_context": lambda *_: STAGING,
             "lab.backends.simulator.ensure_compiled": lambda _: None,
@@ -61,7 +69,9 @@ class FakeBackends:
 
     def _run_on_kind(self, experiment: Experiment, *arguments, first, arms) -> None:
         if first and first.caps:
-            self._run(experiment, *arguments, sizing=round(10 * first.caps.app_cap_cores, 3), fixed=True)
+            self._run(
+                experiment, *arguments, sizing=round(10 * first.caps.app_cap_cores, 3), fixed=True
+            )
             return
         self.sized.append(experiment)
         self.followed.append(first and first.sizing.app_cap_cores)
@@ -78,21 +88,50 @@ class FakeBackends:
     def _simulate(self, job, settings: tuple[str, ...]) -> SimulatedRun:
         self.simulated.append(job.experiment)
         return SimulatedRun(
-            settings=settings, seed=job.experiment.seed, history_sha256="0" * 64, verdict=self.outcome("sim", job.experiment)
+            settings=settings,
+            seed=job.experiment.seed,
+            history_sha256="0" * 64,
+            verdict=self.outcome("sim", job.experiment),
         )
 
-    def _run(self, experiment: Experiment, folder: Path, command: str, _: object, *, sizing: float | None, fixed: bool = False) -> None:
+    def _run(
+        self,
+        experiment: Experiment,
+        folder: Path,
+        command: str,
+        _: object,
+        *,
+        sizing: float | None,
+        fixed: bool = False,
+    ) -> None:
         self.events.append("run")
-        self.runs.append(SimpleNamespace(folder=folder.name, experiment=experiment, command=command, sizing=sizing))
+        self.runs.append(
+            SimpleNamespace(
+                folder=folder.name, experiment=experiment, command=command, sizing=sizing
+            )
+        )
         folder.mkdir(parents=True)
         (folder / "experiment.json").write_text(experiment.model_dump_json())
         caps = {"app_cap_cores": (sizing or 0) / 10, "core_cap_cores": 0.5}
         settings = {"caps": caps, "sizing": {**caps, "fixed": fixed}} if sizing else {}
-        steady = {"seq": 0, "cause": None, "kind": "phase", "phase": "steady", "state": "end", "at_s": 10.0, "settings": settings}
+        steady = {
+            "seq": 0,
+            "cause": None,
+            "kind": "phase",
+            "phase": "steady",
+            "state": "end",
+            "at_s": 10.0,
+            "settings": settings,
+        }
         if len(self.runs) <= self.misses:
             raise SizingMissed("size the nodes", "the use keeps changing", "run it again")
-        recovery = [steady | {"seq": 1, "phase": "recovery", "state": "begin"}, steady | {"seq": 2, "phase": "recovery", "at_s": 100.0}]
-        (folder / "history.jsonl").write_text("".join(f"{json.dumps(event)}\n" for event in (steady, *recovery)))
+        recovery = [
+            steady | {"seq": 1, "phase": "recovery", "state": "begin"},
+            steady | {"seq": 2, "phase": "recovery", "at_s": 100.0},
+        ]
+        (folder / "history.jsonl").write_text(
+            "".join(f"{json.dumps(event)}\n" for event in (steady, *recovery))
+        )
         if len(self.runs) == self.fails_at:
             raise self.error
         (folder / "verdict.json").write_text(self.outcome("kind", experiment).to_json())

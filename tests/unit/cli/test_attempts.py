@@ -40,14 +40,26 @@ def doubted(verdict, link):
     links = [result.as_doubted(BUSY) if result.link == link else result for result in verdict.links]
     doubt = DoubtResult(name="saturation", reason=BUSY, links=[link])
     return verdict.model_copy(
-        update={"links": links, "doubts": [doubt], "reasons": [BUSY], "as_expected": False, "expectation_unknown": True}
+        update={
+            "links": links,
+            "doubts": [doubt],
+            "reasons": [BUSY],
+            "as_expected": False,
+            "expectation_unknown": True,
+        }
     )
 
 
 def with_limit(verdict, value, is_doubted=False):
     status = "broken" if value > 0 else "kept"
     limit = LimitResult(
-        name="backlog", status="unknown" if is_doubted else status, series="deploys_failed", value=value, max=0, min=None, reason="r"
+        name="backlog",
+        status="unknown" if is_doubted else status,
+        series="deploys_failed",
+        value=value,
+        max=0,
+        min=None,
+        reason="r",
     )
     doubts = [DoubtResult(name="saturation", reason=BUSY, limits=["backlog"])] if is_doubted else []
     return verdict.model_copy(update={"limits": [limit], "doubts": doubts})
@@ -78,7 +90,10 @@ def read(name):
 
 def junit():
     """Return the name and the outcome of each test case."""
-    return [(case.get("name"), case[0].tag.replace("system-out", "passed")) for case in ET.parse("here/junit.xml").iter("testcase")]
+    return [
+        (case.get("name"), case[0].tag.replace("system-out", "passed"))
+        for case in ET.parse("here/junit.xml").iter("testcase")
+    ]
 
 
 def csv_rows():
@@ -138,7 +153,9 @@ def test_a_fix_that_holds_only_when_it_is_repeated_does_not_win(backends, lab):
 
 
 def test_attempts_that_ended_before_the_fault_do_not_delay_a_winner(backends, lab):
-    script(backends, lambda experiment: HELD if experiment.workload.shipper == "rsyslog" else LOST, {})
+    script(
+        backends, lambda experiment: HELD if experiment.workload.shipper == "rsyslog" else LOST, {}
+    )
     backends.misses = 2
     assert 'The winner is "rsyslog"' in lab(*SWEEP, "4", "--fix", "rsyslog").text
     assert len(csv_rows()) == 10
@@ -194,32 +211,53 @@ def test_a_limit_that_stays_in_doubt_fails_the_sweep_until_a_later_attempt_keeps
     assert "error" not in [outcome for _, outcome in junit()]
 
 
-@pytest.mark.parametrize(("fix", "rows"), [("no-eviction", ["cores 0.1 0.2", "logs 100 200"]), ("rsyslog", [])])
+@pytest.mark.parametrize(
+    ("fix", "rows"), [("no-eviction", ["cores 0.1 0.2", "logs 100 200"]), ("rsyslog", [])]
+)
 def test_the_screen_states_caps_and_backlog_only_where_the_arms_differ(backends, lab, fix, rows):
     def outcome(*_):
         backlog_s = 100 * backends.runs[-1].sizing
-        return HELD.model_copy(update={"backlog": Backlog(pause_s=45, asked_s=backlog_s, written_lines=1, written_s=backlog_s)})
+        return HELD.model_copy(
+            update={
+                "backlog": Backlog(
+                    pause_s=45, asked_s=backlog_s, written_lines=1, written_s=backlog_s
+                )
+            }
+        )
 
     backends.outcome = outcome
     lines = map(words, lab(*SWEEP, "1", "--fix", fix).text.splitlines())
-    assert [" ".join(line.split()[-3:]) for line in lines if line.startswith(("cap of an app node", "backlog, in"))] == rows
+    assert [
+        " ".join(line.split()[-3:])
+        for line in lines
+        if line.startswith(("cap of an app node", "backlog, in"))
+    ] == rows
     assert [row["backlog_s"] for row in csv_rows()] == ["100", "200" if rows else "100"]
 
 
 @pytest.mark.parametrize("first", [unknown(LOST), doubted(LOST, 3)], ids=["unknown", "deviated"])
-@pytest.mark.parametrize(("options", "code"), [((), 3), (("--at-least", "60"), 3), (("--at-least", "20"), 0), (("--at-least", "200"), 1)])
+@pytest.mark.parametrize(
+    ("options", "code"),
+    [((), 3), (("--at-least", "60"), 3), (("--at-least", "20"), 0), (("--at-least", "200"), 1)],
+)
 def test_no_edge_is_named_above_a_loss_that_does_not_count(backends, lab, first, options, code):
     script(backends, edge_at_140_s, {1: first})
     answer = lab(*EDGE, *options)
     assert answer.code == code
-    assert "The edge is not known: with outage_s = 38.7 s, an attempt lost nodes but does not count." in words(answer.text)
+    assert (
+        "The edge is not known: with outage_s = 38.7 s, an attempt lost nodes but does not count."
+        in words(answer.text)
+    )
     assert "nodes survive" not in words(answer.text)
     assert edge_json()["edges"]["nodes_lost"] is None
     assert junit()[0][1] == {0: "passed", 1: "failure", 3: "error"}[code]
     assert junit()[1] == ("run 1 with outage_s=38.7", "skipped")
 
 
-@pytest.mark.parametrize("exceptions", [{1: unknown(HELD)}, {1: doubted(HELD.model_copy(update={"verdict": "deviated"}), 3)}])
+@pytest.mark.parametrize(
+    "exceptions",
+    [{1: unknown(HELD)}, {1: doubted(HELD.model_copy(update={"verdict": "deviated"}), 3)}],
+)
 def test_an_attempt_that_saw_no_harm_leaves_the_edge(backends, lab, exceptions):
     script(backends, edge_at_140_s, exceptions)
     answer = lab(*EDGE)
@@ -229,7 +267,9 @@ def test_an_attempt_that_saw_no_harm_leaves_the_edge(backends, lab, exceptions):
 
 
 def test_a_doubted_loss_that_a_clear_run_confirms_leaves_the_edge(backends, lab):
-    script(backends, lambda experiment: LOST if experiment.outage_s > 20 else HELD, {1: unknown(LOST)})
+    script(
+        backends, lambda experiment: LOST if experiment.outage_s > 20 else HELD, {1: unknown(LOST)}
+    )
     assert lab(*EDGE).code == 0
     assert 15 < edge_json()["edges"]["nodes_lost"]["value"] <= 20
 
@@ -247,7 +287,9 @@ def test_a_search_shows_an_aborted_attempt_at_once_and_after_it_continues(backen
     assert junit() == [("the edge is found", "error"), ("run 1 with outage_s=38.7", "skipped")]
     answer = lab(*EDGE)
     assert (answer.code, "outage_s=38.7, run 1, attempt 2: held" in answer.text) == (0, True)
-    assert [attempt["value"] for attempt in edge_json()["attempts"]] == [run.experiment.outage_s for run in backends.runs]
+    assert [attempt["value"] for attempt in edge_json()["attempts"]] == [
+        run.experiment.outage_s for run in backends.runs
+    ]
     assert len(junit()) - 1 == read("edge.html").count('<th scope="row">') == len(backends.runs)
 
 
@@ -260,23 +302,44 @@ def test_junit_fails_a_search_without_an_edge_and_the_exit_code_stays(backends, 
 @pytest.fixture
 def search_with_limit(lab):
     Path("small-backlog.yaml").write_text(SMALL_BACKLOG)
-    return lambda *options: lab("edge", "small-backlog.yaml", "--world", "sim", "--out", "here", *options)
+    return lambda *options: lab(
+        "edge", "small-backlog.yaml", "--world", "sim", "--out", "here", *options
+    )
 
 
 def test_a_simulated_search_respects_a_limit_that_does_not_decide_the_verdict(search_with_limit):
     answer = search_with_limit("--vary", "outage_s=5..60", "--at-least", "30")
     assert answer.code == 1
     assert 'the limit "backlog" breaks first' in words(answer.text)
-    assert junit()[:2] == [("nodes survive outage_s=30", "passed"), ("limits are kept with outage_s=30", "failure")]
+    assert junit()[:2] == [
+        ("nodes survive outage_s=30", "passed"),
+        ("limits are kept with outage_s=30", "failure"),
+    ]
     assert search_with_limit("--vary", "outage_s=5..60", "--at-least", "6").code == 0
 
 
-@pytest.mark.parametrize(("limit_s", "at_least", "code"), [(20, "15", 0), (20, "30", 1), (250, "100", 0), (250, "200", 1)])
-def test_a_search_finds_both_edges_and_either_harm_fails_it(backends, search_with_limit, limit_s, at_least, code):
-    script(backends, lambda experiment: with_limit(edge_at_140_s(experiment), int(experiment.outage_s > limit_s)), {})
+@pytest.mark.parametrize(
+    ("limit_s", "at_least", "code"),
+    [(20, "15", 0), (20, "30", 1), (250, "100", 0), (250, "200", 1)],
+)
+def test_a_search_finds_both_edges_and_either_harm_fails_it(
+    backends, search_with_limit, limit_s, at_least, code
+):
+    script(
+        backends,
+        lambda experiment: with_limit(
+            edge_at_140_s(experiment), int(experiment.outage_s > limit_s)
+        ),
+        {},
+    )
     assert search_with_limit("--at-least", at_least).code == code
     assert 110 < edge_json()["edges"]["nodes_lost"]["value"] <= 140
-    assert limit_s / 1.3 <= edge_json()["limit_edge"]["kept"] <= limit_s < edge_json()["limit_edge"]["broken"]
+    assert (
+        limit_s / 1.3
+        <= edge_json()["limit_edge"]["kept"]
+        <= limit_s
+        < edge_json()["limit_edge"]["broken"]
+    )
     assert "<b>backlog</b> breaks first" in read("edge.html")
 
 
@@ -286,7 +349,9 @@ def test_a_broken_limit_fails_a_search_whose_links_are_unknown(backends, search_
 
 
 @pytest.mark.parametrize(("value", "code"), [(1, 3), (0, 0)], ids=["broken", "kept"])
-def test_a_doubted_limit_is_on_neither_side_and_blocks_the_edge_if_it_was_broken(backends, search_with_limit, value, code):
+def test_a_doubted_limit_is_on_neither_side_and_blocks_the_edge_if_it_was_broken(
+    backends, search_with_limit, value, code
+):
     verdicts = iter([with_limit(HELD, value, is_doubted=True)])
     script(backends, lambda _: next(verdicts, with_limit(HELD, 0)), {})
     assert search_with_limit("--at-least", "100").code == code

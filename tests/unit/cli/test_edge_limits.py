@@ -33,21 +33,44 @@ DEPLOYS = "<b>deploys</b>"
 def verdict(deploys, leader=False):
     """Return a verdict with these limits broken. It always has lost nodes, which must not count."""
     limits = [
-        LimitResult(name=name, status="broken" if broken else "kept", series=series, value=3 * broken, max=0, min=None, reason="r")
-        for name, series, broken in (("leader", "leader_changes", leader), (DEPLOYS, "deploys_failed", deploys))
+        LimitResult(
+            name=name,
+            status="broken" if broken else "kept",
+            series=series,
+            value=3 * broken,
+            max=0,
+            min=None,
+            reason="r",
+        )
+        for name, series, broken in (
+            ("leader", "leader_changes", leader),
+            (DEPLOYS, "deploys_failed", deploys),
+        )
     ]
-    expected = LOST.expected.model_copy(update={"verdict": "held", "links": [], "limits_only": True})
-    return LOST.model_copy(update={"limits": limits, "expected": expected, "verdict": "deviated" if deploys or leader else "held"})
+    expected = LOST.expected.model_copy(
+        update={"verdict": "held", "links": [], "limits_only": True}
+    )
+    return LOST.model_copy(
+        update={
+            "limits": limits,
+            "expected": expected,
+            "verdict": "deviated" if deploys or leader else "held",
+        }
+    )
 
 
 class Search:
     def __init__(self, lab, monkeypatch):
         self.lab = lab
         self.outcome = lambda value: verdict(value > 350, value > 700)
-        self.backends = FakeBackends(monkeypatch, lambda _, experiment: self.outcome(experiment.workload.lines_per_request))
+        self.backends = FakeBackends(
+            monkeypatch, lambda _, experiment: self.outcome(experiment.workload.lines_per_request)
+        )
 
     def __call__(self, *options, span="25..1000"):
-        answer = self.lab("edge", "slow.yaml", "--vary", f"{FIELD}={span}", "--out", "here", *options)
+        answer = self.lab(
+            "edge", "slow.yaml", "--vary", f"{FIELD}={span}", "--out", "here", *options
+        )
         self.text = " ".join(answer.text.split())
         return answer.code
 
@@ -73,8 +96,14 @@ def test_answer_names_the_first_limit_and_repeats_both_sides(search):
     assert (search.values, search.backends.simulated) == ([158, 397, 250, 199, 199, 250], [])
     assert f'the limit "{DEPLOYS}" breaks first, between {FIELD} = 199 and 250.' in search.text
     assert "With 199, every limit was kept in 2 of 2 runs." in search.text
-    assert f'"{DEPLOYS}" was broken in 2 of 2 runs (deploys_failed: 3 and 3; allowed: at most 0).' in search.text
-    assert '"leader" was kept in 2 of 2 runs (leader_changes: 0 and 0; allowed: at most 0); it broke with 397.' in search.text
+    assert (
+        f'"{DEPLOYS}" was broken in 2 of 2 runs (deploys_failed: 3 and 3; allowed: at most 0).'
+        in search.text
+    )
+    assert (
+        '"leader" was kept in 2 of 2 runs (leader_changes: 0 and 0; allowed: at most 0); it broke with 397.'
+        in search.text
+    )
     assert "lab report here/03-250" in search.text
     assert search.arm["limit_edge"] == {"first": [DEPLOYS], "kept": 199, "broken": 250}
     assert [run["limits"][1]["value"] for run in search.arm["runs"]] == [0, 3, 3, 0, 0, 3]
@@ -85,7 +114,9 @@ def test_page_plots_broken_runs_above_the_bound_and_escapes_names(search):
     search()
     page = Path("here/edge.html").read_text(encoding="utf-8")
     assert DEPLOYS not in page
-    first_plot = page.partition("&lt;b&gt;deploys&lt;/b&gt;</b> breaks first")[2].partition("</svg>")[0]
+    first_plot = page.partition("&lt;b&gt;deploys&lt;/b&gt;</b> breaks first")[2].partition(
+        "</svg>"
+    )[0]
     bound_y = float(re.search(r'stroke-dasharray[^>]*y1="([\d.]+)"', first_plot)[1])
     dots = re.findall(r'<circle class="(\w+)"[^>]*cy="([\d.]+)"', first_plot)
     assert len(dots) == len(search.values)
@@ -118,7 +149,10 @@ def test_both_ends_are_tried_if_the_runs_show_no_edge(search, outcome, said):
     assert search() == 0
     assert {25, 1000} <= set(search.values)
     assert said in search.text
-    assert ET.parse("here/junit.xml").find(".//testcase[@name='the edge is found']/failure") is not None
+    assert (
+        ET.parse("here/junit.xml").find(".//testcase[@name='the edge is found']/failure")
+        is not None
+    )
 
 
 def test_limits_that_break_at_the_same_value_are_named_together(search):
@@ -128,7 +162,9 @@ def test_limits_that_break_at_the_same_value_are_named_together(search):
 
 
 def test_a_repeat_that_disagrees_moves_the_edge_and_is_reported(search):
-    search.outcome = lambda value: verdict(value > 200 or (value == 199 and search.values.count(199) == 2))
+    search.outcome = lambda value: verdict(
+        value > 200 or (value == 199 and search.values.count(199) == 2)
+    )
     search()
     assert (search.arm["limit_edge"]["kept"], search.arm["limit_edge"]["broken"]) == (158, 199)
     assert "was broken in 1 of 2 runs" in search.text
@@ -137,9 +173,14 @@ def test_a_repeat_that_disagrees_moves_the_edge_and_is_reported(search):
 
 @pytest.mark.parametrize(
     ("was_broken", "code", "edge"),
-    [(False, 0, {"first": [DEPLOYS], "kept": 315, "broken": 397}), (True, 3, {"first": [], "kept": None, "broken": 397})],
+    [
+        (False, 0, {"first": [DEPLOYS], "kept": 315, "broken": 397}),
+        (True, 3, {"first": [], "kept": None, "broken": 397}),
+    ],
 )
-def test_unknown_runs_are_on_neither_side_and_no_edge_is_named_above_their_harm(search, was_broken, code, edge):
+def test_unknown_runs_are_on_neither_side_and_no_edge_is_named_above_their_harm(
+    search, was_broken, code, edge
+):
     usual, search.outcome = search.outcome, lambda _: unknown(verdict(was_broken, was_broken))
     assert (search(), search.values) == (3, [158] * 3)
     assert search.arm["limit_edge"] == {"first": [], "kept": None, "broken": None}
@@ -158,7 +199,10 @@ def test_no_limit_is_called_the_first_if_another_is_unknown_at_the_edge(search):
 
     search.outcome = outcome
     assert search() == 0
-    assert f"breaks between {FIELD} = 199 and 250, and it is unknown which limit breaks first." in search.text
+    assert (
+        f"breaks between {FIELD} = 199 and 250, and it is unknown which limit breaks first."
+        in search.text
+    )
 
 
 def test_an_interrupted_search_continues_also_with_another_range(search):

@@ -20,7 +20,10 @@ def test_the_list_names_each_experiment_what_it_must_show_and_how_long_it_takes(
     assert simulated == {name for name, row in rows.items() if row["simulated"]}
     assert simulated & {"cascade", "domino", "log-loss", "partition"} == {"cascade", "domino"}
     whole = " ".join(lab("experiments", "list", "--verbose").text.split())
-    assert f"{rows['baseline']['lasts_s']:.0f} {rows['baseline']['title']}; links that fire: none" in whole
+    assert (
+        f"{rows['baseline']['lasts_s']:.0f} {rows['baseline']['title']}; links that fire: none"
+        in whole
+    )
     assert rows["flapping"]["lasts_s"] == 440
 
 
@@ -34,10 +37,18 @@ def test_the_output_of_show_is_a_valid_experiment(lab: Lab) -> None:
 
 @pytest.mark.slow
 def test_a_new_experiment_validates_and_passes_a_dry_run(lab: Lab) -> None:
-    born = lab("experiments", "new", "My Test (2).yml", "--from", "flapping", "--set", "workload.pods=3")
-    assert (born.code, born.text.strip()) == (0, "wrote My Test (2).yml; run it with: lab run './My Test (2).yml'")
+    born = lab(
+        "experiments", "new", "My Test (2).yml", "--from", "flapping", "--set", "workload.pods=3"
+    )
+    assert (born.code, born.text.strip()) == (
+        0,
+        "wrote My Test (2).yml; run it with: lab run './My Test (2).yml'",
+    )
     assert "never overwrites" in lab("experiments", "new", "My Test (2).yml").text
-    assert "valid (my-test-2, 1 fault, 440 s, links that fire: 0, 1" in lab("experiments", "validate", "My Test (2).yml").text
+    assert (
+        "valid (my-test-2, 1 fault, 440 s, links that fire: 0, 1"
+        in lab("experiments", "validate", "My Test (2).yml").text
+    )
     assert '"count": 3' in lab("run", "./My Test (2).yml", "--dry-run", "--verbose").text
 
 
@@ -64,11 +75,24 @@ def test_every_field_is_listed_with_what_is_allowed(lab: Lab) -> None:
 
 def test_make_takes_the_path_of_an_experiment_that_holds_spaces() -> None:
     shown = "LAB=printf '%s|'"
-    words = ["make", "--no-print-directory", "-C", str(project()), "-o", ".venv/.runtime", "sim", shown, "EXPERIMENT=my  file.yaml"]
+    words = [
+        "make",
+        "--no-print-directory",
+        "-C",
+        str(project()),
+        "-o",
+        ".venv/.runtime",
+        "sim",
+        shown,
+        "EXPERIMENT=my  file.yaml",
+    ]
     ran = subprocess.run(words, capture_output=True, text=True, timeout=60, check=True)
     assert ran.stdout == "run|my  file.yaml|--world|sim|"
 
 
 @pytest.mark.slow
 def test_each_line_of_a_title_is_a_comment_in_a_dry_run(lab: Lab) -> None:
-    assert "# cascade: Kafka away\n# echo this\n" in lab("run", "cascade", "--dry-run", "--set", "title=Kafka away\necho this").text
+    assert (
+        "# cascade: Kafka away\n# echo this\n"
+        in lab("run", "cascade", "--dry-run", "--set", "title=Kafka away\necho this").text
+    )

@@ -20,7 +20,10 @@ SHORT = ["steady_s=30", "outage_s=10", "flood_s=10", "recovery_s=60"]
 @pytest.fixture(autouse=True)
 def _own_cache_and_one_process(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
-    monkeypatch.setattr("lab.backends.parallel.results_as_completed", lambda jobs, *_: [(seed, job()) for seed, job in jobs.items()])
+    monkeypatch.setattr(
+        "lab.backends.parallel.results_as_completed",
+        lambda jobs, *_: [(seed, job()) for seed, job in jobs.items()],
+    )
 
 
 def test_a_fit_is_kept_with_its_runs_and_a_comparison_says_which_runs_it_has_seen(lab: Lab) -> None:
@@ -31,7 +34,10 @@ def test_a_fit_is_kept_with_its_runs_and_a_comparison_says_which_runs_it_has_see
     assert "no run has a fault" in fitted.text
     assert lab("compare-worlds", "held-out", "--seeds", "2", "--out", "worlds.html").code == 0
     assert "Independent test" in Path("worlds.html").read_text()
-    assert "NOT an independent test: the simulator was fitted to one." in lab("compare-worlds", "one", "held-out", "--seeds", "2").text
+    assert (
+        "NOT an independent test: the simulator was fitted to one."
+        in lab("compare-worlds", "one", "held-out", "--seeds", "2").text
+    )
 
 
 def test_runs_with_an_unknown_verdict_are_left_out(lab: Lab) -> None:
@@ -46,17 +52,30 @@ def test_runs_with_an_unknown_verdict_are_left_out(lab: Lab) -> None:
 
 
 def test_a_run_that_deviated_with_a_doubt_is_left_out(lab: Lab) -> None:
-    histories.store(histories.cascade().add(295, "lab", samples=1000, samples_late=300).history(), Path("late"))
+    histories.store(
+        histories.cascade().add(295, "lab", samples=1000, samples_late=300).history(), Path("late")
+    )
     Path("late/experiment.json").write_text(load_experiment("cascade").model_dump_json())
     assert "left out late, because it has a doubt" in lab("calibrate", "--sim", "late").text
 
 
 def test_what_cannot_be_fitted_or_compared_is_refused(lab: Lab) -> None:
-    lab("run", "baseline", "--world", "sim", "--out", "simulated", *(f"--set={change}" for change in SHORT))
+    lab(
+        "run",
+        "baseline",
+        "--world",
+        "sim",
+        "--out",
+        "simulated",
+        *(f"--set={change}" for change in SHORT),
+    )
     assert "it is a simulated run" in lab("calibrate", "--sim", "simulated").text
     assert "it is a simulated run" in lab("compare-worlds", "simulated").text
     assert "it is not a run" in lab("calibrate", "--sim", ".").text
-    assert "they ran different experiments" in lab("compare-worlds", RECORDED_RUN_FOLDER, "simulated").text
+    assert (
+        "they ran different experiments"
+        in lab("compare-worlds", RECORDED_RUN_FOLDER, "simulated").text
+    )
     for damaged in ("{}", store.BUILTIN_CALIBRATION.read_text().replace("pod_cores", "speed")):
         Path(store.USER_CALIBRATION_FILE).write_text(damaged)
         assert "fit it again" in lab("compare-worlds", RECORDED_RUN_FOLDER).text

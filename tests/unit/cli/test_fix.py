@@ -33,7 +33,14 @@ def store_run(folder, experiment, verdict, age=timedelta(0), **header):
     folder.mkdir(parents=True)
     write_experiment(folder, experiment)
     started = (datetime.now(UTC) - age).isoformat()
-    opening = {"seq": 0, "at_s": 0, "kind": "run", "cause": None, "experiment": experiment.model_dump(mode="json"), "started_utc": started}
+    opening = {
+        "seq": 0,
+        "at_s": 0,
+        "kind": "run",
+        "cause": None,
+        "experiment": experiment.model_dump(mode="json"),
+        "started_utc": started,
+    }
     (folder / "history.jsonl").write_text(json.dumps(opening | header) + "\n")
     (folder / "verdict.json").write_text(verdict.to_json())
 
@@ -45,8 +52,12 @@ def runs(monkeypatch):
 
     def run(experiment, _world, out, *_, first=None, has_next_run=False):
         caps_of = first and first.folder
-        assert has_next_run == (caps_of is None and "--fix" in sys.argv), "only a comparison made for a fix has a next run"
-        story = histories.baseline() if experiment.expected.verdict == "held" else histories.cascade()
+        assert has_next_run == (caps_of is None and "--fix" in sys.argv), (
+            "only a comparison made for a fix has a next run"
+        )
+        story = (
+            histories.baseline() if experiment.expected.verdict == "held" else histories.cascade()
+        )
         folder = out or Path("runs", str(len(made)))
         store_run(folder, experiment, story.verdict())
         made.append((experiment.workload.shipper, caps_of))
@@ -54,21 +65,38 @@ def runs(monkeypatch):
 
     monkeypatch.setattr("lab.images.state.missing_image_share", lambda: 0.0)
     monkeypatch.setattr("lab.backends.dispatch.run_experiment", run)
-    monkeypatch.setattr("lab.studies.fix.record_to_follow", lambda folders, *_, **__: SimpleNamespace(folder=folders[0]))
-    monkeypatch.setattr("lab.backends.judging.JudgedRun.read", lambda folder: JudgedRun(folder, *histories.cascade().judged()))
+    monkeypatch.setattr(
+        "lab.studies.fix.record_to_follow",
+        lambda folders, *_, **__: SimpleNamespace(folder=folders[0]),
+    )
+    monkeypatch.setattr(
+        "lab.backends.judging.JudgedRun.read",
+        lambda folder: JudgedRun(folder, *histories.cascade().judged()),
+    )
     return made
 
 
 @pytest.mark.parametrize("name", FIXES)
 def test_every_built_in_fix_changes_the_experiment_and_expects_it_to_hold(name):
     fixed = FixTest.load(read_source("cascade"), [], [name.upper()]).fixed
-    assert (fixed.expected.verdict, fixed.expected.links, fixed.expected.backlog_may_grow) == ("held", [], False)
-    assert all((Path(__file__).parents[3] / folder / "kustomization.yaml").is_file() for folder in fixed.components)
+    assert (fixed.expected.verdict, fixed.expected.links, fixed.expected.backlog_may_grow) == (
+        "held",
+        [],
+        False,
+    )
+    assert all(
+        (Path(__file__).parents[3] / folder / "kustomization.yaml").is_file()
+        for folder in fixed.components
+    )
 
 
 def test_fixes_add_to_each_other_and_to_the_components_of_the_experiment(tmp_path):
     (mine := tmp_path / "my fix, v2").mkdir()
-    fixed = FixTest.load(read_source("cascade"), ["components=[first]", "expected.links=[0]"], ["agent-gc", "rsyslog", str(mine)]).fixed
+    fixed = FixTest.load(
+        read_source("cascade"),
+        ["components=[first]", "expected.links=[0]"],
+        ["agent-gc", "rsyslog", str(mine)],
+    ).fixed
     assert fixed.components == ["first", "manifests/mitigations/agent-gc", str(mine)]
     assert (fixed.workload.shipper, fixed.expected.links) == ("rsyslog", [0])
 
@@ -77,24 +105,43 @@ def test_an_unknown_name_lists_the_fixes_and_a_fix_without_effect_is_refused(lab
     answer = lab("run", "cascade", "--fix", "sidecar-limt")
     assert (answer.code, "did you mean sidecar-limit?" in answer.text) == (2, True)
     assert all(name in answer.text for name in FIXES)
-    assert "already has this fix" in lab("run", "cascade", "--fix", "rsyslog", "--set", "workload.shipper=rsyslog").text
+    assert (
+        "already has this fix"
+        in lab("run", "cascade", "--fix", "rsyslog", "--set", "workload.shipper=rsyslog").text
+    )
 
 
 @pytest.mark.slow
 def test_the_first_fix_makes_the_run_without_it_and_later_ones_reuse_its_caps(lab, runs):
     answer = lab("run", "cascade", "--fix", "rsyslog")
     assert answer.code == lab("run", "cascade", "--fix", "vault-raft").code == 0
-    assert runs == [("kafka-python", None), ("rsyslog", Path("runs/0")), ("kafka-python", Path("runs/0"))]
+    assert runs == [
+        ("kafka-python", None),
+        ("rsyslog", Path("runs/0")),
+        ("kafka-python", Path("runs/0")),
+    ]
     last = answer.text[answer.text.index("rsyslog prevented the collapse: links ") :]
-    assert all(words in last for words in ("with the fix", "lines lost", "lines still waiting", "a kill loses the lines"))
+    assert all(
+        words in last
+        for words in ("with the fix", "lines lost", "lines still waiting", "a kill loses the lines")
+    )
 
 
 @pytest.mark.slow
-def test_another_quota_multiple_reuses_the_run_without_the_fix_and_the_simulator_refuses_a_quota(lab, runs):
+def test_another_quota_multiple_reuses_the_run_without_the_fix_and_the_simulator_refuses_a_quota(
+    lab, runs
+):
     assert lab("run", "cascade", "--fix", "broker-quota").code == 0
-    assert lab("run", "cascade", "--fix", "broker-quota", "--set", "kafka.quota_multiple=3").code == 0
+    assert (
+        lab("run", "cascade", "--fix", "broker-quota", "--set", "kafka.quota_multiple=3").code == 0
+    )
     assert [caps_of for _, caps_of in runs] == [None, Path("runs/0"), Path("runs/0")]
-    assert FixTest.load(read_source("cascade"), ["kafka.quota_multiple=3"], ["broker-quota"]).fixed.kafka.quota_multiple == 3
+    assert (
+        FixTest.load(
+            read_source("cascade"), ["kafka.quota_multiple=3"], ["broker-quota"]
+        ).fixed.kafka.quota_multiple
+        == 3
+    )
     answer = lab("run", "cascade", "--fix", "broker-quota", "--world", "sim")
     assert (answer.code, "simulate kafka.quota" in answer.text) == (2, True)
 
@@ -103,16 +150,31 @@ def test_the_run_of_make_cascade_is_the_comparison_and_the_time_is_said_first(la
     assert lab("run", "cascade", "--stop-early").code == 0
     answer = lab("run", "cascade", "--fix", "broker-quota")
     assert [caps_of for _, caps_of in runs] == [None, Path("runs/0")]
-    assert re.match(r"This takes about 1\d minutes. The fix is compared with runs/0", answer.text.splitlines()[2])
+    assert re.match(
+        r"This takes about 1\d minutes. The fix is compared with runs/0",
+        answer.text.splitlines()[2],
+    )
 
 
-@pytest.mark.parametrize(("settings", "recovery_s_min"), [((), 120), (("--set", "recovery_s_min=200"), 200)])
-def test_a_fix_that_stops_early_must_outlast_the_run_without_it(lab, runs, monkeypatch, settings, recovery_s_min):
-    monkeypatch.setattr("lab.studies.fix.History.read", lambda _: histories.cascade().history())  # Its recovery phase lasts 120 s.
+@pytest.mark.parametrize(
+    ("settings", "recovery_s_min"), [((), 120), (("--set", "recovery_s_min=200"), 200)]
+)
+def test_a_fix_that_stops_early_must_outlast_the_run_without_it(
+    lab, runs, monkeypatch, settings, recovery_s_min
+):
+    monkeypatch.setattr(
+        "lab.studies.fix.History.read", lambda _: histories.cascade().history()
+    )  # Its recovery phase lasts 120 s.
     answer = lab("run", "cascade", "--fix", "broker-quota", "--stop-early", *settings)
-    unfixed, fixed = (json.loads(Path(f"runs/{number}/experiment.json").read_bytes()) for number in (0, 1))
+    unfixed, fixed = (
+        json.loads(Path(f"runs/{number}/experiment.json").read_bytes()) for number in (0, 1)
+    )
     assert answer.code == 0
-    assert (unfixed["stop_early"], fixed["stop_early"], fixed["recovery_s_min"]) == (True, True, recovery_s_min)
+    assert (unfixed["stop_early"], fixed["stop_early"], fixed["recovery_s_min"]) == (
+        True,
+        True,
+        recovery_s_min,
+    )
 
 
 def test_kubelet_weight_leaves_each_service_a_quarter_and_changes_nothing_else():
@@ -155,7 +217,10 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     assert test.find_unfixed_run(None) is None
 
 
-@pytest.mark.parametrize(("name", "links"), [("cascade", list(range(3, 11))), ("log-loss", [3, 4, 10]), ("domino", [3, 6, 7, 8, 9])])
+@pytest.mark.parametrize(
+    ("name", "links"),
+    [("cascade", list(range(3, 11))), ("log-loss", [3, 4, 10]), ("domino", [3, 6, 7, 8, 9])],
+)
 def test_a_fix_must_keep_all_links_of_the_platform_quiet_in_a_run_and_in_a_sweep(name, links):
     source = read_source(name)
     arm = arms_with_fixes(source, [], [], ["slow-eviction"])[1].partition(": ")[2]
@@ -168,7 +233,10 @@ def test_a_fix_must_keep_all_links_of_the_platform_quiet_in_a_run_and_in_a_sweep
     [
         ("--fix rsyslog", True),
         ("--set kafka.quota=true --set expected.verdict=held --set 'expected.links=[]'", True),
-        ("--set shape.pods_weight=37.5 --set expected.verdict=held --set 'expected.links=[]'", False),
+        (
+            "--set shape.pods_weight=37.5 --set expected.verdict=held --set 'expected.links=[]'",
+            False,
+        ),
         ("--set outage_s=5 --set expected.verdict=held --set 'expected.links=[]'", False),
         ("--set 'hypothesis_links=[3]' --fix rsyslog", False),
     ],
@@ -181,12 +249,31 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
     monkeypatch.chdir(tmp_path)
     test = FixTest.load(read_source("cascade"), [], ["sidecar-limit"])
     fewer = {"workload.pods": 10, "workload.requests_per_s": 4.0}
-    store_run(Path("runs/adapted"), Corrections(values=fewer | {"shape.cap_period_s": 0.75}).apply(test.unfixed), LOST)
-    assert test.find_unfixed_run(None) is None  # Without a record of corrections, the user chose these values.
-    settings = {"caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5}, "corrections": fewer | {"shape.cap_period_s": 0.75}}
+    store_run(
+        Path("runs/adapted"),
+        Corrections(values=fewer | {"shape.cap_period_s": 0.75}).apply(test.unfixed),
+        LOST,
+    )
+    assert (
+        test.find_unfixed_run(None) is None
+    )  # Without a record of corrections, the user chose these values.
+    settings = {
+        "caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5},
+        "corrections": fewer | {"shape.cap_period_s": 0.75},
+    }
     with Path("runs/adapted/history.jsonl").open("a") as history:
         history.write(
-            json.dumps({"seq": 1, "at_s": 30, "cause": None, "kind": "phase", "phase": "steady", "state": "end", "settings": settings})
+            json.dumps(
+                {
+                    "seq": 1,
+                    "at_s": 30,
+                    "cause": None,
+                    "kind": "phase",
+                    "phase": "steady",
+                    "state": "end",
+                    "settings": settings,
+                }
+            )
             + "\n"
         )
     assert test.find_unfixed_run(None) == Path("runs/adapted")
@@ -199,8 +286,16 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
         ([HELD], [], "the fix may not be the reason"),
         ([HELD], [unknown(LOST)], "the fix may not be the reason"),
         ([unknown(HELD)], [LOST], "It is not known"),
-        ([histories.with_link(LOST, 6, status="quiet")], [LOST], "did not prevent the collapse: links 0 to 5 and 10 fired."),
-        ([HELD] * 2, [LOST] * 2, "do not show that it helps: the platform held in 2 of 2 (15 to 100 %)"),
+        (
+            [histories.with_link(LOST, 6, status="quiet")],
+            [LOST],
+            "did not prevent the collapse: links 0 to 5 and 10 fired.",
+        ),
+        (
+            [HELD] * 2,
+            [LOST] * 2,
+            "do not show that it helps: the platform held in 2 of 2 (15 to 100 %)",
+        ),
         ([HELD] * 5, [LOST] * 5, "it prevented the collapse"),
     ],
 )
@@ -214,8 +309,14 @@ def test_a_limit_below_the_shippers_need_fails_although_the_nodes_hold(lab, cpu,
     shutil.copytree(project() / "manifests/mitigations/sidecar-limit", "limit")
     patch = Path("limit/logger.yaml")
     patch.write_text(re.sub(r"cpu: \d+m", f"cpu: {cpu}", patch.read_text()))
-    answer = lab("run", "cascade", "--world", "sim", *SET_SHORT, *STEADY_FOR_ALL_LINKS, "--fix", "limit")
-    assert (answer.code, "verdict held" in answer.text, "The fix fails nevertheless" in answer.text) == (code, True, code == 1), answer.text
+    answer = lab(
+        "run", "cascade", "--world", "sim", *SET_SHORT, *STEADY_FOR_ALL_LINKS, "--fix", "limit"
+    )
+    assert (
+        answer.code,
+        "verdict held" in answer.text,
+        "The fix fails nevertheless" in answer.text,
+    ) == (code, True, code == 1), answer.text
 
 
 @pytest.mark.slow
@@ -235,7 +336,9 @@ def test_the_command_in_a_simulated_run_repeats_it_with_its_file_settings_and_fi
         "--out",
         "first",
     )
-    assert (answer.code, answer.text.split("\n\n")[1].startswith("Simulated: ")) == (0, True), answer.text
+    assert (answer.code, answer.text.split("\n\n")[1].startswith("Simulated: ")) == (0, True), (
+        answer.text
+    )
     command = History.read(Path("first/history.jsonl")).header["command"]
     assert lab(*shlex.split(command)[1:], "--out", "again").code == 0
     assert Path("again/history.jsonl").read_bytes() == Path("first/history.jsonl").read_bytes()

@@ -26,7 +26,9 @@ def test_every_command_says_what_it_does_and_shows_an_example(path: str) -> None
     command = ALL[path]
     assert path == "lab" or command.get_short_help_str(SUMMARY_MAX) in command.help
     assert examples(command)
-    assert [parameter.name for parameter in command.params if not getattr(parameter, "help", None)] == []
+    assert [
+        parameter.name for parameter in command.params if not getattr(parameter, "help", None)
+    ] == []
 
 
 @pytest.mark.parametrize("name", COMMANDS)
@@ -34,14 +36,21 @@ def test_the_list_of_commands_says_the_first_sentence_of_each(name: str) -> None
     sentence = COMMANDS[name].summary
     assert ALL[f"lab {name}"].get_short_help_str(SUMMARY_MAX) == sentence
     assert sentence in CliRunner().invoke(app, ["help"], terminal_width=100).output
-    assert (sentence in CliRunner().invoke(app, ["--help"], terminal_width=100).output) == COMMANDS[name].is_main
+    assert (sentence in CliRunner().invoke(app, ["--help"], terminal_width=100).output) == COMMANDS[
+        name
+    ].is_main
 
 
 def test_the_first_help_has_the_main_commands_and_leads_to_all_others(lab):
     listed = re.findall(r"(?m)^  ([a-z]+)  +[A-Z]", lab("--help").out)
-    assert " ".join(listed) == "example doctor up down status heal run experiments sweep edge shipper report serve why diff export"
+    assert (
+        " ".join(listed)
+        == "example doctor up down status heal run experiments sweep edge shipper report serve why diff export"
+    )
     assert "lab help lists all commands" in lab("--help").out
-    assert {path.split()[1] for path in ALL if path != "lab"} <= set(re.findall(r"[a-z-]+", lab("help").out))
+    assert {path.split()[1] for path in ALL if path != "lab"} <= set(
+        re.findall(r"[a-z-]+", lab("help").out)
+    )
 
 
 def test_help_explains_a_command_and_refuses_an_unknown_one(lab):
@@ -53,11 +62,15 @@ def test_help_explains_a_command_and_refuses_an_unknown_one(lab):
 
 @pytest.mark.parametrize("command", ["run", "shipper test", "shipper fix"])
 def test_long_lists_of_options_are_grouped(lab, command):
-    groups = dict(re.findall(r"(?m)^(\w[^:\n]*):\n((?:  .*\n)+)", lab(*command.split(), "--help").out))
+    groups = dict(
+        re.findall(r"(?m)^(\w[^:\n]*):\n((?:  .*\n)+)", lab(*command.split(), "--help").out)
+    )
     counts = {heading: len(re.findall(r"(?m)^  -", rows)) for heading, rows in groups.items()}
     assert counts["Other options"] == 1  # Only --help has no group.
     assert max(counts.values()) <= 10
-    assert sum(counts.values()) == 1 + sum(parameter.param_type_name == "option" for parameter in ALL[f"lab {command}"].params)
+    assert sum(counts.values()) == 1 + sum(
+        parameter.param_type_name == "option" for parameter in ALL[f"lab {command}"].params
+    )
 
 
 def test_validate_with_a_file_names_the_command_that_checks_files(lab):
@@ -65,7 +78,12 @@ def test_validate_with_a_file_names_the_command_that_checks_files(lab):
     assert (answer.code, "try: lab experiments validate 'my file.yaml'" in answer.text) == (2, True)
 
 
-@pytest.mark.parametrize("path", sorted(path for path, command in ALL.items() if path == "lab" or not hasattr(command, "commands")))
+@pytest.mark.parametrize(
+    "path",
+    sorted(
+        path for path, command in ALL.items() if path == "lab" or not hasattr(command, "commands")
+    ),
+)
 def test_every_command_lists_exit_codes_and_related_commands(path: str) -> None:
     codes = re.search(r"^Exit codes: (0 .*)\.$", ALL[path].epilog, re.MULTILINE)
     assert codes
@@ -75,7 +93,9 @@ def test_every_command_lists_exit_codes_and_related_commands(path: str) -> None:
     assert see is None or set(see[1].split(", ")) <= set(ALL) - {path}
 
 
-@pytest.mark.parametrize("example", sorted({example for command in ALL.values() for example in examples(command)}))
+@pytest.mark.parametrize(
+    "example", sorted({example for command in ALL.values() for example in examples(command)})
+)
 def test_every_example_is_understood_by_the_command_line(example: str) -> None:
     words = shlex.split(example.split(" > ", maxsplit=1)[0])
     path = [words.pop(0)]

@@ -19,9 +19,15 @@ def opened(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 @pytest.mark.parametrize(
     ("address", "options", "first_line", "opens"),
-    [(ADDRESS, [], ADDRESS, []), (ADDRESS, ["--open"], ADDRESS, [ADDRESS]), (None, ["--open"], "the run goes on without it", [])],
+    [
+        (ADDRESS, [], ADDRESS, []),
+        (ADDRESS, ["--open"], ADDRESS, [ADDRESS]),
+        (None, ["--open"], "the run goes on without it", []),
+    ],
 )
-def test_run_announces_its_page_before_it_touches_the_cluster(lab: Lab, monkeypatch, opened, address, options, first_line, opens) -> None:
+def test_run_announces_its_page_before_it_touches_the_cluster(
+    lab: Lab, monkeypatch, opened, address, options, first_line, opens
+) -> None:
     def refuse(*_, **__: object):
         raise Refused("start the run", "there is no cluster", "")
 
@@ -34,7 +40,9 @@ def test_run_announces_its_page_before_it_touches_the_cluster(lab: Lab, monkeypa
 
 
 @pytest.mark.slow
-def test_example_opens_its_replay(lab: Lab, monkeypatch: pytest.MonkeyPatch, opened: list[str]) -> None:
+def test_example_opens_its_replay(
+    lab: Lab, monkeypatch: pytest.MonkeyPatch, opened: list[str]
+) -> None:
     def interrupt(_):
         raise KeyboardInterrupt
 

@@ -34,10 +34,16 @@ def logs() -> list[Path]:
     return sorted(command_log.log_folder().glob("*.log"), key=lambda path: path.stat().st_mtime_ns)
 
 
-def test_a_crash_has_its_own_exit_code_and_names_its_log(lab, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_crash_has_its_own_exit_code_and_names_its_log(
+    lab, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(report_commands, "open_result", lambda _: {}["value"])
     answer = lab("judge", "runs/any")
-    assert (answer.code, answer.out, "Traceback" in answer.text) == (main.INTERNAL_ERROR_EXIT_CODE, "", False)
+    assert (answer.code, answer.out, "Traceback" in answer.text) == (
+        main.INTERNAL_ERROR_EXIT_CODE,
+        "",
+        False,
+    )
     assert str(logs()[-1]) in answer.text
     assert "in <lambda>" in logs()[-1].read_text()
 
@@ -65,7 +71,9 @@ def test_help_leaves_no_log_and_only_the_newest_of_a_command_are_kept(lab, tmp_p
     assert (folder / "run-20200101T000000Z-1.log").exists()
 
 
-def test_a_log_that_cannot_be_written_stops_nothing(lab, monkeypatch: pytest.MonkeyPatch, run: Path, tmp_path: Path) -> None:
+def test_a_log_that_cannot_be_written_stops_nothing(
+    lab, monkeypatch: pytest.MonkeyPatch, run: Path, tmp_path: Path
+) -> None:
     (tmp_path / "file").touch()
     monkeypatch.setattr(command_log, "log_folder", lambda: tmp_path / "file" / "logs")
     assert lab("judge", str(run)).code in (0, 3)
@@ -75,7 +83,9 @@ def test_a_log_that_cannot_be_written_stops_nothing(lab, monkeypatch: pytest.Mon
 def test_a_pipe_that_nobody_reads_does_not_change_the_exit_code(run: Path) -> None:
     read, write = os.pipe()
     os.close(read)
-    ran = subprocess.run([*LAB, "judge", str(run)], stdout=write, stderr=subprocess.PIPE, text=True, check=False)
+    ran = subprocess.run(
+        [*LAB, "judge", str(run)], stdout=write, stderr=subprocess.PIPE, text=True, check=False
+    )
     os.close(write)
     normal = subprocess.run([*LAB, "judge", str(run)], capture_output=True, text=True, check=False)
     assert (ran.returncode, ran.stderr) == (normal.returncode, "")
@@ -85,7 +95,9 @@ def test_a_pipe_that_nobody_reads_does_not_change_the_exit_code(run: Path) -> No
 @pytest.mark.slow
 def test_output_lost_to_a_full_disk_is_reported(run: Path) -> None:
     with Path("/dev/full").open("w") as full:
-        ran = subprocess.run([*LAB, "judge", str(run)], stdout=full, stderr=subprocess.PIPE, text=True, check=False)
+        ran = subprocess.run(
+            [*LAB, "judge", str(run)], stdout=full, stderr=subprocess.PIPE, text=True, check=False
+        )
     assert ran.returncode not in (0, 70, 120)
     assert ran.stderr.startswith("error: could not write all of the output")
     assert "Traceback" not in ran.stderr
@@ -93,4 +105,9 @@ def test_output_lost_to_a_full_disk_is_reported(run: Path) -> None:
 
 def test_symbols_fall_back_to_ascii() -> None:
     main.streams.install_tolerant_streams()
-    assert "✓ done → 5 µs … 日".encode("iso-8859-1", main.streams.CODEC_ERROR_HANDLER_NAME).decode("iso-8859-1") == "+ done -> 5 µs ... ?"
+    assert (
+        "✓ done → 5 µs … 日".encode("iso-8859-1", main.streams.CODEC_ERROR_HANDLER_NAME).decode(
+            "iso-8859-1"
+        )
+        == "+ done -> 5 µs ... ?"
+    )

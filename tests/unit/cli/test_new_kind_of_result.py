@@ -73,7 +73,11 @@ def test_export_has_its_formats_and_refuses_the_others(lab, pings):
     assert lab("export", pings, "--format", "csv").code == 0
     assert (pings / "csv" / "pings.csv").read_text() == "lost\n2\n"
     refused = lab("export", pings, "--format", "junit")
-    assert (refused.code, "a ping test has no such export" in refused.text, "--format csv" in refused.text) == (2, True, True)
+    assert (
+        refused.code,
+        "a ping test has no such export" in refused.text,
+        "--format csv" in refused.text,
+    ) == (2, True, True)
 
 
 def test_the_site_lists_it_and_shows_its_page(pings):
@@ -92,7 +96,13 @@ def test_the_api_opens_it_without_writing_and_judges_it(pings):
 
 def test_commands_for_experiments_name_its_kind(lab, pings):
     run = histories.store(histories.baseline().history(), pings.parent / "baseline")
-    for words in (("why", pings), ("watch", pings), ("serve", "--replay", pings), ("diff", run, pings), ("diff", pings, pings)):
+    for words in (
+        ("why", pings),
+        ("watch", pings),
+        ("serve", "--replay", pings),
+        ("diff", run, pings),
+        ("diff", pings, pings),
+    ):
         answer = lab(*words)
         assert (answer.code, "a ping test" in answer.text) == (2, True), words
 

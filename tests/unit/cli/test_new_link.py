@@ -56,7 +56,9 @@ def added(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 
 @pytest.fixture
 def run(tmp_path: Path, added: None) -> Path:
-    story = histories.cascade().series("disk_used_ratio", "worker", between(120, END, constant(1.0), constant(0.4)))
+    story = histories.cascade().series(
+        "disk_used_ratio", "worker", between(120, END, constant(1.0), constant(0.4))
+    )
     return histories.store(story.history(), tmp_path / "run")
 
 
@@ -64,15 +66,32 @@ def run(tmp_path: Path, added: None) -> Path:
     ("command", "expected"),
     [
         ("judge RUN", ["link 99 Disks fill up", "+25 s  a disk was full"]),
-        ("judge RUN --verbose", ["link 99 Disks fill up                     fired at +25 s", "Disks fill up (a disk was full)"]),
-        ("why RUN", ["link 99, Disks fill up: fired at +25.0 s, 68.0 s after link 1", "disk_used_ratio of worker: 100 %"]),
+        (
+            "judge RUN --verbose",
+            [
+                "link 99 Disks fill up                     fired at +25 s",
+                "Disks fill up (a disk was full)",
+            ],
+        ),
+        (
+            "why RUN",
+            [
+                "link 99, Disks fill up: fired at +25.0 s, 68.0 s after link 1",
+                "disk_used_ratio of worker: 100 %",
+            ],
+        ),
         ("watch RUN --at 280", ["● 99 disks +25s"]),
         ("diff RUN RUN", ["99 Disks fill up"]),
         ("experiments fields --verbose", ["a list of 0, 1, ", " or 99"]),
-        ("run cascade --dry-run --set expected.links=[98]", ["expected.links.0 is 98; allowed: 0, 1, ", " or 99"]),
+        (
+            "run cascade --dry-run --set expected.links=[98]",
+            ["expected.links.0 is 98; allowed: 0, 1, ", " or 99"],
+        ),
     ],
 )
-def test_each_command_shows_the_new_link(lab: Lab, run: Path, command: str, expected: list[str]) -> None:
+def test_each_command_shows_the_new_link(
+    lab: Lab, run: Path, command: str, expected: list[str]
+) -> None:
     text = lab(*command.replace("RUN", str(run)).split()).text.replace("\u00a0", " ")
     assert [part for part in expected if part not in text] == [], text
 
@@ -92,13 +111,21 @@ def test_the_report_and_every_export_have_it(run: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["held", "recorded", "example"])
-def test_an_older_run_keeps_its_verdict(name: str, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def test_an_older_run_keeps_its_verdict(
+    name: str, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
     held = histories.store(histories.platform().history(), tmp_path / "held")
-    folder = {"held": held, "recorded": Path(__file__).parents[2] / "data" / "recorded" / "format-1", "example": RECORDED_RUN_FOLDER}[name]
+    folder = {
+        "held": held,
+        "recorded": Path(__file__).parents[2] / "data" / "recorded" / "format-1",
+        "example": RECORDED_RUN_FOLDER,
+    }[name]
     before = read_run(folder)[1]
     request.getfixturevalue("added")
     verdict = read_run(folder)[1]
     assert before.verdict == ("held" if name == "held" else "deviated")
     assert verdict.link(99).status == "unmeasured"
     assert verdict.model_copy(update={"links": verdict.links[:-1]}) == before
-    assert markdown_table([], {(): [verdict, before]}) == markdown_table([], {(): [verdict, verdict]})
+    assert markdown_table([], {(): [verdict, before]}) == markdown_table(
+        [], {(): [verdict, verdict]}
+    )

@@ -32,7 +32,10 @@ def without_path(lab, monkeypatch, capsys):
 @pytest.mark.parametrize("program", [".venv/bin/lab", "'/my tools/bin/lab'"])
 def test_the_next_steps_of_a_run_work_as_printed(without_path, program):
     histories.store(histories.contained().history(), Path("first lab run 1"))
-    steps = without_path(f"{program} report 'first lab run 1' --verbose")[1], without_path(f"{program} judge 'first lab run 1'")[1]
+    steps = (
+        without_path(f"{program} report 'first lab run 1' --verbose")[1],
+        without_path(f"{program} judge 'first lab run 1'")[1],
+    )
     lines = steps[1].partition("Next:\n")[2].splitlines()
     assert "first lab run 1/report.html" in steps[0]
     assert len(lines) == 2
@@ -60,15 +63,25 @@ def test_the_fixes_that_a_simulated_collapse_suggests_prevent_it_in_the_simulato
 def test_errors_name_the_program_but_files_do_not(without_path):
     assert "copy one: .venv/bin/lab example" in without_path(".venv/bin/lab report")[1]
     assert without_path(".venv/bin/lab example --fix")[0] == 0
-    assert [file for file in Path("runs").rglob("*.*") if b".venv/bin/lab" in file.read_bytes()] == []
+    assert [
+        file for file in Path("runs").rglob("*.*") if b".venv/bin/lab" in file.read_bytes()
+    ] == []
 
 
 def test_the_program_is_lab_only_where_the_shell_finds_this_one(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     own, link = tmp_path / ".venv/bin/lab", tmp_path / "link"
     link.symlink_to(own)
-    assert program_to_type(str(own), str(link)) == program_to_type("lab/cli/__main__.py", None) == "lab"
-    assert program_to_type(str(own), None) == program_to_type(".venv/bin/lab", "/usr/bin/lab") == ".venv/bin/lab"
+    assert (
+        program_to_type(str(own), str(link))
+        == program_to_type("lab/cli/__main__.py", None)
+        == "lab"
+    )
+    assert (
+        program_to_type(str(own), None)
+        == program_to_type(".venv/bin/lab", "/usr/bin/lab")
+        == ".venv/bin/lab"
+    )
     assert program_to_type("./lab", None) == shlex.quote(str(tmp_path / "lab"))
 
 
@@ -77,9 +90,19 @@ def test_only_commands_get_the_program_and_a_long_one_can_be_pasted():
         assert screen.wrap("The lab images are old, and this lab runs; lab run x") == [
             "The lab images are old, and this lab runs; '/my tools/lab' run x"
         ]
-        lines = screen.wrap("  try: lab run 'one lab run 2' --set workload.pods=10 --out elsewhere", 4, 40)
+        lines = screen.wrap(
+            "  try: lab run 'one lab run 2' --set workload.pods=10 --out elsewhere", 4, 40
+        )
     pasted = "\n".join(lines).partition("try:")[2].replace("\\\n", "")
-    assert shlex.split(pasted) == ["/my tools/lab", "run", "one lab run 2", "--set", "workload.pods=10", "--out", "elsewhere"]
+    assert shlex.split(pasted) == [
+        "/my tools/lab",
+        "run",
+        "one lab run 2",
+        "--set",
+        "workload.pods=10",
+        "--out",
+        "elsewhere",
+    ]
     assert screen.wrap("lab run x") == ["lab run x"]
 
 
@@ -93,7 +116,9 @@ def test_report_and_why_take_the_run_that_was_written_last(lab, monkeypatch):
     stored("runs/example", 100)
     stored("runs/20260101T120000Z-reproduce/cascade", 200)
     stored("runs/active", 300)
-    monkeypatch.setattr("lab.cli.last_run.active_run_folders", lambda: [Path("runs/active").absolute()])
+    monkeypatch.setattr(
+        "lab.cli.last_run.active_run_folders", lambda: [Path("runs/active").absolute()]
+    )
     assert lab("report").out == "runs/20260101T120000Z-reproduce/cascade/report.html\n"
     shutil.rmtree("runs/20260101T120000Z-reproduce")
     assert lab("why", "link4").out == lab("why", "runs/example", "link4").out != ""
@@ -118,4 +143,8 @@ def test_without_a_run_there_is_no_last_one(lab, command):
 )
 def test_a_setting_that_turns_the_time_lapse_off_says_so_once(lab, command):
     answer = lab(*command.split())
-    assert (answer.code, answer.text.count("turns the time-lapse off"), "time-lapse off" in answer.out) == (0, 1, False)
+    assert (
+        answer.code,
+        answer.text.count("turns the time-lapse off"),
+        "time-lapse off" in answer.out,
+    ) == (0, 1, False)

@@ -67,7 +67,13 @@ def _real_width(lab, monkeypatch, tmp_path):
 
 def screen_of(text):
     """Return the lines that are not progress."""
-    return "\n".join(line for line in text.splitlines() if not line.startswith(("✓", "…", "SIMULATED: all"))).strip().splitlines()
+    return (
+        "\n".join(
+            line for line in text.splitlines() if not line.startswith(("✓", "…", "SIMULATED: all"))
+        )
+        .strip()
+        .splitlines()
+    )
 
 
 def check_suggested_commands(text):
@@ -93,7 +99,10 @@ def test_a_command_ends_with_one_screen_that_begins_with_its_answer(lab, command
 
 @pytest.mark.slow
 def test_the_dry_run_of_a_fix_counts_the_changed_lines_that_only_verbose_prints(lab):
-    brief, whole = (lab("shipper", "fix", "otel-collector", "--allow", "all", "--dry-run", *more).text for more in ([], ["--verbose"]))
+    brief, whole = (
+        lab("shipper", "fix", "otel-collector", "--allow", "all", "--dry-run", *more).text
+        for more in ([], ["--verbose"])
+    )
     shown, changed = (re.findall(r"(?m)^\+.*", text) for text in (brief, whole))
     assert shown[-5:] == changed[len(shown) - 5 : len(shown)]
     assert f"the whole diff, with {len(changed) - len(shown)} more changed lines" in brief
@@ -112,15 +121,24 @@ def test_progress_without_a_terminal_has_short_lines_and_repeats_none(lab):
 def test_the_line_for_scripts_stays_and_verbose_has_the_rest(lab):
     brief, whole = lab("judge", "run").out, lab("judge", "run", "--verbose").out
     for text in (brief, whole):
-        assert [line for line in text.splitlines() if line.startswith("verdict")] == ["verdict deviated, expected deviated: as expected"]
-    assert ("the longest lease gap" in " ".join(whole.split()), "the longest lease gap" in brief) == (True, False)
+        assert [line for line in text.splitlines() if line.startswith("verdict")] == [
+            "verdict deviated, expected deviated: as expected"
+        ]
+    assert (
+        "the longest lease gap" in " ".join(whole.split()),
+        "the longest lease gap" in brief,
+    ) == (True, False)
 
 
 def test_report_prints_only_the_path_for_scripts_and_opens_the_page(lab, monkeypatch, tmp_path):
     opened = []
     monkeypatch.setattr("typer.launch", opened.append)
     answer = lab("report", "test", "--open")
-    assert (answer.code, answer.out, opened) == (0, "test/report.html\n", [(tmp_path / "test" / "report.html").as_uri()])
+    assert (answer.code, answer.out, opened) == (
+        0,
+        "test/report.html\n",
+        [(tmp_path / "test" / "report.html").as_uri()],
+    )
     assert "Failed: " in answer.text
 
 
@@ -133,7 +151,10 @@ def test_the_example_suggests_no_patch_for_a_file_that_is_not_there(lab, tmp_pat
 def test_each_recorded_shipper_alone_has_all_its_losses_on_the_screen():
     card = judge_folder(RECORDED_SHIPPER_TEST_FOLDER).scorecard
     for shipper in card.shippers:
-        lines = ["".join(text for text, _ in line) for line in overview_lines(card.model_copy(update={"shippers": [shipper]}), 30)]
+        lines = [
+            "".join(text for text, _ in line)
+            for line in overview_lines(card.model_copy(update={"shippers": [shipper]}), 30)
+        ]
         assert len(lines) <= 30
         assert max(map(len, lines)) <= COLUMNS
         failed = [verdict.scenario for verdict in shipper.scenarios if verdict.outcome == "failed"]
@@ -141,12 +162,17 @@ def test_each_recorded_shipper_alone_has_all_its_losses_on_the_screen():
 
 
 @pytest.mark.slow
-def test_the_report_of_a_fix_opens_with_its_effect_and_its_cost_also_when_written_again(lab, tmp_path):
+def test_the_report_of_a_fix_opens_with_its_effect_and_its_cost_also_when_written_again(
+    lab, tmp_path
+):
     lab(*shlex.split(f"run {SIM} --set steady_s=20 --fix sidecar-limit --out fixed"))
     first = (tmp_path / "fixed" / "report.html").read_text()
     header = first.partition("<header")[2].partition("</header>")[0]
     assert re.search(r"(?s)<h1>The platform held, as expected.</h1>.*sidecar-limit", header)
-    assert re.search(r"(?s)with the fix.*logs arrive late", first.partition('id="overview"')[2].partition('id="chain"')[0])
+    assert re.search(
+        r"(?s)with the fix.*logs arrive late",
+        first.partition('id="overview"')[2].partition('id="chain"')[0],
+    )
     assert "takes the platform with it" not in header
     assert "logs arrive late" in lab("report", "fixed").text
     assert (tmp_path / "fixed" / "report.html").read_text() == first

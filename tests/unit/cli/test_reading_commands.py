@@ -22,13 +22,17 @@ FORMAT_1 = Path(__file__).parents[2] / "data" / "recorded" / "format-1"
 
 @pytest.fixture(scope="module")
 def run(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return histories.store(histories.cascade().history(), tmp_path_factory.mktemp("runs") / "cascade")
+    return histories.store(
+        histories.cascade().history(), tmp_path_factory.mktemp("runs") / "cascade"
+    )
 
 
 def test_why_tells_the_path_from_a_link_to_its_step(lab: Lab, run: Path) -> None:
     text = lab("why", run, "link4").text
     assert "link 4, Pods evicted and moved: fired at +27.0" in text
-    assert text.index("evicting") < text.index("node worker2 was lost") < text.index("timeline step")
+    assert (
+        text.index("evicting") < text.index("node worker2 was lost") < text.index("timeline step")
+    )
     assert "likely but not proven" in text
 
 
@@ -45,23 +49,39 @@ def test_diff_prints_a_table_and_writes_a_page(lab: Lab, run: Path, tmp_path: Pa
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("form", "first"), [("junit", "junit.xml"), ("openmetrics", "summary.txt"), ("csv", "series.csv"), ("chaostoolkit", "experiment.json")]
+    ("form", "first"),
+    [
+        ("junit", "junit.xml"),
+        ("openmetrics", "summary.txt"),
+        ("csv", "series.csv"),
+        ("chaostoolkit", "experiment.json"),
+    ],
 )
-def test_export_writes_the_files_of_a_format_and_names_them(lab: Lab, form: str, first: str) -> None:
+def test_export_writes_the_files_of_a_format_and_names_them(
+    lab: Lab, form: str, first: str
+) -> None:
     files = lab("export", shutil.copytree(FORMAT_1, "old"), "--format", form).text.splitlines()
     assert files[0] == f"old/{form}/{first}"
     assert all(Path(file).is_file() for file in files)
-    assert lab("export", "old", "--format", form, "--out", "new/place").text.startswith(f"new/place/{first}")
+    assert lab("export", "old", "--format", form, "--out", "new/place").text.startswith(
+        f"new/place/{first}"
+    )
 
 
 @pytest.mark.slow
 def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(lab: Lab) -> None:
     made = lab("example")
-    assert (made.code, Path("runs/example/report.html").is_file(), "SIMULATED" in made.text) == (0, True, False)
+    assert (made.code, Path("runs/example/report.html").is_file(), "SIMULATED" in made.text) == (
+        0,
+        True,
+        False,
+    )
     assert "expected deviated: as expected" in made.text
     assert lab("why", "runs/example").text.count(": fired at") == 11
     assert lab("example").code == 2
-    assert sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 400_000  # It has the whole recovery phase.
+    assert (
+        sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 400_000
+    )  # It has the whole recovery phase.
 
 
 @pytest.mark.slow
@@ -69,8 +89,15 @@ def test_the_recorded_shipper_test_has_its_scorecards_and_no_path_of_a_machine(l
     made = lab("example", "--shippers", "--verbose")
     assert (made.code, made.text.count("Scorecard of")) == (0, 5)
     assert "stored no fixes" not in made.text
-    assert not re.search(r"/(tmp|work|root|home)/", Path("runs/example-shippers/report.html").read_text(encoding="utf-8"))
-    assert (lab("judge", "runs/example-shippers").code, lab("example", "--shippers").code, lab("example").code) == (1, 2, 0)
+    assert not re.search(
+        r"/(tmp|work|root|home)/",
+        Path("runs/example-shippers/report.html").read_text(encoding="utf-8"),
+    )
+    assert (
+        lab("judge", "runs/example-shippers").code,
+        lab("example", "--shippers").code,
+        lab("example").code,
+    ) == (1, 2, 0)
 
 
 @pytest.mark.slow
@@ -78,9 +105,13 @@ def test_the_recorded_fix_applies_as_printed_and_links_to_its_tests(lab: Lab) ->
     made = lab("example", "--fix")
     assert (made.code, lab("example", "--fix", "--shippers").code) == (0, 2)
     subprocess.run(shlex.split(re.search(r"git apply .*", made.text)[0]), check=True)
-    assert "storage: file_storage" in "".join(file.read_text() for file in Path("runs/example-fix/input").iterdir())
+    assert "storage: file_storage" in "".join(
+        file.read_text() for file in Path("runs/example-fix/input").iterdir()
+    )
     page = Path("runs/example-fix/report.html").read_text(encoding="utf-8")
-    assert {Path("runs/example-fix", link).is_file() for link in re.findall(r'href="(\./[^"#]+)', page)} == {True}
+    assert {
+        Path("runs/example-fix", link).is_file() for link in re.findall(r'href="(\./[^"#]+)', page)
+    } == {True}
     assert not re.search(r"/(tmp|work|root|home)/", page)
 
 
@@ -89,18 +120,25 @@ def test_a_run_of_format_1_keeps_its_verdict() -> None:
     assert "format" not in history.header.fields
     assert (verdict.status, verdict.verdict, verdict.as_expected) == ("completed", "deviated", True)
     assert [link.link for link in verdict.links if link.status == "fired"] == [0, 1, 2, 3, 4, 6]
-    assert (verdict.requests.n, verdict.requests.profiles["steady"].latency_ms_p99) == (1400, 1419.02)
+    assert (verdict.requests.n, verdict.requests.profiles["steady"].latency_ms_p99) == (
+        1400,
+        1419.02,
+    )
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", ["judge", "report", "why", "diff old", "watch", "watch --at 40"])
+@pytest.mark.parametrize(
+    "command", ["judge", "report", "why", "diff old", "watch", "watch --at 40"]
+)
 def test_every_command_opens_that_compressed_run(lab: Lab, command: str) -> None:
     answer = lab(*command.split(), shutil.copytree(FORMAT_1, "old"))
     assert (answer.code, bool(answer.out)) == (0, True)
 
 
 @pytest.mark.parametrize(("command", "code"), [("judge", 0), ("report", Refused.exit_code)])
-def test_verdict_is_printed_when_the_disk_is_full(lab: Lab, tmp_path: Path, command: str, code: int) -> None:
+def test_verdict_is_printed_when_the_disk_is_full(
+    lab: Lab, tmp_path: Path, command: str, code: int
+) -> None:
     folder = histories.store(histories.cascade().history(), tmp_path / "run")
     (folder / "verdict.json").write_text("old")
     with largest_file(100):
@@ -112,19 +150,31 @@ def test_verdict_is_printed_when_the_disk_is_full(lab: Lab, tmp_path: Path, comm
 
 @pytest.mark.slow
 def test_escape_sequences_of_a_run_are_shown_as_text(lab: Lab, tmp_path: Path) -> None:
-    story = histories.cascade().add(200.0, "kube_event", object="Pod/app-1", reason="Unhealthy", message="probe: \x1b]0;title\x07\x1b[2J")
+    story = histories.cascade().add(
+        200.0,
+        "kube_event",
+        object="Pod/app-1",
+        reason="Unhealthy",
+        message="probe: \x1b]0;title\x07\x1b[2J",
+    )
     folder = histories.store(story.history(), tmp_path / "run")
-    event = next(event for event in story.history().events_of("kube_event") if "title" in event["message"])
+    event = next(
+        event for event in story.history().events_of("kube_event") if "title" in event["message"]
+    )
     told = lab("why", folder, event.seq).text
     assert r"\x1b]0;title\x07\x1b[2J" in told
     assert "\x1b" not in told
 
 
 @pytest.mark.parametrize("form", ["chaostoolkit", "junit"])
-def test_a_name_that_lab_run_refuses_is_refused_and_nothing_is_written(lab: Lab, tmp_path: Path, form: str) -> None:
+def test_a_name_that_lab_run_refuses_is_refused_and_nothing_is_written(
+    lab: Lab, tmp_path: Path, form: str
+) -> None:
     folder = histories.store(histories.cascade().history(), tmp_path / "runs" / "run")
     history = folder / "history.jsonl"
-    history.write_text(history.read_text().replace('"name": "cascade"', '"name": "../../elsewhere"'))
+    history.write_text(
+        history.read_text().replace('"name": "cascade"', '"name": "../../elsewhere"')
+    )
     assert lab("export", folder, "--format", form).code == 2
     assert {place.name for place in tmp_path.rglob("*")} == {"runs", "run", "history.jsonl"}
 
@@ -146,7 +196,9 @@ def test_missing_events_make_the_verdict_unknown(lab: Lab, tmp_path: Path) -> No
     assert "200 events are missing from the history" in result.text
 
 
-def test_watch_counts_second_from_the_steady_phase_and_at_from_the_preparation(lab: Lab, run: Path) -> None:
+def test_watch_counts_second_from_the_steady_phase_and_at_from_the_preparation(
+    lab: Lab, run: Path
+) -> None:
     text = lab("watch", run, "--second", 125).text
     assert "at +35 s" in text
     assert text == lab("watch", run, "--at", 125 + histories.STEADY).text

@@ -28,9 +28,21 @@ def test_the_verdict_the_report_and_the_exports_show_the_same_collapse(lab):
         assert lab("export", "run", "--format", name).code == 0
     rows = csv.DictReader(read("csv/links.csv").splitlines())
     assert [float(row["fired_at_s"]) for row in rows] == [link["fired_at_s"] for link in links]
-    cases = [case for case in ET.parse("run/junit/junit.xml").iter("testcase") if case.get("name").startswith("link ")]
-    assert [case.findtext("system-out") for case in cases] == [f"fired: {link['reason']}" for link in links]
-    metrics = {family.name: family.samples for family in text_string_to_metric_families(read("openmetrics/summary.txt"))}
+    cases = [
+        case
+        for case in ET.parse("run/junit/junit.xml").iter("testcase")
+        if case.get("name").startswith("link ")
+    ]
+    assert [case.findtext("system-out") for case in cases] == [
+        f"fired: {link['reason']}" for link in links
+    ]
+    metrics = {
+        family.name: family.samples
+        for family in text_string_to_metric_families(read("openmetrics/summary.txt"))
+    }
     assert [sample.value for sample in metrics["cascade_lab_link_fired"]] == [1] * 11
     journal = json.loads(read("chaostoolkit/journal.json"))
-    assert (journal["status"], journal["deviated"]) == ("completed", False)  # For Chaos Toolkit, an expected collapse is no deviation.
+    assert (journal["status"], journal["deviated"]) == (
+        "completed",
+        False,
+    )  # For Chaos Toolkit, an expected collapse is no deviation.

@@ -59,7 +59,9 @@ REFUSED = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", REFUSED)
-def test_a_wrong_command_is_refused_with_its_cause(command: str, lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_wrong_command_is_refused_with_its_cause(
+    command: str, lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/no-engine")
     answer = lab(*(word.replace("RUN", str(RECORDED_RUN_FOLDER)) for word in shlex.split(command)))
     assert (answer.code, answer.out, list(tmp_path.iterdir())) == (2, "", [])

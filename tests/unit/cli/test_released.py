@@ -11,7 +11,11 @@ from lab.history.history import HISTORY_FILE, History
 from lab.report.serve.live_metrics import LiveMetrics
 from scripts.manual.commands import all_commands
 
-LINES = (project() / "tests" / "data" / "golden" / "released-commands.txt").read_text(encoding="utf-8").splitlines()[1:]
+LINES = (
+    (project() / "tests" / "data" / "golden" / "released-commands.txt")
+    .read_text(encoding="utf-8")
+    .splitlines()[1:]
+)
 ALL = dict(all_commands())
 
 
@@ -20,21 +24,33 @@ def test_a_released_command_keeps_its_arguments_and_options(line: str) -> None:
     words = shlex.split(line)
     path = " ".join(word for word in words if re.fullmatch("[a-z][a-z-]*", word))
     parameters = ALL[path].params
-    options = {option for parameter in parameters for option in (*parameter.opts, *parameter.secondary_opts)}
+    options = {
+        option
+        for parameter in parameters
+        for option in (*parameter.opts, *parameter.secondary_opts)
+    }
     arguments = [parameter for parameter in parameters if parameter.param_type_name == "argument"]
     assert {option for option in words if option.startswith("--")} <= options
     assert len([word for word in words if word.isupper()]) == len(arguments)
 
 
 def test_every_released_make_target_exists() -> None:
-    targets = set(re.findall(r"^([\w-]+):", (project() / "Makefile").read_text(encoding="utf-8"), re.MULTILINE))
+    targets = set(
+        re.findall(
+            r"^([\w-]+):", (project() / "Makefile").read_text(encoding="utf-8"), re.MULTILINE
+        )
+    )
     assert {line.removeprefix("make ") for line in LINES if line.startswith("make ")} <= targets
 
 
 def test_every_released_metric_is_served_while_the_recorded_run_is_active() -> None:
     metrics, events = (
         LiveMetrics("run"),
-        [event for event in History.read(RECORDED_RUN_FOLDER / HISTORY_FILE).events if event.kind != "end"],
+        [
+            event
+            for event in History.read(RECORDED_RUN_FOLDER / HISTORY_FILE).events
+            if event.kind != "end"
+        ],
     )
     served = set()
     for start in range(0, len(events), 1000):  # a latency is served only while its service answers

@@ -32,7 +32,9 @@ FILTER = "[FILTER]\n    Name grep\n    Match *\n    Exclude log debug\n"
 
 @pytest.fixture(autouse=True)
 def _no_cluster(monkeypatch, tmp_path):
-    monkeypatch.setattr(local_lab, "ensure_up_for_shippers", lambda *_: pytest.fail("the lab was started"))
+    monkeypatch.setattr(
+        local_lab, "ensure_up_for_shippers", lambda *_: pytest.fail("the lab was started")
+    )
     monkeypatch.setattr(deployment_images, "ping", lambda *_: "nobody")
     monkeypatch.setattr(registry, "look_up", lambda *_, **__: registry.Answer("found"))
     for name in ("one.conf", "two.conf"):
@@ -40,31 +42,58 @@ def _no_cluster(monkeypatch, tmp_path):
 
 
 def rounds(answer):
-    return [line[13:].partition(" (")[0] for line in answer.text.splitlines() if line.startswith("Round")]
+    return [
+        line[13:].partition(" (")[0]
+        for line in answer.text.splitlines()
+        if line.startswith("Round")
+    ]
 
 
 def test_scenarios_are_listed(lab):
-    assert [line.split()[0] for line in lab("shipper", "scenarios").text.splitlines()[1:-2]] == [one.name for one in SCENARIOS]
+    assert [line.split()[0] for line in lab("shipper", "scenarios").text.splitlines()[1:-2]] == [
+        one.name for one in SCENARIOS
+    ]
 
 
 def test_dry_run_shows_the_shipper_and_the_chosen_rounds(lab):
-    answer = lab("shipper", "test", "one.conf", "--quick", "--scenario", "topic-recreated", "--dry-run", "--verbose")
+    answer = lab(
+        "shipper",
+        "test",
+        "one.conf",
+        "--quick",
+        "--scenario",
+        "topic-recreated",
+        "--dry-run",
+        "--verbose",
+    )
     assert (answer.code, "kafka.example:9092" in answer.text) == (0, True)
-    assert rounds(answer) == ["control, rolling-update", "update-in-outage, kill-in-outage", "topic-recreated"]
+    assert rounds(answer) == [
+        "control, rolling-update",
+        "update-in-outage, kill-in-outage",
+        "topic-recreated",
+    ]
 
 
 def test_without_a_registry_the_dry_run_passes_and_the_run_is_refused(lab, monkeypatch):
-    monkeypatch.setattr(registry, "look_up", lambda *_, **__: registry.Answer("no answer", "no connection"))
+    monkeypatch.setattr(
+        registry, "look_up", lambda *_, **__: registry.Answer("no answer", "no connection")
+    )
     answer = lab("shipper", "test", "one.conf", "--image", "team/fluent-bit:1", "--dry-run")
-    assert (answer.code, "The image team/fluent-bit:1 is unchecked" in answer.text) == (0, True), answer.text
+    assert (answer.code, "The image team/fluent-bit:1 is unchecked" in answer.text) == (0, True), (
+        answer.text
+    )
     answer = lab("shipper", "test", "one.conf", "--image", "team/fluent-bit:1")
     assert (answer.code, "its registry does not answer" in answer.text) == (2, True), answer.text
 
 
 def test_config_with_a_filter_always_gets_the_control(lab, tmp_path):
     (tmp_path / "two.conf").write_text(CONFIG + FILTER)
-    assert rounds(lab("shipper", "test", "one.conf", "--scenario", "outage", "--dry-run", "-v")) == ["outage"]
-    assert rounds(lab("shipper", "test", "two.conf", "--scenario", "outage", "--dry-run", "-v")) == ["control", "outage"]
+    assert rounds(
+        lab("shipper", "test", "one.conf", "--scenario", "outage", "--dry-run", "-v")
+    ) == ["outage"]
+    assert rounds(
+        lab("shipper", "test", "two.conf", "--scenario", "outage", "--dry-run", "-v")
+    ) == ["control", "outage"]
 
 
 @pytest.mark.parametrize(
@@ -80,10 +109,16 @@ def test_config_with_a_filter_always_gets_the_control(lab, tmp_path):
         (["one.conf", "--writer-namespace", "Shop; ls"], "not a valid name"),
         (["one.conf", "--writer-label", "team"], "KEY=VALUE"),
         (["one.conf", "--writer-namespace-label", "team=a b"], "value is not valid"),
-        (["one.conf", "--writer-namespace", "default", "--writer-namespace-label", "a=b"], "would outlast the test"),
+        (
+            ["one.conf", "--writer-namespace", "default", "--writer-namespace-label", "a=b"],
+            "would outlast the test",
+        ),
         (["one.conf", "--writer-label", "team=a b"], "value is not valid"),
         (["one.conf", "--writer-annotation", "a b=c"], "not a valid key"),
-        (["one.conf", "--writer-label", "app.kubernetes.io/name=shop"], "removes its pods by this label"),
+        (
+            ["one.conf", "--writer-label", "app.kubernetes.io/name=shop"],
+            "removes its pods by this label",
+        ),
     ],
 )
 def test_mistake_is_refused_before_the_lab_starts(lab, words, message):
@@ -91,25 +126,42 @@ def test_mistake_is_refused_before_the_lab_starts(lab, words, message):
     assert (answer.code, message in answer.text) == (2, True), answer.text
 
 
-@pytest.mark.parametrize(("options", "name"), [([], "writers"), (["--writer-namespace", "shipper-one"], "shipper-one")])
-def test_namespace_label_is_set_on_a_namespace_that_the_test_removes(lab, monkeypatch, options, name):
+@pytest.mark.parametrize(
+    ("options", "name"), [([], "writers"), (["--writer-namespace", "shipper-one"], "shipper-one")]
+)
+def test_namespace_label_is_set_on_a_namespace_that_the_test_removes(
+    lab, monkeypatch, options, name
+):
     tests = []
     monkeypatch.setattr(shipper_test, "run", lambda test, *_, **__: (tests.append(test), 0))
     lab("shipper", "test", "one.conf", "--writer-namespace-label", "logs=on", *options)
-    labelled = [item for item in tests[0].deployments[0].objects if item["metadata"]["labels"].get("logs") == "on"]
-    assert ([(item["kind"], item["metadata"]["name"]) for item in labelled], tests[0].request.writers.namespace) == (
+    labelled = [
+        item
+        for item in tests[0].deployments[0].objects
+        if item["metadata"]["labels"].get("logs") == "on"
+    ]
+    assert (
+        [(item["kind"], item["metadata"]["name"]) for item in labelled],
+        tests[0].request.writers.namespace,
+    ) == (
         [("Namespace", name)],
         name,
     )
 
 
-def test_exit_code_is_that_of_the_scorecard_and_a_password_is_neither_stored_nor_logged(lab, monkeypatch, tmp_path):
+def test_exit_code_is_that_of_the_scorecard_and_a_password_is_neither_stored_nor_logged(
+    lab, monkeypatch, tmp_path
+):
     login = "    rdkafka.security.protocol SASL_PLAINTEXT\n    rdkafka.sasl.mechanism PLAIN\n    rdkafka.sasl.username me\n"
     (tmp_path / "one.conf").write_text(CONFIG + login + "    rdkafka.sasl.password ${PASSWORD}\n")
     monkeypatch.setattr(command_log, "log_folder", lambda: tmp_path / "logs")
     plans = []
-    monkeypatch.setattr(shipper_test, "run", lambda test, *_, **__: (plans.append(test.stored_plan()), 1))
-    answer = lab("shipper", "test", "one.conf", "--set", "PASSWORD=planted-9731", "--accept", "backlog")
+    monkeypatch.setattr(
+        shipper_test, "run", lambda test, *_, **__: (plans.append(test.stored_plan()), 1)
+    )
+    answer = lab(
+        "shipper", "test", "one.conf", "--set", "PASSWORD=planted-9731", "--accept", "backlog"
+    )
     logs = "".join(file.read_text() for file in command_log.log_folder().glob("shipper-*"))
     assert (answer.code, plans[0].accepted, "PASSWORD=***" in logs) == (1, ("backlog",), True)
     assert "planted-9731" not in answer.text + plans[0].model_dump_json() + logs
@@ -128,7 +180,9 @@ def planned(monkeypatch, tmp_path):
 
     def run(test, *_, **__):
         tests.append(test)
-        return store(tmp_path / f"run-{len(tests)}", {"outage": [outcome(lost=200)]}, accepted=test.accepted), 0
+        return store(
+            tmp_path / f"run-{len(tests)}", {"outage": [outcome(lost=200)]}, accepted=test.accepted
+        ), 0
 
     monkeypatch.setattr(shipper_test, "run", run)
     monkeypatch.setattr(CascadeLabFixture, "_prepare_cluster", lambda _: None)
@@ -139,12 +193,26 @@ def planned(monkeypatch, tmp_path):
 def test_api_fixture_and_the_stored_command_make_the_same_plan(lab, planned):
     source = api.ShipperInput(path="one.conf", namespace="logging", program="fluent-bit")
     writers = api.WriterPods("shop", {"team": "a"}, {"example.com/note": "two words"})
-    options = {"scenarios": "backlog", "quick": True, "accept": ["outage"], "wait_s": 45, "max_duplicates": 0, "writers": writers}
-    judged = [api.run_shipper_test(source, **options), CascadeLabFixture(keep=True, say=print).shipper_test(source, **options)]
+    options = {
+        "scenarios": "backlog",
+        "quick": True,
+        "accept": ["outage"],
+        "wait_s": 45,
+        "max_duplicates": 0,
+        "writers": writers,
+    }
+    judged = [
+        api.run_shipper_test(source, **options),
+        CascadeLabFixture(keep=True, say=print).shipper_test(source, **options),
+    ]
     assert lab(*shlex.split(planned[0].stored_plan().command)[1:]).code == 0
     assert [one.scorecard.outcome for one in judged] == ["accepted"] * 2
     assert planned[0] == planned[1] == planned[2]
-    assert [item["metadata"]["name"] for item in planned[2].deployments[0].objects if item["kind"] == "Namespace"] == ["shop", "logging"]
+    assert [
+        item["metadata"]["name"]
+        for item in planned[2].deployments[0].objects
+        if item["kind"] == "Namespace"
+    ] == ["shop", "logging"]
 
 
 def test_json_has_the_verdict_alone_on_standard_output(lab, planned, tmp_path):
@@ -159,18 +227,50 @@ def test_fixture_fails_the_test_with_the_scorecard(lab, planned):
 
 @needs_helm
 @pytest.mark.parametrize(
-    ("files", "names"), [(["today.yaml", "Next.yaml"], ["today", "next"]), (["a/values.yaml", "b/values.yaml"], ["a-values", "b-values"])]
+    ("files", "names"),
+    [
+        (["today.yaml", "Next.yaml"], ["today", "next"]),
+        (["a/values.yaml", "b/values.yaml"], ["a-values", "b-values"]),
+    ],
 )
-def test_two_sets_of_values_for_one_chart_run_side_by_side(lab, planned, monkeypatch, tmp_path, files, names):
+def test_two_sets_of_values_for_one_chart_run_side_by_side(
+    lab, planned, monkeypatch, tmp_path, files, names
+):
     monkeypatch.setattr(shipper_plan, "ensure_helm", lambda _: HELM)
-    objects = manifests(fluent_bit().replace("events", "{{ .Values.topic }}-{{ .Values.team }}"), namespace="")
-    chart = {"chart/Chart.yaml": "apiVersion: v2\nname: agent\nversion: 1.0.0\n", "chart/templates/agent.yaml": objects}
-    write(tmp_path, chart | {"base.yaml": "{team: shop, topic: base}", files[0]: "topic: one", files[1]: "topic: two"})
-    command = ["shipper", "test", "chart", "--values", "base.yaml", "--variant", files[0], "--variant", files[1]]
+    objects = manifests(
+        fluent_bit().replace("events", "{{ .Values.topic }}-{{ .Values.team }}"), namespace=""
+    )
+    chart = {
+        "chart/Chart.yaml": "apiVersion: v2\nname: agent\nversion: 1.0.0\n",
+        "chart/templates/agent.yaml": objects,
+    }
+    write(
+        tmp_path,
+        chart
+        | {
+            "base.yaml": "{team: shop, topic: base}",
+            files[0]: "topic: one",
+            files[1]: "topic: two",
+        },
+    )
+    command = [
+        "shipper",
+        "test",
+        "chart",
+        "--values",
+        "base.yaml",
+        "--variant",
+        files[0],
+        "--variant",
+        files[1],
+    ]
     answer = lab(*command)
     assert answer.code == 0, answer.text
     plan = planned[0].stored_plan()
-    assert [(one.name, one.topics) for one in plan.shippers] == [(names[0], (r"one\-shop",)), (names[1], (r"two\-shop",))]
+    assert [(one.name, one.topics) for one in plan.shippers] == [
+        (names[0], (r"one\-shop",)),
+        (names[1], (r"two\-shop",)),
+    ]
     assert shlex.split(plan.command)[1:] == command
     write(tmp_path, {files[1]: "topic: one"})
     assert "both can write to the topic one-shop" in lab(*command).text

@@ -10,7 +10,10 @@ from lab.experiments.load import ExperimentSource, load_experiment
 
 
 def source(fields):
-    return ExperimentSource("mine", f"{{name: mine, title: t, hypothesis: h, outage_s: 30, expected: {{verdict: held}}, {fields}}}")
+    return ExperimentSource(
+        "mine",
+        f"{{name: mine, title: t, hypothesis: h, outage_s: 30, expected: {{verdict: held}}, {fields}}}",
+    )
 
 
 def refusal(fields, *overrides):
@@ -23,7 +26,10 @@ def refusal(fields, *overrides):
     ("fields", "overrides"),
     [
         ("shape: {capped: false}", ["shape.capped=true"]),
-        ("vault: {storage: raft}, workload: {shipper: rsyslog}", ["workload.shipper=kafka-python", "vault.storage=consul"]),
+        (
+            "vault: {storage: raft}, workload: {shipper: rsyslog}",
+            ["workload.shipper=kafka-python", "vault.storage=consul"],
+        ),
         ("workload: {compared_shippers: [rsyslog]}", ["workload.compared_shippers=[]"]),
         ("components: [manifests/mitigations/agent-gc]", ["components=[]"]),
         ("workload: {deployment: chart}", ["workload.deployment={}"]),

@@ -14,7 +14,11 @@ from lab.platform import overlays
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeProgress
 
-NODES = ["cascade-lab-control-plane", "cascade-lab-worker", *(f"cascade-lab-worker{number}" for number in range(2, 7))]
+NODES = [
+    "cascade-lab-control-plane",
+    "cascade-lab-worker",
+    *(f"cascade-lab-worker{number}" for number in range(2, 7)),
+]
 
 
 @pytest.fixture
@@ -37,7 +41,9 @@ def test_a_complete_cluster_is_used(cluster):
 
 def test_a_cluster_whose_kubelets_share_a_slice_with_the_pods_is_not_used(cluster):
     _, *nodes = paths.CLUSTER_STAMP.read_text().splitlines()
-    older_hash = hashlib.sha256(json.dumps([cluster.config.document, CGROUP_NAME]).encode()).hexdigest()
+    older_hash = hashlib.sha256(
+        json.dumps([cluster.config.document, CGROUP_NAME]).encode()
+    ).hexdigest()
     paths.CLUSTER_STAMP.write_text("\n".join([older_hash, *nodes]))
     assert "the lab has changed" in bring_up.why_unusable(cluster)
 
@@ -61,8 +67,16 @@ def test_a_cluster_that_lost_nodes_is_not_used(cluster):
         ("cascade-lab/node-app:v1", None, None),
         ("cascade-lab/node-dockerd:v1", None, None),
         ("cascade-lab/node-dockerd:v1", DOCKERD, None),
-        ("cascade-lab/node-app:v1", DOCKERD, "its app nodes have containerd instead of dockerd 20.10.24 and cri-dockerd"),
-        ("cascade-lab/node-dockerd:v1", CONTAINERD, "its app nodes have dockerd 20.10.24 and cri-dockerd instead of containerd"),
+        (
+            "cascade-lab/node-app:v1",
+            DOCKERD,
+            "its app nodes have containerd instead of dockerd 20.10.24 and cri-dockerd",
+        ),
+        (
+            "cascade-lab/node-dockerd:v1",
+            CONTAINERD,
+            "its app nodes have dockerd 20.10.24 and cri-dockerd instead of containerd",
+        ),
     ],
 )
 def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
@@ -76,10 +90,16 @@ def test_another_runtime_needs_another_cluster(cluster, image, wanted, why):
         ("", None, "consul"),
         ('{"vault": "raft"}', None, "raft"),
         ("", "12 of 40 pods not ready", "renew: 12 of 40 pods not ready"),
-        (overlays.UNFINISHED_ANNOTATION_VALUE, None, "renew: a change of its manifests was interrupted"),
+        (
+            overlays.UNFINISHED_ANNOTATION_VALUE,
+            None,
+            "renew: a change of its manifests was interrupted",
+        ),
     ],
 )
-def test_vault_is_unsealed_unless_the_cluster_is_recreated(cluster, monkeypatch, carried, why, done):
+def test_vault_is_unsealed_unless_the_cluster_is_recreated(
+    cluster, monkeypatch, carried, why, done
+):
     seen = []
     monkeypatch.setattr(bring_up.host, "apply_host_settings", lambda _: None)
     monkeypatch.setattr(bring_up, "needs_recreate", lambda *_, keep: why)

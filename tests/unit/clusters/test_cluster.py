@@ -28,7 +28,9 @@ def docker(monkeypatch):
     def run(argv, **_):
         if argv[:2] == ["docker", "rm"]:
             docker.clusters = {
-                name: left for name, nodes in docker.clusters.items() if (left := [n for n in nodes if f"id-{n}" not in argv])
+                name: left
+                for name, nodes in docker.clusters.items()
+                if (left := [n for n in nodes if f"id-{n}" not in argv])
             }
         else:
             docker.clusters[SMALL] = [f"{SMALL}-control-plane"]
@@ -46,12 +48,24 @@ def test_each_cluster_has_routes_to_the_pods_and_services_of_the_others(docker):
     assert second.connect([main, small])
     far, near, last = (docker.node_addresses(name) for name in (MAIN, SMALL, SECOND))
     for node in far:
-        assert f"ip route replace 198.19.129.0/24 via {near[f'{SMALL}-worker']}" in agent.ran[f"id-{node}"]
+        assert (
+            f"ip route replace 198.19.129.0/24 via {near[f'{SMALL}-worker']}"
+            in agent.ran[f"id-{node}"]
+        )
     for node in (*near, *last):
-        assert f"ip route replace 198.19.1.0/24 via {far['cascade-lab-worker']}" in agent.ran[f"id-{node}"]
-        assert f"ip route replace 198.19.192.0/20 via {far['cascade-lab-worker']}" in agent.ran[f"id-{node}"], "the core node serves them"
+        assert (
+            f"ip route replace 198.19.1.0/24 via {far['cascade-lab-worker']}"
+            in agent.ran[f"id-{node}"]
+        )
+        assert (
+            f"ip route replace 198.19.192.0/20 via {far['cascade-lab-worker']}"
+            in agent.ran[f"id-{node}"]
+        ), "the core node serves them"
     for node in (*far, *near):
-        assert f"ip route replace 198.19.145.0/24 via {last[f'{SECOND}-worker']}" in agent.ran[f"id-{node}"]
+        assert (
+            f"ip route replace 198.19.145.0/24 via {last[f'{SECOND}-worker']}"
+            in agent.ran[f"id-{node}"]
+        )
 
 
 def test_a_cluster_whose_nodes_have_no_address_yet_is_not_connected(docker):
@@ -70,13 +84,20 @@ def test_a_removed_neighbour_leaves_no_node_route_or_file(docker):
     for node in main.roles:
         assert set(agent.ran[f"id-{node}"]) == {
             f"ip route del {cidr} 2>/dev/null || true"
-            for cidr in (*small.pod_cidrs.values(), "198.19.208.0/20", *second.pod_cidrs.values(), "198.19.224.0/20")
+            for cidr in (
+                *small.pod_cidrs.values(),
+                "198.19.208.0/20",
+                *second.pod_cidrs.values(),
+                "198.19.224.0/20",
+            )
         }
     assert not prepare.remove_temporary_clusters(FakeProgress(), [main, small, second])
 
 
 def test_a_cluster_is_removed_even_if_its_nodes_do_not_answer(docker):
-    assert prepare.remove_temporary_clusters(FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable)))
+    assert prepare.remove_temporary_clusters(
+        FakeProgress(), clusters(docker, FakeAgent(run=Unavailable, thaw=Unavailable))
+    )
     assert list(docker.clusters) == [MAIN]
 
 
@@ -99,23 +120,31 @@ def test_the_nodes_reach_each_other_without_the_user_s_proxy(docker, monkeypatch
     """kind adds its own exceptions if it is given any."""
     del docker.clusters[SMALL]
     seen = {}
-    monkeypatch.setattr(kind, "shell", SimpleNamespace(run=lambda argv, **more: seen.update(more["env"])))
+    monkeypatch.setattr(
+        kind, "shell", SimpleNamespace(run=lambda argv, **more: seen.update(more["env"]))
+    )
     monkeypatch.setenv("NO_PROXY", "intranet.example")
     clusters(docker)[1].create(FakeProgress())
     assert seen["NO_PROXY"].split(",") == ["intranet.example", host.LAB_ADDRESS_RANGE]
 
 
-def test_an_orphaned_kind_create_is_killed_but_a_similar_process_is_not(docker, monkeypatch, tmp_path):
+def test_an_orphaned_kind_create_is_killed_but_a_similar_process_is_not(
+    docker, monkeypatch, tmp_path
+):
     """The orphaned kind process has not created a node yet."""
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
-    (tmp_path / "create").write_text("sleep 60; true")  # what a shell does with the command line of `kind create`
+    (tmp_path / "create").write_text(
+        "sleep 60; true"
+    )  # what a shell does with the command line of `kind create`
     docker.clusters = {MAIN: docker.clusters[MAIN]}
     main, small, second = clusters(docker)
     create = ["create", "cluster", "--kubeconfig", str(small.kubeconfig)]
     with contextlib.ExitStack() as until_ended:
 
         def start(program):
-            process = until_ended.enter_context(subprocess.Popen([program, *create], executable="/bin/sh", cwd=tmp_path))
+            process = until_ended.enter_context(
+                subprocess.Popen([program, *create], executable="/bin/sh", cwd=tmp_path)
+            )
             until_ended.callback(local_processes.kill_process_tree, process.pid)
             return process
 
@@ -149,7 +178,9 @@ def test_ids_are_looked_up_again_after_a_cluster_was_removed(docker):
 def test_a_neighbour_without_a_run_is_left_over(monkeypatch, tmp_path, here, alive, running, left):
     monkeypatch.setattr(paths, "STATE", tmp_path / "none")
     monkeypatch.setattr(paths, "FAULT_LEDGER_FILE", tmp_path / "ledger.jsonl")
-    monkeypatch.setattr(local_processes, "find_by_command_line", lambda _: {})  # a run of this machine's lab may be active
+    monkeypatch.setattr(
+        local_processes, "find_by_command_line", lambda _: {}
+    )  # a run of this machine's lab may be active
     found = leftovers.read_status(clusters(FakeDocker(*here)), alive)
     assert (list(found.clusters), list(found.leftovers)) == (running, left)
 
@@ -164,10 +195,15 @@ def test_background_processes_are_left_over_without_a_run(monkeypatch, tmp_path)
         10: ["python", "/me/loadtests/steady.py"],
     }
     monkeypatch.setattr(
-        local_processes, "find_by_command_line", lambda wanted: {pid: words for pid, words in there.items() if wanted(words)}
+        local_processes,
+        "find_by_command_line",
+        lambda wanted: {pid: words for pid, words in there.items() if wanted(words)},
     )
     found = leftovers.read_status(clusters(FakeDocker(MAIN)), run_is_alive=False)
-    assert found.leftovers == ["process 7 python -m lab.runner.watchdog", f"process 9 python -f {load}"]
+    assert found.leftovers == [
+        "process 7 python -m lab.runner.watchdog",
+        f"process 9 python -f {load}",
+    ]
     assert leftovers.read_status(clusters(FakeDocker(MAIN)), run_is_alive=True).leftovers == []
 
 
@@ -177,7 +213,10 @@ def test_settings_of_the_machine_are_restored_as_they_were_before_the_first_chan
     agent.answers |= {"raise_inotify": 512, "has_blackhole": True}
     host.apply_host_settings(agent)
     host.restore_host_settings(agent)
-    assert agent.asked[-2:] == [("restore_inotify", {"instances": 128}), ("blackhole", {"cidr": host.LAB_ADDRESS_RANGE, "there": False})]
+    assert agent.asked[-2:] == [
+        ("restore_inotify", {"instances": 128}),
+        ("blackhole", {"cidr": host.LAB_ADDRESS_RANGE, "there": False}),
+    ]
 
 
 def test_a_foreign_route_is_kept():

@@ -61,15 +61,30 @@ def test_a_healthy_host_has_only_ok_findings() -> None:
         ({"engine": "installed"}, "engine", "warn", "not running"),
         ({"engine": "installed", "root": False}, "engine", "missing", "not running"),
         ({"engine": "", "distribution": FEDORA}, "engine", "missing", "Docker is not installed"),
-        ({"obstacle": Obstacle("it is rootless", "unset DOCKER_HOST")}, "engine", "missing", "rootless"),
+        (
+            {"obstacle": Obstacle("it is rootless", "unset DOCKER_HOST")},
+            "engine",
+            "missing",
+            "rootless",
+        ),
         ({"engine_is_elsewhere": True}, "engine", "ok", "those of its machine"),
         ({"tools_missing": ("debootstrap",)}, "tools", "warn", "debootstrap"),
         ({"tools_missing": ("debootstrap",), "root": False}, "tools", "warn", "debootstrap"),
         ({"tools_missing": ("docker",), "distribution": ARCH}, "tools", "missing", "docker"),
-        ({"tools_missing": ("debootstrap",), "root": False, "images_made": True}, "tools", "ok", "all installed"),
+        (
+            {"tools_missing": ("debootstrap",), "root": False, "images_made": True},
+            "tools",
+            "ok",
+            "all installed",
+        ),
         ({"tools_missing": ("dockerd",), "root": False}, "tools", "ok", "all installed"),
         ({"tools_missing": ("docker", "mvn"), "root": False}, "tools", "missing", "docker mvn"),
-        ({"tools_missing": ("dockerd",), "root": False, "engine": "installed"}, "tools", "missing", "dockerd"),
+        (
+            {"tools_missing": ("dockerd",), "root": False, "engine": "installed"},
+            "tools",
+            "missing",
+            "dockerd",
+        ),
         ({"cgroup": "v1"}, "cgroups", "ok", "up to 1.34"),
         ({"cgroup": ""}, "cgroups", "ok", "once Docker is running"),
         ({"controllers_missing": ("cpu", "pids")}, "cgroups", "missing", "cgroup v2: cpu, pids"),
@@ -78,7 +93,13 @@ def test_a_healthy_host_has_only_ok_findings() -> None:
         ({"capabilities_withheld": (24,)}, "capabilities", "warn", "withholds CAP_SYS_RESOURCE,"),
         ({"open_files": 1024}, "open files", "missing", "1024"),
         (
-            {"conflicts": ("network cascade-lab", "volume cascade-lab-node-agent", "route 198.18.0.0/15 dev tun0")},
+            {
+                "conflicts": (
+                    "network cascade-lab",
+                    "volume cascade-lab-node-agent",
+                    "route 198.18.0.0/15 dev tun0",
+                )
+            },
             "conflicts",
             "missing",
             "network cascade-lab, volume",
@@ -86,7 +107,9 @@ def test_a_healthy_host_has_only_ok_findings() -> None:
         ({"ports_taken": (18500,)}, "ports", "missing", "18500"),
     ],
 )
-def test_each_problem_is_reported_with_a_fix(change: dict, subject: str, level: str, says: str) -> None:
+def test_each_problem_is_reported_with_a_fix(
+    change: dict, subject: str, level: str, says: str
+) -> None:
     finding = next(f for f in check_host(replace(HEALTHY, **change)) if f.subject == subject)
     assert finding.level == level
     assert says in finding.saw
@@ -109,8 +132,16 @@ def test_each_problem_is_reported_with_a_fix(change: dict, subject: str, level: 
             ),
             "sudo apt-get install --yes --no-install-recommends iproute2 maven",
         ),
-        (FEDORA, "sudo dnf install docker-cli moby-engine && sudo systemctl start docker", "sudo dnf install iproute maven"),
-        (ARCH, "sudo pacman -S --needed docker && sudo systemctl start docker", "sudo pacman -S --needed iproute2 maven"),
+        (
+            FEDORA,
+            "sudo dnf install docker-cli moby-engine && sudo systemctl start docker",
+            "sudo dnf install iproute maven",
+        ),
+        (
+            ARCH,
+            "sudo pacman -S --needed docker && sudo systemctl start docker",
+            "sudo pacman -S --needed iproute2 maven",
+        ),
         (
             UNKNOWN_DISTRIBUTION,
             "install these programs with your distribution's package manager: docker dockerd; then: sudo systemctl start docker",
@@ -119,7 +150,9 @@ def test_each_problem_is_reported_with_a_fix(change: dict, subject: str, level: 
     ],
 )
 def test_the_fix_uses_the_package_manager_of_the_distribution(distribution, engine, tools) -> None:
-    host = replace(HEALTHY, root=False, engine="", tools_missing=("ip", "mvn"), distribution=distribution)
+    host = replace(
+        HEALTHY, root=False, engine="", tools_missing=("ip", "mvn"), distribution=distribution
+    )
     fixes = {finding.subject: finding.fix for finding in check_host(host)}
     assert (fixes["engine"], fixes["tools"]) == (engine, tools)
 
@@ -137,7 +170,9 @@ def test_a_port_in_use_is_refused_with_its_number() -> None:
 
 def cascade(**workload):
     experiment = load_experiment("cascade")
-    return experiment.model_copy(update={"workload": experiment.workload.model_copy(update=workload)})
+    return experiment.model_copy(
+        update={"workload": experiment.workload.model_copy(update=workload)}
+    )
 
 
 def test_log_loss_fits_8_gb_but_not_6_because_of_its_compared_shippers() -> None:
@@ -148,11 +183,24 @@ def test_log_loss_fits_8_gb_but_not_6_because_of_its_compared_shippers() -> None
 
 @pytest.mark.parametrize(
     ("memory_gib", "light", "level", "names_shipper_test"),
-    [(3.0, True, "missing", False), (3.7, True, "warn", True), (3.7, False, "missing", True), (8.0, True, "ok", False)],
+    [
+        (3.0, True, "missing", False),
+        (3.7, True, "warn", True),
+        (3.7, False, "missing", True),
+        (8.0, True, "ok", False),
+    ],
 )
-def test_a_machine_of_4_gb_is_only_enough_for_a_shipper_test(memory_gib, light, level, names_shipper_test) -> None:
-    findings = {finding.subject: finding for finding in check_host(replace(HEALTHY, memory=int(memory_gib * GIB)), light=light)}
-    assert (findings["memory"].level, "lab shipper test" in findings["memory"].fix) == (level, names_shipper_test)
+def test_a_machine_of_4_gb_is_only_enough_for_a_shipper_test(
+    memory_gib, light, level, names_shipper_test
+) -> None:
+    findings = {
+        finding.subject: finding
+        for finding in check_host(replace(HEALTHY, memory=int(memory_gib * GIB)), light=light)
+    }
+    assert (findings["memory"].level, "lab shipper test" in findings["memory"].fix) == (
+        level,
+        names_shipper_test,
+    )
 
 
 def test_lab_up_requires_the_memory_of_cascade() -> None:
@@ -178,7 +226,9 @@ def test_a_large_run_is_refused_on_8_gb_and_fits_the_advised_setting(workload) -
         ("linux", "x86_64", False, False),
     ],
 )
-def test_kubectl_is_required_only_where_that_of_the_nodes_cannot_run(monkeypatch, tmp_path, system, engine, installed, missing) -> None:
+def test_kubectl_is_required_only_where_that_of_the_nodes_cannot_run(
+    monkeypatch, tmp_path, system, engine, installed, missing
+) -> None:
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
     monkeypatch.setattr(doctor.sys, "platform", system)
     monkeypatch.setattr(doctor.platform, "machine", lambda: "x86_64")
@@ -194,20 +244,36 @@ def test_the_port_of_the_tunnel_must_be_free_only_if_the_engine_is_elsewhere(mon
 
 
 def read_host(info):
-    return doctor.read_host(info, None, conflicts=[], lab_is_up=False, tools_missing=[], images_made=True, disk=(0, 0, 0))
+    return doctor.read_host(
+        info,
+        None,
+        conflicts=[],
+        lab_is_up=False,
+        tools_missing=[],
+        images_made=True,
+        disk=(0, 0, 0),
+    )
 
 
 @pytest.mark.parametrize(
     ("fields", "missing"),
-    [({}, ()), ({"CPUShares": False, "CPUSet": True}, ("cpu",)), ({"MemoryLimit": False, "PidsLimit": False}, ("memory", "pids"))],
+    [
+        ({}, ()),
+        ({"CPUShares": False, "CPUSet": True}, ("cpu",)),
+        ({"MemoryLimit": False, "PidsLimit": False}, ("memory", "pids")),
+    ],
 )
 def test_only_controllers_that_the_engine_denies_are_missing(monkeypatch, fields, missing) -> None:
     monkeypatch.setattr(engine, "is_remote", lambda _: False)
     assert read_host({"CgroupVersion": "2", **fields}).controllers_missing == missing
 
 
-@pytest.mark.parametrize(("name", "found"), [("/dev/null", True), ("absent", False), ("link", False)])
-def test_the_kernel_log_of_a_local_engine_must_be_a_device(monkeypatch, tmp_path, name, found) -> None:
+@pytest.mark.parametrize(
+    ("name", "found"), [("/dev/null", True), ("absent", False), ("link", False)]
+)
+def test_the_kernel_log_of_a_local_engine_must_be_a_device(
+    monkeypatch, tmp_path, name, found
+) -> None:
     (tmp_path / "link").symlink_to("/dev/null")
     monkeypatch.setattr(engine, "is_remote", lambda _: False)
     monkeypatch.setattr(engine, "KERNEL_LOG", tmp_path / name)

@@ -145,7 +145,9 @@ def test_the_disk_of_a_local_engine_is_checked_and_named(laptop):
     laptop.free_gib = {"root": 2}
     code, findings = laptop.doctor()
     assert code == 2
-    assert findings["engine disk"].startswith(f"missing: 2 GiB free at {laptop.folder}/root, 10 GiB")
+    assert findings["engine disk"].startswith(
+        f"missing: 2 GiB free at {laptop.folder}/root, 10 GiB"
+    )
 
 
 def test_moving_the_cache_is_not_advised_if_the_engine_shares_its_disk(laptop):

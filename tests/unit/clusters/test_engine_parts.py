@@ -30,7 +30,21 @@ def test_docker_rules_are_deleted_before_its_chains_and_other_rules_stay():
     assert firewall.iptables_undo_arguments(RULES) == [
         ["-D", "FORWARD", "-j", "DOCKER-USER"],
         ["-D", "FORWARD", "-o", "docker0", "-j", "DOCKER"],
-        ["-D", "POSTROUTING", "-s", "198.18.1.0/24", "!", "-o", "br-1", "-m", "comment", "--comment", "of the lab", "-j", "MASQUERADE"],
+        [
+            "-D",
+            "POSTROUTING",
+            "-s",
+            "198.18.1.0/24",
+            "!",
+            "-o",
+            "br-1",
+            "-m",
+            "comment",
+            "--comment",
+            "of the lab",
+            "-j",
+            "MASQUERADE",
+        ],
         ["-F", "DOCKER"],
         ["-F", "DOCKER-USER"],
         ["-X", "DOCKER"],
@@ -58,7 +72,9 @@ def test_an_invalid_pid_file_means_that_the_engine_is_not_running(run, text):
 def test_a_user_without_root_is_shown_the_install_command(monkeypatch):
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setattr(
-        packages, "host_distribution", lambda: packages.Distribution("apt-get install", {"no-such-program": "no-such-package"})
+        packages,
+        "host_distribution",
+        lambda: packages.Distribution("apt-get install", {"no-such-program": "no-such-package"}),
     )
     with pytest.raises(Refused, match="sudo apt-get install no-such-package"):
         packages.install_missing(["no-such-program"], FakeProgress())
@@ -83,14 +99,25 @@ blackhole 10.0.0.0/8
 
 
 def test_only_routes_into_the_range_count(monkeypatch):
-    monkeypatch.setattr(firewall, "shell", SimpleNamespace(which=bool, run_unchecked=lambda *_, **__: shell.ExitResult(0, ROUTES, "")))
-    assert [line.split(" dev ")[1].split()[0] for line in firewall.routes_into_range(host.LAB_ADDRESS_RANGE)] == ["fakeip", "tun0"]
+    monkeypatch.setattr(
+        firewall,
+        "shell",
+        SimpleNamespace(which=bool, run_unchecked=lambda *_, **__: shell.ExitResult(0, ROUTES, "")),
+    )
+    assert [
+        line.split(" dev ")[1].split()[0]
+        for line in firewall.routes_into_range(host.LAB_ADDRESS_RANGE)
+    ] == ["fakeip", "tun0"]
 
 
 def test_one_network_is_one_conflict(monkeypatch):
     network = "198.19.177.0/24 dev docker0 proto kernel scope link src 198.19.177.1"
     routes = f"{network}\nlocal 198.19.177.1 dev docker0 table local\nbroadcast 198.19.177.255 dev docker0 table local\n"
-    monkeypatch.setattr(firewall, "shell", SimpleNamespace(which=bool, run_unchecked=lambda *_, **__: shell.ExitResult(0, routes, "")))
+    monkeypatch.setattr(
+        firewall,
+        "shell",
+        SimpleNamespace(which=bool, run_unchecked=lambda *_, **__: shell.ExitResult(0, routes, "")),
+    )
     assert firewall.routes_into_range(host.LAB_ADDRESS_RANGE) == [network]
 
 
@@ -113,7 +140,9 @@ def test_docker_s_bridge_gets_its_address_back(address):
         firewall.restore_network_settings(before | {{"docker_before": address is not None}})
         assert firewall.docker_bridge_address() == address, firewall.docker_bridge_address()
     """
-    subprocess.run(["unshare", "--net", sys.executable, "-c", textwrap.dedent(program)], check=True, timeout=60)
+    subprocess.run(
+        ["unshare", "--net", sys.executable, "-c", textwrap.dedent(program)], check=True, timeout=60
+    )
 
 
 def test_only_an_empty_control_group_is_removed(tmp_path, monkeypatch):

@@ -20,7 +20,8 @@ KUBEADM_FAILED = (
     + "[certs] Generating a certificate\n" * 40
     + "error: error execution phase wait-control-plane: the kubelet is not healthy\n"
     + "I0101 10:04:00.000001     190 round_trippers.go:632] Response\n" * 40
-    + "k8s.io/kubernetes/cmd/kubeadm/app/cmd/phases/workflow.(*Runner).Run\n\tk8s.io/workflow/runner.go:234\n" * 40
+    + "k8s.io/kubernetes/cmd/kubeadm/app/cmd/phases/workflow.(*Runner).Run\n\tk8s.io/workflow/runner.go:234\n"
+    * 40
     + "runtime.goexit\n\truntime/asm_amd64.s:1700\n"
 )
 
@@ -41,7 +42,12 @@ class Machine(FakeDocker):
 
     def __init__(self):
         super().__init__()
-        self.journal, self.output, self.killed, self.polled = "", "", threading.Event(), threading.Semaphore(0)
+        self.journal, self.output, self.killed, self.polled = (
+            "",
+            "",
+            threading.Event(),
+            threading.Semaphore(0),
+        )
         self.create = self.fail
         self.cluster = clusters(self, FakeAgent(run=self.read_journal))[0]
 
@@ -55,7 +61,9 @@ class Machine(FakeDocker):
         elif argv[1] == "export":
             for node in self.nodes():
                 (Path(argv[-1]) / node.name).mkdir(parents=True)
-                (Path(argv[-1]) / node.name / "serial.log").write_text("INFO: starting\nFailed to mount cgroup\n")
+                (Path(argv[-1]) / node.name / "serial.log").write_text(
+                    "INFO: starting\nFailed to mount cgroup\n"
+                )
         else:
             assert "--retain" in argv, "kind would remove the nodes with their logs"
             self.clusters = {"cascade-lab": ["cascade-lab-control-plane"]}
@@ -88,7 +96,9 @@ def machine(monkeypatch, tmp_path):
     monkeypatch.setattr(kind, "require_kind_binary", lambda: "kind")
     monkeypatch.setattr(kind, "shell", SimpleNamespace(run=machine.run))
     monkeypatch.setattr(kind.KindCluster, "kind_create_pids", lambda _: [7])
-    monkeypatch.setattr(kind, "local_processes", SimpleNamespace(kill_process_tree=lambda _: machine.killed.set()))
+    monkeypatch.setattr(
+        kind, "local_processes", SimpleNamespace(kill_process_tree=lambda _: machine.killed.set())
+    )
     return machine
 
 
@@ -119,10 +129,16 @@ def test_kubeadm_s_error_is_shown_without_its_stack_trace(machine):
 
 
 def test_docker_s_error_is_shown_whole_without_the_options_of_its_command():
-    options, answer = "--volume /var " * 50, "docker: Error response from daemon: " + "runc create failed: " * 200 + "no such file"
+    options, answer = (
+        "--volume /var " * 50,
+        "docker: Error response from daemon: " + "runc create failed: " * 200 + "no such file",
+    )
     output = f'ERROR: command "docker run --name n1 {options}" failed with error: exit status 125\n\nCommand Output: 4f4f\n{answer}\n'
     lines = failed_start.kind_error(output).splitlines()
-    assert (lines[0], lines[-1]) == ('command "docker run --name n1 ..." failed with error: exit status 125', answer)
+    assert (lines[0], lines[-1]) == (
+        'command "docker run --name n1 ..." failed with error: exit status 125',
+        answer,
+    )
 
 
 def test_a_node_that_stopped_gives_its_last_output(machine):

@@ -21,7 +21,10 @@ from lab.workload.locust import LoadSettings
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeProgress
 
-SPLIT, LARGE = load_experiment("small-clusters"), load_experiment("small-clusters", ["clusters.split=false"])
+SPLIT, LARGE = (
+    load_experiment("small-clusters"),
+    load_experiment("small-clusters", ["clusters.split=false"]),
+)
 
 
 @pytest.fixture
@@ -41,22 +44,34 @@ def docker(monkeypatch):
     monkeypatch.setattr(ClusterGroup, "start_pods", lambda *_: None)
     monkeypatch.setattr(ClusterGroup, "pin_nodes", lambda *_: None)
     monkeypatch.setattr(ClusterGroup, "spare_cpu_share", lambda *_: 1.0)
-    monkeypatch.setattr(prepare.evictions, "set_eviction_flags", lambda _, cluster, __: docker.with_flags.append(cluster.name))
+    monkeypatch.setattr(
+        prepare.evictions,
+        "set_eviction_flags",
+        lambda _, cluster, __: docker.with_flags.append(cluster.name),
+    )
     return docker
 
 
 def start(docker, experiment):
     group = prepare.cluster_for(experiment, clusters(docker))
     group.state = paths.STATE
-    prepare.reset_cluster(prepare.Preparation(FakeProgress(), group, experiment, Overlay.from_experiment(experiment)))
+    prepare.reset_cluster(
+        prepare.Preparation(FakeProgress(), group, experiment, Overlay.from_experiment(experiment))
+    )
     return group
 
 
 def test_both_arms_have_the_same_nodes_timers_and_calibration():
     split, large = group_configs(SPLIT.clusters), group_configs(LARGE.clusters)
-    assert [[list(config.roles.values()).count("app") for config in arm] for arm in (split, large)] == [[2, 2, 2], [6, 0, 0]]
+    assert [
+        [list(config.roles.values()).count("app") for config in arm] for arm in (split, large)
+    ] == [[2, 2, 2], [6, 0, 0]]
     for arm in (split, large):
-        assert all(config.document["kubeadmConfigPatches"] == main_config().document["kubeadmConfigPatches"] for config in arm)
+        assert all(
+            config.document["kubeadmConfigPatches"]
+            == main_config().document["kubeadmConfigPatches"]
+            for config in arm
+        )
         ports = [port for config in arm for port in config.host_ports]
         assert len(ports) == len(set(ports))
     assert calibration_key(SPLIT) == calibration_key(LARGE)
@@ -69,7 +84,14 @@ def test_caps_and_load_reach_all_clusters_with_pods(docker, experiment, further_
     assert len(docker.caps) == 6
     assert docker.with_flags == list(docker.clusters), "all clusters get the grace period"
     assert group.app_nodes[0] == "cascade-lab-worker2", "both arms stress the same node"
-    assert len(LoadSettings.for_workload(experiment.workload, tmp_path, 0, group.endpoints).further_hosts) == further_hosts
+    assert (
+        len(
+            LoadSettings.for_workload(
+                experiment.workload, tmp_path, 0, group.endpoints
+            ).further_hosts
+        )
+        == further_hosts
+    )
 
 
 def test_cleanup_removes_the_first_cluster_too_even_after_a_failed_start(docker, monkeypatch):
@@ -89,7 +111,10 @@ def test_cleanup_removes_the_first_cluster_too_even_after_a_failed_start(docker,
 
 
 def test_further_control_planes_count_for_memory():
-    assert memory.needed_bytes_for(LARGE) > memory.needed_bytes(LARGE.workload.pods, queries=0) + memory.GIB
+    assert (
+        memory.needed_bytes_for(LARGE)
+        > memory.needed_bytes(LARGE.workload.pods, queries=0) + memory.GIB
+    )
 
 
 @pytest.mark.parametrize(
@@ -99,7 +124,10 @@ def test_further_control_planes_count_for_memory():
         ("workload.pods=25", "multiple of clusters.count"),
         ("clusters.count=1", "must be at least 2"),
         ("faults.0.fault=pause-agents", "must be pause-broker or stress-node"),
-        ("faults=[{fault: stress-node, nodes: 3, inject_at_s: 0, heal_at_s: 9}]", "must be at most 2"),
+        (
+            "faults=[{fault: stress-node, nodes: 3, inject_at_s: 0, heal_at_s: 9}]",
+            "must be at most 2",
+        ),
         ("kubernetes.evict_pods=false", "must keep its default"),
         ("workload.through=balancer", "must keep its default"),
     ],
@@ -134,5 +162,8 @@ def test_a_pod_has_answered_if_its_log_has_grown():
     files = iter([{"a": tally(1), "b": tally(0)}, {"a": tally(1), "b": tally(5), "c": tally(5)}])
     stopped, events = iter([False, False, True]), []
     watch = AnswerWatch(SimpleNamespace(read_counter_files=lambda: next(files)))
-    watch.run(lambda _, fields: events.append(fields["pods"]), SimpleNamespace(wait=lambda _: next(stopped)))
+    watch.run(
+        lambda _, fields: events.append(fields["pods"]),
+        SimpleNamespace(wait=lambda _: next(stopped)),
+    )
     assert events == [["a"], ["b", "c"]]

@@ -40,7 +40,12 @@ class FakeKube:
 
     def nodes(self):
         self.asked += 1
-        return [{"metadata": {"name": "node"}, "status": {"conditions": [{"type": "Ready", "status": str(self.asked >= 3)}]}}]
+        return [
+            {
+                "metadata": {"name": "node"},
+                "status": {"conditions": [{"type": "Ready", "status": str(self.asked >= 3)}]},
+            }
+        ]
 
     def get(self, path):
         return {"metadata": {"annotations": self.annotations}}
@@ -74,8 +79,13 @@ class Machine(FakeDocker):
             self.clusters = {}
             return
         nodes = json.loads((paths.STATE / "cascade-lab.kind.json").read_text())["nodes"]
-        self.node_images = dict(zip(clusters(self)[0].roles, (node["image"] for node in nodes), strict=True))
-        size = {image_of_part("node-core").tag: "full", image_of_part("node-core-light").tag: "light"}[nodes[1]["image"]]
+        self.node_images = dict(
+            zip(clusters(self)[0].roles, (node["image"] for node in nodes), strict=True)
+        )
+        size = {
+            image_of_part("node-core").tag: "full",
+            image_of_part("node-core-light").tag: "light",
+        }[nodes[1]["image"]]
         assert size in self.images
         self.clusters = {"cascade-lab": list(self.node_images)}
         self.events.append(f"{size} cluster")
@@ -96,12 +106,24 @@ def machine(monkeypatch):
     replacements = [
         (local_lab, "open_clusters", lambda: clusters(machine)),
         (local_lab, "Docker", lambda: machine),
-        (local_lab, "inspect_host", lambda **_: replace(HEALTHY, memory=int(machine.memory_gib * doctor.GIB))),
+        (
+            local_lab,
+            "inspect_host",
+            lambda **_: replace(HEALTHY, memory=int(machine.memory_gib * doctor.GIB)),
+        ),
         (local_lab.engine, "find_running_engine", object),
-        (local_lab.engine, "read_engine_info", lambda _: {"MemTotal": int(machine.memory_gib * doctor.GIB)}),
+        (
+            local_lab.engine,
+            "read_engine_info",
+            lambda _: {"MemTotal": int(machine.memory_gib * doctor.GIB)},
+        ),
         (local_lab.engine, "ensure_engine", lambda _: None),
         (local_lab.auto, "ensure_images", machine.ensure_images),
-        (local_lab.images, "missing_image_share", lambda light=False: float(("light" if light else "full") not in machine.images)),
+        (
+            local_lab.images,
+            "missing_image_share",
+            lambda light=False: float(("light" if light else "full") not in machine.images),
+        ),
         (kind, "require_kind_binary", lambda: "kind"),
         (kind, "shell", SimpleNamespace(run=machine.run)),
         (kind.forwarder, "stop", lambda _: None),
@@ -145,7 +167,9 @@ def test_a_light_start_fits_4_gb_needs_no_reset_and_is_reused(machine):
 
 @pytest.mark.parametrize("start_full", [run_cascade, local_lab.bring_lab_up])
 @pytest.mark.parametrize("has_images", [False, True])
-def test_a_light_lab_is_replaced_for_an_experiment_and_the_full_one_serves_shipper_tests(machine, start_full, has_images):
+def test_a_light_lab_is_replaced_for_an_experiment_and_the_full_one_serves_shipper_tests(
+    machine, start_full, has_images
+):
     machine.images = {"full"} if has_images else set()
     start_light()
     start_full(console := Console())
@@ -157,7 +181,10 @@ def test_a_light_lab_is_replaced_for_an_experiment_and_the_full_one_serves_shipp
 
 def test_a_new_cluster_is_set_up_for_the_pods_that_will_run(machine):
     ensure_up(Console(), load_experiment("cascade", ["workload.pods=10"]))
-    assert overlays.is_applied(machine.kube, overlays.Overlay.from_experiment(load_experiment("cascade", ["workload.pods=10"])))
+    assert overlays.is_applied(
+        machine.kube,
+        overlays.Overlay.from_experiment(load_experiment("cascade", ["workload.pods=10"])),
+    )
 
 
 def test_a_shipper_test_on_a_full_lab_gets_no_light_images(machine):
@@ -174,11 +201,16 @@ def test_a_study_and_a_run_with_several_clusters_get_the_missing_images(machine)
     assert machine.events[2:] == ["full images", "full images"]
 
 
-@pytest.mark.parametrize(("memory_gib", "is_testing", "cause"), [(3.7, False, "memory"), (16, True, "has been using it")])
+@pytest.mark.parametrize(
+    ("memory_gib", "is_testing", "cause"), [(3.7, False, "memory"), (16, True, "has been using it")]
+)
 def test_a_refused_lab_up_leaves_the_light_lab_alone(machine, memory_gib, is_testing, cause):
     machine.memory_gib = memory_gib
     start_light()
-    with run_lock(paths.LOCK, FakeClock()) if is_testing else contextlib.nullcontext(), pytest.raises(Refused, match=cause):
+    with (
+        run_lock(paths.LOCK, FakeClock()) if is_testing else contextlib.nullcontext(),
+        pytest.raises(Refused, match=cause),
+    ):
         local_lab.bring_lab_up(Console())
     assert (machine.events[2:], local_lab.is_light()) == ([], True)
 
@@ -187,12 +219,20 @@ def test_a_restarted_or_damaged_light_lab_is_recreated_light(machine, monkeypatc
     start_light()
     machine.started = "after the reboot"
     start_light()
-    monkeypatch.setattr(prepare, "needs_recreate", lambda *_, keep: "its API server does not answer")
-    prepare._recreate_if_damaged(prepare.Preparation(Console(), clusters(machine)[0], EXPERIMENT, OVERLAY))
+    monkeypatch.setattr(
+        prepare, "needs_recreate", lambda *_, keep: "its API server does not answer"
+    )
+    prepare._recreate_if_damaged(
+        prepare.Preparation(Console(), clusters(machine)[0], EXPERIMENT, OVERLAY)
+    )
     assert machine.events == ["light images", *["light cluster"] * 3]
 
 
 @pytest.mark.needs("kubectl")
 def test_kafka_is_the_only_pod_of_a_light_lab():
-    running = [item for item in components.render(OVERLAY) if pod_template(item) and item["spec"].get("replicas", 1)]
+    running = [
+        item
+        for item in components.render(OVERLAY)
+        if pod_template(item) and item["spec"].get("replicas", 1)
+    ]
     assert components.images(running) == [image_of_part("kafka").tag]

@@ -16,7 +16,11 @@ from tests.support.fakes import FakeProgress
 
 CONSUL = EngineImage("cascade-lab/consul:1.2.3", "sha256:new")
 COLLECTOR = EngineImage("cascade-lab/otel-collector:1", "sha256:one")
-RUNTIME = replace(CONTAINERD, listing=("cat", "store"), tag_command=("sh", "-c", 'grep -qx "$0" store && echo "$1" >> store'))
+RUNTIME = replace(
+    CONTAINERD,
+    listing=("cat", "store"),
+    tag_command=("sh", "-c", 'grep -qx "$0" store && echo "$1" >> store'),
+)
 
 
 class Machine:
@@ -29,7 +33,9 @@ class Machine:
             (folder / node / "store").write_text("docker.io/library/other:1\n")
 
     def call(self, command, *, node, argv, within_s, timeout_s):
-        ran = subprocess.run(argv, cwd=self.folder / node, capture_output=True, text=True, check=False)
+        ran = subprocess.run(
+            argv, cwd=self.folder / node, capture_output=True, text=True, check=False
+        )
         return [ran.returncode, ran.stdout + ran.stderr]
 
     def run(self, argv, stdin=None, **_):
@@ -69,7 +75,11 @@ def test_each_node_imports_only_what_it_lacks(machine):
 
 @pytest.mark.parametrize(
     ("alias", "stored"),
-    [("otel/contrib:2", "docker.io/otel/contrib:2"), ("r.example:5000/c", "r.example:5000/c:latest"), ("c:1", "docker.io/library/c:1")],
+    [
+        ("otel/contrib:2", "docker.io/otel/contrib:2"),
+        ("r.example:5000/c", "r.example:5000/c:latest"),
+        ("c:1", "docker.io/library/c:1"),
+    ],
 )
 def test_another_name_for_a_loaded_image_needs_no_import(machine, tmp_path, alias, stored):
     machine.load("a", COLLECTOR)

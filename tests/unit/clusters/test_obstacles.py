@@ -33,7 +33,9 @@ def choose(name, host, tmp_path):
     """Write the files that `docker context create` and `docker context use` would write."""
     context = tmp_path / "docker/contexts/meta" / sha256(name.encode()).hexdigest()
     context.mkdir(parents=True)
-    (context / "meta.json").write_text(json.dumps({"Name": name, "Metadata": {}, "Endpoints": {"docker": {"Host": host}}}))
+    (context / "meta.json").write_text(
+        json.dumps({"Name": name, "Metadata": {}, "Endpoints": {"docker": {"Host": host}}})
+    )
     (tmp_path / "docker/config.json").write_text(json.dumps({"currentContext": name}))
 
 
@@ -41,7 +43,11 @@ def choose(name, host, tmp_path):
     ("info", "version", "says"),
     [
         ({}, DOCKER, None),
-        ({"SecurityOptions": ["name=seccomp,profile=builtin", "name=rootless"]}, DOCKER, "rootless"),
+        (
+            {"SecurityOptions": ["name=seccomp,profile=builtin", "name=rootless"]},
+            DOCKER,
+            "rootless",
+        ),
         ({"Name": "docker-desktop", "OperatingSystem": "Docker Desktop"}, DOCKER, None),
         ({"Name": "there"}, DOCKER, None),
         ({"DockerRootDir": "/var/snap/docker/common/var-lib-docker"}, DOCKER, "snap"),
@@ -53,7 +59,9 @@ def test_an_unusable_engine_is_refused_with_a_fix(info, version, says, tmp_path,
     monkeypatch.setattr(obstacles, "missing_capabilities", list)
     with served(MockEngine(info, version), tmp_path / "s") as host:
         monkeypatch.setenv("DOCKER_HOST", host)
-        found = find_engine_obstacle(engine.read_engine_info(engine.find_running_engine()), ours=False)
+        found = find_engine_obstacle(
+            engine.read_engine_info(engine.find_running_engine()), ours=False
+        )
         if says is None:
             assert found is None
             return
@@ -68,17 +76,23 @@ def test_an_engine_that_lacks_capabilities_is_refused():
     assert why_engine_unsupported(INFO | {"DefaultRuntime": "boundcaps"}, [24]) is None
 
 
-def test_the_capabilities_of_a_container_that_the_lab_runs_in_say_nothing_about_the_engine(monkeypatch):
+def test_the_capabilities_of_a_container_that_the_lab_runs_in_say_nothing_about_the_engine(
+    monkeypatch,
+):
     monkeypatch.setattr(obstacles, "missing_capabilities", lambda: [24])
     assert find_engine_obstacle(INFO | {"Name": "the-host"}, ours=False) is None
 
 
 @pytest.mark.parametrize("host", ["ssh://me@127.0.0.1", "tcp://127.0.0.1:2376"])
-def test_the_docker_command_proxies_the_connections_to_a_context_with_ssh_or_tls(host, tmp_path, monkeypatch):
+def test_the_docker_command_proxies_the_connections_to_a_context_with_ssh_or_tls(
+    host, tmp_path, monkeypatch
+):
     choose("far", host, tmp_path)
     command = tmp_path / "bin" / "docker"
     command.parent.mkdir()
-    command.write_text('#!/bin/sh\nread -r request; [ "$DOCKER_CONTEXT $*" = "far system dial-stdio" ] && echo HTTP/1.0 200 && cat')
+    command.write_text(
+        '#!/bin/sh\nread -r request; [ "$DOCKER_CONTEXT $*" = "far system dial-stdio" ] && echo HTTP/1.0 200 && cat'
+    )
     command.chmod(0o755)
     monkeypatch.setenv("PATH", str(command.parent), prepend=":")
     monkeypatch.setenv("DOCKER_CONTEXT", "far")
@@ -124,7 +138,9 @@ def test_no_engine_is_started_if_another_is_slow_or_starting(docker_socket, tmp_
 @pytest.mark.parametrize("text", ['#!/bin/sh\nexec /usr/bin/podman "$@"\n', None])
 def test_a_docker_command_that_is_podman_is_refused(text, tmp_path, monkeypatch):
     (tmp_path / "podman").write_text("\x7fELF")
-    (tmp_path / "docker").write_text(text) if text else (tmp_path / "docker").symlink_to(tmp_path / "podman")
+    (tmp_path / "docker").write_text(text) if text else (tmp_path / "docker").symlink_to(
+        tmp_path / "podman"
+    )
     monkeypatch.setattr(obstacles.shell, "which", lambda _: tmp_path / "docker")
     assert find_engine_obstacle(INFO, ours=True) == obstacles.PODMAN
 
@@ -143,7 +159,9 @@ def test_a_saved_context_is_used_if_the_default_socket_is_unusable(docker_socket
 
         with served(MockEngine(), docker_socket):
             address.cache_clear()
-            assert address().description == f"unix://{docker_socket} (not the Docker context colima)"
+            assert (
+                address().description == f"unix://{docker_socket} (not the Docker context colima)"
+            )
 
         # An engine that has ended leaves its socket's file.
         assert docker_socket.exists()
@@ -151,7 +169,9 @@ def test_a_saved_context_is_used_if_the_default_socket_is_unusable(docker_socket
         assert engine.find_running_engine() == engine.Engine(theirs, ours=False)
 
 
-def test_a_remote_context_is_used_only_if_the_environment_selects_it(docker_socket, tmp_path, monkeypatch):
+def test_a_remote_context_is_used_only_if_the_environment_selects_it(
+    docker_socket, tmp_path, monkeypatch
+):
     choose("production", "ssh://ops@there", tmp_path)
     assert address().host == f"unix://{docker_socket}"
     monkeypatch.setenv("DOCKER_CONTEXT", "production")
@@ -173,7 +193,9 @@ def test_a_remote_context_is_used_only_if_the_environment_selects_it(docker_sock
         ("linux", "mine", "other/docker.sock", "the engine", "start the engine"),
     ],
 )
-def test_a_stopped_context_is_named_and_nothing_is_installed(system, context, socket_path, product, advice, tmp_path, monkeypatch):
+def test_a_stopped_context_is_named_and_nothing_is_installed(
+    system, context, socket_path, product, advice, tmp_path, monkeypatch
+):
     monkeypatch.setattr(obstacles.sys, "platform", system)
     monkeypatch.setattr(engine.packages, "install_missing", lambda *_: pytest.fail("installed"))
     choose(context, f"unix://{tmp_path}/{socket_path}", tmp_path)
@@ -207,7 +229,9 @@ def test_root_still_starts_an_installed_daemon_beside_a_stopped_context(tmp_path
         ("darwin", "Applications/Other.app", "brew install colima"),
     ],
 )
-def test_a_stopped_product_is_found_without_a_context(system, installed, advice, tmp_path, monkeypatch):
+def test_a_stopped_product_is_found_without_a_context(
+    system, installed, advice, tmp_path, monkeypatch
+):
     monkeypatch.setattr(obstacles.sys, "platform", system)
     (tmp_path / installed).mkdir(parents=True)
     assert advice in find_engine_obstacle({}, ours=False).fix

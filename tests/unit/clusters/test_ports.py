@@ -39,7 +39,9 @@ def test_a_local_engine_needs_no_tunnel(monkeypatch, started):
     assert main.load_endpoints() == main.endpoints
 
 
-def test_blocking_queries_bypass_the_port_forwarding_of_an_engine_in_a_virtual_machine(monkeypatch, started):
+def test_blocking_queries_bypass_the_port_forwarding_of_an_engine_in_a_virtual_machine(
+    monkeypatch, started
+):
     main = open_clusters(monkeypatch, listening=MAIN.host_ports)[0]
     main.forward_ports()
     assert started == [[TO_CORE_NODE]]
@@ -47,14 +49,21 @@ def test_blocking_queries_bypass_the_port_forwarding_of_an_engine_in_a_virtual_m
     assert main.endpoints.consul_servers in MAIN.host_ports, "the probes keep the published port"
 
 
-def test_a_remote_daemon_gets_all_ports_forwarded_and_only_the_main_cluster_has_the_extra_port(monkeypatch, started):
+def test_a_remote_daemon_gets_all_ports_forwarded_and_only_the_main_cluster_has_the_extra_port(
+    monkeypatch, started
+):
     for cluster in open_clusters(monkeypatch)[:2]:
         cluster.forward_ports()
-    assert started == [[*map(str, MAIN.host_ports), TO_CORE_NODE], [*map(str, NEIGHBOUR.host_ports)]]
+    assert started == [
+        [*map(str, MAIN.host_ports), TO_CORE_NODE],
+        [*map(str, NEIGHBOUR.host_ports)],
+    ]
 
 
 def test_a_running_tunnel_is_not_started_again(monkeypatch, started):
-    open_clusters(monkeypatch, listening=[*MAIN.host_ports, TUNNELED_CONSUL_PORT])[0].forward_ports()
+    open_clusters(monkeypatch, listening=[*MAIN.host_ports, TUNNELED_CONSUL_PORT])[
+        0
+    ].forward_ports()
     assert started == []
 
 

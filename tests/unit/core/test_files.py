@@ -19,7 +19,9 @@ def test_a_disk_that_is_full_leaves_the_old_file_and_no_temporary_file(tmp_path:
     assert [place.name for place in tmp_path.iterdir()] == ["report.html"]
 
 
-def test_an_interrupt_leaves_the_old_file_and_no_temporary_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupt_leaves_the_old_file_and_no_temporary_file(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     def interrupted(_file: int) -> None:
         raise KeyboardInterrupt
 
@@ -36,7 +38,10 @@ def test_readers_and_several_writers_meet_only_complete_files(tmp_path: Path) ->
     path = tmp_path / "verdict.json"
     texts = {letter * 200_000 for letter in "abc"}
     write_atomically(path, "a" * 200_000)
-    writers = [threading.Thread(target=lambda text=text: [write_atomically(path, text) for _ in range(20)]) for text in texts]
+    writers = [
+        threading.Thread(target=lambda text=text: [write_atomically(path, text) for _ in range(20)])
+        for text in texts
+    ]
     for writer in writers:
         writer.start()
     while any(writer.is_alive() for writer in writers):

@@ -26,10 +26,14 @@ def test_another_process_reads_what_was_opened_and_not_closed(ledger: Ledger) ->
 
 
 @pytest.mark.parametrize("cut", range(1, 60, 7))
-def test_a_line_cut_anywhere_is_skipped_and_the_next_one_stands_alone(ledger: Ledger, cut: int) -> None:
+def test_a_line_cut_anywhere_is_skipped_and_the_next_one_stands_alone(
+    ledger: Ledger, cut: int
+) -> None:
     ledger.open(ENTRY)
     whole = ledger._path.read_text()
-    ledger._path.write_text(whole + json.dumps({"change": "open", "id": "torn", "fault": "pause-broker"})[:cut])
+    ledger._path.write_text(
+        whole + json.dumps({"change": "open", "id": "torn", "fault": "pause-broker"})[:cut]
+    )
     ledger.open(OTHER)
     assert ledger.open_entries() == [ENTRY, OTHER]
 
@@ -42,7 +46,10 @@ def test_a_last_line_without_its_newline_still_counts(ledger: Ledger) -> None:
     assert ledger.open_entries() == []
 
 
-@pytest.mark.parametrize("rubbish", [b"\x00\x00\x00\n", b"\xff\xfe\n", b"5\n", b"{}\n", b'{"change":"open","id":"a"}\n', b"[1]\n"])
+@pytest.mark.parametrize(
+    "rubbish",
+    [b"\x00\x00\x00\n", b"\xff\xfe\n", b"5\n", b"{}\n", b'{"change":"open","id":"a"}\n', b"[1]\n"],
+)
 def test_rubbish_in_the_ledger_hides_no_open_fault(ledger: Ledger, rubbish: bytes) -> None:
     ledger.open(ENTRY)
     ledger._path.write_bytes(rubbish + ledger._path.read_bytes() + rubbish)

@@ -11,7 +11,9 @@ def test_a_package_is_added_so_that_uv_keeps_it(tmp_path, monkeypatch):
     monkeypatch.setattr(paths, "PACKAGED_PROJECT_DIR", tmp_path)
     monkeypatch.setattr(sys, "prefix", str(tmp_path))
     (tmp_path / "uv-receipt.toml").touch()
-    assert paths.package_install_command("--extra export", "pyarrow").startswith("uv tool install --with pyarrow ")
+    assert paths.package_install_command("--extra export", "pyarrow").startswith(
+        "uv tool install --with pyarrow "
+    )
 
 
 @pytest.mark.parametrize(
@@ -23,7 +25,9 @@ def test_a_package_is_added_so_that_uv_keeps_it(tmp_path, monkeypatch):
         ("XDG_CACHE_HOME", "", "/home/me/.cache/cascade-lab"),
     ],
 )
-def test_a_tilde_is_the_home_folder_as_ci_files_do_not_expand_it(variable, value, folder, monkeypatch):
+def test_a_tilde_is_the_home_folder_as_ci_files_do_not_expand_it(
+    variable, value, folder, monkeypatch
+):
     monkeypatch.delenv("CASCADE_LAB_CACHE", raising=False)
     monkeypatch.setenv("HOME", "/home/me")
     monkeypatch.setenv(variable, value)

@@ -28,10 +28,15 @@ REQUESTS = [
 ROWS = list(csv.reader(LINES.splitlines()[:-1]))
 
 
-def saved(rows: list[list[str]], separator: str = ",", *, comma: bool = False, **style: object) -> list[str]:
+def saved(
+    rows: list[list[str]], separator: str = ",", *, comma: bool = False, **style: object
+) -> list[str]:
     """Format rows as a spreadsheet saves them, optionally with decimal commas."""
     text = io.StringIO()
-    marked = [[cell.replace(".", ",") if comma and cell[:1].isdecimal() else cell for cell in row] for row in rows]
+    marked = [
+        [cell.replace(".", ",") if comma and cell[:1].isdecimal() else cell for cell in row]
+        for row in rows
+    ]
     csv.writer(text, delimiter=separator, **style).writerows(marked)
     return text.getvalue().splitlines()
 
@@ -41,7 +46,9 @@ def test_a_line_is_a_request_and_a_torn_line_is_dropped() -> None:
 
 
 def test_columns_may_come_in_any_order_and_the_header_alone_is_nothing() -> None:
-    assert parse_requests(["status,at_s,latency_ms", "200,1.5,2"]) == [LoadRequest(1.5, "steady", "", 2.0, failed=False)]
+    assert parse_requests(["status,at_s,latency_ms", "200,1.5,2"]) == [
+        LoadRequest(1.5, "steady", "", 2.0, failed=False)
+    ]
     assert parse_requests(["at_s,profile,name,latency_ms,status,error"]) == []
     assert parse_requests([]) == parse_requests(["", " "]) == []
 
@@ -89,7 +96,11 @@ def test_an_ambiguous_value_is_refused_with_its_row_number(lines: list[str], cau
         parse_requests(lines)
 
 
-CELLS = st.text(max_size=6) | st.floats().map(str) | st.sampled_from(["1,5", "1.234,5", '"', "at_s", "latency_ms", "status"])
+CELLS = (
+    st.text(max_size=6)
+    | st.floats().map(str)
+    | st.sampled_from(["1,5", "1.234,5", '"', "at_s", "latency_ms", "status"])
+)
 
 
 @settings(max_examples=80, derandomize=True, suppress_health_check=[HealthCheck.too_slow])

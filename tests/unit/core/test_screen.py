@@ -28,7 +28,9 @@ def test_a_command_at_the_end_of_a_line_can_be_pasted():
 
 def test_a_command_in_the_middle_of_a_line_can_be_pasted():
     text = "to tolerate: kubectl annotate --overwrite node first second lab/tolerate=gpu; or to remove: kubectl taint node first gpu-"
-    shown = " ".join("\n".join(screen.wrap(text, columns=50)).replace("\\\n", "").replace("\n", " | ").split())
+    shown = " ".join(
+        "\n".join(screen.wrap(text, columns=50)).replace("\\\n", "").replace("\n", " | ").split()
+    )
     assert (
         shown
         == "to tolerate: | kubectl annotate --overwrite node first second lab/tolerate=gpu; | or to remove: kubectl taint node first gpu-"
@@ -36,8 +38,12 @@ def test_a_command_in_the_middle_of_a_line_can_be_pasted():
 
 
 def test_a_sentence_that_starts_with_a_command_gets_no_backslash():
-    assert "\\" not in "".join(screen.wrap("lab status shows what is left, and then lab down removes it", columns=30))
-    assert "\\" not in "".join(screen.wrap("try: make the folder of this run writable for everyone", columns=30))
+    assert "\\" not in "".join(
+        screen.wrap("lab status shows what is left, and then lab down removes it", columns=30)
+    )
+    assert "\\" not in "".join(
+        screen.wrap("try: make the folder of this run writable for everyone", columns=30)
+    )
 
 
 def test_a_wide_table_wraps_its_widest_cells():
@@ -53,4 +59,7 @@ def test_what_is_left_out_is_marked():
     assert screen.shorten("one two three, four five", 16) == "one two three…"
     assert screen.shorten("x" * 20, 5) == "xxxx…"
     assert screen.first_lines(["a", "b"], 2) == ["a", "b"]
-    assert screen.first_lines(["a", "b", "c"], 2) == ["a", "  … 2 more lines; --verbose prints them"]
+    assert screen.first_lines(["a", "b", "c"], 2) == [
+        "a",
+        "  … 2 more lines; --verbose prints them",
+    ]

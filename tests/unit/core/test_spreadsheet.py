@@ -39,7 +39,10 @@ def test_formulas_are_escaped_and_other_cells_are_unchanged(cell, written):
 
 @pytest.mark.slow
 @settings(max_examples=150, derandomize=True, deadline=None)
-@given(st.lists(st.text(' \t\r\n;,"=+-@a', max_size=6), min_size=1, max_size=3), st.sampled_from(",;\t"))
+@given(
+    st.lists(st.text(' \t\r\n;,"=+-@a', max_size=6), min_size=1, max_size=3),
+    st.sampled_from(",;\t"),
+)
 def test_no_cell_starts_like_a_formula_whichever_separator_the_spreadsheet_expects(row, delimiter):
     cells = [cell for line in read(csv_text(row, [row]), delimiter) for cell in line]
     assert not [cell for cell in cells if cell.lstrip().startswith(("=", "+", "-", "@"))]
@@ -47,5 +50,9 @@ def test_no_cell_starts_like_a_formula_whichever_separator_the_spreadsheet_expec
 
 def test_no_other_module_writes_csv():
     root = Path(lab.__file__).parent
-    writers = [file.name for file in root.rglob("*.py") if re.search(r"csv\.(Dict)?[wW]riter", file.read_text(encoding="utf-8"))]
+    writers = [
+        file.name
+        for file in root.rglob("*.py")
+        if re.search(r"csv\.(Dict)?[wW]riter", file.read_text(encoding="utf-8"))
+    ]
     assert writers == ["spreadsheet.py"]

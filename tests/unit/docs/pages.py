@@ -24,7 +24,9 @@ class Block:
         """Return the shell commands without comments, or the steps of a CI workflow."""
         if self.language not in SHELLS:
             return STEP.findall("\n".join(self.lines))
-        commands = (re.sub("(^| )#.*", "", line).strip().removeprefix(".venv/bin/") for line in self.lines)
+        commands = (
+            re.sub("(^| )#.*", "", line).strip().removeprefix(".venv/bin/") for line in self.lines
+        )
         return [command for command in commands if command]
 
 
@@ -33,7 +35,9 @@ def blocks(file: Path) -> list[Block]:
     assert "```" not in FENCED.sub("", text), f"{file}: a block is indented or not closed"
     for block in FENCED.finditer(text):
         line = text.count("\n", 0, block.start()) + 1
-        fenced.append(Block(f"{file.name}:{line}", block[1], block[2] or "", tuple(block[3].splitlines())))
+        fenced.append(
+            Block(f"{file.name}:{line}", block[1], block[2] or "", tuple(block[3].splitlines()))
+        )
     return fenced
 
 

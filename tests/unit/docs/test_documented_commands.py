@@ -47,7 +47,11 @@ OTHER_PROGRAMS = {
 BASELINE = "20260101T120000Z-baseline"
 """The manual uses this name for a run of the reader."""
 ALL: dict[str, Any] = dict(all_commands())
-TARGETS = set(re.findall(r"^## ([\w-]+): ", (project() / "Makefile").read_text(encoding="utf-8"), re.MULTILINE))
+TARGETS = set(
+    re.findall(
+        r"^## ([\w-]+): ", (project() / "Makefile").read_text(encoding="utf-8"), re.MULTILINE
+    )
+)
 PAGES = {str(file.relative_to(project())): file for file in manual_pages()}
 
 
@@ -84,7 +88,10 @@ def test_every_command_in_a_block_is_valid(page: str) -> None:
 
 
 def test_the_paths_in_the_code_guide_exist() -> None:
-    named = re.findall(r"`((?:lab|tests|images|manifests|loadtests)/[a-z_./-]*)`", PAGES["docs/code.md"].read_text(encoding="utf-8"))
+    named = re.findall(
+        r"`((?:lab|tests|images|manifests|loadtests)/[a-z_./-]*)`",
+        PAGES["docs/code.md"].read_text(encoding="utf-8"),
+    )
     assert [path for path in named if not (project() / path).exists()] == []
 
 
@@ -100,7 +107,10 @@ def test_inline_commands_and_their_options_exist(page: str) -> None:
             continue
         command, rest = command_of(words[1:])
         assert command is not ALL["lab"] or words[1].startswith("-") or words[1].isupper(), span
-        options = {option for parameter in command.params for option in parameter.opts} | {"--help", "--install-completion"}
+        options = {option for parameter in command.params for option in parameter.opts} | {
+            "--help",
+            "--install-completion",
+        }
         assert {word.split("=")[0] for word in rest if word.startswith("--")} <= options, span
 
 
@@ -135,14 +145,24 @@ def run(line: str, monkeypatch: pytest.MonkeyPatch) -> int:
     with redirect_stdout(output), pytest.raises(SystemExit) as ended:
         main()
     if right:
-        through = subprocess.run(shlex.split(right), input=output.getvalue(), text=True, check=False, stdout=subprocess.DEVNULL)
+        through = subprocess.run(
+            shlex.split(right),
+            input=output.getvalue(),
+            text=True,
+            check=False,
+            stdout=subprocess.DEVNULL,
+        )
         return through.returncode
     return int(ended.value.code or 0)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("page", [name for name, file in PAGES.items() if blocks(file) or spans(file)])
-def test_commands_work_in_the_order_of_the_page(page: str, checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    "page", [name for name, file in PAGES.items() if blocks(file) or spans(file)]
+)
+def test_commands_work_in_the_order_of_the_page(
+    page: str, checkout: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for block in blocks(PAGES[page]):
         if block.language in SHELLS:
             for line in filter(None, map(runnable, block.commands)):
@@ -154,11 +174,20 @@ def test_commands_work_in_the_order_of_the_page(page: str, checkout: Path, monke
             (checkout / block.title).write_text("\n".join(block.lines), encoding="utf-8")
     for span in spans(PAGES[page]):
         _, command, experiment, *_ = *span.split(), "", ""
-        if command in {"run", "sweep", "edge"} and experiment in EXPERIMENTS and (line := runnable(span)):
+        if (
+            command in {"run", "sweep", "edge"}
+            and experiment in EXPERIMENTS
+            and (line := runnable(span))
+        ):
             assert run(line, monkeypatch) == 0, f"{page}: {line}"
 
 
-PYTHON = [block for file in PAGES.values() for block in blocks(file) if block.language == "python" and not block.title]
+PYTHON = [
+    block
+    for file in PAGES.values()
+    for block in blocks(file)
+    if block.language == "python" and not block.title
+]
 
 
 @pytest.mark.slow
@@ -168,9 +197,15 @@ def test_a_python_example_runs(block: Block, checkout: Path) -> None:
 
 
 @pytest.mark.slow
-def test_the_tutorial_has_a_config_to_which_its_recorded_patch_applies(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_tutorial_has_a_config_to_which_its_recorded_patch_applies(
+    checkout: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     subprocess.run(["git", "init", "--quiet"], check=True)
-    for line in (command for block in blocks(PAGES["docs/shippers/tutorial.md"]) for command in block.commands):
+    for line in (
+        command
+        for block in blocks(PAGES["docs/shippers/tutorial.md"])
+        for command in block.commands
+    ):
         if line.startswith("lab example"):
             assert run(line, monkeypatch) == 0, line
         elif line.startswith(("cp ", "git apply")):

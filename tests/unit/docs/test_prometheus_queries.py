@@ -9,7 +9,12 @@ from pages import blocks
 
 from scripts.update_docs import manual_pages
 
-QUERIES = {block.lines[0].removeprefix("# "): block for page in manual_pages() for block in blocks(page) if block.language == "promql"}
+QUERIES = {
+    block.lines[0].removeprefix("# "): block
+    for page in manual_pages()
+    for block in blocks(page)
+    if block.language == "promql"
+}
 """Each query begins with a comment, which is its title."""
 
 
@@ -30,7 +35,13 @@ def cgroup(node, path, cores):
 
 
 def machine(instance, cores, busy, job="node-exporter"):
-    shares = {"user": busy / 2, "system": busy / 2, "idle": (1 - busy) / 2, "iowait": (1 - busy) / 4, "steal": (1 - busy) / 4}
+    shares = {
+        "user": busy / 2,
+        "system": busy / 2,
+        "idle": (1 - busy) / 2,
+        "iowait": (1 - busy) / 4,
+        "steal": (1 - busy) / 4,
+    }
     return {
         f'node_cpu_seconds_total{{job="{job}",instance="{instance}",cpu="{cpu}",mode="{mode}"}}': f"0+{60 * share}x20"
         for cpu in range(cores)
@@ -42,10 +53,16 @@ def container(metric, pod, value, name="logger", more=""):
     return {f'{metric}{{namespace="shop",pod="{pod}",container="{name}",{more}}}': f"{value}x20"}
 
 
-INFO, LIMITS, MEMORY = "kube_pod_container_info", "kube_pod_container_resource_limits", "container_memory_working_set_bytes"
+INFO, LIMITS, MEMORY = (
+    "kube_pod_container_info",
+    "kube_pod_container_resource_limits",
+    "container_memory_working_set_bytes",
+)
 CPU_LIMIT, MEMORY_LIMIT = 'resource="cpu",unit="core"', 'resource="memory",unit="byte"'
 LIMITED = container(INFO, "a", 1) | container(LIMITS, "a", 0.01, more=CPU_LIMIT)
-IN_USE = container(MEMORY, "a", 3e7, more='id="/first"') | container(LIMITS, "a", 1e8, more=MEMORY_LIMIT)
+IN_USE = container(MEMORY, "a", 3e7, more='id="/first"') | container(
+    LIMITS, "a", 1e8, more=MEMORY_LIMIT
+)
 FLAPS = 'consul_serf_member_flap{instance="a"}'
 CASES_BY_TITLE = {
     "margin": Cases(
@@ -65,7 +82,12 @@ CASES_BY_TITLE = {
         | cgroup("a", "/kubepods.slice", 10),
     ),
     "age of each node's heartbeat, in seconds": Cases(
-        [({'kube_lease_renew_time{namespace="kube-node-lease",lease="a"}': "-7+60x20"}, {'{namespace="kube-node-lease",lease="a"}': 7})],
+        [
+            (
+                {'kube_lease_renew_time{namespace="kube-node-lease",lease="a"}': "-7+60x20"},
+                {'{namespace="kube-node-lease",lease="a"}': 7},
+            )
+        ],
         {'kube_lease_renew_time{namespace="kube-system",lease="kube-scheduler"}': "0x20"},
     ),
     "age of each kubelet's list of containers, in seconds": Cases(
@@ -73,15 +95,26 @@ CASES_BY_TITLE = {
         {'kubelet_pleg_last_seen_seconds{node="removed"}': "0x5"},
     ),
     "share of the CPU in use without the largest node": Cases(
-        [(machine("a", 4, 0.5) | machine("b", 2, 0.2), {"{}": 1.2})],  # 2.4 cores are in use, and 2 are left.
+        [
+            (machine("a", 4, 0.5) | machine("b", 2, 0.2), {"{}": 1.2})
+        ],  # 2.4 cores are in use, and 2 are left.
         machine("database", 8, 0.9, job="other-hosts"),
     ),
     "shippers without a CPU limit": Cases(
-        [(LIMITED, {"{}": 0}), (LIMITED | container(INFO, "b", 1) | container(LIMITS, "b", 1e8, more=MEMORY_LIMIT), {"{}": 1})],
+        [
+            (LIMITED, {"{}": 0}),
+            (
+                LIMITED | container(INFO, "b", 1) | container(LIMITS, "b", 1e8, more=MEMORY_LIMIT),
+                {"{}": 1},
+            ),
+        ],
         container(INFO, "a", 1, "app") | container(LIMITS, "b", 1, "app", CPU_LIMIT),
     ),
     "largest share of its memory limit that a shipper uses": Cases(
-        [(IN_USE, {"{}": 0.3}), (IN_USE | container(MEMORY, "a", 9e7, more='id="/restarted"'), {"{}": 0.9})],
+        [
+            (IN_USE, {"{}": 0.3}),
+            (IN_USE | container(MEMORY, "a", 9e7, more='id="/restarted"'), {"{}": 0.9}),
+        ],
         container(MEMORY, "a", 1e9, "app")
         | container(LIMITS, "a", 1e9, "app", MEMORY_LIMIT)
         | container(LIMITS, "a", 0.01, more=CPU_LIMIT)
@@ -91,18 +124,36 @@ CASES_BY_TITLE = {
         [
             ({FLAPS: "0+2x20"}, {"{}": 20}),
             ({FLAPS: "_x15 1x5"}, {"{}": 1}),  # The counter appears with the first flap.
-            ({FLAPS: "_x12 1 1 stale"}, {"{}": 1}),  # Consul drops it again after its retention time.
+            (
+                {FLAPS: "_x12 1 1 stale"},
+                {"{}": 1},
+            ),  # Consul drops it again after its retention time.
             ({FLAPS: "3x20"}, {"{}": 0}),
             ({FLAPS: "0+2x20", 'consul_serf_member_flap{instance="b"}': "_x15 1x5"}, {"{}": 21}),
             ({"consul_runtime_num_goroutines": "90x20"}, {"{}": 0}),
             ({"consul_server_0_runtime_num_goroutines": "90x20"}, {"{}": 0}),
         ],
-        {'consul_serf_member_join{instance="a"}': "0+5x20", "vault_runtime_num_goroutines": "90x20"},
+        {
+            'consul_serf_member_join{instance="a"}': "0+5x20",
+            "vault_runtime_num_goroutines": "90x20",
+        },
     ),
     "blocking queries on the busiest server": Cases(
         [
-            ({'consul_rpc_queries_blocking{instance="a"}': "200x20", 'consul_rpc_queries_blocking{instance="b"}': "500x20"}, {"{}": 500}),
-            ({"consul_server_0_rpc_queries_blocking": "200x20", "consul_server_1_rpc_queries_blocking": "500x20"}, {"{}": 500}),
+            (
+                {
+                    'consul_rpc_queries_blocking{instance="a"}': "200x20",
+                    'consul_rpc_queries_blocking{instance="b"}': "500x20",
+                },
+                {"{}": 500},
+            ),
+            (
+                {
+                    "consul_server_0_rpc_queries_blocking": "200x20",
+                    "consul_server_1_rpc_queries_blocking": "500x20",
+                },
+                {"{}": 500},
+            ),
         ],
         {"consul_rpc_query": "9000x20"},
     ),
@@ -121,10 +172,25 @@ def test_each_query_returns_what_the_manual_says(tmp_path):
         matching, other = CASES_BY_TITLE[title]
         for series, result in [*matching, ({}, {})]:
             samples = [{"labels": labels, "value": value} for labels, value in result.items()]
-            query = {"expr": f"round({' '.join(block.lines[1:])}, 0.01)", "eval_time": "20m", "exp_samples": samples}
-            inputs = [{"series": name, "values": values} for name, values in (series | other).items()]
-            tests.append({"name": title, "interval": "1m", "input_series": inputs, "promql_expr_test": [query]})
+            query = {
+                "expr": f"round({' '.join(block.lines[1:])}, 0.01)",
+                "eval_time": "20m",
+                "exp_samples": samples,
+            }
+            inputs = [
+                {"series": name, "values": values} for name, values in (series | other).items()
+            ]
+            tests.append(
+                {
+                    "name": title,
+                    "interval": "1m",
+                    "input_series": inputs,
+                    "promql_expr_test": [query],
+                }
+            )
     file = tmp_path / "queries.json"
     file.write_text(json.dumps({"tests": tests}), encoding="utf-8")
-    result = subprocess.run(["promtool", "test", "rules", file], capture_output=True, text=True, check=False)
+    result = subprocess.run(
+        ["promtool", "test", "rules", file], capture_output=True, text=True, check=False
+    )
     assert result.returncode == 0, result.stdout + result.stderr

@@ -22,11 +22,20 @@ def test_a_page_is_up_to_date(page: Path) -> None:
     assert regenerate_parts(text) == text, "run .venv/bin/python scripts/update_docs.py"
 
 
-def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(tmp_path, monkeypatch) -> None:
+def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(
+    tmp_path, monkeypatch
+) -> None:
     head = ",".join(["arm,verdict,link_7,pods_evicted_share,recovered_after_s", *SWEEP_COLUMNS])
-    runs = ["deviated,quiet,0.6,65,4,0", "deviated,quiet,0.2,0,1,0", "deviated,fired,0.2,inf,5,0.57", "unknown,quiet,1,9,5,0"]
+    runs = [
+        "deviated,quiet,0.6,65,4,0",
+        "deviated,quiet,0.2,0,1,0",
+        "deviated,fired,0.2,inf,5,0.57",
+        "unknown,quiet,1,9,5,0",
+    ]
     (tmp_path / "docs" / "sweeps").mkdir(parents=True)
-    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *(f"cpu,{run}" for run in runs)]))
+    (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text(
+        "\n".join([head, *(f"cpu,{run}" for run in runs)])
+    )
     monkeypatch.setattr("scripts.manual.stored_sweeps.project", lambda: tmp_path)
     *table, _, notes = generate_part("sweep", "made-up").splitlines()
     assert table[2:] == [
@@ -43,21 +52,31 @@ def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(tmp_pa
 
 def test_a_lesson_has_only_the_rows_in_which_its_variants_differ(tmp_path, monkeypatch) -> None:
     head = ",".join(["arm,verdict,link_7,pods_evicted_share,recovered_after_s", *SWEEP_COLUMNS])
-    runs = ["old,deviated,fired,1,,5,0.57", "new,deviated,fired,1,,5,0.57", "newer,deviated,fired,1,,5,0"]
+    runs = [
+        "old,deviated,fired,1,,5,0.57",
+        "new,deviated,fired,1,,5,0.57",
+        "newer,deviated,fired,1,,5,0",
+    ]
     (tmp_path / "docs" / "sweeps").mkdir(parents=True)
     (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text("\n".join([head, *runs]))
     monkeypatch.setattr("scripts.manual.stored_sweeps.project", lambda: tmp_path)
-    assert generate_part("sweep", "made-up").splitlines()[2:] == ["| failed requests | 57 % | 57 % | 0 % |"]
+    assert generate_part("sweep", "made-up").splitlines()[2:] == [
+        "| failed requests | 57 % | 57 % | 0 % |"
+    ]
 
 
-def test_the_table_of_fixes_joins_only_runs_that_cut_the_chain_at_the_same_links(tmp_path, monkeypatch) -> None:
+def test_the_table_of_fixes_joins_only_runs_that_cut_the_chain_at_the_same_links(
+    tmp_path, monkeypatch
+) -> None:
     runs = {
         ("vault-raft",): [with_failures(COLLAPSE, 7, 0)],
         ("no-eviction",): [with_users_p99(NODES_LOST, 5, 1800), QUIET],
         ("unchanged",): [COLLAPSE, with_failures(COLLAPSE, 600, 9)],
         ("broker-quota",): [None, QUIET],
     }
-    attempts = {arm: [Attempt("round 1", verdict) for verdict in verdicts] for arm, verdicts in runs.items()}
+    attempts = {
+        arm: [Attempt("round 1", verdict) for verdict in verdicts] for arm, verdicts in runs.items()
+    }
     (tmp_path / "docs" / "sweeps").mkdir(parents=True)
     (tmp_path / "docs" / "sweeps" / "made-up.csv").write_text(render_csv(["arm"], attempts))
     monkeypatch.setattr("scripts.manual.stored_sweeps.project", lambda: tmp_path)
@@ -77,9 +96,16 @@ def test_the_table_of_fixes_joins_only_runs_that_cut_the_chain_at_the_same_links
 
 @pytest.mark.slow
 def test_the_suggested_fixes_spared_the_users_in_all_their_stored_runs() -> None:
-    names = " ".join(re.findall(r"<!-- lab:fixes (.*?) -->", (project() / "docs/cascade/lessons.md").read_text(encoding="utf-8"))).split()
+    names = " ".join(
+        re.findall(
+            r"<!-- lab:fixes (.*?) -->",
+            (project() / "docs/cascade/lessons.md").read_text(encoding="utf-8"),
+        )
+    ).split()
     if not names:
         pytest.skip("the lessons have no table of the fixes")
     sweeps = [stored_sweep(name) for name in names]
     for fix in BEST_FIXES:
-        assert {count_failures(run) for sweep in sweeps for run in sweep.get(fix, [])} == {0}, f"replace {fix} in BEST_FIXES"
+        assert {count_failures(run) for sweep in sweeps for run in sweep.get(fix, [])} == {0}, (
+            f"replace {fix} in BEST_FIXES"
+        )

@@ -48,27 +48,48 @@ class FakeApi:
         self.controllers_start_pods = True
         self.pods_terminate = True
         for name, role in (NODES | {f"other-{number}": None for number in range(3)}).items():
-            info = {"architecture": "amd64", "kernelVersion": "6.1", "kubeletVersion": "v1.31", "containerRuntimeVersion": "containerd://1"}
+            info = {
+                "architecture": "amd64",
+                "kernelVersion": "6.1",
+                "kubeletVersion": "v1.31",
+                "containerRuntimeVersion": "containerd://1",
+            }
             status = {"conditions": [{"type": "Ready", "status": "True"}], "nodeInfo": info}
             status["allocatable"] = {"cpu": "4", "memory": "16Gi", "pods": "110"}
             taints = [{"key": "lab.role", "effect": "NoSchedule"}] if role else []
-            self.add(f"/api/v1/nodes/{name}", {"lab.role": role} if role else {}, spec={"taints": taints}, status=status)
+            self.add(
+                f"/api/v1/nodes/{name}",
+                {"lab.role": role} if role else {},
+                spec={"taints": taints},
+                status=status,
+            )
 
     def add(self, path, labels=None, **fields):
-        self.objects[path] = {"metadata": {"name": path.rpartition("/")[2], "labels": labels or {}}, **fields}
+        self.objects[path] = {
+            "metadata": {"name": path.rpartition("/")[2], "labels": labels or {}},
+            **fields,
+        }
         if path == NAMESPACE:
             self.add(f"{NAMESPACE}/serviceaccounts/default")
 
     def select(self, collection, selector=""):
-        return {path: item for path, item in self.objects.items() if path.rpartition("/")[0] == collection and matches(item, selector)}
+        return {
+            path: item
+            for path, item in self.objects.items()
+            if path.rpartition("/")[0] == collection and matches(item, selector)
+        }
 
     def request(self, method, target, body=None, **_):
         url = urlsplit(target)
         query = dict(parse_qsl(url.query))
-        status, reply = getattr(self, f"_{method.lower()}")(url.path, query, json.loads(body) if body else {})
+        status, reply = getattr(self, f"_{method.lower()}")(
+            url.path, query, json.loads(body) if body else {}
+        )
         if method != "GET" and not url.path.endswith("reviews") and "dryRun" not in query:
             self.writes.append((method, url.path))
-        return urllib3.HTTPResponse(io.BytesIO(json.dumps(reply).encode()), status=status, preload_content=False)
+        return urllib3.HTTPResponse(
+            io.BytesIO(json.dumps(reply).encode()), status=status, preload_content=False
+        )
 
     def close(self):
         pass
@@ -108,17 +129,30 @@ class FakeApi:
         elif path == PODS and not self.pods_terminate and options.get("gracePeriodSeconds") != 0:
             paths = []
         else:
-            paths = [path] if path in self.objects else self.select(path, query.get("labelSelector", ""))
+            paths = (
+                [path]
+                if path in self.objects
+                else self.select(path, query.get("labelSelector", ""))
+            )
         for name in paths:
             del self.objects[name]
         return 200, {}
 
     def _start_pods(self, controller):
-        count = len(NODES) if controller["kind"] == "DaemonSet" else controller["spec"].get("replicas", 1)
+        count = (
+            len(NODES)
+            if controller["kind"] == "DaemonSet"
+            else controller["spec"].get("replicas", 1)
+        )
         labels = controller["spec"]["template"]["metadata"]["labels"]
         for number in range(count):
             spec = {"nodeName": list(NODES)[number % len(NODES)]}
-            self.add(f"{PODS}/{controller['metadata']['name']}-{number}", labels, spec=spec, status=self._running())
+            self.add(
+                f"{PODS}/{controller['metadata']['name']}-{number}",
+                labels,
+                spec=spec,
+                status=self._running(),
+            )
 
     def _running(self):
         return {"conditions": [{"type": "Ready", "status": "True"}], "podIP": self.pod_ip}

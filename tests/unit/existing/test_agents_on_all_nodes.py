@@ -26,8 +26,16 @@ def nodes_answering(answers, sent):
     [
         (lambda nodes: nodes.signal(["one", "two"], "consul", SIGCONT), {"one": 2, "two": 3}, 5),
         (lambda nodes: nodes.stopped(["core"], "java"), {"core": ["T"]}, True),
-        (lambda nodes: nodes.read_counter_files(), {"core": {}, "one": {"a": "eA=="}, "two": {"b": ""}}, {"a": b"x", "b": b""}),
-        (lambda nodes: nodes.used_s("lab-x"), {node: {"running": 1, "used_s": 0.5} for node in NODES}, 1.5),
+        (
+            lambda nodes: nodes.read_counter_files(),
+            {"core": {}, "one": {"a": "eA=="}, "two": {"b": ""}},
+            {"a": b"x", "b": b""},
+        ),
+        (
+            lambda nodes: nodes.used_s("lab-x"),
+            {node: {"running": 1, "used_s": 0.5} for node in NODES},
+            1.5,
+        ),
         (lambda nodes: nodes.acquire_client_lock(), {"core": ""}, None),
         (lambda nodes: nodes.dropped_messages("two"), {"two": 7}, 7),
     ],
@@ -44,7 +52,9 @@ def test_each_agent_stores_only_its_own_part_of_an_undo():
     nodes.recording_copy(undo).end("lab-flap")
     nodes.recording_copy(undo).signal(["core"], "java", SIGCONT)
     nodes.register_undo("run/0", undo, 60)
-    assert {node: [step["order"] for step in request["commands"]] for node, request in sent.items()} == {
+    assert {
+        node: [step["order"] for step in request["commands"]] for node, request in sent.items()
+    } == {
         "core": ["end_loop", "send_signal"],
         "one": ["end_loop"],
         "two": ["end_loop"],

@@ -18,12 +18,21 @@ LAB_TAINT = {"key": "lab.role", "effect": "NoSchedule"}
 
 
 def node(name, role="app", taints=(LAB_TAINT,), ready="True", architecture="amd64"):
-    status = {"conditions": [{"type": "Ready", "status": ready}], "nodeInfo": {"architecture": architecture}}
+    status = {
+        "conditions": [{"type": "Ready", "status": ready}],
+        "nodeInfo": {"architecture": architecture},
+    }
     status["allocatable"] = {"cpu": "2", "memory": "4Gi", "pods": "10"}
-    return {"metadata": {"name": name, "labels": {"lab.role": role}}, "spec": {"taints": list(taints)}, "status": status}
+    return {
+        "metadata": {"name": name, "labels": {"lab.role": role}},
+        "spec": {"taints": list(taints)},
+        "status": status,
+    }
 
 
-SPOT_NODES = [node(name, taints=(LAB_TAINT, {"key": "spot", "effect": "NoSchedule"})) for name in "ab"]
+SPOT_NODES = [
+    node(name, taints=(LAB_TAINT, {"key": "spot", "effect": "NoSchedule"})) for name in "ab"
+]
 
 
 def pod(owner, **requests):
@@ -34,9 +43,16 @@ def pod(owner, **requests):
 def check_capacity(replicas, theirs, app_nodes="a", **requests):
     template = pod("", **requests)
     template["spec"]["nodeSelector"] = {"lab.role": "app"}
-    wanted = {"kind": "Deployment", "metadata": {"name": "app"}, "spec": {"replicas": replicas, "template": template}}
+    wanted = {
+        "kind": "Deployment",
+        "metadata": {"name": "app"},
+        "spec": {"replicas": replicas, "template": template},
+    }
     return checks.check_capacity(
-        [node("c", "core"), *map(node, app_nodes)], {"c": []} | {name: [theirs] for name in app_nodes}, [wanted], "kubectl"
+        [node("c", "core"), *map(node, app_nodes)],
+        {"c": []} | {name: [theirs] for name in app_nodes},
+        [wanted],
+        "kubectl",
     )
 
 
@@ -44,26 +60,73 @@ def check_capacity(replicas, theirs, app_nodes="a", **requests):
     ("check", "fix"),
     [
         (checks.check_labels([node("c", "core"), node("a")], "kubectl"), None),
-        (checks.check_labels([node("c", "core"), node("d", "core"), node("a")], "kubectl"), "lab.role=core"),
-        (checks.check_taints([node("a")], (), "kubectl"), None),
-        (checks.check_taints([node("a"), node("b", taints=())], (), "kubectl"), "kubectl taint node b lab.role:NoSchedule"),
         (
-            checks.check_taints([node("a", taints=(LAB_TAINT, {"key": "lab.role", "effect": "NoExecute"}))], (), "kubectl"),
+            checks.check_labels([node("c", "core"), node("d", "core"), node("a")], "kubectl"),
+            "lab.role=core",
+        ),
+        (checks.check_taints([node("a")], (), "kubectl"), None),
+        (
+            checks.check_taints([node("a"), node("b", taints=())], (), "kubectl"),
+            "kubectl taint node b lab.role:NoSchedule",
+        ),
+        (
+            checks.check_taints(
+                [node("a", taints=(LAB_TAINT, {"key": "lab.role", "effect": "NoExecute"}))],
+                (),
+                "kubectl",
+            ),
             "a lab.role:NoExecute-",
         ),
         (checks.check_health([node("a", ready="Unknown")], None, "kubectl"), "describe node a"),
-        (checks.check_health([node("a", architecture="arm64")], "amd64", "kubectl"), "on a machine with arm64"),
-        (checks.check_health([node("a", architecture="arm64")], None, "kubectl"), None),
-        (checks.check_platform([node("a", architecture="arm64"), node("b", architecture="arm64")], "kubectl"), None),
-        (checks.check_platform([node("a", architecture="arm64"), node("b"), node("c")], "kubectl"), "label node a lab.role-"),
-        (checks.check_platform([node("a", architecture="s390x"), node("b", architecture="s390x")], "kubectl"), "node a b lab.role-"),
-        (checks.check_foreign_pods({"a": [pod("DaemonSet")]}, "kubectl"), None),
-        (checks.check_foreign_pods({"a": [pod("DaemonSet")], "b": [pod("ReplicaSet")]}, "kubectl"), "drain --ignore-daemonsets b &&"),
         (
-            checks.check_health([node("a", taints=[{"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}])], None, "k"),
+            checks.check_health([node("a", architecture="arm64")], "amd64", "kubectl"),
+            "on a machine with arm64",
+        ),
+        (checks.check_health([node("a", architecture="arm64")], None, "kubectl"), None),
+        (
+            checks.check_platform(
+                [node("a", architecture="arm64"), node("b", architecture="arm64")], "kubectl"
+            ),
+            None,
+        ),
+        (
+            checks.check_platform(
+                [node("a", architecture="arm64"), node("b"), node("c")], "kubectl"
+            ),
+            "label node a lab.role-",
+        ),
+        (
+            checks.check_platform(
+                [node("a", architecture="s390x"), node("b", architecture="s390x")], "kubectl"
+            ),
+            "node a b lab.role-",
+        ),
+        (checks.check_foreign_pods({"a": [pod("DaemonSet")]}, "kubectl"), None),
+        (
+            checks.check_foreign_pods(
+                {"a": [pod("DaemonSet")], "b": [pod("ReplicaSet")]}, "kubectl"
+            ),
+            "drain --ignore-daemonsets b &&",
+        ),
+        (
+            checks.check_health(
+                [
+                    node(
+                        "a",
+                        taints=[
+                            {"key": "node.kubernetes.io/disk-pressure", "effect": "NoSchedule"}
+                        ],
+                    )
+                ],
+                None,
+                "k",
+            ),
             "node a",
         ),
-        (checks.check_taints(SPOT_NODES, (), "kubectl"), "annotate --overwrite node a b cascade-lab/tolerate=spot"),
+        (
+            checks.check_taints(SPOT_NODES, (), "kubectl"),
+            "annotate --overwrite node a b cascade-lab/tolerate=spot",
+        ),
         (checks.check_taints(SPOT_NODES, ("spot",), "kubectl"), None),
         (checks.check_ip_family(["10.0.0.0/24", ""]), None),
         (checks.check_ip_family(["fd00::/64"]), "IPv4"),
@@ -102,15 +165,27 @@ def test_a_pod_requests_what_the_scheduler_reserves(spec, millicores):
 
 
 def test_a_taint_is_tolerated_only_by_an_annotation_or_a_component():
-    annotated, tolerant = node("c"), {"kind": "Pod", "spec": {"tolerations": [{"key": "spot"}, {"key": "absent"}]}}
+    annotated, tolerant = (
+        node("c"),
+        {"kind": "Pod", "spec": {"tolerations": [{"key": "spot"}, {"key": "absent"}]}},
+    )
     annotated["metadata"]["annotations"] = {"cascade-lab/tolerate": "gpu, spot"}
     assert checks.tolerated_taints(SPOT_NODES, []) == ()
-    assert checks.tolerated_taints(SPOT_NODES, [tolerant]) == checks.tolerated_taints([*SPOT_NODES, annotated], []) == ("spot",)
+    assert (
+        checks.tolerated_taints(SPOT_NODES, [tolerant])
+        == checks.tolerated_taints([*SPOT_NODES, annotated], [])
+        == ("spot",)
+    )
 
 
-@pytest.mark.parametrize(("lab_nodes", "total", "passes"), [(33, 60, False), (33, 61, True), (11, 20, False), (4, 7, False), (4, 8, True)])
+@pytest.mark.parametrize(
+    ("lab_nodes", "total", "passes"),
+    [(33, 60, False), (33, 61, True), (11, 20, False), (4, 7, False), (4, 8, True)],
+)
 def test_the_labs_nodes_must_be_less_than_55_percent_of_their_zone(lab_nodes, total, passes):
-    kube = SimpleNamespace(get=lambda path, query: {"items": [{}] * min(total, int(query["limit"]))})
+    kube = SimpleNamespace(
+        get=lambda path, query: {"items": [{}] * min(total, int(query["limit"]))}
+    )
     assert (checks.check_zones(kube, [node("a")] * lab_nodes, "kubectl").fix is None) == passes
 
 
@@ -118,20 +193,43 @@ def test_the_labs_nodes_must_be_less_than_55_percent_of_their_zone(lab_nodes, to
     ("source", "changes", "expected"),
     [
         (read_source("cascade"), [], ("held", [])),
-        (ExperimentSource("copy.yaml", read_source("cascade").text.replace("name: cascade", "name: mine")), [], ("held", [])),
-        (ExperimentSource("own.yaml", read_source("cascade").text.replace("3, 4, 5, 6, 7, 8, 9]", "3]")), [], ("deviated", [0, 1, 2, 3])),
-        (read_source("cascade"), ["expected.verdict=deviated", "expected.links=[3]"], ("deviated", [3])),
+        (
+            ExperimentSource(
+                "copy.yaml", read_source("cascade").text.replace("name: cascade", "name: mine")
+            ),
+            [],
+            ("held", []),
+        ),
+        (
+            ExperimentSource(
+                "own.yaml", read_source("cascade").text.replace("3, 4, 5, 6, 7, 8, 9]", "3]")
+            ),
+            [],
+            ("deviated", [0, 1, 2, 3]),
+        ),
+        (
+            read_source("cascade"),
+            ["expected.verdict=deviated", "expected.links=[3]"],
+            ("deviated", [3]),
+        ),
         (read_source("gossip-poison"), [], ("deviated", [5])),
         (read_source("flood-only"), [], ("deviated", [1])),
     ],
 )
-def test_only_the_built_in_collapse_is_not_expected_of_an_existing_cluster(source, changes, expected):
+def test_only_the_built_in_collapse_is_not_expected_of_an_existing_cluster(
+    source, changes, expected
+):
     experiment = load_experiment(source, changes_for_existing_cluster(source, changes))
     assert (experiment.expected.verdict, experiment.expected.links) == expected
 
 
 @pytest.mark.parametrize(
-    ("name", "why"), [("partition", "firewall"), ("shared-runtime", "replaces the nodes"), ("shared-gossip", "second cluster")]
+    ("name", "why"),
+    [
+        ("partition", "firewall"),
+        ("shared-runtime", "replaces the nodes"),
+        ("shared-gossip", "second cluster"),
+    ],
 )
 def test_experiments_that_would_change_the_nodes_are_refused(name, why):
     with pytest.raises(Refused, match=why):
@@ -149,15 +247,28 @@ def test_thousands_of_pods_need_an_existing_cluster():
 def two_files(tmp_path, monkeypatch):
     """Both have the context `a`; the second one's user needs a plugin."""
     require("kubectl")
-    plugin = {"exec": {"apiVersion": "client.authentication.k8s.io/v1", "command": "no-such-plugin", "interactiveMode": "Never"}}
+    plugin = {
+        "exec": {
+            "apiVersion": "client.authentication.k8s.io/v1",
+            "command": "no-such-plugin",
+            "interactiveMode": "Never",
+        }
+    }
     for number, (user, contexts) in enumerate((({}, "a"), (plugin, "ab")), 1):
         config = {
             "current-context": "a",
-            "clusters": [{"name": f"c{number}", "cluster": {"server": f"https://127.0.0.1:{number}"}}],
+            "clusters": [
+                {"name": f"c{number}", "cluster": {"server": f"https://127.0.0.1:{number}"}}
+            ],
             "users": [{"name": f"u{number}", "user": user}],
-            "contexts": [{"name": name, "context": {"cluster": f"c{number}", "user": f"u{number}"}} for name in contexts],
+            "contexts": [
+                {"name": name, "context": {"cluster": f"c{number}", "user": f"u{number}"}}
+                for name in contexts
+            ],
         }
-        (tmp_path / str(number)).write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **config}))
+        (tmp_path / str(number)).write_text(
+            json.dumps({"apiVersion": "v1", "kind": "Config", **config})
+        )
     monkeypatch.setenv("KUBECONFIG", f"{tmp_path / '1'}:{tmp_path / '2'}")
 
 
@@ -169,7 +280,12 @@ def test_a_context_is_found_as_kubectl_finds_it(two_files):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("name", "why"), [(None, "never takes the current one"), ("c", "has a, b"), ("b", "no-such-plugin is not installed")]
+    ("name", "why"),
+    [
+        (None, "never takes the current one"),
+        ("c", "has a, b"),
+        ("b", "no-such-plugin is not installed"),
+    ],
 )
 def test_a_context_that_cannot_be_used_is_refused(two_files, name, why):
     with pytest.raises(Refused, match=why):

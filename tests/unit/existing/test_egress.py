@@ -19,7 +19,14 @@ def test_the_client_tells_the_listeners_ports_from_a_closed_one():
         first.close()
         second.close()
         client = [sys.executable, "-S", "-c", egress.CONNECT_SCRIPT, "127.0.0.1", *ports]
-        with subprocess.Popen([sys.executable, *LISTENER["spec"]["containers"][0]["command"][1:], "127.0.0.1", *ports[::2]]) as listener:
+        with subprocess.Popen(
+            [
+                sys.executable,
+                *LISTENER["spec"]["containers"][0]["command"][1:],
+                "127.0.0.1",
+                *ports[::2],
+            ]
+        ) as listener:
             try:
                 deadline, expected, states = time.monotonic() + 20, ["open", "closed", "open"], []
                 while states != expected and time.monotonic() < deadline:
@@ -32,9 +39,15 @@ def test_the_client_tells_the_listeners_ports_from_a_closed_one():
 def test_the_policy_allows_only_the_control_port_to_the_listener():
     to_lab, to_dns = POLICY["spec"]["egress"]
     [excluded] = to_lab["to"][0]["podSelector"]["matchExpressions"]
-    assert (excluded["operator"], excluded["values"]) == ("NotIn", [LISTENER["metadata"]["labels"][excluded["key"]]])
+    assert (excluded["operator"], excluded["values"]) == (
+        "NotIn",
+        [LISTENER["metadata"]["labels"][excluded["key"]]],
+    )
     allowed = {str(port["port"]) for port in to_dns["ports"] if port["protocol"] == "TCP"}
-    assert [port in allowed for port in LISTENER["spec"]["containers"][0]["args"][1:]] == [False, True]
+    assert [port in allowed for port in LISTENER["spec"]["containers"][0]["args"][1:]] == [
+        False,
+        True,
+    ]
 
 
 def test_pods_on_the_host_network_bypass_the_policy():

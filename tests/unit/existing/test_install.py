@@ -24,7 +24,9 @@ from tests.unit.existing.fake_api import NAMESPACE, PODS, FakeApi
 
 pytestmark = pytest.mark.needs("kubectl")
 
-TARGET = remote.RemoteTarget(Context("staging", "/no/kubeconfig", "https://127.0.0.1:1"), "registry.example/team")
+TARGET = remote.RemoteTarget(
+    Context("staging", "/no/kubeconfig", "https://127.0.0.1:1"), "registry.example/team"
+)
 CASCADE = load_experiment("cascade")
 LAB_LABELS = {"app.kubernetes.io/part-of": "cascade-lab"}
 
@@ -76,19 +78,49 @@ def install_and_exit(console, target=TARGET, experiments=(CASCADE,)):
 def test_missing_fluent_bit_image_is_noticed_before_the_installation(console, monkeypatch):
     monkeypatch.setattr(plan.engine, "find_running_engine", lambda: True)
     monkeypatch.setattr("lab.images.containers.image_id", lambda _: None)
-    compared = remote.without_unavailable_shippers(load_experiment("log-loss"), console).workload.compared_shippers
-    assert ("filebeat" in compared, "fluent-bit" in compared, "left out fluent-bit" in console.printed) == (True, False, True)
+    compared = remote.without_unavailable_shippers(
+        load_experiment("log-loss"), console
+    ).workload.compared_shippers
+    assert (
+        "filebeat" in compared,
+        "fluent-bit" in compared,
+        "left out fluent-bit" in console.printed,
+    ) == (True, False, True)
     with pytest.raises(Refused, match="does not have the image"):
-        install_and_exit(console, experiments=[load_experiment("cascade", ["workload.shipper=fluent-bit"])])
+        install_and_exit(
+            console, experiments=[load_experiment("cascade", ["workload.shipper=fluent-bit"])]
+        )
 
 
 def test_a_run_creates_labelled_objects_in_its_namespace_and_leaves_nothing(api, console, tmp_path):
     before, login = copy.deepcopy(api.objects), tmp_path / "login.json"
-    login.write_text(json.dumps({"auths": {"registry.example": {"password": "ours"}, "other.example": {"password": "theirs"}}}))
+    login.write_text(
+        json.dumps(
+            {
+                "auths": {
+                    "registry.example": {"password": "ours"},
+                    "other.example": {"password": "theirs"},
+                }
+            }
+        )
+    )
     with remote.deployed(replace(TARGET, pull_secret=login), [CASCADE], console):
-        created = {path: item for path, item in api.objects.items() if path not in before and "/serviceaccounts/" not in path}
-        assert all("/namespaces/lab" in path and RUN_LABEL in item["metadata"]["labels"] for path, item in created.items())
-        expected = {"DaemonSet": "node-agent", "Deployment": "app", "StatefulSet": "kafka", "NetworkPolicy": "inside", "Secret": "pull"}
+        created = {
+            path: item
+            for path, item in api.objects.items()
+            if path not in before and "/serviceaccounts/" not in path
+        }
+        assert all(
+            "/namespaces/lab" in path and RUN_LABEL in item["metadata"]["labels"]
+            for path, item in created.items()
+        )
+        expected = {
+            "DaemonSet": "node-agent",
+            "Deployment": "app",
+            "StatefulSet": "kafka",
+            "NetworkPolicy": "inside",
+            "Secret": "pull",
+        }
         assert created.keys() >= {f"{PATH_BY_KIND[kind]}/{name}" for kind, name in expected.items()}
         assert "ours" in json.dumps(created[f"{PATH_BY_KIND['Secret']}/pull"])
         assert "theirs" not in json.dumps(created[f"{PATH_BY_KIND['Secret']}/pull"])
@@ -97,7 +129,9 @@ def test_a_run_creates_labelled_objects_in_its_namespace_and_leaves_nothing(api,
 
 
 @pytest.mark.parametrize("pods_terminate", [True, False])
-def test_other_objects_in_an_administrators_namespace_survive_even_a_forced_deletion(api, console, pods_terminate):
+def test_other_objects_in_an_administrators_namespace_survive_even_a_forced_deletion(
+    api, console, pods_terminate
+):
     api.add(NAMESPACE, LAB_LABELS)
     for path in PATH_BY_KIND.values():
         api.add(f"{path}/theirs", {"app.kubernetes.io/name": "theirs", **LAB_LABELS})
@@ -139,7 +173,9 @@ def connections(api, monkeypatch):
     def run_in_pod(argv, **options):
         if "exec" not in argv:
             return run(argv, **options)
-        assert api.objects[f"{PODS}/{argv[argv.index('--') - 1]}"]["spec"]["nodeName"].startswith("app")
+        assert api.objects[f"{PODS}/{argv[argv.index('--') - 1]}"]["spec"]["nodeName"].startswith(
+            "app"
+        )
         assert f"{PATH_BY_KIND['NetworkPolicy']}/inside" in api.objects
         assert argv[-4:] == [api.pod_ip, "5353", "9092", "5353"]
         return outputs.pop(0) if len(outputs) > 1 else outputs[0]
@@ -149,8 +185,12 @@ def connections(api, monkeypatch):
     return outputs
 
 
-@pytest.mark.parametrize("outputs", [[BLOCKED], [UNREACHABLE, OPEN, OPEN, BLOCKED]], ids=["at once", "after a delay"])
-def test_a_users_shipper_starts_without_a_question_if_the_policy_is_enforced(api, console, connections, outputs):
+@pytest.mark.parametrize(
+    "outputs", [[BLOCKED], [UNREACHABLE, OPEN, OPEN, BLOCKED]], ids=["at once", "after a delay"]
+)
+def test_a_users_shipper_starts_without_a_question_if_the_policy_is_enforced(
+    api, console, connections, outputs
+):
     connections += outputs
     with remote.deployed(TARGET, [OWN_SHIPPER], console):
         assert f"{PODS}/network-check" not in api.objects
@@ -159,35 +199,55 @@ def test_a_users_shipper_starts_without_a_question_if_the_policy_is_enforced(api
 
 @pytest.mark.parametrize(
     ("outputs", "finding"),
-    [([OPEN], "does not"), ([OPEN, UNREACHABLE], "does not"), ([UNREACHABLE], "may not"), (["open closed closed"], "may not")],
+    [
+        ([OPEN], "does not"),
+        ([OPEN, UNREACHABLE], "does not"),
+        ([UNREACHABLE], "may not"),
+        (["open closed closed"], "may not"),
+    ],
 )
-def test_a_users_shipper_is_not_started_unless_only_the_forbidden_connection_fails(api, console, connections, outputs, finding):
+def test_a_users_shipper_is_not_started_unless_only_the_forbidden_connection_fails(
+    api, console, connections, outputs, finding
+):
     before = copy.deepcopy(api.objects)
     connections += outputs
-    with pytest.raises(Refused, match=f"(?s)could reach real brokers, because this cluster {finding} enforce.*--allow-egress"):
+    with pytest.raises(
+        Refused,
+        match=f"(?s)could reach real brokers, because this cluster {finding} enforce.*--allow-egress",
+    ):
         install_and_exit(console, experiments=[CASCADE, OWN_SHIPPER])
     assert ("PATCH", f"{PATH_BY_KIND['Deployment']}/app") not in api.writes
     assert api.objects == before
 
 
 @pytest.mark.parametrize("by_variable", [False, True])
-def test_a_users_shipper_starts_with_open_egress_after_a_confirmation(api, console, connections, monkeypatch, by_variable):
+def test_a_users_shipper_starts_with_open_egress_after_a_confirmation(
+    api, console, connections, monkeypatch, by_variable
+):
     connections.append(OPEN)
     monkeypatch.setenv(remote.ALLOW_EGRESS_VARIABLE, str(int(by_variable)))
-    target = replace(TARGET, confirm_egress=lambda: not by_variable and "can reach real brokers" in console.printed)
+    target = replace(
+        TARGET,
+        confirm_egress=lambda: not by_variable and "can reach real brokers" in console.printed,
+    )
     with remote.deployed(target, [OWN_SHIPPER], console):
         assert f"{PATH_BY_KIND['Deployment']}/app" in api.objects
 
 
 def test_a_windows_node_is_refused_in_the_plan(api, console):
     api.objects["/api/v1/nodes/app-2"]["status"]["nodeInfo"]["operatingSystem"] = "windows"
-    with pytest.raises(Refused, match=r"(?s)windows/amd64 on app-2, but the lab's pods need linux/amd64.*label node app-2 lab.role-"):
+    with pytest.raises(
+        Refused,
+        match=r"(?s)windows/amd64 on app-2, but the lab's pods need linux/amd64.*label node app-2 lab.role-",
+    ):
         remote.print_plan(TARGET, [CASCADE], console)
 
 
 def test_the_plan_gives_the_reach_and_the_amounts_of_each_fault(api, console, monkeypatch):
     monkeypatch.setattr(plan.engine, "find_running_engine", lambda: None)
-    experiment = load_experiment("log-burst", ["faults=[{fault: kill-pod, pods: 30}, {fault: flap-broker}]"])
+    experiment = load_experiment(
+        "log-burst", ["faults=[{fault: kill-pod, pods: 30}, {fault: flap-broker}]"]
+    )
     remote.print_plan(TARGET, [experiment], console)
     assert "kill-pod once: all 10 pods of the app" in console.printed
     assert "with away_s: 15 s, back_s: 5 s" in console.printed
@@ -204,12 +264,23 @@ def test_the_advice_for_a_taken_port_does_not_point_at_the_existing_cluster(cons
     [
         ("admission_error", "no host processes here", Refused, "no host processes here"),
         ("pod_ip", "fd00::7", Refused, "IPv6"),
-        ("controllers_start_pods", False, TimedOut, "(?s)0 of 4 ready; no security context constraint.*lab down .*--context staging"),
+        (
+            "controllers_start_pods",
+            False,
+            TimedOut,
+            "(?s)0 of 4 ready; no security context constraint.*lab down .*--context staging",
+        ),
     ],
 )
-def test_a_failed_installation_says_why_and_is_removed(api, console, setting, value, error, message):
+def test_a_failed_installation_says_why_and_is_removed(
+    api, console, setting, value, error, message
+):
     before = copy.deepcopy(api.objects)
-    api.add(f"{NAMESPACE}/events/failed", reason="FailedCreate", message="no security context constraint")
+    api.add(
+        f"{NAMESPACE}/events/failed",
+        reason="FailedCreate",
+        message="no security context constraint",
+    )
     setattr(api, setting, value)
     with pytest.raises(error, match=message):
         install_and_exit(console)
@@ -219,7 +290,9 @@ def test_a_failed_installation_says_why_and_is_removed(api, console, setting, va
 def test_an_interrupted_run_is_removed_although_the_agents_do_not_answer(api, console, replies):
     before = copy.deepcopy(api.objects)
     with contextlib.suppress(KeyboardInterrupt), remote.deployed(TARGET, [CASCADE], console):
-        replies.update(dict.fromkeys(("claim", "remove_files"), Unavailable("reach the agent", "no answer")))
+        replies.update(
+            dict.fromkeys(("claim", "remove_files"), Unavailable("reach the agent", "no answer"))
+        )
         raise KeyboardInterrupt
     assert api.objects == before
     assert "warning: /var/lib/cascade-lab may be left on a node" in console.printed
@@ -246,12 +319,21 @@ def test_every_pod_tolerates_a_taint_that_the_user_has_allowed(api, console):
     node["spec"]["taints"].append({"key": "spot", "effect": "NoSchedule"})
     node["metadata"]["annotations"] = {"cascade-lab/tolerate": "spot"}
     with remote.deployed(TARGET, [CASCADE], console):
-        for path in (f"{PATH_BY_KIND['DaemonSet']}/node-agent", f"{PATH_BY_KIND['Deployment']}/app"):
-            assert {"key": "spot", "operator": "Exists"} in api.objects[path]["spec"]["template"]["spec"]["tolerations"]
+        for path in (
+            f"{PATH_BY_KIND['DaemonSet']}/node-agent",
+            f"{PATH_BY_KIND['Deployment']}/app",
+        ):
+            assert {"key": "spot", "operator": "Exists"} in api.objects[path]["spec"]["template"][
+                "spec"
+            ]["tolerations"]
 
 
-@pytest.mark.parametrize(("architecture", "source"), [("amd64", "will be pushed"), ("arm64", "must be there already")])
-def test_the_plan_pushes_local_images_only_if_the_nodes_can_run_them(api, console, monkeypatch, architecture, source):
+@pytest.mark.parametrize(
+    ("architecture", "source"), [("amd64", "will be pushed"), ("arm64", "must be there already")]
+)
+def test_the_plan_pushes_local_images_only_if_the_nodes_can_run_them(
+    api, console, monkeypatch, architecture, source
+):
     monkeypatch.setattr(plan.engine, "find_running_engine", SimpleNamespace)
     monkeypatch.setattr(plan.target, "engine_architecture", lambda: architecture)
     monkeypatch.setattr(push.containers, "image_id", lambda _: "sha256:local")
@@ -261,7 +343,13 @@ def test_the_plan_pushes_local_images_only_if_the_nodes_can_run_them(api, consol
 
 
 def test_images_that_the_released_version_pushed_are_pulled_by_their_digest(api, console, tmp_path):
-    record = {"cascade-lab/workload:1": {"image": "sha256:local", "digest": "sha256:abc", "architecture": "amd64"}}
+    record = {
+        "cascade-lab/workload:1": {
+            "image": "sha256:local",
+            "digest": "sha256:abc",
+            "architecture": "amd64",
+        }
+    }
     (tmp_path / "pushed.json").write_text(json.dumps({"registry.example/team": record}))
     with remote.deployed(replace(TARGET, registry=""), [CASCADE], console):
         assert "registry.example/team/cascade-lab/workload:1@sha256:abc" in components.images(
@@ -269,9 +357,15 @@ def test_images_that_the_released_version_pushed_are_pulled_by_their_digest(api,
         )
 
 
-def test_a_run_starts_its_load_pods_and_deletes_only_a_workload_that_it_has_started(api, console, monkeypatch):
+def test_a_run_starts_its_load_pods_and_deletes_only_a_workload_that_it_has_started(
+    api, console, monkeypatch
+):
     monkeypatch.setattr(existing_world.measure, "await_idle", lambda *_: None)
-    monkeypatch.setattr(remote.reset, "reset_platform", lambda cluster, kube, progress, pods, overlay: kube.scale("app", pods))
+    monkeypatch.setattr(
+        remote.reset,
+        "reset_platform",
+        lambda cluster, kube, progress, pods, overlay: kube.scale("app", pods),
+    )
     monkeypatch.setattr(remote.ExistingCluster, "canary", lambda _: ("10.0.0.2", 80))
     experiment = load_experiment("cascade", ["workload.requests_per_s=500"])
     with remote.deployed(TARGET, [experiment], console) as cluster:

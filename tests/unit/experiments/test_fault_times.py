@@ -8,7 +8,8 @@ from lab.experiments.load import ExperimentSource, load_experiment
 from lab.runner.timeline import timeline
 
 SOURCE = ExperimentSource(
-    "mine", "{name: mine, title: t, hypothesis: h, outage_s: 90, limits: [{name: a, series: requests_failed_ratio, max: 0}]}"
+    "mine",
+    "{name: mine, title: t, hypothesis: h, outage_s: 90, limits: [{name: a, series: requests_failed_ratio, max: 0}]}",
 )
 
 
@@ -22,14 +23,28 @@ def reloaded(experiment):
 
 @pytest.mark.parametrize("kind", ["kill-consul-leader", "kill-shipper"])
 def test_a_fault_that_acts_once_can_be_repeated_without_a_heal(kind):
-    experiment = load(f"faults=[{{fault: {kind}, inject_at_s: 60}}, {{fault: {kind}}}, {{fault: {kind}, inject_at_s: 30}}]")
+    experiment = load(
+        f"faults=[{{fault: {kind}, inject_at_s: 60}}, {{fault: {kind}}}, {{fault: {kind}, inject_at_s: 30}}]"
+    )
     steps = [(step.at_s, step.action) for step in timeline(experiment) if step.fault is not None]
-    assert steps == [(0, "inject"), (30, "heal"), (30, "inject"), (60, "heal"), (60, "inject"), (90, "heal")]
+    assert steps == [
+        (0, "inject"),
+        (30, "heal"),
+        (30, "inject"),
+        (60, "heal"),
+        (60, "inject"),
+        (90, "heal"),
+    ]
     assert reloaded(experiment) == experiment
 
 
 def test_another_kind_of_fault_does_not_end_one_that_acts_once():
-    assert load("faults=[{fault: kill-consul-leader}, {fault: kill-shipper, inject_at_s: 30}]").faults[0].heal_at_s == 90
+    assert (
+        load("faults=[{fault: kill-consul-leader}, {fault: kill-shipper, inject_at_s: 30}]")
+        .faults[0]
+        .heal_at_s
+        == 90
+    )
 
 
 def test_two_kills_at_the_same_time_are_refused_without_naming_a_heal():
@@ -48,7 +63,11 @@ def test_the_refusal_of_overlapping_faults_names_the_field_to_set(second):
 
 @pytest.mark.parametrize("fault", ["stop-node", "stress-node, freeze_kubelet: true"])
 def test_a_node_that_returns_within_the_grace_period_gets_a_warning_with_advice_that_works(fault):
-    overrides = [f"faults=[{{fault: {fault}, inject_at_s: 5}}]", "outage_s=20", "shape.node_grace_period_s=20"]
+    overrides = [
+        f"faults=[{{fault: {fault}, inject_at_s: 5}}]",
+        "outage_s=20",
+        "shape.node_grace_period_s=20",
+    ]
     (warning,) = load(*overrides).notices
     assert "lasts 15 s" in warning
     assert "shape.node_grace_period_s (20 s)" in warning

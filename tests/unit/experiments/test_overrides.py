@@ -29,13 +29,19 @@ from lab.experiments.load import load_experiment
         ("gossip-cure", ["outage_s=55"], [35, 235]),
     ],
 )
-def test_an_action_that_ends_with_a_phase_follows_it(name: str, overrides: list[str], heals_at_s: list[float]) -> None:
+def test_an_action_that_ends_with_a_phase_follows_it(
+    name: str, overrides: list[str], heals_at_s: list[float]
+) -> None:
     assert [action.heal_at_s for action in load_experiment(name, overrides).actions] == heals_at_s
 
 
 def test_a_limit_that_starts_when_the_outage_ends_follows_it() -> None:
     (limit,) = load_experiment(
-        "cascade", ["limits=[{name: x, series: consul_read_ms, max: 9, from_s: 60, to_s: 200}]", "outage_s=90"]
+        "cascade",
+        [
+            "limits=[{name: x, series: consul_read_ms, max: 9, from_s: 60, to_s: 200}]",
+            "outage_s=90",
+        ],
     ).limits
     assert (limit.from_s, limit.to_s) == (90, 200)
 
@@ -45,7 +51,10 @@ def test_pod_churn_follows_the_number_of_pods(override: str) -> None:
     assert load_experiment("shared-runtime", [override]).faults[1].pods_high == 30
 
 
-@pytest.mark.parametrize("override", ["outage_s=long", "outage_s=[1]", "workload=3", "workload.pods=many", "faults=3", "faults=[3]"])
+@pytest.mark.parametrize(
+    "override",
+    ["outage_s=long", "outage_s=[1]", "workload=3", "workload.pods=many", "faults=3", "faults=[3]"],
+)
 def test_an_invalid_value_is_one_error(override: str) -> None:
     with pytest.raises(Refused) as caught:
         load_experiment("shared-runtime", [override])
@@ -61,9 +70,17 @@ def test_a_new_file_has_the_moved_values_and_only_overrides_count_as_set(tmp_pat
 
 
 def test_only_overrides_of_a_builtin_count_as_set() -> None:
-    assert load_experiment("gossip-cure").user_set == load_experiment("ordered-flood").user_set == set()
-    assert load_experiment("cascade", ["shape.cap_multiple=1.25"]).user_set == {"shape.cap_multiple"}
-    assert {"shape.pinned", "shape.cap_period_s"} <= load_experiment("cascade", ["shape={pinned: true}"]).user_set
+    assert (
+        load_experiment("gossip-cure").user_set
+        == load_experiment("ordered-flood").user_set
+        == set()
+    )
+    assert load_experiment("cascade", ["shape.cap_multiple=1.25"]).user_set == {
+        "shape.cap_multiple"
+    }
+    assert {"shape.pinned", "shape.cap_period_s"} <= load_experiment(
+        "cascade", ["shape={pinned: true}"]
+    ).user_set
 
 
 def test_the_set_paths_survive_a_copy_but_are_not_stored() -> None:
@@ -76,4 +93,6 @@ def test_the_set_paths_survive_a_copy_but_are_not_stored() -> None:
 
 def test_ordered_flood_is_log_burst_under_its_former_name(tmp_path: Path) -> None:
     assert load_experiment("ordered-flood") == load_experiment("log-burst", ["name=ordered-flood"])
-    assert copy_with_overrides(tmp_path / "mine.yaml", "ordered-flood", []) == copy_with_overrides(tmp_path / "mine.yaml", "log-burst", [])
+    assert copy_with_overrides(tmp_path / "mine.yaml", "ordered-flood", []) == copy_with_overrides(
+        tmp_path / "mine.yaml", "log-burst", []
+    )

@@ -14,7 +14,15 @@ def test_the_pods_write_the_lines_that_the_pause_itself_does_not_leave():
 
 
 @pytest.mark.parametrize(
-    "change", ["outage_s=170", "outage_s=45", "outage_s=5", "faults.0.heal_at_s=20", "faults=[]", "faults.0.fault=stress-node"]
+    "change",
+    [
+        "outage_s=170",
+        "outage_s=45",
+        "outage_s=5",
+        "faults.0.heal_at_s=20",
+        "faults=[]",
+        "faults.0.fault=stress-node",
+    ],
 )
 def test_a_changed_outage_is_in_real_time(change):
     assert load_experiment("cascade").time_lapse
@@ -23,13 +31,20 @@ def test_a_changed_outage_is_in_real_time(change):
 
 @pytest.mark.parametrize("order", [1, -1])
 def test_a_backlog_that_is_set_with_the_outage_stays(order):
-    lapse = load_experiment("cascade", ["outage_s=110", "workload.backlog_s=30m"][::order]).time_lapse
+    lapse = load_experiment(
+        "cascade", ["outage_s=110", "workload.backlog_s=30m"][::order]
+    ).time_lapse
     assert (lapse.pause_s, lapse.backlog_s) == (110, 1800)
 
 
-@pytest.mark.parametrize("change", ["workload.lines_per_request=2000", "workload.pods=50", "workload.shipper=filebeat"])
+@pytest.mark.parametrize(
+    "change", ["workload.lines_per_request=2000", "workload.pods=50", "workload.shipper=filebeat"]
+)
 def test_another_load_keeps_the_backlog(change):
-    assert load_experiment("cascade", [change]).time_lapse.backlog_s == load_experiment("cascade").workload.backlog_s
+    assert (
+        load_experiment("cascade", [change]).time_lapse.backlog_s
+        == load_experiment("cascade").workload.backlog_s
+    )
 
 
 @pytest.mark.parametrize(
@@ -51,7 +66,9 @@ def test_a_backlog_that_does_not_fit_is_refused(name, backlog, cause):
 @pytest.mark.parametrize("backlog_s", [28, 60, 600, 3600, 21_600])
 def test_the_suggested_pause_is_the_shortest_that_fits(backlog_s):
     settings = [f"workload.backlog_s={backlog_s}"]
-    assert load_experiment("cascade", [*settings, f"outage_s={shortest_pause_s(backlog_s)}"]).time_lapse
+    assert load_experiment(
+        "cascade", [*settings, f"outage_s={shortest_pause_s(backlog_s)}"]
+    ).time_lapse
     with pytest.raises(Refused):
         load_experiment("cascade", [*settings, f"outage_s={shortest_pause_s(backlog_s) - 1}"])
 

@@ -11,8 +11,13 @@ from lab.experiments.traits import calibration_key, iter_settings
 
 
 def test_every_field_declares_its_traits() -> None:
-    paths = ("workload.deployment" if field.path.startswith("workload.deployment.") else field.path for field in all_fields())
-    assert [setting.path for setting in iter_settings(load_experiment("cascade"))] == list(dict.fromkeys(paths))
+    paths = (
+        "workload.deployment" if field.path.startswith("workload.deployment.") else field.path
+        for field in all_fields()
+    )
+    assert [setting.path for setting in iter_settings(load_experiment("cascade"))] == list(
+        dict.fromkeys(paths)
+    )
 
 
 def test_a_field_without_traits_is_an_error() -> None:
@@ -26,7 +31,16 @@ def test_a_field_without_traits_is_an_error() -> None:
 @pytest.mark.parametrize(
     ("change", "shared"),
     [
-        *((f"workload.{name}=3", False) for name in ("pods", "agents_per_pod", "gossip_slowdown", "requests_per_s", "lines_per_request")),
+        *(
+            (f"workload.{name}=3", False)
+            for name in (
+                "pods",
+                "agents_per_pod",
+                "gossip_slowdown",
+                "requests_per_s",
+                "lines_per_request",
+            )
+        ),
         ("workload.logging=false", False),
         ("workload.gossip_slowdown=1.0", True),
         ("workload.shipper=rsyslog", False),
@@ -39,7 +53,10 @@ def test_only_the_steady_load_changes_the_calibration_key(change: str, shared: b
     assert (calibration_key(changed) == calibration_key(load_experiment("baseline"))) == shared
 
 
-@pytest.mark.parametrize("change", ["consul.version=1.2.3", "workload.shipper=rsyslog", "vault.storage=raft", "neighbour.pods=2"])
+@pytest.mark.parametrize(
+    "change",
+    ["consul.version=1.2.3", "workload.shipper=rsyslog", "vault.storage=raft", "neighbour.pods=2"],
+)
 def test_the_simulator_refuses_fields_that_it_does_not_model(change: str) -> None:
     with pytest.raises(Refused, match=f"simulate {change.partition('=')[0]}"):
         refuse_unsupported(load_experiment("cascade", [change]), "sim")

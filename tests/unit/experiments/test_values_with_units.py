@@ -27,8 +27,19 @@ limits: [{name: a, series: lb_config_age_s, max: 1m}]
 def test_a_file_and_its_overrides_take_shares_in_percent():
     written = load_experiment(LOSSY)
     assert (written.faults[0].loss_ratio, written.runbook[0].keep_share) == (0.2, 0.07)
-    changed = load_experiment(LOSSY, ["faults.0.loss_ratio=.5 %", "faults.1.share=10%", "kubernetes.unhealthy_zone_threshold=55 %"])
-    assert (changed.faults[0].loss_ratio, changed.faults[1].share, changed.kubernetes.unhealthy_zone_threshold) == (0.005, 0.1, 0.55)
+    changed = load_experiment(
+        LOSSY,
+        [
+            "faults.0.loss_ratio=.5 %",
+            "faults.1.share=10%",
+            "kubernetes.unhealthy_zone_threshold=55 %",
+        ],
+    )
+    assert (
+        changed.faults[0].loss_ratio,
+        changed.faults[1].share,
+        changed.kubernetes.unhealthy_zone_threshold,
+    ) == (0.005, 0.1, 0.55)
 
 
 @pytest.mark.parametrize(
@@ -43,13 +54,21 @@ def test_a_file_and_its_overrides_take_shares_in_percent():
     ],
 )
 def test_a_limit_takes_the_spellings_of_fields_and_options(series, written, value):
-    assert load_experiment(LOSSY, [f"limits.0.series={series}", f"limits.0.max={written}"]).limits[0].max == value
+    assert (
+        load_experiment(LOSSY, [f"limits.0.series={series}", f"limits.0.max={written}"])
+        .limits[0]
+        .max
+        == value
+    )
 
 
 @pytest.mark.parametrize(
     ("override", "said"),
     [
-        ("faults.0.loss_ratio=20", "is 20; allowed: a number, more than 0, at most 1, or a share such as 5 %"),
+        (
+            "faults.0.loss_ratio=20",
+            "is 20; allowed: a number, more than 0, at most 1, or a share such as 5 %",
+        ),
         ("faults.0.loss_ratio=120%", "is 120% (1.2, too large)"),
         ("faults.0.loss_ratio=5s", "or a share such as 5 %"),
         ("outage_s=2 h", 'is "2 h" (7200 seconds, too long)'),
@@ -71,5 +90,12 @@ def test_a_new_field_accepts_units_by_its_name_alone():
 
     schema = SlowNetwork.model_json_schema()
     add_units(schema)
-    written = {"delay_ms": "100 ms", "jitter_ms": "0.1 s", "loss_ratio": "5 %", "queue_bytes": "2Ki"}
-    assert SlowNetwork(**coerce_value(written, schema)) == SlowNetwork(delay_ms=100, jitter_ms=100, loss_ratio=0.05, queue_bytes=2048)
+    written = {
+        "delay_ms": "100 ms",
+        "jitter_ms": "0.1 s",
+        "loss_ratio": "5 %",
+        "queue_bytes": "2Ki",
+    }
+    assert SlowNetwork(**coerce_value(written, schema)) == SlowNetwork(
+        delay_ms=100, jitter_ms=100, loss_ratio=0.05, queue_bytes=2048
+    )

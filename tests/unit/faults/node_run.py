@@ -24,7 +24,9 @@ def injected_events(folder, fault):
     cluster.app_nodes = APP_NODES
     cluster.nodes = type(cluster.nodes)(cluster.agent, lambda: {name: name for name in APP_NODES})
     with closing(HistoryWriter(folder / "faults.jsonl", cluster.clock, [events.append])) as history:
-        injector = FaultInjector("run", cluster, Ledger(folder / "ledger.jsonl"), Recorder(history), FakeWatchdog())
+        injector = FaultInjector(
+            "run", cluster, Ledger(folder / "ledger.jsonl"), Recorder(history), FakeWatchdog()
+        )
         injector.inject(0, fault, cluster.clock.now_s() + 45, 0)
         injector.await_effects()
         cluster.clock.sleep(45)
@@ -35,13 +37,27 @@ def injected_events(folder, fault):
 def main(folder):
     experiment = load_experiment(ExperimentSource("a.yaml", FILE))
     events = injected_events(folder, experiment.faults[0])
-    cases = {"returns": (APP_NODES[-1], FLOOD + 2), "stays-away": (APP_NODES[-1], 999), "another-node": (APP_NODES[0], FLOOD + 2)}
+    cases = {
+        "returns": (APP_NODES[-1], FLOOD + 2),
+        "stays-away": (APP_NODES[-1], 999),
+        "another-node": (APP_NODES[0], FLOOD + 2),
+    }
     for name, (node, ready_s) in cases.items():
-        story = baseline().with_platform().asking(**experiment.model_dump(mode="json", include={"faults", "hypothesis_links"}))
+        story = (
+            baseline()
+            .with_platform()
+            .asking(**experiment.model_dump(mode="json", include={"faults", "hypothesis_links"}))
+        )
         for event in events:
             story.add(OUTAGE + event.at_s, event.kind, **event.fields)
-        story.add(OUTAGE + 15, "node", node=node, ready="Unknown").add(ready_s, "node", node=node, ready="True")
-        story.series("lease_gap_s", node, lambda at_s, until_s=ready_s: at_s - OUTAGE if OUTAGE <= at_s < until_s else at_s % 2)
+        story.add(OUTAGE + 15, "node", node=node, ready="Unknown").add(
+            ready_s, "node", node=node, ready="True"
+        )
+        story.series(
+            "lease_gap_s",
+            node,
+            lambda at_s, until_s=ready_s: at_s - OUTAGE if OUTAGE <= at_s < until_s else at_s % 2,
+        )
         store(story.history(), folder / name)
         sys.stdout.write(render_report(*story.judged()))
 

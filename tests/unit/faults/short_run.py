@@ -35,12 +35,16 @@ def opened(run: Path) -> dict[str, str]:
         if result.exit_code not in (0, 1, 3) or isinstance(result.exception, Refused):
             raise RuntimeError(f"{command}: {result.exception!r}\n{result.output}")
         outputs[command.split()[0]] = result.output
-    return outputs | {name: (run / name).read_text() for name in ("report.html", "chaostoolkit/experiment.json")}
+    return outputs | {
+        name: (run / name).read_text() for name in ("report.html", "chaostoolkit/experiment.json")
+    }
 
 
 def main() -> None:
     state, out, old = map(Path, sys.argv[1:])
-    chosen = load_experiment("cascade", ["faults=[{fault: pause-balancer, heal_at_s: 40}]", "workload.watches=0"])
+    chosen = load_experiment(
+        "cascade", ["faults=[{fault: pause-balancer, heal_at_s: 40}]", "workload.watches=0"]
+    )
     faults = [fault.model_copy(update={"heal_at_s": 0.5}) for fault in chosen.faults]
     brief = {"faults": faults, "steady_s": 0.5, "outage_s": 0.5, "flood_s": 0.2, "recovery_s": 0.2}
     parts = RunContext(FakeWorld(), SystemClock(), FakeProgress(), FakeWatchdog())

@@ -72,7 +72,11 @@ class Shell(FakeAgent):
     def run(self, node: str, argv: Sequence[str], timeout_s: float) -> tuple[int, str]:
         if argv[:2] == ["test", "-s"]:
             return (0 if self.files.get(argv[2]) else 1), ""
-        script = argv[-1].replace("/run/lab-rolling", "./lab-rolling") if argv[0] == "sh" else shlex.join(argv)
+        script = (
+            argv[-1].replace("/run/lab-rolling", "./lab-rolling")
+            if argv[0] == "sh"
+            else shlex.join(argv)
+        )
         ran = subprocess.run(
             ["/bin/sh", "-ec", PROGRAMS + script],
             cwd=self.folder,
@@ -105,12 +109,19 @@ class Shell(FakeAgent):
     def start_loop(self, name: str, nodes: Sequence[str], script: str, group: str) -> None:
         if name not in self.loops:
             self.run(nodes[0], ["sh", "-c", script.replace("/run/", "./")], 10)
-            self.frozen |= {line.split()[-1] for line in (self.log if (self.folder / "log").exists() else []) if "STOP" in line}
+            self.frozen |= {
+                line.split()[-1]
+                for line in (self.log if (self.folder / "log").exists() else [])
+                if "STOP" in line
+            }
         super().start_loop(name, nodes, script, group)
 
 
 def fault(name: str, **settings: Any) -> Fault:
-    required = {"churn-pods": {"pods_low": 10, "pods_high": 35}, "slow-network": {"path": "clients-to-consul", "delay_ms": 100}}
+    required = {
+        "churn-pods": {"pods_low": 10, "pods_high": 35},
+        "slow-network": {"path": "clients-to-consul", "delay_ms": 100},
+    }
     more = required.get(name, {})
     return FAULTS[name].model_validate({"fault": name, **more, **settings})
 
@@ -123,7 +134,9 @@ def agent(tmp_path: Path) -> Shell:
 @pytest.fixture
 def cluster(agent: Shell) -> Any:
     cluster: Any = FakeCluster(agent, FakeClock())
-    cluster.consul_leader = lambda: "198.18.1.7:8300" if (agent.folder / "log").exists() else "198.18.1.2:8300"
+    cluster.consul_leader = lambda: (
+        "198.18.1.7:8300" if (agent.folder / "log").exists() else "198.18.1.2:8300"
+    )
     cluster.list_pods = lambda _: [ListedPod("a", "id-one", "one", "198.19.1.2", "", is_ready=True)]
     cluster.delete_pod = lambda _: None
     return cluster
@@ -156,7 +169,9 @@ def test_the_node_agent_can_undo_the_fault_alone(cluster: Any, agent: Shell, nam
 
 
 @pytest.mark.parametrize(("freeze", "frozen"), [(False, set()), (True, {"kubelet"})])
-def test_stress_freezes_the_kubelet_only_on_request_and_the_agent_can_thaw_it(freeze: bool, frozen: set[str]) -> None:
+def test_stress_freezes_the_kubelet_only_on_request_and_the_agent_can_thaw_it(
+    freeze: bool, frozen: set[str]
+) -> None:
     cluster: Any = FakeCluster()
     chosen = fault("stress-node", freeze_kubelet=freeze)
     cluster.nodes.register_undo("run/0", undo_commands(chosen, cluster), 60.0)
@@ -168,7 +183,9 @@ def test_stress_freezes_the_kubelet_only_on_request_and_the_agent_can_thaw_it(fr
 
 
 @every
-def test_a_fault_is_healed_from_the_ledger_of_another_version(cluster: Any, tmp_path: Path, name: str) -> None:
+def test_a_fault_is_healed_from_the_ledger_of_another_version(
+    cluster: Any, tmp_path: Path, name: str
+) -> None:
     """The ledger entry has settings that this version does not know, and lacks the times."""
     chosen = fault(name)
     chosen.inject(cluster)
@@ -182,9 +199,17 @@ def test_a_fault_is_healed_from_the_ledger_of_another_version(cluster: Any, tmp_
 @pytest.mark.parametrize(
     ("name", "settings", "cycle"),
     [
-        ("flap-broker", {"away_s": 15, "back_s": 5}, ["STOP java", "sleep 15", "CONT java", "sleep 5"]),
+        (
+            "flap-broker",
+            {"away_s": 15, "back_s": 5},
+            ["STOP java", "sleep 15", "CONT java", "sleep 5"],
+        ),
         ("kill-agents", {"share": 0.5, "every_s": 20}, ["KILL 2 consul", "sleep 20"] * 2),
-        ("pause-agents", {"share": 0.7, "away_s": 12, "back_s": 4}, ["STOP 3 consul", "sleep 12", "CONT consul", "sleep 4"]),
+        (
+            "pause-agents",
+            {"share": 0.7, "away_s": 12, "back_s": 4},
+            ["STOP 3 consul", "sleep 12", "CONT consul", "sleep 4"],
+        ),
         ("churn-pods", {"half_period_s": 15}, ["scale 10", "sleep 15", "scale 35", "sleep 15"]),
     ],
 )
@@ -212,7 +237,11 @@ def test_only_the_leader_is_killed_and_only_once(cluster, agent):
     for _ in range(2):
         fault("kill-consul-leader").inject(cluster)
     (pattern,) = (line.removeprefix("KILL ") for line in agent.log)
-    assert [host for host in (2, 7, 21) if re.search(pattern, f"consul agent -node=x -advertise=198.18.1.{host} -ui")] == [2]
+    assert [
+        host
+        for host in (2, 7, 21)
+        if re.search(pattern, f"consul agent -node=x -advertise=198.18.1.{host} -ui")
+    ] == [2]
 
 
 @pytest.mark.parametrize("leader", ["", "198.18.1.2:8300"])
@@ -223,11 +252,22 @@ def test_killing_the_leader_has_no_effect_if_there_is_none_or_it_still_leads(clu
     assert not chosen.has_effect(cluster)
 
 
-def test_a_rolling_update_starts_a_pod_before_it_ends_the_oldest_one_of_the_fullest_node(cluster, agent, tmp_path):
+def test_a_rolling_update_starts_a_pod_before_it_ends_the_oldest_one_of_the_fullest_node(
+    cluster, agent, tmp_path
+):
     (tmp_path / "new-pod-is-pending").unlink()
-    (tmp_path / "pods").write_text("ending two 2019-01-15T00:00:00Z\noldest one <none>\nolder two <none>\nnew two <none>\n")
+    (tmp_path / "pods").write_text(
+        "ending two 2019-01-15T00:00:00Z\noldest one <none>\nolder two <none>\nnew two <none>\n"
+    )
     fault("rolling-update", pause_s=7).inject(cluster)
-    assert agent.log == ["scale 36", "wait until ready", "end older first", "ask older:8080/proxy/retire", "scale 35", "sleep 7"]
+    assert agent.log == [
+        "scale 36",
+        "wait until ready",
+        "end older first",
+        "ask older:8080/proxy/retire",
+        "scale 35",
+        "sleep 7",
+    ]
 
 
 def test_a_rolling_update_ends_a_pod_that_does_not_hand_over_its_service(cluster, agent, tmp_path):
@@ -246,7 +286,9 @@ def test_healing_a_rolling_update_removes_the_extra_pod(cluster, agent):
     assert agent.log == ["scale 36", "scale 35"]
 
 
-def test_a_partition_drops_a_share_of_what_is_sent_to_each_listener(cluster: Any, tmp_path: Path) -> None:
+def test_a_partition_drops_a_share_of_what_is_sent_to_each_listener(
+    cluster: Any, tmp_path: Path
+) -> None:
     fault("partition-broker", loss_ratio=0.5).inject(cluster)
     rules = (tmp_path / "LAB-CUT").read_text().splitlines()
     assert [rule.split()[3] for rule in rules] == ["9092", "19092", "9100:9199"]
@@ -259,7 +301,9 @@ def test_a_churn_that_ended_with_fewer_pods_is_not_healed(cluster: Any, tmp_path
     assert fault("churn-pods").is_active(cluster)
 
 
-def test_signals_of_an_earlier_injection_do_not_count_as_an_effect(cluster: Any, agent: Shell) -> None:
+def test_signals_of_an_earlier_injection_do_not_count_as_an_effect(
+    cluster: Any, agent: Shell
+) -> None:
     """The nodes still have the counters of the earlier injection."""
     chosen = fault("kill-agents")
     chosen.inject(cluster)
@@ -277,7 +321,9 @@ def test_a_frozen_broker_that_still_answers_shows_no_effect(cluster: Any) -> Non
 
 
 @pytest.mark.needs("shuf")
-def test_a_reader_never_finds_the_count_of_agents_half_written(cluster: Any, agent: Shell, tmp_path: Path) -> None:
+def test_a_reader_never_finds_the_count_of_agents_half_written(
+    cluster: Any, agent: Shell, tmp_path: Path
+) -> None:
     """A reader that opened the file before a wave gets the complete old number."""
     count = tmp_path / "lab-kill-agents.count"
     count.write_text("3\n")

@@ -18,7 +18,9 @@ from tests.support.histories import APP_NODES
 HERE = Path(__file__).parent
 
 
-def copy_with_the_fault(root: Path, module: str = "pause_balancer", name: str = "PauseBalancer") -> None:
+def copy_with_the_fault(
+    root: Path, module: str = "pause_balancer", name: str = "PauseBalancer"
+) -> None:
     """Create a copy of the lab with the new fault added."""
     for folder in (root / "lab", root / "lab/faults"):
         folder.mkdir()
@@ -27,15 +29,22 @@ def copy_with_the_fault(root: Path, module: str = "pause_balancer", name: str = 
                 (folder / file.name).symlink_to(file)
     (root / f"lab/faults/{module}.py").symlink_to(HERE / f"{module}.py")
     table = (project() / "lab/faults/table.py").read_text()
-    new = table.replace("AnyFault = ", f"from lab.faults.{module} import {name}\n\nAnyFault = {name} | ")
+    new = table.replace(
+        "AnyFault = ", f"from lab.faults.{module} import {name}\n\nAnyFault = {name} | "
+    )
     assert new != table
     (root / "lab/faults/table.py").write_text(new)
 
 
 @pytest.mark.slow
-def test_a_new_fault_is_run_judged_shown_and_exported_and_its_run_opens_in_other_versions(tmp_path: Path) -> None:
+def test_a_new_fault_is_run_judged_shown_and_exported_and_its_run_opens_in_other_versions(
+    tmp_path: Path,
+) -> None:
     copy_with_the_fault(tmp_path)
-    run, old = tmp_path / "run", shutil.copytree(project() / "tests/data/recorded/format-1", tmp_path / "old")
+    run, old = (
+        tmp_path / "run",
+        shutil.copytree(project() / "tests/data/recorded/format-1", tmp_path / "old"),
+    )
     argv = [sys.executable, str(HERE / "short_run.py"), str(tmp_path / "state"), str(run), str(old)]
     env = {"PYTHONPATH": f"{tmp_path}:{project()}", "HOME": str(tmp_path)}
     made = subprocess.run(argv, env=env, capture_output=True, text=True, check=False)
@@ -58,7 +67,11 @@ def test_a_new_fault_that_takes_a_node_away_gets_a_right_verdict_and_report(tmp_
     made = subprocess.run(argv, env=env, capture_output=True, text=True, check=False)
     assert made.returncode == 0, made.stderr
     assert "Node powered off" in made.stdout
-    for name, (code, lost) in {"returns": (0, []), "stays-away": (1, [APP_NODES[-1]]), "another-node": (1, [APP_NODES[0]])}.items():
+    for name, (code, lost) in {
+        "returns": (0, []),
+        "stays-away": (1, [APP_NODES[-1]]),
+        "another-node": (1, [APP_NODES[0]]),
+    }.items():
         history, verdict = read_and_judge(tmp_path / name)
         assert (exit_code_of(verdict), verdict.link(3).evidence["nodes"]) == (code, lost), name
         if name == "returns":

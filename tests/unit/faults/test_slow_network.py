@@ -13,12 +13,29 @@ from lab.report.run.sentence import summarize_run
 from tests.support.fakes import FakeCluster
 from tests.support.histories import OUTAGE, baseline
 
-CONSUL, KAFKA = ({"fault": "slow-network", "path": path, "delay_ms": "0.1 s"} for path in ("between-consul-servers", "clients-to-kafka"))
-MEASURED = {"path": "between-consul-servers", "delay_ms": 100.6, "held": 1900, "dropped": 0, "not_held": 0}
+CONSUL, KAFKA = (
+    {"fault": "slow-network", "path": path, "delay_ms": "0.1 s"}
+    for path in ("between-consul-servers", "clients-to-kafka")
+)
+MEASURED = {
+    "path": "between-consul-servers",
+    "delay_ms": 100.6,
+    "held": 1900,
+    "dropped": 0,
+    "not_held": 0,
+}
 
 
 def loaded(*faults, **fields):
-    file = {"name": "a", "title": "t", "hypothesis": "h", "outage_s": 30, "faults": faults, "expected": {"verdict": "held"}, **fields}
+    file = {
+        "name": "a",
+        "title": "t",
+        "hypothesis": "h",
+        "outage_s": 30,
+        "faults": faults,
+        "expected": {"verdict": "held"},
+        **fields,
+    }
     return load_experiment(ExperimentSource("a.yaml", json.dumps(file)))
 
 
@@ -35,7 +52,11 @@ def test_values_take_units_and_two_paths_may_overlap():
         ([{**CONSUL, "jitter_ms": 101}], {}, "must be at most delay_ms"),
         ([{**CONSUL, "path": "consul"}], {}, "between-consul-servers"),
         ([KAFKA], {"workload": {"logging": False}}, "needs workload.logging"),
-        ([{**CONSUL, "path": "balancer-to-app"}], {"workload": {"consul_and_vault": False}}, "needs workload.consul_and_vault"),
+        (
+            [{**CONSUL, "path": "balancer-to-app"}],
+            {"workload": {"consul_and_vault": False}},
+            "needs workload.consul_and_vault",
+        ),
     ],
 )
 def test_a_fault_that_cannot_work_is_refused(faults, fields, cause):
@@ -45,17 +66,28 @@ def test_a_fault_that_cannot_work_is_refused(faults, fields, cause):
 
 @pytest.mark.parametrize(("loss_ratio", "effects"), [(0.5, []), (1, ["kafka-away"])])
 def test_only_a_total_loss_takes_kafka_away(loss_ratio, effects):
-    assert loaded({**KAFKA, "loss_ratio": loss_ratio}).faults[0].history_fields([])["effects"] == effects
+    assert (
+        loaded({**KAFKA, "loss_ratio": loss_ratio}).faults[0].history_fields([])["effects"]
+        == effects
+    )
 
 
 def test_a_kernel_without_the_queue_is_refused():
     cluster = FakeCluster()
-    cluster.agent.run = lambda **_: (4, "Warning: Extension NFQUEUE revision 0 not supported, missing kernel module?")
+    cluster.agent.run = lambda **_: (
+        4,
+        "Warning: Extension NFQUEUE revision 0 not supported, missing kernel module?",
+    )
     with pytest.raises(Refused, match=f"(?s)no netfilter queue.*{KERNEL_OPTION}"):
-        SlowNetwork(fault="slow-network", path="clients-to-kafka", delay_ms=5).require_support(cluster)
+        SlowNetwork(fault="slow-network", path="clients-to-kafka", delay_ms=5).require_support(
+            cluster
+        )
 
 
-@pytest.mark.parametrize(("line", "found"), [(f"{KERNEL_OPTION}=m", True), (f"# {KERNEL_OPTION} is not set", False), (None, None)])
+@pytest.mark.parametrize(
+    ("line", "found"),
+    [(f"{KERNEL_OPTION}=m", True), (f"# {KERNEL_OPTION} is not set", False), (None, None)],
+)
 def test_the_doctor_reads_the_kernels_configuration(tmp_path, line, found):
     if line:
         (tmp_path / "proc").mkdir()
@@ -67,13 +99,18 @@ def slowed(changes=("injected", "witnessed"), **at_heal):
     story = baseline().asking(faults=[CONSUL])
     for change in changes:
         story.add(OUTAGE, "fault", fault="slow-network", target="consul", change=change, effects=[])
-    return story.add(OUTAGE + 45, "fault", fault="slow-network", target="consul", change="healed", **at_heal)
+    return story.add(
+        OUTAGE + 45, "fault", fault="slow-network", target="consul", change="healed", **at_heal
+    )
 
 
 @pytest.mark.parametrize(
     ("figures", "said"),
     [
-        ({}, "On 1,900 packets between Consul's servers, the lab added 101 ms to each round trip, and held all of them."),
+        (
+            {},
+            "On 1,900 packets between Consul's servers, the lab added 101 ms to each round trip, and held all of them.",
+        ),
         ({"not_held": 100}, "and could not hold 100 of them."),
         ({"dropped": 100}, "and dropped 100 of them (5 %)."),
         ({"dropped": 100, "held": 0, "delay_ms": 0}, "the lab dropped 100 of them (100 %)."),
@@ -85,7 +122,10 @@ def test_the_summary_gives_what_was_measured(figures, said):
 
 @pytest.mark.parametrize(
     ("story", "reason"),
-    [(lambda: slowed(["injected"]), "had no visible effect"), (lambda: slowed(problem="its program ended"), "did: its program ended")],
+    [
+        (lambda: slowed(["injected"]), "had no visible effect"),
+        (lambda: slowed(problem="its program ended"), "did: its program ended"),
+    ],
 )
 def test_a_path_without_packets_or_without_counters_has_no_verdict(story, reason):
     verdict = story().verdict()

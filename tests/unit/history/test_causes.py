@@ -54,12 +54,16 @@ def test_a_recovered_node_is_caused_by_its_own_failure(story: Story) -> None:
     assert story("node", node="n1", ready="True")[1] == down
 
 
-def test_a_member_that_fails_while_its_pod_lives_points_to_the_trouble_of_its_node(story: Story) -> None:
+def test_a_member_that_fails_while_its_pod_lives_points_to_the_trouble_of_its_node(
+    story: Story,
+) -> None:
     down, _ = story("node", node="n1", ready="Unknown")
     assert story("member_change", member="a", state="failed")[1] == down
 
 
-def test_a_member_that_fails_on_a_ready_node_points_to_what_the_run_did_since_its_pod_started(story: Story) -> None:
+def test_a_member_that_fails_on_a_ready_node_points_to_what_the_run_did_since_its_pod_started(
+    story: Story,
+) -> None:
     step, _ = story("step", step="flood", state="begin")
     assert story("member_change", member="a", state="failed")[1] == step
     assert story("kube_event", object="Pod/a", reason="Unhealthy")[1] == step
@@ -92,7 +96,9 @@ def test_a_kubernetes_event_points_to_the_newest_event_of_its_object(story: Stor
     assert story("kube_event", object="Pod/unknown", reason="x")[1] == 1
 
 
-def test_a_kubernetes_event_about_a_node_that_comes_before_its_loss_points_to_what_the_run_did(story: Story) -> None:
+def test_a_kubernetes_event_about_a_node_that_comes_before_its_loss_points_to_what_the_run_did(
+    story: Story,
+) -> None:
     step, _ = story("step", step="flood", state="begin")
     assert story("kube_event", object="Node/n1", reason="NodeNotReady")[1] == step
     story("node", node="n1", ready="Unknown")

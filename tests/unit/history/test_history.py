@@ -33,7 +33,12 @@ def test_events_carry_number_run_clock_kind_and_cause(path: Path) -> None:
 
 def test_many_threads_write_complete_lines_with_numbers_in_file_order(path: Path) -> None:
     writer = HistoryWriter(path, FakeClock())
-    threads = [threading.Thread(target=lambda: [writer.append("sample", text="x" * 500) for _ in range(100)]) for _ in range(4)]
+    threads = [
+        threading.Thread(
+            target=lambda: [writer.append("sample", text="x" * 500) for _ in range(100)]
+        )
+        for _ in range(4)
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -44,7 +49,9 @@ def test_many_threads_write_complete_lines_with_numbers_in_file_order(path: Path
 
 def test_observers_see_each_event_after_it_is_written(path: Path) -> None:
     seen: list[tuple[Event, int]] = []
-    writer = HistoryWriter(path, FakeClock(), [lambda event: seen.append((event, path.stat().st_size))])
+    writer = HistoryWriter(
+        path, FakeClock(), [lambda event: seen.append((event, path.stat().st_size))]
+    )
     writer.append("end", status="completed")
     assert seen[0][0]["status"] == "completed"
     assert seen[0][1] == path.stat().st_size > 0
@@ -58,7 +65,10 @@ def test_a_full_disk_leaves_no_torn_line_and_writing_goes_on_when_there_is_room(
         writer.append("lab", text="does not fit")
     writer.append("end", status="aborted")
     writer.close()
-    assert [(event.seq, event.kind) for event in History.read(path).events] == [(0, "lab"), (1, "end")]
+    assert [(event.seq, event.kind) for event in History.read(path).events] == [
+        (0, "lab"),
+        (1, "end"),
+    ]
 
 
 def test_a_closed_history_refuses_and_closing_twice_is_fine(path: Path) -> None:
@@ -79,8 +89,13 @@ def test_a_last_line_cut_short_is_dropped_and_a_broken_one_before_it_is_refused(
 
 
 @pytest.mark.parametrize("complete", [1, PARSE_BATCH_LINES - 1, PARSE_BATCH_LINES])
-def test_a_line_that_is_completed_during_the_read_is_left_for_the_next_read(complete, path, monkeypatch):
-    text = "".join(json.dumps({"seq": seq, "at_s": 0, "kind": "lab", "cause": None}) + "\n" for seq in range(complete + 1))
+def test_a_line_that_is_completed_during_the_read_is_left_for_the_next_read(
+    complete, path, monkeypatch
+):
+    text = "".join(
+        json.dumps({"seq": seq, "at_s": 0, "kind": "lab", "cause": None}) + "\n"
+        for seq in range(complete + 1)
+    )
 
     class GrowsAtItsEnd(io.FileIO):
         def readinto(self, buffer):
@@ -89,7 +104,9 @@ def test_a_line_that_is_completed_during_the_read_is_left_for_the_next_read(comp
             return size
 
     path.write_text(text[:-10])
-    monkeypatch.setattr("lab.history.reader.open_stored", lambda file: io.BufferedReader(GrowsAtItsEnd(file)))
+    monkeypatch.setattr(
+        "lab.history.reader.open_stored", lambda file: io.BufferedReader(GrowsAtItsEnd(file))
+    )
     assert len(History.read(path).events) == complete
     assert len(History.read(path).events) == complete + 1
 
@@ -131,7 +148,9 @@ def test_gaps_in_seq_count_as_missing_events(path: Path) -> None:
 
 @pytest.mark.parametrize("value", ["NaN", "Infinity", "-Infinity", "1e999"])
 def test_a_value_that_is_no_number_is_missing(path: Path, value: str) -> None:
-    path.write_text(f'{{"seq":0,"at_s":1,"kind":"sample","cause":null,"series":"s","target":"a","value":{value}}}\n')
+    path.write_text(
+        f'{{"seq":0,"at_s":1,"kind":"sample","cause":null,"series":"s","target":"a","value":{value}}}\n'
+    )
     assert [sample.value for sample in History.read(path).samples("s")] == [None]
 
 
@@ -139,12 +158,20 @@ def test_a_value_that_is_no_number_is_missing(path: Path, value: str) -> None:
     ("event", "cause"),
     [
         ({"seq": 1, "at_s": "1", "kind": "lab"}, "line 2 is not an event: at_s must be a number"),
-        ({"seq": 1, "at_s": 1797950665.638, "kind": "lab"}, "line 2 is not an event: at_s must be a number from 0 to"),
-        ({"seq": 1, "at_s": 1, "kind": "phase", "phase": "steady"}, "line 2 is not an event: phase events need state"),
+        (
+            {"seq": 1, "at_s": 1797950665.638, "kind": "lab"},
+            "line 2 is not an event: at_s must be a number from 0 to",
+        ),
+        (
+            {"seq": 1, "at_s": 1, "kind": "phase", "phase": "steady"},
+            "line 2 is not an event: phase events need state",
+        ),
         ({"seq": 1, "kind": "phase"}, "line 2 is not an event: it has no at_s"),
     ],
 )
-def test_a_damaged_event_is_named_by_its_line(path: Path, event: dict[str, object], cause: str) -> None:
+def test_a_damaged_event_is_named_by_its_line(
+    path: Path, event: dict[str, object], cause: str
+) -> None:
     with pytest.raises(Refused, match=cause):
         History.read(written(path, RUN, event))
 
@@ -152,14 +179,19 @@ def test_a_damaged_event_is_named_by_its_line(path: Path, event: dict[str, objec
 def test_a_newer_history_is_refused_and_says_so(path: Path) -> None:
     with pytest.raises(Refused, match="it has format 2; this lab reads format 1"):
         _ = History.read(written(path, {**RUN, "format": 2})).header
-    newer = {**RUN, "experiment": {"name": "x", "expected": {"verdict": "held", "links": [], "within_s": 60}}}
+    newer = {
+        **RUN,
+        "experiment": {"name": "x", "expected": {"verdict": "held", "links": [], "within_s": 60}},
+    }
     with pytest.raises(Refused, match=r"does not support experiment\.expected\.within_s"):
         _ = History.read(written(path, newer)).header
 
 
 def test_invalid_experiment_name_is_refused(path: Path) -> None:
     with pytest.raises(Refused, match=r"experiment\.name"):
-        _ = History.read(written(path, {**RUN, "experiment": {**RUN["experiment"], "name": "../elsewhere"}})).header
+        _ = History.read(
+            written(path, {**RUN, "experiment": {**RUN["experiment"], "name": "../elsewhere"}})
+        ).header
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

@@ -10,7 +10,20 @@ from lab.history.tail import HistoryTail
 
 
 def line(seq: int) -> str:
-    return json.dumps({"seq": seq, "at_s": seq, "kind": "sample", "cause": None, "series": "s", "target": "a", "value": 1}) + "\n"
+    return (
+        json.dumps(
+            {
+                "seq": seq,
+                "at_s": seq,
+                "kind": "sample",
+                "cause": None,
+                "series": "s",
+                "target": "a",
+                "value": 1,
+            }
+        )
+        + "\n"
+    )
 
 
 def test_each_event_is_read_once_and_a_partial_line_is_deferred(tmp_path: Path) -> None:
@@ -30,4 +43,7 @@ def test_a_damaged_line_is_refused_by_its_number_or_skipped(tmp_path: Path) -> N
     (tmp_path / "history.jsonl").write_text("\nnonsense\n[1]\n" + line(7))
     with pytest.raises(Refused, match="line 2 is not an event"):
         HistoryTail.for_run(tmp_path).read_new_events()
-    assert [event.seq for event in HistoryTail(tmp_path / "history.jsonl", skip_damaged=True).read_new_events()] == [7]
+    assert [
+        event.seq
+        for event in HistoryTail(tmp_path / "history.jsonl", skip_damaged=True).read_new_events()
+    ] == [7]

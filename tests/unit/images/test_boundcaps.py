@@ -24,7 +24,11 @@ def shim(tmp_path):
     def call(*words):
         path = {"PATH": f"{runc.parent}:{os.environ['PATH']}"}
         return subprocess.run(
-            [sys.executable, "-IS", str(SHIM), *words], env=path, capture_output=True, text=True, check=True
+            [sys.executable, "-IS", str(SHIM), *words],
+            env=path,
+            capture_output=True,
+            text=True,
+            check=True,
         ).stdout.split()
 
     return call
@@ -49,7 +53,9 @@ def check(trimmed):
     expected = [name for name, bit in (("CAP_CHOWN", 0), ("CAP_SYS_RESOURCE", 24)) if stored(bit)]
     assert trimmed["capabilities"]["bounding"] == expected
     top = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    assert trimmed["rlimits"][0]["hard"] == (HUGE if top == resource.RLIM_INFINITY else min(HUGE, top))
+    assert trimmed["rlimits"][0]["hard"] == (
+        HUGE if top == resource.RLIM_INFINITY else min(HUGE, top)
+    )
     assert trimmed["args"] == ["x"]
 
 

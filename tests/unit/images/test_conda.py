@@ -48,12 +48,20 @@ def channel(monkeypatch):
     monkeypatch.setattr(shell, "run", channel.run)
     monkeypatch.setattr(wheel, "install_into_venv", lambda requirement, venv: None)
     monkeypatch.setattr(
-        lockfile, "read_checksums", lambda recipe, name: dict.fromkeys(PACKAGED[recipe], hashlib.sha256(b"prebuilt").hexdigest())
+        lockfile,
+        "read_checksums",
+        lambda recipe, name: dict.fromkeys(
+            PACKAGED[recipe], hashlib.sha256(b"prebuilt").hexdigest()
+        ),
     )
     monkeypatch.setattr(target, "HOST_ARCH", "amd64")
     monkeypatch.setattr(target, "is_native_platform", lambda: True)
     monkeypatch.setattr(programs, "require_disk_space", lambda way, missing: None)
-    monkeypatch.setattr(golang, "compile_program", lambda context, program: [compiled(name) for name in program.names])
+    monkeypatch.setattr(
+        golang,
+        "compile_program",
+        lambda context, program: [compiled(name) for name in program.names],
+    )
     monkeypatch.setattr(golang, "install_module", lambda context, module, name: compiled(name))
     return channel
 
@@ -72,8 +80,12 @@ def test_prebuilt_programs_are_not_compiled(channel, tmp_path, name):
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
-@pytest.mark.parametrize(("content", "reason"), [(None, "no route to host"), ("tampered", "missing, new or changed")])
-def test_a_failed_download_falls_back_to_compiling_and_logs_the_reason(channel, tmp_path, name, content, reason):
+@pytest.mark.parametrize(
+    ("content", "reason"), [(None, "no route to host"), ("tampered", "missing, new or changed")]
+)
+def test_a_failed_download_falls_back_to_compiling_and_logs_the_reason(
+    channel, tmp_path, name, content, reason
+):
     channel.content = content
     step = FakeStep()
     contents, log = make(name, tmp_path, step)
@@ -95,7 +107,9 @@ def test_helm_is_downloaded_once_and_only_if_the_user_has_none(channel, monkeypa
     assert len(channel.asked) == 1
 
 
-@pytest.mark.parametrize(("content", "reason"), [(None, "no route to host"), ("tampered", "changed: helm")])
+@pytest.mark.parametrize(
+    ("content", "reason"), [(None, "no route to host"), ("tampered", "changed: helm")]
+)
 def test_a_failed_download_of_helm_says_how_to_install_it(channel, monkeypatch, content, reason):
     monkeypatch.setattr(shell, "which", lambda name: None)
     channel.content = content

@@ -45,9 +45,7 @@ def test_newgossip_is_consul_1_2_2_with_the_gossip_libraries_of_1_2_3():
 
 
 def test_the_label_lists_linked_modules_and_resolves_replacements():
-    said = (
-        "consul v1.2.2, memberlist v0.1.1-0.20171117043418-9bdd37bfb26b, serf v0.8.2-0.20180504200640-4b67f2c2b2bb, raft v1.0.1, go1.26.8"
-    )
+    said = "consul v1.2.2, memberlist v0.1.1-0.20171117043418-9bdd37bfb26b, serf v0.8.2-0.20180504200640-4b67f2c2b2bb, raft v1.0.1, go1.26.8"
     assert linked.summarize_modules(LISTING) == said
 
 
@@ -60,10 +58,14 @@ def test_an_image_s_label_is_read_back_and_a_pulled_one_has_none(monkeypatch):
     monkeypatch.setattr(shell, "run", lambda argv, **_: '{"cascade-lab.linked": "consul v1.2.2"}')
     assert linked.linked_modules_of_image("consul:1.2.2") == "consul v1.2.2"
     monkeypatch.setattr(shell, "run", lambda argv, **_: "null")
-    assert linked.linked_modules_of_image("consul:1.2.2").startswith("not recorded: the image was not built")
+    assert linked.linked_modules_of_image("consul:1.2.2").startswith(
+        "not recorded: the image was not built"
+    )
 
     def gone(argv, **_):
         raise LabError("run docker", "No such image")
 
     monkeypatch.setattr(shell, "run", gone)
-    assert linked.linked_modules_of_image("consul:1.2.2") == "not recorded: the image no longer exists"
+    assert (
+        linked.linked_modules_of_image("consul:1.2.2") == "not recorded: the image no longer exists"
+    )

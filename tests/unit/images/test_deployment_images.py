@@ -20,7 +20,10 @@ from lab.images.deployment_images import ImageChecker
 from lab.logs.deployment import Deployment, ShipperWorkload
 from tests.support.fakes import FakeProgress
 
-ARCHITECTURES = {"team/shipper/manifests/1": ["amd64", "arm64"], "balabit/syslog-ng/manifests/3": ["amd64"]}
+ARCHITECTURES = {
+    "team/shipper/manifests/1": ["amd64", "arm64"],
+    "balabit/syslog-ng/manifests/3": ["amd64"],
+}
 
 
 class Registry(BaseHTTPRequestHandler):
@@ -33,13 +36,23 @@ class Registry(BaseHTTPRequestHandler):
         elif self.headers["Authorization"] != "Bearer anonymous" or name.startswith("private"):
             self.answer(401, {})
         elif name in ARCHITECTURES:
-            self.answer(200, {"manifests": [{"platform": {"os": "linux", "architecture": one}} for one in ARCHITECTURES[name]]})
+            self.answer(
+                200,
+                {
+                    "manifests": [
+                        {"platform": {"os": "linux", "architecture": one}}
+                        for one in ARCHITECTURES[name]
+                    ]
+                },
+            )
         else:
             self.answer(404, {})
 
     def answer(self, status, body):
         self.send_response(status)
-        self.send_header("WWW-Authenticate", f'Bearer realm="http://{self.headers["Host"]}/token",service="test"')
+        self.send_header(
+            "WWW-Authenticate", f'Bearer realm="http://{self.headers["Host"]}/token",service="test"'
+        )
         self.end_headers()
         self.wfile.write(json.dumps(body).encode())
 
@@ -90,7 +103,9 @@ def test_a_wrong_tag_is_refused_even_if_the_lab_builds_the_program(registry, nam
 def test_without_a_registry_only_an_image_in_the_stopped_engine_is_accepted(closed):
     store = cache() / "engine" / "image" / "overlay2" / "repositories.json"
     store.parent.mkdir(parents=True)
-    store.write_text(json.dumps({"Repositories": {f"{closed}/mine": {f"{closed}/mine:latest": "sha256:1"}}}))
+    store.write_text(
+        json.dumps({"Repositories": {f"{closed}/mine": {f"{closed}/mine:latest": "sha256:1"}}})
+    )
     assert notes([f"{closed}/mine"]) == []
     with pytest.raises(Refused, match=f"(?s)get the image {closed}/mine:2.*does not answer"):
         notes([f"{closed}/mine", f"{closed}/mine:2"])
@@ -102,7 +117,10 @@ def test_a_private_image_is_reported_as_unchecked(registry):
 
 def test_the_labs_build_stands_in_for_an_image_of_another_architecture(registry):
     (note,) = notes([f"{registry}/balabit/syslog-ng:3"])
-    assert "own build of syslog-ng 3.38.1, because its registry has it only for amd64, not for arm64" in note
+    assert (
+        "own build of syslog-ng 3.38.1, because its registry has it only for amd64, not for arm64"
+        in note
+    )
 
 
 def test_the_labs_build_stands_in_only_if_it_has_the_components(closed):
@@ -122,7 +140,11 @@ def test_no_image_is_advised_that_also_lacks_a_removed_component(closed):
 
 
 def test_a_dry_run_without_a_registry_says_that_the_image_is_unchecked(registry, closed):
-    mine, collector = notes([f"{closed}/mine:2", f"{closed}/opentelemetry-collector-k8s:1"], ["processors.tail_sampling"], dry_run=True)
+    mine, collector = notes(
+        [f"{closed}/mine:2", f"{closed}/opentelemetry-collector-k8s:1"],
+        ["processors.tail_sampling"],
+        dry_run=True,
+    )
     assert f"The image {closed}/mine:2 is unchecked" in mine
     assert "is unchecked" in collector
     assert "own build of otel-collector" in collector
@@ -141,8 +163,12 @@ class Engine:
         monkeypatch.setattr(deployment_images, "ping", lambda *_: "answers")
         monkeypatch.setattr(registries, "look_up", self.look_up)
         monkeypatch.setattr(target, "engine_architecture", lambda: "arm64")
-        monkeypatch.setattr(containers, "image_architecture", lambda tag: "arm64" if tag in self.images else None)
-        monkeypatch.setattr(deployments, "image_id", lambda tag: f"id of {tag}" if tag in self.images else None)
+        monkeypatch.setattr(
+            containers, "image_architecture", lambda tag: "arm64" if tag in self.images else None
+        )
+        monkeypatch.setattr(
+            deployments, "image_id", lambda tag: f"id of {tag}" if tag in self.images else None
+        )
         monkeypatch.setattr(pull, "pull_as", lambda _, tag: self.images.add(tag))
         monkeypatch.setattr(shippers, "ensure_image", lambda _, image: self.images.add(image.tag))
 
@@ -156,12 +182,21 @@ class Engine:
     def run(self, *images):
         """Check and load one deployment for each image, and return their substitutions."""
         workload = ShipperWorkload("DaemonSet", "logging", "agent", "main", {})
-        checked, _ = with_checked_images([Deployment("a", "chart", "otel-collector", (), workload, (one,), (), (), "0") for one in images])
+        checked, _ = with_checked_images(
+            [
+                Deployment("a", "chart", "otel-collector", (), workload, (one,), (), (), "0")
+                for one in images
+            ]
+        )
         deployments.load_images(FakeProgress(), self, checked)
         return [deployment.substitutions for deployment in checked]
 
 
-@pytest.mark.parametrize(("outcomes", "present"), [(("found", "found"), ()), ((), (COLLECTOR,))], ids=["pulled", "present"])
+@pytest.mark.parametrize(
+    ("outcomes", "present"),
+    [(("found", "found"), ()), ((), (COLLECTOR,))],
+    ids=["pulled", "present"],
+)
 def test_an_available_image_is_loaded_under_its_own_name(monkeypatch, outcomes, present):
     engine = Engine(monkeypatch, *outcomes, images=present)
     assert engine.run(COLLECTOR) == [()]
@@ -174,8 +209,14 @@ def test_a_registry_that_fails_after_the_plan_never_causes_a_silent_replacement(
 
 
 def test_a_replacement_in_the_plan_happens_even_if_the_registry_answers_later(monkeypatch):
-    engine, own = Engine(monkeypatch, "no answer", "found", "found"), "cascade-lab/otel-collector:0.165.0"
-    assert ["is replaced by" in sentence for (sentence,) in engine.run(COLLECTOR, COLLECTOR)] == [True, True]
+    engine, own = (
+        Engine(monkeypatch, "no answer", "found", "found"),
+        "cascade-lab/otel-collector:0.165.0",
+    )
+    assert ["is replaced by" in sentence for (sentence,) in engine.run(COLLECTOR, COLLECTOR)] == [
+        True,
+        True,
+    ]
     assert engine.loaded == [deployments.EngineImage(own, f"id of {own}", COLLECTOR)]
 
 
@@ -188,10 +229,21 @@ def test_a_user_who_cannot_build_images_waits_for_a_slow_registry(monkeypatch):
 
 def test_every_component_in_the_collectors_source_is_listed():
     source = (project() / "images" / "otel-collector" / "main.go").read_text()
-    built = re.findall(r"(\w+)(receiver|processor|exporter|connector|extension)\.NewFactory", source)
-    spelt = {"healthcheck": "health_check", "memorylimiter": "memory_limiter", "probabilisticsampler": "probabilistic_sampler"}
+    built = re.findall(
+        r"(\w+)(receiver|processor|exporter|connector|extension)\.NewFactory", source
+    )
+    spelt = {
+        "healthcheck": "health_check",
+        "memorylimiter": "memory_limiter",
+        "probabilisticsampler": "probabilistic_sampler",
+    }
     assert len(built) > 20
-    assert missing_components("otel-collector", [f"{kind}s.{spelt.get(name, name)}" for name, kind in built]) == []
+    assert (
+        missing_components(
+            "otel-collector", [f"{kind}s.{spelt.get(name, name)}" for name, kind in built]
+        )
+        == []
+    )
 
 
 @pytest.mark.parametrize(

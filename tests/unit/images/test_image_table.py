@@ -26,7 +26,9 @@ def test_every_image_that_kind_config_and_the_manifests_name_is_in_the_table():
     named = {
         name
         for file in files
-        for name in re.findall(r"^\s*(?:- )?image: \"?([^\s\"{}]+:[^\s\"{}]+)\"?\s*$", file.read_text(), re.MULTILINE)
+        for name in re.findall(
+            r"^\s*(?:- )?image: \"?([^\s\"{}]+:[^\s\"{}]+)\"?\s*$", file.read_text(), re.MULTILINE
+        )
     }
     assert named <= tags
     assert "cascade-lab/node:v1.34.3" in named
@@ -52,8 +54,14 @@ def test_a_light_start_gets_the_images_of_its_nodes():
     [
         ({}, ""),
         ({"vault": "raft"}, "debian go-vault-1.4.3 vault-1.4.3"),
-        ({"runtime": DOCKERD_FLUENTD}, "go-cri-dockerd node-dockerd go-fluentd-collector node-dockerd-fluentd"),
-        *(({"consul": version}, f"debian go-{recipe} {recipe}") for version, recipe in list(versions.CONSUL_RECIPES.items())[1:]),
+        (
+            {"runtime": DOCKERD_FLUENTD},
+            "go-cri-dockerd node-dockerd go-fluentd-collector node-dockerd-fluentd",
+        ),
+        *(
+            ({"consul": version}, f"debian go-{recipe} {recipe}")
+            for version, recipe in list(versions.CONSUL_RECIPES.items())[1:]
+        ),
     ],
 )
 def test_an_image_on_request_is_built_with_only_what_it_needs(monkeypatch, asked, names):
@@ -61,7 +69,9 @@ def test_an_image_on_request_is_built_with_only_what_it_needs(monkeypatch, asked
     parts = build.parts_on_request(FakeProgress(), **asked)
     assert [part.name for part in parts] == names.split()
     assert all(file.exists() for part in parts for file in part.files)
-    assert all(("sha256:app-node" in part.settings) == (part.name == DOCKERD.part) for part in parts)
+    assert all(
+        ("sha256:app-node" in part.settings) == (part.name == DOCKERD.part) for part in parts
+    )
 
 
 def test_the_dockerd_node_requires_the_app_node_image(monkeypatch):
@@ -82,7 +92,10 @@ def test_the_dockerd_archive_has_the_tagged_app_images_in_start_order():
 
 
 def test_every_dockerfile_base_is_in_the_image_table():
-    tags = {"scratch", *(image.tag for image in (*IMAGES, *ON_REQUEST_IMAGES))}  # scratch is the word for no base
+    tags = {
+        "scratch",
+        *(image.tag for image in (*IMAGES, *ON_REQUEST_IMAGES)),
+    }  # scratch is the word for no base
     for recipe in (project() / "images").glob("*/Dockerfile"):
         for base in re.findall(r"^FROM (\S+)", recipe.read_text(), re.MULTILINE):
             assert base in tags, f"{recipe} stands on {base}"
@@ -105,18 +118,28 @@ def test_the_pins_agree_with_the_versions(recipe, pin):
 
 def test_the_jars_lock_names_kafka_at_its_version():
     assert f"kafka_2.13-{versions.KAFKA}.jar" in lockfile.read_checksums("kafka", "jars.lock")
-    assert f"<kafka.version>{versions.KAFKA}<" in (project() / "images" / "kafka" / "pom.xml").read_text()
+    assert (
+        f"<kafka.version>{versions.KAFKA}<"
+        in (project() / "images" / "kafka" / "pom.xml").read_text()
+    )
 
 
 def test_a_changed_a_new_and_a_missing_jar_are_all_named(tmp_path):
     for name in ("good", "changed", "new"):
         (tmp_path / f"{name}.jar").write_text(name)
-    locked = {**lockfile.compute_checksums(tmp_path), "changed.jar": "0" * 64, "missing.jar": "0" * 64}
+    locked = {
+        **lockfile.compute_checksums(tmp_path),
+        "changed.jar": "0" * 64,
+        "missing.jar": "0" * 64,
+    }
     del locked["new.jar"]
     with pytest.raises(LabError, match=r"changed\.jar, missing\.jar, new\.jar"):
         lockfile.verify_checksums(tmp_path, locked)
 
 
 def test_all_references_of_an_image_are_found():
-    assert nodes.references_to_images(LISTING, ("etcd",)) == ["registry.example/etcd:3.6.5-0", "sha256:0123"]
+    assert nodes.references_to_images(LISTING, ("etcd",)) == [
+        "registry.example/etcd:3.6.5-0",
+        "sha256:0123",
+    ]
     assert nodes.references_to_images(LISTING, ()) == []

@@ -88,13 +88,17 @@ def test_the_critical_path_starts_first(factory, monkeypatch):
 
 def test_two_parts_are_made_at_the_same_time():
     both = threading.Barrier(2, timeout=60)
-    parts = [Part(name, lambda _: {"waited": both.wait() >= 0}, lambda _: True) for name in ("a", "b")]
+    parts = [
+        Part(name, lambda _: {"waited": both.wait() >= 0}, lambda _: True) for name in ("a", "b")
+    ]
     assert make(parts) == {"a": {"waited": True}, "b": {"waited": True}}
 
 
 def test_tools_are_installed_only_for_what_has_to_be_made(factory, monkeypatch):
     asked = []
-    monkeypatch.setattr(schedule.packages, "install_missing", lambda programs, progress: asked.append(programs))
+    monkeypatch.setattr(
+        schedule.packages, "install_missing", lambda programs, progress: asked.append(programs)
+    )
     parts = [factory.part("jars", tools=("mvn",)), factory.part("image", "jars")]
     make(parts)
     factory.gone = {"image"}

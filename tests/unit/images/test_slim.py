@@ -37,10 +37,16 @@ def test_unused_backends_are_removed_with_all_their_references():
     assert len(left.splitlines()) == len(SOURCE.splitlines()) - 6
 
 
-def test_filebeat_keeps_its_outputs_and_kubernetes_plugins_but_cannot_ask_for_cloud_metadata(tmp_path):
+def test_filebeat_keeps_its_outputs_and_kubernetes_plugins_but_cannot_ask_for_cloud_metadata(
+    tmp_path,
+):
     kept = [
         f'\t_ "{BEATS}/libbeat/{name}" // A comment.\n'
-        for name in ("processors/actions", "autodiscover/providers/kubernetes", "publisher/includes")
+        for name in (
+            "processors/actions",
+            "autodiscover/providers/kubernetes",
+            "publisher/includes",
+        )
     ]
     removed = [
         f'\t_ "{BEATS}/libbeat/processors/add_cloud_metadata"\n',
@@ -50,7 +56,9 @@ def test_filebeat_keeps_its_outputs_and_kubernetes_plugins_but_cannot_ask_for_cl
         (tmp_path / "module" / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "module" / name).write_text("".join(removed + kept))
     copy_beats_without_plugins(tmp_path / "module", tmp_path / "copy")
-    assert {(tmp_path / "copy" / name).read_text() for name in BEATS_PLUGIN_LIST_FILES} == {"".join(kept)}
+    assert {(tmp_path / "copy" / name).read_text() for name in BEATS_PLUGIN_LIST_FILES} == {
+        "".join(kept)
+    }
 
 
 def test_consul_loses_the_providers_of_clouds_and_nothing_else(tmp_path):

@@ -22,10 +22,15 @@ def arm_engine(tmp_path, monkeypatch):
 
 def test_programs_are_compiled_for_the_engine(tmp_path):
     with FakeProgress().step("pause") as step:
-        (program,) = golang.compile_program(BuildContext(step, tmp_path / "pause.log", {}), golang.GoProgram("pause", (".",), ("pause",)))
+        (program,) = golang.compile_program(
+            BuildContext(step, tmp_path / "pause.log", {}),
+            golang.GoProgram("pause", (".",), ("pause",)),
+        )
     assert program.read_text() == "linux/arm64\n"
 
 
 def test_a_base_image_for_another_platform_is_refused_before_anything_is_built():
     with pytest.raises(Refused, match="for linux/arm64"):
-        build_parts([Part("debian", pytest.fail, bool, tools=("debootstrap",))], FakeProgress(), FakeClock())
+        build_parts(
+            [Part("debian", pytest.fail, bool, tools=("debootstrap",))], FakeProgress(), FakeClock()
+        )

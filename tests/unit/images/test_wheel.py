@@ -8,8 +8,13 @@ from lab.core.errors import Unavailable
 from lab.images import wheel
 
 
-@pytest.mark.parametrize(("pip", "uv", "program"), [(True, None, "pip"), (False, Path("/bin/uv"), "/bin/uv"), (False, None, None)])
-def test_a_package_is_installed_by_pip_or_uv_into_the_new_environment(pip, uv, program, tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    ("pip", "uv", "program"),
+    [(True, None, "pip"), (False, Path("/bin/uv"), "/bin/uv"), (False, None, None)],
+)
+def test_a_package_is_installed_by_pip_or_uv_into_the_new_environment(
+    pip, uv, program, tmp_path, monkeypatch
+):
     said = []
     monkeypatch.setattr(wheel, "find_spec", lambda _: pip or None)
     monkeypatch.setattr(wheel.shell, "which", lambda _: uv)

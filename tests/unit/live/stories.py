@@ -6,7 +6,9 @@ from lab.experiments.load import load_experiment
 from lab.history.history import Event
 from lab.report.run.state import LinkStatus, RunState, RunTracker
 
-CASCADE = load_experiment("ordered-flood", ["name=cascade", "flood_s=45", "recovery_s=90"]).model_dump(mode="json")
+CASCADE = load_experiment(
+    "ordered-flood", ["name=cascade", "flood_s=45", "recovery_s=90"]
+).model_dump(mode="json")
 
 
 def event(at_s: float, kind: str, **fields: Any) -> Event:
@@ -71,5 +73,7 @@ def model_of(story: list[Event], links: list[LinkStatus] | None = None) -> RunTr
     return model
 
 
-def snapshot_of(story: list[Event], now_s: float, links: list[LinkStatus] | None = None) -> RunState:
+def snapshot_of(
+    story: list[Event], now_s: float, links: list[LinkStatus] | None = None
+) -> RunState:
     return model_of(story, links).snapshot(now_s)

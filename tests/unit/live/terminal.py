@@ -23,7 +23,14 @@ WITHIN_S = 60.0
 class Terminal:
     """Controls one program in a pseudo-terminal."""
 
-    def __init__(self, child: "subprocess.Popen[bytes]", master: int, columns: int, lines: int, before: list[object]) -> None:
+    def __init__(
+        self,
+        child: "subprocess.Popen[bytes]",
+        master: int,
+        columns: int,
+        lines: int,
+        before: list[object],
+    ) -> None:
         self.before = before
         self._child = child
         self._master = master
@@ -90,13 +97,22 @@ class Terminal:
 
 @contextmanager
 def terminal(
-    command: Sequence[str], *, columns: int = 80, lines: int = 24, env: Mapping[str, str] | None = None, cwd: str | None = None
+    command: Sequence[str],
+    *,
+    columns: int = 80,
+    lines: int = 24,
+    env: Mapping[str, str] | None = None,
+    cwd: str | None = None,
 ) -> Iterator[Terminal]:
     """Run `command` in a terminal of this size, and end it on exit."""
     master, slave = pty.openpty()
     fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("HHHH", lines, columns, 0, 0))
     before = _settings(master)
-    given = {name: value for name, value in os.environ.items() if name not in {"NO_COLOR", "COLUMNS", "LINES", "CI"}}
+    given = {
+        name: value
+        for name, value in os.environ.items()
+        if name not in {"NO_COLOR", "COLUMNS", "LINES", "CI"}
+    }
     started = [sys.executable, "-c", _LEADER, *command]
     child = subprocess.Popen(
         started,

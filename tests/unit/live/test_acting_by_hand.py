@@ -27,9 +27,20 @@ def run(tmp_path, monkeypatch):
 
 
 def request(run, method="POST", body=START, **changed):
-    headers = {"Origin": run.address.rstrip("/"), "Authorization": f"Bearer {run.unlocked_address.partition('=')[2]}", **changed}
-    with closing(http.client.HTTPConnection(urlsplit(run.address).netloc, timeout=30)) as connection:
-        connection.request(method, "/act" if method == "POST" else "/", body, {name: value for name, value in headers.items() if value})
+    headers = {
+        "Origin": run.address.rstrip("/"),
+        "Authorization": f"Bearer {run.unlocked_address.partition('=')[2]}",
+        **changed,
+    }
+    with closing(
+        http.client.HTTPConnection(urlsplit(run.address).netloc, timeout=30)
+    ) as connection:
+        connection.request(
+            method,
+            "/act" if method == "POST" else "/",
+            body,
+            {name: value for name, value in headers.items() if value},
+        )
         response = connection.getresponse()
         return response.status, response.read().decode()
 
@@ -72,10 +83,16 @@ def test_without_a_held_run_the_refusal_says_how_to_start_one(tmp_path):
 
 def test_only_the_runs_user_can_read_the_secret_or_leave_a_command(run):
     folder = run.state / CONTROL_FOLDER_NAME
-    assert [stat.S_IMODE(path.stat().st_mode) for path in (folder, folder / PAGE_ADDRESS_FILE)] == [0o700, 0o600]
+    assert [stat.S_IMODE(path.stat().st_mode) for path in (folder, folder / PAGE_ADDRESS_FILE)] == [
+        0o700,
+        0o600,
+    ]
     status, page = request(run, "GET", None)
     assert (status, "Start add-app-cpu" in page) == (200, True)
-    assert run.unlocked_address.partition("=")[2] not in page + (run.folder / "history.jsonl").read_text()
+    assert (
+        run.unlocked_address.partition("=")[2]
+        not in page + (run.folder / "history.jsonl").read_text()
+    )
 
 
 def test_a_post_needs_the_secret_the_pages_own_origin_and_a_local_host(run):
@@ -88,6 +105,8 @@ def test_a_post_needs_the_secret_the_pages_own_origin_and_a_local_host(run):
         {"Origin": "http://other.example", "Host": "other.example"},
     ):
         assert request(run, **changed)[0] == 403, changed
-    assert [request(run, body=body)[0] for body in ("[", '{"verb": "start", "action": 1}', "x" * 5000)] == [400, 400, 413]
+    assert [
+        request(run, body=body)[0] for body in ("[", '{"verb": "start", "action": 1}', "x" * 5000)
+    ] == [400, 400, 413]
     assert run.times("started") == []
     assert request(run) == (200, "add-app-cpu has started.")

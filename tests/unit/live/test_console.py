@@ -8,7 +8,9 @@ from lab.live.console import LabConsole, terminal
 from tests.support.fakes import FakeClock
 
 
-def test_colours_that_a_ci_log_asks_for_do_not_redraw_lines(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_colours_that_a_ci_log_asks_for_do_not_redraw_lines(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setenv("FORCE_COLOR", "1")
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.delenv("NO_COLOR", raising=False)
@@ -20,7 +22,9 @@ def test_colours_that_a_ci_log_asks_for_do_not_redraw_lines(monkeypatch: pytest.
 
 
 @pytest.mark.parametrize("verbose", [False, True])
-def test_inner_and_quick_steps_leave_a_line_only_if_they_fail_or_with_verbose(capsys, monkeypatch, verbose):
+def test_inner_and_quick_steps_leave_a_line_only_if_they_fail_or_with_verbose(
+    capsys, monkeypatch, verbose
+):
     monkeypatch.setattr("lab.live.console.log.info", lambda *parts: logged.append(parts))
     console, logged = LabConsole(clock := FakeClock()), []
     console.verbose = verbose
@@ -34,7 +38,9 @@ def test_inner_and_quick_steps_leave_a_line_only_if_they_fail_or_with_verbose(ca
         step.set_detail("3 cores")
     broken = "✗ Broken (0.0 s of 9 s allowed)"
     everything = ["✓ Quick (0.0 s)", "✓ Inner (20.0 s)", broken, "✓ Outer (20.0 s): 3 cores"]
-    assert capsys.readouterr().out.splitlines() == (everything if verbose else [broken, "✓ Outer (20 s): 3 cores"])
+    assert capsys.readouterr().out.splitlines() == (
+        everything if verbose else [broken, "✓ Outer (20 s): 3 cores"]
+    )
     assert len(logged) == 4
 
 

@@ -15,15 +15,26 @@ KEYS = "p: pause, a: abort, ?: help"
 ALL = [LinkStatus(link, f"title of {link}", "fired", 100.0 + link, None) for link in LINKS]
 
 
-def lines(story: list[Event], width: int, height: int, links: list[LinkStatus] | None = LINK_STATUSES, now_s: float = 77) -> list[str]:
+def lines(
+    story: list[Event],
+    width: int,
+    height: int,
+    links: list[LinkStatus] | None = LINK_STATUSES,
+    now_s: float = 77,
+) -> list[str]:
     return [
         "".join(text for text, _ in line)
-        for line in lay_out_frame(snapshot_of(story, now_s, links), Canvas(width, height, UNICODE_GLYPHS, KEYS))
+        for line in lay_out_frame(
+            snapshot_of(story, now_s, links), Canvas(width, height, UNICODE_GLYPHS, KEYS)
+        )
     ]
 
 
 def many_nodes(count: int) -> list[Event]:
-    return [*STORY, *(event(21, "node", node=f"n{number}", ready="True") for number in range(count))]
+    return [
+        *STORY,
+        *(event(21, "node", node=f"n{number}", ready="True") for number in range(count)),
+    ]
 
 
 def test_80_by_24_terminal_shows_everything() -> None:
@@ -64,13 +75,19 @@ def test_40_columns_show_everything_abbreviated() -> None:
 FULL = [
     *STORY,
     sample(77, "members_left", "pool", 22),
-    *(sample(77, f"pods_{state}", "lab", count) for state, count in (("running", 26), ("pending", 14), ("terminating", 7))),
+    *(
+        sample(77, f"pods_{state}", "lab", count)
+        for state, count in (("running", 26), ("pending", 14), ("terminating", 7))
+    ),
 ]
 
 
 @pytest.mark.parametrize(
     ("width", "message"),
-    [(79, ["44 alive, 9 failed, 22 left", "26 running, 14 pending, 7 terminating, 9 evicted"]), (39, ["26 running, 14 pending, 7"])],
+    [
+        (79, ["44 alive, 9 failed, 22 left", "26 running, 14 pending, 7 terminating, 9 evicted"]),
+        (39, ["26 running, 14 pending, 7"]),
+    ],
 )
 def test_longest_counts_are_not_truncated(width: int, message: list[str]) -> None:
     shown = lines(FULL, width, 22)
@@ -78,9 +95,18 @@ def test_longest_counts_are_not_truncated(width: int, message: list[str]) -> Non
     assert any(line.endswith("9 evicted") for line in shown)
 
 
-@given(width=st.integers(1, 200), height=st.integers(1, 60), nodes=st.integers(0, 60), lit=st.sampled_from([None, LINK_STATUSES, ALL]))
-def test_no_size_is_ever_exceeded(width: int, height: int, nodes: int, lit: list[LinkStatus] | None) -> None:
-    shown = lay_out_frame(snapshot_of(many_nodes(nodes), 77, lit), Canvas(width, height, UNICODE_GLYPHS, KEYS))
+@given(
+    width=st.integers(1, 200),
+    height=st.integers(1, 60),
+    nodes=st.integers(0, 60),
+    lit=st.sampled_from([None, LINK_STATUSES, ALL]),
+)
+def test_no_size_is_ever_exceeded(
+    width: int, height: int, nodes: int, lit: list[LinkStatus] | None
+) -> None:
+    shown = lay_out_frame(
+        snapshot_of(many_nodes(nodes), 77, lit), Canvas(width, height, UNICODE_GLYPHS, KEYS)
+    )
     assert len(shown) <= height
     assert all(sum(len(text) for text, _ in line) <= width for line in shown)
 
@@ -88,7 +114,10 @@ def test_no_size_is_ever_exceeded(width: int, height: int, nodes: int, lit: list
 @pytest.mark.parametrize(("width", "height"), [(79, 22), (39, 23)])
 def test_seven_nodes_and_eleven_links_fit_where_they_must(width: int, height: int) -> None:
     shown = "\n".join(lines(many_nodes(5), width, height, ALL))
-    assert all(f"● {number} {link.short} {100 - 102 + number:+}s" in shown for number, link in LINKS.items())
+    assert all(
+        f"● {number} {link.short} {100 - 102 + number:+}s" in shown
+        for number, link in LINKS.items()
+    )
     assert all(f"\n{node} " in shown for node in ("w2", "w3", "n0", "n4"))
     assert "pause-broker" in shown
     assert shown.endswith(KEYS)
@@ -120,8 +149,12 @@ def test_before_anything_is_known_there_are_question_marks_and_no_zeros() -> Non
 
 
 def test_simulated_run_is_labelled_in_the_header() -> None:
-    assert lines([event(0, "run", experiment=RUN["experiment"], world="simulated")], 79, 22)[0].startswith("cascade (SIMULATED)")
-    assert lines([event(0, "run", experiment=RUN["experiment"], world="simulated")], 39, 22)[0].startswith("cascade (SIMULATED)")
+    assert lines([event(0, "run", experiment=RUN["experiment"], world="simulated")], 79, 22)[
+        0
+    ].startswith("cascade (SIMULATED)")
+    assert lines([event(0, "run", experiment=RUN["experiment"], world="simulated")], 39, 22)[
+        0
+    ].startswith("cascade (SIMULATED)")
 
 
 def test_ended_run_shows_its_status() -> None:
@@ -137,12 +170,16 @@ def test_overdue_heal_is_shown() -> None:
 
 def test_help_explains_every_key_and_sign() -> None:
     page = Canvas(79, 22, ASCII_GLYPHS, "any key: back", [("p", "pause the view, never the run")])
-    shown = ["".join(text for text, _ in line) for line in lay_out_frame(snapshot_of(STORY, 77), page)]
+    shown = [
+        "".join(text for text, _ in line) for line in lay_out_frame(snapshot_of(STORY, 77), page)
+    ]
     assert shown[:2] == ["keys", "p       pause the view, never the run"]
     assert "#       node not Ready: its kubelet said so" in shown
     assert shown[-1] == "any key: back"
 
 
 def test_an_expected_link_stands_out_from_one_that_is_not() -> None:
-    line = lay_out_frame(snapshot_of([RUN, phase(1, "steady")], 2, LINK_STATUSES[2:]), Canvas(79, 22, UNICODE_GLYPHS))[-1]
+    line = lay_out_frame(
+        snapshot_of([RUN, phase(1, "steady")], 2, LINK_STATUSES[2:]), Canvas(79, 22, UNICODE_GLYPHS)
+    )[-1]
     assert [style for text, style in line if "NotReady" in text or "no calm" in text] == ["", "dim"]

@@ -23,7 +23,9 @@ def test_an_abort_is_done_once(keys: KeyHandler, called: list[str]) -> None:
     assert (called, keys.bottom_line()) == (["abort"], "aborting: healing all faults first")
 
 
-def test_help_is_left_by_any_key_which_does_nothing_else(keys: KeyHandler, called: list[str]) -> None:
+def test_help_is_left_by_any_key_which_does_nothing_else(
+    keys: KeyHandler, called: list[str]
+) -> None:
     keys.press("?")
     assert dict(keys.help_entries())["p"] == "pause the view, never the run"
     keys.press("p")

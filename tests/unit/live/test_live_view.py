@@ -18,7 +18,9 @@ from lab.report.run.state import RunState, RunTracker
 
 
 def console(*, terminal: bool, **more: object) -> Console:
-    return Console(file=io.StringIO(), force_terminal=terminal, width=100, height=30, color_system=None, **more)  # type: ignore[arg-type]
+    return Console(
+        file=io.StringIO(), force_terminal=terminal, width=100, height=30, color_system=None, **more
+    )  # type: ignore[arg-type]
 
 
 def text(shown: Console) -> str:
@@ -50,7 +52,10 @@ def verbose() -> Iterator[None]:
 def test_without_a_terminal_each_thing_that_happens_is_one_line_on_one_clock() -> None:
     later = [
         event(78, "node", node="w3", ready="False"),
-        *(event(102, "fault", fault="pause-broker", target="broker", change=change) for change in ("witnessed", "healed", "closed")),
+        *(
+            event(102, "fault", fault="pause-broker", target="broker", change=change)
+            for change in ("witnessed", "healed", "closed")
+        ),
         event(102, "phase", phase="flood", state="begin"),
         event(110, "node", node="w3", ready="True"),
         event(111, "fault", fault="made-up", target="cascade-lab-w1", change="injected"),
@@ -71,25 +76,40 @@ def test_without_a_terminal_each_thing_that_happens_is_one_line_on_one_clock() -
 
 
 def test_the_clock_follows_an_outage_that_the_warm_up_has_lengthened() -> None:
-    longer = {**STORY[0]["experiment"], "outage_s": 90, "faults": [{"fault": "pause-broker", "inject_at_s": 0, "heal_at_s": 90}]}
-    assert "-89 s  Kafka is frozen" in told(console(terminal=False), [*STORY[:3], event(21, "correction", experiment=longer), *STORY[3:]])
+    longer = {
+        **STORY[0]["experiment"],
+        "outage_s": 90,
+        "faults": [{"fault": "pause-broker", "inject_at_s": 0, "heal_at_s": 90}],
+    }
+    assert "-89 s  Kafka is frozen" in told(
+        console(terminal=False),
+        [*STORY[:3], event(21, "correction", experiment=longer), *STORY[3:]],
+    )
 
 
 def test_a_long_line_is_wrapped_and_never_cut() -> None:
-    shown = told(console(terminal=False), [*STORY, event(199, "end", status="aborted", reason="a long reason " * 20)])
+    shown = told(
+        console(terminal=False),
+        [*STORY, event(199, "end", status="aborted", reason="a long reason " * 20)],
+    )
     assert max(map(len, shown.splitlines())) <= 100
     assert " ".join(shown.split()).count("a long reason") == 20
 
 
 def test_a_simulated_run_is_labelled() -> None:
-    story = [event(0, "run", experiment={}, world="simulated"), event(5, "phase", phase="steady", state="begin")]
+    story = [
+        event(0, "run", experiment={}, world="simulated"),
+        event(5, "phase", phase="steady", state="begin"),
+    ]
     assert told(console(terminal=False), story).startswith("SIMULATED")
 
 
 @pytest.mark.usefixtures("verbose")
 def test_verbose_adds_a_status_line_every_10_s() -> None:
     ticks = [sample(78 + second, "pods_running", "lab", 50 - second) for second in range(21)]
-    lines = told(console(terminal=False), [*STORY, *ticks, event(99, "end", status="completed", reason="")]).splitlines()
+    lines = told(
+        console(terminal=False), [*STORY, *ticks, event(99, "end", status="completed", reason="")]
+    ).splitlines()
     assert [line.strip().split("  ", 1)[-1] for line in lines if "|" not in line] == [
         "phase prepare",
         "phase steady of 40 s",
@@ -100,13 +120,23 @@ def test_verbose_adds_a_status_line_every_10_s() -> None:
         "node w3: not Ready (Unknown)",
         "run completed",
     ]
-    assert [line.split(" s")[0].strip() for line in lines if "s  phase: " in line] == ["-25", "-15", "-5"]
+    assert [line.split(" s")[0].strip() for line in lines if "s  phase: " in line] == [
+        "-25",
+        "-15",
+        "-5",
+    ]
 
 
 @pytest.mark.usefixtures("verbose")
 def test_status_line_has_the_same_facts_as_the_screen() -> None:
     last = [line for line in told(console(terminal=False), STORY).splitlines() if "|" in line][-1]
-    for part in ("phase: outage, 15 s of 40 s", "nodes: 1 of 2 Ready (not: w3)", "pods: 50 running", "members: 53 alive", "left: 160 s"):
+    for part in (
+        "phase: outage, 15 s of 40 s",
+        "nodes: 1 of 2 Ready (not: w3)",
+        "pods: 50 running",
+        "members: 53 alive",
+        "left: 160 s",
+    ):
         assert f"{part}" in last
     assert "open faults: pause-broker (injected)" in last
 
@@ -132,13 +162,19 @@ def test_a_dumb_terminal_gets_lines(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_a_view_that_does_not_understand_an_event_gives_up_once_and_the_run_goes_on() -> None:
     shown = console(terminal=False)
     nonsense = event(5, "phase")
-    assert told(shown, [nonsense, nonsense, *STORY]).count("error: the live view stopped (KeyError: 'state'); the run continues") == 1
+    assert (
+        told(shown, [nonsense, nonsense, *STORY]).count(
+            "error: the live view stopped (KeyError: 'state'); the run continues"
+        )
+        == 1
+    )
 
 
 def test_drawing_error_is_shown_and_not_raised(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("lab.live.view.lay_out_frame", lambda *_: 1 / 0)
-    assert "error: the live view cannot be drawn (ZeroDivisionError: division by zero); the run continues" in told(
-        console(terminal=True), STORY
+    assert (
+        "error: the live view cannot be drawn (ZeroDivisionError: division by zero); the run continues"
+        in told(console(terminal=True), STORY)
     )
 
 
@@ -150,7 +186,9 @@ class Closed(io.StringIO):
 
 
 def test_broken_pipe_stops_the_view_but_not_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("rich.console.Console.on_broken_pipe", lambda _: (_ for _ in ()).throw(SystemExit(1)))
+    monkeypatch.setattr(
+        "rich.console.Console.on_broken_pipe", lambda _: (_ for _ in ()).throw(SystemExit(1))
+    )
     with live_view(Console(file=Closed())) as view:
         for each in STORY:
             view.observe(each)
@@ -166,7 +204,12 @@ def test_each_slow_path_is_named_and_the_heal_of_a_kill_is_not_told() -> None:
     ]
     state = RunState(experiment={"faults": faults})
     changes = [(0, "injected"), (1, "injected"), (2, "injected"), (0, "healed"), (3, "healed")]
-    events = [event(70, "fault", fault=faults[number]["fault"], target="any", change=change, number=number) for number, change in changes]
+    events = [
+        event(
+            70, "fault", fault=faults[number]["fault"], target="any", change=change, number=number
+        )
+        for number, change in changes
+    ]
     assert [narrate_event(each, state) for each in events] == [
         "the network between Kafka and its clients is slow",
         "the network between Consul's servers is partitioned",

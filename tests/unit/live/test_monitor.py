@@ -20,7 +20,11 @@ CASCADE = histories.cascade().history()
 
 
 def append(run: Path, events: list[Event]) -> None:
-    lines = [json.dumps({"seq": e.seq, "at_s": e.at_s, "kind": e.kind, "cause": e.cause, **e.fields}) + "\n" for e in events]
+    lines = [
+        json.dumps({"seq": e.seq, "at_s": e.at_s, "kind": e.kind, "cause": e.cause, **e.fields})
+        + "\n"
+        for e in events
+    ]
     with (run / "history.jsonl").open("a") as file:
         file.writelines(lines)
 
@@ -38,7 +42,9 @@ def get(address: str, path: str = "/", host: str = "localhost") -> tuple[int, st
 
 @pytest.fixture(autouse=True)
 def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("lab.live.monitor.EXIT_TIMEOUT_S", 120.0)  # The child has the lowest priority.
+    monkeypatch.setattr(
+        "lab.live.monitor.EXIT_TIMEOUT_S", 120.0
+    )  # The child has the lowest priority.
 
 
 def test_fired_links_stay_fired_as_the_history_grows() -> None:
@@ -61,13 +67,18 @@ def test_monitor_without_a_page_judges_the_last_events_before_it_exits(tmp_path:
 
 
 @pytest.mark.slow
-def test_page_is_served_before_during_and_after_the_run_on_another_port_if_the_first_is_taken(tmp_path: Path, monkeypatch) -> None:
+def test_page_is_served_before_during_and_after_the_run_on_another_port_if_the_first_is_taken(
+    tmp_path: Path, monkeypatch
+) -> None:
     changes: queue.Queue = queue.Queue()
     with listen(0) as taken:
         monkeypatch.setattr("lab.live.monitor.LIVE_PAGE_PORT", taken.getsockname()[1])
         with serve_live_page() as address:
             assert "Waiting for the run" in get(address)[1]
-            assert (get(address, host="other.example")[0], get(address, "/history.jsonl")[0]) == (403, 404)
+            assert (get(address, host="other.example")[0], get(address, "/history.jsonl")[0]) == (
+                403,
+                404,
+            )
             append(tmp_path, [event for event in CASCADE.events if event.at_s <= 130])
             with monitor_run(tmp_path, changes.put):
                 assert 3 in fired(changes.get(timeout=120))

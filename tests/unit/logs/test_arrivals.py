@@ -34,7 +34,14 @@ def counted(*fetches, sized=False):
 
 
 def repacked(raw, payload, attributes):
-    return raw[:8] + struct.pack(">i", 49 + len(payload)) + raw[12:21] + struct.pack(">h", attributes) + raw[23:61] + payload
+    return (
+        raw[:8]
+        + struct.pack(">i", 49 + len(payload))
+        + raw[12:21]
+        + struct.pack(">h", attributes)
+        + raw[23:61]
+        + payload
+    )
 
 
 @pytest.mark.parametrize("file", RECORDED, ids=lambda file: file.stem)
@@ -51,12 +58,19 @@ def test_recorded_batches_cover_every_compression():
 def test_snappy_blocks_of_java_clients_are_joined():
     raw = batch([line("a", 1), line("a", 2)])
     blocks = [bytes(cramjam.snappy.compress_raw(part)) for part in (raw[61:120], raw[120:])]
-    framed = b"\x82SNAPPY\x00" + struct.pack(">ii", 1, 1) + b"".join(len(block).to_bytes(4) + block for block in blocks)
+    framed = (
+        b"\x82SNAPPY\x00"
+        + struct.pack(">ii", 1, 1)
+        + b"".join(len(block).to_bytes(4) + block for block in blocks)
+    )
     assert counted(repacked(raw, framed, 2)).distinct == {"a": 2}
 
 
 def test_logger_that_keeps_only_the_start_of_each_line_is_counted():
-    assert counted(batch([json.dumps({"pod": "a", "seq": 7, "at": 1.5}).encode()])).highest_number("a") == 7
+    assert (
+        counted(batch([json.dumps({"pod": "a", "seq": 7, "at": 1.5}).encode()])).highest_number("a")
+        == 7
+    )
 
 
 def test_same_line_in_two_adjacent_records_is_a_duplicate():
@@ -80,7 +94,9 @@ def test_unreadable_records_are_sampled_but_transaction_markers_are_not():
 def test_damaged_batches_raise_only_lab_errors(file, position, damage):
     raw = file.read_bytes()
     with suppress(LabError):
-        assert counted(raw[:position] + damage + raw[position + len(damage) :]).distinct.total() <= 10
+        assert (
+            counted(raw[:position] + damage + raw[position + len(damage) :]).distinct.total() <= 10
+        )
 
 
 def test_follower_reads_each_record_once_and_resumes_after_an_error(monkeypatch):
@@ -103,7 +119,9 @@ def test_follower_reads_each_record_once_and_resumes_after_an_error(monkeypatch)
 def test_lines_of_a_late_shipper_are_seen_while_the_backlog_of_another_is_still_read(monkeypatch):
     clock = FakeClock()
     reader = FakeTopics(clock)
-    follower = TopicFollower(Workload(shipper="rsyslog", compared_shippers=["filebeat"]).shippers, reader, clock)
+    follower = TopicFollower(
+        Workload(shipper="rsyslog", compared_shippers=["filebeat"]).shippers, reader, clock
+    )
     follower.expect({"a": 99})
     for seq in range(1, 100):
         reader.send("logs", [line("a", seq)])
@@ -124,13 +142,24 @@ def in_transaction(producer, *values, commit=None):
 
 
 def test_only_committed_transactions_count_and_an_open_one_hides_no_other_line():
-    first = in_transaction(7, line("a", 1)) + in_transaction(8, line("a", 2)) + in_transaction(9, line("a", 3)) + batch([line("a", 4)])
+    first = (
+        in_transaction(7, line("a", 1))
+        + in_transaction(8, line("a", 2))
+        + in_transaction(9, line("a", 3))
+        + batch([line("a", 4)])
+    )
     assert counted(first).seen["a"] == b"\1\0\0\0\1"
-    ended = counted(first, in_transaction(7, commit=False) + in_transaction(8, commit=True), in_transaction(7, commit=True))
+    ended = counted(
+        first,
+        in_transaction(7, commit=False) + in_transaction(8, commit=True),
+        in_transaction(7, commit=True),
+    )
     assert (ended.seen["a"], ended.duplicates) == (b"\1\0\1\0\1", 0)
 
 
-@pytest.mark.parametrize("stray", [b"pipeline:prod:2026:12", b"baseline:eu-1:20261227:a", b"line:a:999999999:"])
+@pytest.mark.parametrize(
+    "stray", [b"pipeline:prod:2026:12", b"baseline:eu-1:20261227:a", b"line:a:999999999:"]
+)
 def test_text_that_only_looks_like_an_id_counts_for_nothing(stray):
     arrivals = counted(batch([line("a", seq) + stray for seq in (1, 2, 3)]))
     assert (arrivals.seen, arrivals.duplicates) == ({"a": b"\1" * 4}, 0)
@@ -143,17 +172,29 @@ def test_lines_that_arrive_before_their_pod_is_known_are_counted_later():
 
 
 def test_line_is_cut_until_a_copy_with_the_stated_length_arrives():
-    pieces = [b"line:a:1:6:ab cd.", b"line:a:2:6:ab c", b"line:a:3:6:abd.", b"line:a:4:", b"line:a:5:6:ab\nstdout F  cd."]
+    pieces = [
+        b"line:a:1:6:ab cd.",
+        b"line:a:2:6:ab c",
+        b"line:a:3:6:abd.",
+        b"line:a:4:",
+        b"line:a:5:6:ab\nstdout F  cd.",
+    ]
     assert counted(batch(pieces), sized=True).cut["a"] == {2, 3, 4, 5}
-    assert counted(batch(pieces), batch([b"line:a:2:6:ab cd.", b"line:a:1:6:a"]), sized=True).cut["a"] == {3, 4, 5}
+    assert counted(batch(pieces), batch([b"line:a:2:6:ab cd.", b"line:a:1:6:a"]), sized=True).cut[
+        "a"
+    ] == {3, 4, 5}
 
 
 def test_all_partitions_of_all_topics_of_a_shipper_are_read():
     clock = FakeClock()
     reader = FakeTopics(clock)
-    for seq, (topic, partition) in enumerate([("kube.lab", 0), ("kube.lab", 1), ("audit", 0), ("audit-old", 0)], 1):
+    for seq, (topic, partition) in enumerate(
+        [("kube.lab", 0), ("kube.lab", 1), ("audit", 0), ("audit-old", 0)], 1
+    ):
         reader.send(topic, [line("a", seq)], partition=partition)
-    follower = TopicFollower([SHIPPERS["rsyslog"]], reader, clock, {"rsyslog": [r"kube\..+", "audit"]})
+    follower = TopicFollower(
+        [SHIPPERS["rsyslog"]], reader, clock, {"rsyslog": [r"kube\..+", "audit"]}
+    )
     follower.expect({"a": 4})
     follower.poll(1.0)
     assert follower.arrivals["rsyslog"].seen == {"a": b"\1" * 4}
@@ -182,7 +223,9 @@ print(lines.delivered, took_s, resource.getrusage(resource.RUSAGE_SELF).ru_maxrs
 @pytest.mark.timing
 @pytest.mark.skipif(sys.platform != "linux", reason="ru_maxrss has another unit elsewhere")
 def test_ten_million_lines_are_counted_in_30_s_and_500_mb(record_property):
-    output = subprocess.run([sys.executable, "-c", BENCHMARK], cwd=project(), capture_output=True, text=True, check=True).stdout
+    output = subprocess.run(
+        [sys.executable, "-c", BENCHMARK], cwd=project(), capture_output=True, text=True, check=True
+    ).stdout
     lines, took_s, memory_mb = map(float, output.split())
     record_property("lines, seconds, MB", output)
     assert (lines, took_s <= 30, memory_mb <= 500) == (10_000_000, True, True), output

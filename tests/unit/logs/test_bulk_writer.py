@@ -24,7 +24,10 @@ def write_at_once(*requests):
 
     writer = BulkWriter(send, slots)
     with ThreadPoolExecutor(len(requests)) as pool:
-        futures = [pool.submit(writer.write, [Item("index", {}, source) for source in sources]) for sources in requests]
+        futures = [
+            pool.submit(writer.write, [Item("index", {}, source) for source in sources])
+            for sources in requests
+        ]
         for _ in range(1000):
             if len(writer._waiting) < len(requests):
                 wait(futures, 0.01)
@@ -41,14 +44,21 @@ def write_at_once(*requests):
         ([[b"a"] * PAGE_ITEMS + [b"b"]], [1, PAGE_ITEMS]),
     ],
 )
-def test_waiting_requests_are_joined_within_the_limits_and_each_gets_its_own_results(requests, sizes):
+def test_waiting_requests_are_joined_within_the_limits_and_each_gets_its_own_results(
+    requests, sizes
+):
     futures, stored = write_at_once(*requests)
     assert ([future.result() for future in futures], sorted(stored)) == (requests, sizes)
 
 
 def test_an_invalid_request_fails_alone():
     (first, invalid, last), stored = write_at_once([b"a"], [b"invalid"], [b"b"])
-    assert (first.result(), type(invalid.exception()), last.result(), stored) == ([b"a"], BadRequest, [b"b"], [1, 1])
+    assert (first.result(), type(invalid.exception()), last.result(), stored) == (
+        [b"a"],
+        BadRequest,
+        [b"b"],
+        [1, 1],
+    )
 
 
 def test_a_failed_server_fails_all_joined_requests_without_a_second_write():

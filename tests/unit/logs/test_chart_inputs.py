@@ -11,15 +11,30 @@ from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.chart import KUBERNETES_VERSION
 from lab.logs.inputs.detect import chart_reference
 from lab.logs.load import load_deployment
-from tests.support.shipper_inputs import HELM, PASSWORD, container_of, find, fluent_bit, kubernetes_object, manifests, needs_helm, write
+from tests.support.shipper_inputs import (
+    HELM,
+    PASSWORD,
+    container_of,
+    find,
+    fluent_bit,
+    kubernetes_object,
+    manifests,
+    needs_helm,
+    write,
+)
 
 _HOOK = kubernetes_object("Job", "migrate", "")
 _HOOK["metadata"]["annotations"] = {"helm.sh/hook": "pre-install"}
-_DAEMON_SET = manifests(namespace="{{ .Release.Namespace }}", container={"resources": {"limits": {"memory": "{{ .Values.memory }}"}}})[1]
+_DAEMON_SET = manifests(
+    namespace="{{ .Release.Namespace }}",
+    container={"resources": {"limits": {"memory": "{{ .Values.memory }}"}}},
+)[1]
 _DAEMON_SET["metadata"]["annotations"] = {"restart": "{{ randAlphaNum 8 }}"}
 CHART = {
     "chart/Chart.yaml": "apiVersion: v2\nname: team-agent\nversion: 1.2.3\n",
-    "chart/values.yaml": json.dumps({"memory": "64Mi", "config": {"pipeline": fluent_bit().replace("kafka", "es")}}),
+    "chart/values.yaml": json.dumps(
+        {"memory": "64Mi", "config": {"pipeline": fluent_bit().replace("kafka", "es")}}
+    ),
     "chart/templates/agent.yaml": [_DAEMON_SET, _HOOK],
     "chart/templates/config.yaml": """
 apiVersion: v1
@@ -36,7 +51,9 @@ data: {main.yaml: {{ toJson .Values.config.pipeline }} }
 def render(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write(tmp_path, CHART)
-    return lambda path="chart", **options: load_deployment(ShipperInput(path=path, **options), helm=lambda: HELM)
+    return lambda path="chart", **options: load_deployment(
+        ShipperInput(path=path, **options), helm=lambda: HELM
+    )
 
 
 @needs_helm
@@ -44,10 +61,18 @@ def test_folder_and_archive_are_rendered_with_values(render, tmp_path):
     with tarfile.open("team-agent-1.2.3.tgz", "w:gz") as archive:
         archive.add("chart", "team-agent")
     for path in ("chart", "team-agent-1.2.3.tgz"):
-        deployment = render(path, values=["prod.yaml"], set_values=["memory=99Mi"], namespace="logs")
-        assert (deployment.kind, deployment.name, deployment.workload.namespace) == ("chart", "team-agent", "logs")
+        deployment = render(
+            path, values=["prod.yaml"], set_values=["memory=99Mi"], namespace="logs"
+        )
+        assert (deployment.kind, deployment.name, deployment.workload.namespace) == (
+            "chart",
+            "team-agent",
+            "logs",
+        )
         assert container_of(deployment)["resources"] == {"limits": {"memory": "99Mi"}}
-        assert deployment.left_out == ("The Job migrate is left out, because the lab runs no Helm hooks.",)
+        assert deployment.left_out == (
+            "The Job migrate is left out, because the lab runs no Helm hooks.",
+        )
 
 
 @needs_helm
@@ -63,8 +88,14 @@ def test_digest_follows_the_files_and_not_the_random_values(render, tmp_path):
 @pytest.mark.parametrize(
     ("values", "message"),
     [
-        ({"config": {"pipelines": fluent_bit()}}, "no value config.pipelines (mine.yaml, line 1), but it has config.pipeline"),
-        ({"pipeline": fluent_bit()}, "no value pipeline (mine.yaml, line 1), but it has config.pipeline"),
+        (
+            {"config": {"pipelines": fluent_bit()}},
+            "no value config.pipelines (mine.yaml, line 1), but it has config.pipeline",
+        ),
+        (
+            {"pipeline": fluent_bit()},
+            "no value pipeline (mine.yaml, line 1), but it has config.pipeline",
+        ),
         ({"login": PASSWORD}, "the login *** is too short"),
         ({"login": {"password": "short"}}, "helm: "),
     ],
@@ -88,7 +119,12 @@ def test_password_with_a_comma_in_set_is_not_shown(render):
 @needs_helm
 def test_chart_sees_the_kinds_that_the_cluster_serves(render, tmp_path):
     version = '{{ ternary "policy/v1" "policy/v1beta1" (.Capabilities.APIVersions.Has "policy/v1/PodDisruptionBudget") }}'
-    write(tmp_path, {"chart/templates/budget.yaml": f"apiVersion: {version}\nkind: PodDisruptionBudget\nmetadata: {{name: agent}}\n"})
+    write(
+        tmp_path,
+        {
+            "chart/templates/budget.yaml": f"apiVersion: {version}\nkind: PodDisruptionBudget\nmetadata: {{name: agent}}\n"
+        },
+    )
     assert find(render(values=["prod.yaml"]), "PodDisruptionBudget")["apiVersion"] == "policy/v1"
 
 
@@ -99,7 +135,13 @@ def test_messages_of_a_pull_are_not_read_as_an_object(render, tmp_path):
     (tmp_path / "helm").chmod(0o755)
     source = ShipperInput(path="chart", values=["prod.yaml"])
     assert load_deployment(source, helm=lambda: tmp_path / "helm").topic_names == ("events",)
-    write(tmp_path, {"piped.yaml": messages + "".join(f"---\n{json.dumps(item, indent=2)}\n" for item in manifests())})
+    write(
+        tmp_path,
+        {
+            "piped.yaml": messages
+            + "".join(f"---\n{json.dumps(item, indent=2)}\n" for item in manifests())
+        },
+    )
     assert render("piped.yaml").topic_names == ("events",)
 
 
@@ -112,7 +154,12 @@ def test_chart_without_a_daemon_set_is_not_taken_for_an_operator(render, tmp_pat
 
 @pytest.mark.parametrize(
     ("name", "is_chart"),
-    [("fluent/fluent-bit", True), ("oci://registry.example/charts/agent", True), ("./missing", False), ("conf/missing.yaml", False)],
+    [
+        ("fluent/fluent-bit", True),
+        ("oci://registry.example/charts/agent", True),
+        ("./missing", False),
+        ("conf/missing.yaml", False),
+    ],
 )
 def test_chart_in_a_repository_is_told_from_a_wrong_path(tmp_path, monkeypatch, name, is_chart):
     monkeypatch.chdir(tmp_path)

@@ -44,14 +44,20 @@ def test_included_files_are_mounted_where_the_config_looks_for_them(tmp_path):
         "/scripts/tag.lua": SPLIT["agent/scripts/tag.lua"],
     }
     assert {"REGION": "lab", "STAGE": "lab"}.items() <= variables_of(deployment).items()
-    assert (deployment.brokers[0].host, deployment.topic_names) == ("kafka.lab.example", ("logs.lab",))
+    assert (deployment.brokers[0].host, deployment.topic_names) == (
+        "kafka.lab.example",
+        ("logs.lab",),
+    )
     assert "filter lua" in deployment.filters[0]
 
 
 def test_state_next_to_the_logs_is_kept_apart_from_the_node_s_own_folder(tmp_path):
     deployment = load(tmp_path, SPLIT)
     mounts = host_mounts_of(deployment)
-    assert (mounts["/var/log"], mounts["/var/log/pods"]) == ("/var/lib/lab-shippers/main/var/log", "/var/log/pods")
+    assert (mounts["/var/log"], mounts["/var/log/pods"]) == (
+        "/var/lib/lab-shippers/main/var/log",
+        "/var/log/pods",
+    )
     assert all(path.startswith("/var/lib/lab-shippers/main/") for path in deployment.state_paths)
 
 
@@ -87,11 +93,15 @@ exporters: {kafka: {brokers: [b:1], auth: {sasl: {mechanism: PLAIN, username: u,
 service: {pipelines: {logs: {receivers: [filelog], exporters: [kafka]}}}
 """
     deployment = load(tmp_path, {"main.yaml": config, "secrets/kafka": PASSWORD})
-    assert files_of(deployment)["/secrets/kafka"] == deployment.brokers[0].login.password != PASSWORD
+    assert (
+        files_of(deployment)["/secrets/kafka"] == deployment.brokers[0].login.password != PASSWORD
+    )
 
 
 def test_misspelt_variable_of_the_lab_is_refused(tmp_path):
-    error = refusal(tmp_path, {"main.yaml": fluent_bit(tail="path: ${LOG_FILE}", brokers="${KAFKA_BROKERS}")})
+    error = refusal(
+        tmp_path, {"main.yaml": fluent_bit(tail="path: ${LOG_FILE}", brokers="${KAFKA_BROKERS}")}
+    )
     assert "main.yaml, line 7" in error
     assert "write KAFKA," in error
 
@@ -100,15 +110,30 @@ def test_misspelt_variable_of_the_lab_is_refused(tmp_path):
 def test_stock_shipper_gets_the_released_variables_and_a_topic_of_its_own(name):
     deployment = load_deployment(ShipperInput(path=name))
     variables = variables_of(deployment)
-    assert {"KAFKA", "KAFKA_TOPIC", "LOG_FILE", "LOG_DIR", "LOG_PATTERN", "STATE_DIR", "POD_NAME", "NODE_NAME"} <= set(variables)
+    assert {
+        "KAFKA",
+        "KAFKA_TOPIC",
+        "LOG_FILE",
+        "LOG_DIR",
+        "LOG_PATTERN",
+        "STATE_DIR",
+        "POD_NAME",
+        "NODE_NAME",
+    } <= set(variables)
     assert deployment.topic_names == (variables["KAFKA_TOPIC"],) == (f"logs-{deployment.name}",)
     assert variables["CONFIG_FILE"] in files_of(deployment)
     assert host_mounts_of(deployment)[variables["STATE_DIR"]] in deployment.state_paths
-    assert find(deployment, "ClusterRoleBinding")["subjects"][0]["name"] == pod_of(deployment)["serviceAccountName"]
+    assert (
+        find(deployment, "ClusterRoleBinding")["subjects"][0]["name"]
+        == pod_of(deployment)["serviceAccountName"]
+    )
     assert deployment.warnings == ()
 
 
-@pytest.mark.parametrize(("path", "folder"), [("/srv/logs/*.log", "/var/log/containers"), ("/srv/logs/*/*/*.log", "/var/log/pods")])
+@pytest.mark.parametrize(
+    ("path", "folder"),
+    [("/srv/logs/*.log", "/var/log/containers"), ("/srv/logs/*/*/*.log", "/var/log/pods")],
+)
 def test_other_folder_gets_the_pods_logs(tmp_path, path, folder):
     deployment = load(tmp_path, {"main.yaml": fluent_bit(tail=f"path: {path}")})
     assert host_mounts_of(deployment)["/srv/logs"] == folder
@@ -116,8 +141,12 @@ def test_other_folder_gets_the_pods_logs(tmp_path, path, folder):
 
 
 def test_path_that_selects_other_pods_is_replaced(tmp_path):
-    deployment = load(tmp_path, {"main.yaml": fluent_bit(tail="path: /var/log/containers/*_shop_*.log")})
-    assert files_of(deployment)["/fluent-bit/etc/fluent-bit.yaml"] == fluent_bit(tail="path: /var/log/containers/app-*_*_app-*.log")
+    deployment = load(
+        tmp_path, {"main.yaml": fluent_bit(tail="path: /var/log/containers/*_shop_*.log")}
+    )
+    assert files_of(deployment)["/fluent-bit/etc/fluent-bit.yaml"] == fluent_bit(
+        tail="path: /var/log/containers/app-*_*_app-*.log"
+    )
     assert any("selects other pods" in sentence for sentence in deployment.substitutions)
 
 
@@ -142,7 +171,10 @@ def test_input_that_cannot_work_is_refused(tmp_path, tail, message):
         ("See the wiki.", "neither manifests nor a config"),
         (b"\x7fELF\x02\x01\x01\0\0", "not a text file"),
         ("pipeline: # café".encode("latin-1"), "line 1 is not UTF-8"),
-        ("config:\n  outputs: |\n    [OUTPUT]\n        Name kafka\n", "values of a Helm chart, and the chart is missing"),
+        (
+            "config:\n  outputs: |\n    [OUTPUT]\n        Name kafka\n",
+            "values of a Helm chart, and the chart is missing",
+        ),
     ],
 )
 def test_file_that_is_no_config_is_refused(tmp_path, content, message):
@@ -151,7 +183,9 @@ def test_file_that_is_no_config_is_refused(tmp_path, content, message):
 
 def test_values_for_a_config_are_refused(tmp_path):
     files = {"main.yaml": fluent_bit(), "values.yaml": "image: mine"}
-    assert "values files are for a Helm chart" in refusal(tmp_path, files, values=[str(tmp_path / "values.yaml")])
+    assert "values files are for a Helm chart" in refusal(
+        tmp_path, files, values=[str(tmp_path / "values.yaml")]
+    )
 
 
 def test_unknown_name_gets_a_suggestion():

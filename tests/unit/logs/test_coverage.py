@@ -20,7 +20,10 @@ SHOP = WriterPods("shop", {"team": "shop"}, {"co.elastic.logs/enabled": "true"})
 
 
 def section(kind, name, *settings):
-    return "".join(f"{line}\n" for line in (f"[{kind}]", *(f"    {setting}" for setting in (f"Name {name}", *settings))))
+    return "".join(
+        f"{line}\n"
+        for line in (f"[{kind}]", *(f"    {setting}" for setting in (f"Name {name}", *settings)))
+    )
 
 
 def tail(path="*.log", *settings):
@@ -28,7 +31,9 @@ def tail(path="*.log", *settings):
 
 
 def kafka(topic="logs", match="*", *settings):
-    return section("OUTPUT", "kafka", "Brokers b.example", f"Topics {topic}", f"Match {match}", *settings)
+    return section(
+        "OUTPUT", "kafka", "Brokers b.example", f"Topics {topic}", f"Match {match}", *settings
+    )
 
 
 def fluentd(output="", buffer="<buffer>\n</buffer>"):
@@ -37,18 +42,23 @@ def fluentd(output="", buffer="<buffer>\n</buffer>"):
 
 
 def stores(kind):
-    return fluentd(f"@type {kind}\n" + "".join(f"<store>\n@type kafka2\nbrokers b.example\ntopic {name}\n</store>\n" for name in "ab"))
+    return fluentd(
+        f"@type {kind}\n"
+        + "".join(
+            f"<store>\n@type kafka2\nbrokers b.example\ntopic {name}\n</store>\n" for name in "ab"
+        )
+    )
 
 
 def collector(exporter="", rest=""):
     pipelines = "service: {pipelines: {logs: {receivers: [filelog], exporters: [kafka, kafka/b]}}}"
-    exporters = (
-        f"exporters:\n  kafka: {{brokers: [b.example], topic: a, {exporter}}}\n  kafka/b: {{brokers: [b.example], topic: b, {exporter}}}"
-    )
+    exporters = f"exporters:\n  kafka: {{brokers: [b.example], topic: a, {exporter}}}\n  kafka/b: {{brokers: [b.example], topic: b, {exporter}}}"
     return f"receivers: {{filelog: {{include: [/var/log/pods/*/*/*.log]}}}}\n{exporters}\n{pipelines}\n{rest}"
 
 
-def filebeat(output="", rest="filebeat.inputs: [{type: filestream, paths: [/var/log/pods/*/*/*.log]}]"):
+def filebeat(
+    output="", rest="filebeat.inputs: [{type: filestream, paths: [/var/log/pods/*/*/*.log]}]"
+):
     return f"output.kafka: {{hosts: [b.example], topic: logs, {output}}}\n{rest}\n"
 
 
@@ -62,7 +72,9 @@ def load(tmp_path):
     def load(text, writers=None):
         name = "agent.conf" if text.startswith(("[", "<")) else "agent.yaml"
         write(tmp_path, {name: text})
-        return load_deployment(ShipperInput(path=str(tmp_path / name)), writers=writers or WriterPods())
+        return load_deployment(
+            ShipperInput(path=str(tmp_path / name)), writers=writers or WriterPods()
+        )
 
     return load
 
@@ -72,15 +84,27 @@ def paths(deployment):
 
 
 def test_input_for_another_namespace_is_named_with_the_option_that_tests_it(load):
-    config = tail("*_shop_*.log") + tail("*.log", "Exclude_Path /var/log/containers/*_shop_*.log") + kafka()
+    config = (
+        tail("*_shop_*.log")
+        + tail("*.log", "Exclude_Path /var/log/containers/*_shop_*.log")
+        + kafka()
+    )
     default, shop = load(config), load(config, SHOP)
     assert (paths(default), paths(shop)) == (["*.log"], ["*_shop_*.log"])
-    assert ["*_shop_*.log" in text and "--writer-namespace shop" in text for text in default.untested] == [True]
+    assert [
+        "*_shop_*.log" in text and "--writer-namespace shop" in text for text in default.untested
+    ] == [True]
     assert ["/*.log" in text for text in shop.untested] == [True]
 
 
 def test_exclusion_applies_only_to_its_own_input(load):
-    assert paths(load(tail("*.log", "Exclude_Path /var/log/containers/*_app-*.log") + tail("*_app-*.log") + kafka())) == ["*_app-*.log"]
+    assert paths(
+        load(
+            tail("*.log", "Exclude_Path /var/log/containers/*_app-*.log")
+            + tail("*_app-*.log")
+            + kafka()
+        )
+    ) == ["*_app-*.log"]
 
 
 def test_vectors_paths_are_replaced_unless_the_writers_match_them(load):
@@ -95,22 +119,36 @@ def test_vectors_relative_paths_are_kept(load, pattern):
     assert len(load(vector(f'include_paths_glob_patterns: ["{pattern}"]')).tested) == 1
 
 
-@pytest.mark.parametrize(("rule", "selects_pods"), [("$kubernetes['namespace_name'] ^(shop|billing)$", True), ("log error", False)])
+@pytest.mark.parametrize(
+    ("rule", "selects_pods"),
+    [("$kubernetes['namespace_name'] ^(shop|billing)$", True), ("log error", False)],
+)
 def test_filter_that_selects_pods_is_named(load, rule, selects_pods):
-    assert ("--writer-namespace" in "".join(load(tail() + section("FILTER", "grep", f"Regex {rule}") + kafka()).warnings)) is selects_pods
+    assert (
+        "--writer-namespace"
+        in "".join(load(tail() + section("FILTER", "grep", f"Regex {rule}") + kafka()).warnings)
+    ) is selects_pods
 
 
 def test_filebeat_that_needs_an_annotation_gets_it(load):
     hints = "{enabled: true, default_config: {enabled: false, type: filestream, paths: [/var/log/pods/*/*/*.log]}}"
-    config = filebeat(rest=f"filebeat.autodiscover.providers: [{{type: kubernetes, hints: {hints}}}]")
+    config = filebeat(
+        rest=f"filebeat.autodiscover.providers: [{{type: kubernetes, hints: {hints}}}]"
+    )
     with pytest.raises(Refused, match=r"--writer-annotation co\.elastic\.logs/enabled=true"):
         load(config)
     assert paths(load(config, SHOP)) == ["*.log"]
 
 
-@pytest.mark.parametrize("name", ["fluent-bit", "otel-collector-lossless", "filebeat-lossless", "syslog-ng"])
+@pytest.mark.parametrize(
+    "name", ["fluent-bit", "otel-collector-lossless", "filebeat-lossless", "syslog-ng"]
+)
 def test_stock_config_reads_writers_in_any_namespace(name):
-    assert load_deployment(ShipperInput(path=name), writers=SHOP).tested == load_deployment(ShipperInput(path=name)).tested != ()
+    assert (
+        load_deployment(ShipperInput(path=name), writers=SHOP).tested
+        == load_deployment(ShipperInput(path=name)).tested
+        != ()
+    )
 
 
 @pytest.mark.parametrize(
@@ -127,38 +165,68 @@ def test_stock_config_reads_writers_in_any_namespace(name):
 def test_outputs_are_counted_apart_unless_they_take_turns(load, config, titles, same_lines):
     outputs = load(config).outputs
     routes = {output.route for output in outputs}
-    assert ([output.title for output in outputs], len(routes) == 1 and routes != {""}) == (titles, same_lines)
+    assert ([output.title for output in outputs], len(routes) == 1 and routes != {""}) == (
+        titles,
+        same_lines,
+    )
 
 
 def test_two_clusters_with_one_topic_name_are_named_as_not_tested(load):
     deployment = load(tail() + kafka() + kafka().replace("b.example", "c.example"))
-    assert (len(deployment.outputs), "one hides the other's loss" in deployment.untested[0]) == (1, True)
+    assert (len(deployment.outputs), "one hides the other's loss" in deployment.untested[0]) == (
+        1,
+        True,
+    )
 
 
 @pytest.mark.parametrize(
     ("topics", "titles"),
-    [("a.* b.*", ["a.*", "b.*"]), ("a.* *.b", ["a.*, *.b"]), ("*.a *.b", ["*.a", "*.b"]), ("a b *", ["a, b, *"]), ("a.* b", ["a.*", "b"])],
+    [
+        ("a.* b.*", ["a.*", "b.*"]),
+        ("a.* *.b", ["a.*, *.b"]),
+        ("*.a *.b", ["*.a", "*.b"]),
+        ("a b *", ["a, b, *"]),
+        ("a.* b", ["a.*", "b"]),
+    ],
 )
 def test_outputs_whose_topics_can_be_equal_are_merged(topics, titles):
-    assert [output.title for output in separate_outputs([Output((topic,)) for topic in topics.split()])] == titles
+    assert [
+        output.title for output in separate_outputs([Output((topic,)) for topic in topics.split()])
+    ] == titles
 
 
 @pytest.mark.parametrize(
     ("config", "samples", "limit"),
     [
         (tail() + section("FILTER", "grep", "Exclude log debug") + kafka(), False, None),
-        (tail() + section("FILTER", "lua", "code function f() return -1 end") + kafka(), True, None),
-        (tail() + section("FILTER", "throttle", "Rate 100", "Window 3", "Interval 2s") + kafka(), False, RateLimit(50, 6)),
+        (
+            tail() + section("FILTER", "lua", "code function f() return -1 end") + kafka(),
+            True,
+            None,
+        ),
+        (
+            tail() + section("FILTER", "throttle", "Rate 100", "Window 3", "Interval 2s") + kafka(),
+            False,
+            RateLimit(50, 6),
+        ),
         (tail() + section("FILTER", "throttle", "Rate 100", "Window 0") + kafka(), False, None),
         (filebeat() + "processors: [{rate_limit: {limit: 600/m}}]", False, RateLimit(10, 60)),
-        (vector(rest="transforms: {t: {type: throttle, threshold: 90, window_secs: 3}}"), False, RateLimit(30, 3)),
+        (
+            vector(rest="transforms: {t: {type: throttle, threshold: 90, window_secs: 3}}"),
+            False,
+            RateLimit(30, 3),
+        ),
         (vector(rest="transforms: {t: {type: sample, rate: 10}}"), True, None),
         (fluentd() + "<filter **>\n@type throttle\n</filter>", False, RateLimit(100, 60)),
     ],
 )
 def test_kind_of_filter_is_recognised(load, config, samples, limit):
     deployment = load(config)
-    assert (len(deployment.filters), deployment.samples, deployment.rate_limit) == (1, samples, limit)
+    assert (len(deployment.filters), deployment.samples, deployment.rate_limit) == (
+        1,
+        samples,
+        limit,
+    )
 
 
 @pytest.mark.parametrize(
@@ -182,7 +250,12 @@ def test_fluentd_holds_a_chunk_by_time_until_after_its_period(load, argument, op
         (tail() + kafka(), 10),
         (tail() + kafka("logs", "*", "Retry_Limit 5"), 160),
         (tail() + kafka("logs", "*", "Retry_Limit False"), 2000),
-        ("[SERVICE]\n    scheduler.cap 20\n" + tail() + kafka("logs", "*", "Retry_Limit no_limits"), 20),
+        (
+            "[SERVICE]\n    scheduler.cap 20\n"
+            + tail()
+            + kafka("logs", "*", "Retry_Limit no_limits"),
+            20,
+        ),
         (tail() + kafka("logs", "*", "rdkafka.reconnect.backoff.max.ms 300000"), 300),
         (collector("retry_on_failure: {max_interval: 2m}"), 180),
         (filebeat("backoff.max: 5m"), 300),
@@ -207,7 +280,9 @@ def test_longest_pause_between_retries_is_read(load, config, pause_s):
     ],
 )
 def test_output_that_does_not_wait_for_all_replicas_gets_a_warning(load, config, acks):
-    assert {text.partition("acks=")[2][:1] for text in load(config).untested if "disk cost" not in text} == ({acks} if acks else set())
+    assert {
+        text.partition("acks=")[2][:1] for text in load(config).untested if "disk cost" not in text
+    } == ({acks} if acks else set())
 
 
 class RecordingKube:
@@ -231,7 +306,9 @@ class RecordingKube:
 
 def test_writers_are_created_found_and_removed_in_their_namespace(load):
     kube, scripts = RecordingKube(), []
-    nodes = SimpleNamespace(delete_counters=lambda: None, shell=lambda _, script, **__: scripts.append(script) or "")
+    nodes = SimpleNamespace(
+        delete_counters=lambda: None, shell=lambda _, script, **__: scripts.append(script) or ""
+    )
     cluster = SimpleNamespace(clock=FakeClock(), nodes=nodes, control="control", app_nodes=())
     testbed = Testbed(cluster, kube, [], [load(tail() + kafka())], SHOP)
     testbed.install_writer_script()
@@ -239,7 +316,9 @@ def test_writers_are_created_found_and_removed_in_their_namespace(load):
     testbed.log_files("one", "app-x")
     testbed.delete_writer("app-x")
     LineWriters(fault="line-writers", namespace=testbed.writers.namespace).heal(cluster)
-    assert [(verb, path.removeprefix("/api/v1/namespaces/shop/")) for verb, path, _ in kube.requests] == [
+    assert [
+        (verb, path.removeprefix("/api/v1/namespaces/shop/")) for verb, path, _ in kube.requests
+    ] == [
         ("create", "configmaps"),
         *[("get", "serviceaccounts/default")] * 3,
         ("create", "pods"),
@@ -248,18 +327,29 @@ def test_writers_are_created_found_and_removed_in_their_namespace(load):
     metadata = kube.requests[-2][2]["metadata"]
     usual = {"app": "line-writer", "app.kubernetes.io/name": "line-writer"}
     assert metadata["labels"] == {**usual, "team": "shop", "cascade-lab/role": "line-writer"}
-    (owner,) = metadata["ownerReferences"]  # Kubernetes deletes a pod unless its owner exists with this kind, name and uid.
+    (owner,) = metadata[
+        "ownerReferences"
+    ]  # Kubernetes deletes a pod unless its owner exists with this kind, name and uid.
     assert (owner["uid"], owner["controller"]) == (f"uid of {owner['kind']} {owner['name']}", True)
     assert "--selector cascade-lab/role=line-writer" in scripts[1]
     assert metadata["annotations"] == SHOP.annotations
-    assert ("/var/log/pods/shop_app-x_" in scripts[0], scripts[1].rpartition("--namespace ")[2].split()[0]) == (True, "shop")
+    assert (
+        "/var/log/pods/shop_app-x_" in scripts[0],
+        scripts[1].rpartition("--namespace ")[2].split()[0],
+    ) == (True, "shop")
 
 
 def test_writers_for_opensearch_have_no_label_that_could_block_its_index(load):
     kube = RecordingKube()
-    deployments = [load(tail() + kafka()), load(tail() + section("OUTPUT", "es", "Host search.example"))]
+    deployments = [
+        load(tail() + kafka()),
+        load(tail() + section("OUTPUT", "es", "Host search.example")),
+    ]
     Testbed(None, kube, [], deployments, SHOP).create_writer("one", "app-x")
-    assert kube.requests[0][2]["metadata"]["labels"] == {"team": "shop", "cascade-lab/role": "line-writer"}
+    assert kube.requests[0][2]["metadata"]["labels"] == {
+        "team": "shop",
+        "cascade-lab/role": "line-writer",
+    }
 
 
 def vector_sinks(first, second):
@@ -283,9 +373,24 @@ TAGGED = tail("*.log", "Tag kube.*")
         (TAGGED + kafka(match="kube.a*") + kafka(match="kube.b*"), False),
         (TAGGED + kafka(match="*") + kafka(match="node.*"), False),
         (TAGGED + kafka(match="*") + kafka(match="kube.b*"), True),
-        (TAGGED + tail("*.log", "Tag copy.*") + kafka(match="kube.*") + kafka(match="copy.*"), True),
-        (TAGGED + section("FILTER", "rewrite_tag", "Rule $log . new true") + kafka(match="kube.*") + kafka(match="new"), True),
-        (TAGGED + section("FILTER", "rewrite_tag", "Rule $log . new false") + kafka(match="kube.*") + kafka(match="new"), False),
+        (
+            TAGGED + tail("*.log", "Tag copy.*") + kafka(match="kube.*") + kafka(match="copy.*"),
+            True,
+        ),
+        (
+            TAGGED
+            + section("FILTER", "rewrite_tag", "Rule $log . new true")
+            + kafka(match="kube.*")
+            + kafka(match="new"),
+            True,
+        ),
+        (
+            TAGGED
+            + section("FILTER", "rewrite_tag", "Rule $log . new false")
+            + kafka(match="kube.*")
+            + kafka(match="new"),
+            False,
+        ),
         (vector_sinks("parsed", "node"), False),
         (vector_sinks("parsed", "audit"), False),
         (vector_sinks("parsed", "node, pods"), True),

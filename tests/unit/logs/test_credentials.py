@@ -16,7 +16,13 @@ CLASSIC = "[INPUT]\n Name tail\n Path /var/log/containers/*.log\n[OUTPUT]\n Name
 
 
 @pytest.mark.parametrize(
-    "setting", ["Header Authorization Bearer {}", "header authorization Splunk {}", "Header Authorization {}", "Cloud_Auth elastic:{}"]
+    "setting",
+    [
+        "Header Authorization Bearer {}",
+        "header authorization Splunk {}",
+        "Header Authorization {}",
+        "Cloud_Auth elastic:{}",
+    ],
 )
 def test_secret_in_a_config_is_hidden(tmp_path, setting):
     deployment = load(tmp_path, {"agent.conf": CLASSIC + setting.format(SECRET)})
@@ -24,7 +30,12 @@ def test_secret_in_a_config_is_hidden(tmp_path, setting):
 
 
 @pytest.mark.parametrize(
-    ("name", "value"), [("LICENSE_KEY", "{}"), ("OTLP_HEADERS", "team=a,Authorization=Bearer {}"), ("AUTHORIZATION", "Basic {}")]
+    ("name", "value"),
+    [
+        ("LICENSE_KEY", "{}"),
+        ("OTLP_HEADERS", "team=a,Authorization=Bearer {}"),
+        ("AUTHORIZATION", "Basic {}"),
+    ],
 )
 def test_secret_in_a_variable_is_hidden(tmp_path, name, value):
     objects = manifests(container={"env": [{"name": name, "value": value.format(SECRET)}]})
@@ -38,16 +49,36 @@ def test_scheme_before_a_variable_is_no_secret():
 @pytest.mark.parametrize(
     ("source", "stored"),
     [
-        ({"path": "chart", "set_values": [rf"kafka.password=a\,{SECRET}"]}, ["chart", "--set", "kafka.password=***"]),
-        ({"path": "chart", "set_values": [f"replicas=1,unused={SECRET}"]}, ["chart", "--set", "replicas=***"]),
-        ({"path": f"https://me:{SECRET}@charts.example/a.tgz"}, ["https://me:***@charts.example/a.tgz"]),
+        (
+            {"path": "chart", "set_values": [rf"kafka.password=a\,{SECRET}"]},
+            ["chart", "--set", "kafka.password=***"],
+        ),
+        (
+            {"path": "chart", "set_values": [f"replicas=1,unused={SECRET}"]},
+            ["chart", "--set", "replicas=***"],
+        ),
+        (
+            {"path": f"https://me:{SECRET}@charts.example/a.tgz"},
+            ["https://me:***@charts.example/a.tgz"],
+        ),
     ],
 )
 def test_stored_command_has_no_value_of_set(source, stored):
-    assert shlex.split(ShipperRequest([ShipperInput(**source)]).command()) == ["lab", "shipper", "test", *stored]
+    assert shlex.split(ShipperRequest([ShipperInput(**source)]).command()) == [
+        "lab",
+        "shipper",
+        "test",
+        *stored,
+    ]
 
 
 @settings(max_examples=100, derandomize=True, deadline=None)
-@given(st.lists(st.sampled_from(["Authorization", "Bearer", "cloud_auth", " ", ":", "=", '"', "abcdefgh", "\n"])).map("".join))
+@given(
+    st.lists(
+        st.sampled_from(
+            ["Authorization", "Bearer", "cloud_auth", " ", ":", "=", '"', "abcdefgh", "\n"]
+        )
+    ).map("".join)
+)
 def test_every_credential_is_a_long_part_of_the_text(text):
     assert all(len(value) >= 6 and value in text for value in inline_credentials(text))

@@ -10,7 +10,15 @@ from hypothesis import strategies as st
 from lab.core.errors import Refused
 from lab.logs.formats.table import FORMATS
 from lab.logs.plan import plan_lines
-from tests.support.shipper_inputs import PASSWORD, files_of, fluent_bit, host_mounts_of, load, refusal, sasl
+from tests.support.shipper_inputs import (
+    PASSWORD,
+    files_of,
+    fluent_bit,
+    host_mounts_of,
+    load,
+    refusal,
+    sasl,
+)
 
 CONFIGS = {
     "fluent-bit": (
@@ -201,7 +209,9 @@ def test_program_is_recognised_and_its_settings_are_found(tmp_path, program):
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_windows_file_gives_the_same_deployment(tmp_path, program, encoding):
     name, text = CONFIGS[program]
-    assert load(tmp_path, {name: text.replace("\n", "\r\n").encode(encoding)}) == load(tmp_path, {name: text})
+    assert load(tmp_path, {name: text.replace("\n", "\r\n").encode(encoding)}) == load(
+        tmp_path, {name: text}
+    )
 
 
 @pytest.mark.parametrize(
@@ -210,9 +220,19 @@ def test_windows_file_gives_the_same_deployment(tmp_path, program, encoding):
         ("filebeat", "${TEAM:shop}.logs", '"logs.%{[kubernetes.namespace]}"', (r"logs\..*",)),
         ("vector", "${TEAM:-shop}.logs", "{{ team }}-%Y", (r"(?!__).*\-.*",)),
         ("syslog-ng", "`team`.logs", "pods.${HOST}", (r"pods\..*",)),
-        ("fluent-bit", "    NAME ", "    Topic_Key team\n    Dynamic_Topic On\n    NAME ", (r"shop\.logs", "(?!__).*")),
+        (
+            "fluent-bit",
+            "    NAME ",
+            "    Topic_Key team\n    Dynamic_Topic On\n    NAME ",
+            (r"shop\.logs", "(?!__).*"),
+        ),
         ("fluentd", "<buffer>", "<buffer topic>", (r"shop\.logs", "(?!__).*")),
-        ("otel-collector", "    auth:", "    topic_from_attribute: team\n    auth:", (r"shop\.logs", "(?!__).*")),
+        (
+            "otel-collector",
+            "    auth:",
+            "    topic_from_attribute: team\n    auth:",
+            (r"shop\.logs", "(?!__).*"),
+        ),
     ],
 )
 def test_computed_topics_become_patterns(tmp_path, program, old, new, topics):
@@ -224,40 +244,112 @@ def test_computed_topics_become_patterns(tmp_path, program, old, new, topics):
     ("program", "old", "new", "message"),
     [
         ("fluent-bit", "    NAME ", "    aws_msk_iam true\n    NAME ", "MSK IAM"),
-        ("fluent-bit", "SCRAM-SHA-512", "OAUTHBEARER", "line 20\n  cause: the Kafka output logs in with OAuth"),
+        (
+            "fluent-bit",
+            "SCRAM-SHA-512",
+            "OAUTHBEARER",
+            "line 20\n  cause: the Kafka output logs in with OAuth",
+        ),
         ("fluent-bit", "    rdkafka.sasl.mechanisms    SCRAM-SHA-512\n", "", "Kerberos"),
         ("fluent-bit", "    Flush         7", "Flush 7", "line 4\n  cause: this line is neither"),
-        ("fluent-bit", f"password      {PASSWORD}", f"password={PASSWORD}", "line 22\n  cause: this setting has no value"),
+        (
+            "fluent-bit",
+            f"password      {PASSWORD}",
+            f"password={PASSWORD}",
+            "line 22\n  cause: this setting has no value",
+        ),
         ("fluent-bit", "Name  tail", "Name  forward", "reads no files; its only input is forward"),
-        ("fluent-bit", "Kafka", "s3", "no output that the lab can serve, only es (main.conf, line 14): its server 127.0.0.1"),
-        ("fluent-bit", "one.example:9094,", "one.example:port,", "line 17\n  cause: a broker's address"),
+        (
+            "fluent-bit",
+            "Kafka",
+            "s3",
+            "no output that the lab can serve, only es (main.conf, line 14): its server 127.0.0.1",
+        ),
+        (
+            "fluent-bit",
+            "one.example:9094,",
+            "one.example:port,",
+            "line 17\n  cause: a broker's address",
+        ),
         ("fluent-bit", "one.example", "localhost", "in the shipper's own pod"),
-        ("fluent-bit", "@SET team=shop", "@INCLUDE more.conf", "line 2\n  cause: it refers to more.conf, which does not exist"),
+        (
+            "fluent-bit",
+            "@SET team=shop",
+            "@INCLUDE more.conf",
+            "line 2\n  cause: it refers to more.conf, which does not exist",
+        ),
         ("fluent-bit", "@SET team=shop", "@INCLUDE main.conf", "includes itself"),
         ("fluent-bit", "Flush         7", "Flush ${EVERY}", "--set EVERY=VALUE"),
         ("otel-collector", "SCRAM-SHA-512", "AWS_MSK_IAM_OAUTHBEARER", "MSK IAM"),
         ("otel-collector", "      sasl:", "      kerberos:", "Kerberos"),
-        ("otel-collector", ", kafka/logs]", "]", "line 7\n  cause: no logs pipeline uses the exporter kafka/logs"),
-        ("otel-collector", "filter/noise, batch]", "bach]", "line 17\n  cause: it uses bach, which is not defined"),
-        ("otel-collector", "[filelog/pods, otlp]", "[otlp]", "write only to the container runtime's log files"),
+        (
+            "otel-collector",
+            ", kafka/logs]",
+            "]",
+            "line 7\n  cause: no logs pipeline uses the exporter kafka/logs",
+        ),
+        (
+            "otel-collector",
+            "filter/noise, batch]",
+            "bach]",
+            "line 17\n  cause: it uses bach, which is not defined",
+        ),
+        (
+            "otel-collector",
+            "[filelog/pods, otlp]",
+            "[otlp]",
+            "write only to the container runtime's log files",
+        ),
         ("filebeat", "  username: writer", "  kerberos.realm: EXAMPLE", "Kerberos"),
-        ("filebeat", "  username: writer", " username: writer", "line 13\n  cause: the indentation"),
-        ("filebeat", "  username: writer", "\tusername: writer", "line 13\n  cause: the line is indented with a tab"),
-        ("filebeat", f"password: {PASSWORD}", f"password: *{PASSWORD}", "line 14\n  cause: it is not valid YAML"),
-        ("filebeat", "username: writer", "username: {{ user }}", "line 13\n  cause: it is a template"),
+        (
+            "filebeat",
+            "  username: writer",
+            " username: writer",
+            "line 13\n  cause: the indentation",
+        ),
+        (
+            "filebeat",
+            "  username: writer",
+            "\tusername: writer",
+            "line 13\n  cause: the line is indented with a tab",
+        ),
+        (
+            "filebeat",
+            f"password: {PASSWORD}",
+            f"password: *{PASSWORD}",
+            "line 14\n  cause: it is not valid YAML",
+        ),
+        (
+            "filebeat",
+            "username: writer",
+            "username: {{ user }}",
+            "line 13\n  cause: it is a template",
+        ),
         ("vector", f'"{PASSWORD}"', PASSWORD, "line 20\n  cause: it is not valid TOML"),
-        ("filebeat", "  username: writer", "  username:\u00a0writer", "line 13\n  cause: it has a non-breaking space"),
+        (
+            "filebeat",
+            "  username: writer",
+            "  username:\u00a0writer",
+            "line 13\n  cause: it has a non-breaking space",
+        ),
         ("vector", "data_dir", "```toml\ndata_dir", "line 2\n  cause: it is a code fence"),
         ("vector", PASSWORD, "SECRET[vault.kafka]", "secret backends"),
         ("vector", "${TEAM:-shop}.logs", "shop logs", "line 14\n  cause: a topic's name"),
         ("fluentd", "    </buffer>\n", "", "line 32\n  cause: the tag store does not match"),
         ("fluentd", "</match>", "", "line 17\n  cause: <match> is not closed"),
         ("fluentd", "username writer", "principal writer", "Kerberos"),
-        ("syslog-ng", 'dir("/buffers"))', 'dir("/buffers")', "line 11\n  cause: the } does not match"),
+        (
+            "syslog-ng",
+            'dir("/buffers"))',
+            'dir("/buffers")',
+            "line 11\n  cause: the } does not match",
+        ),
         ("syslog-ng", '"healthz"', '"healthz', "line 12\n  cause: a quote is not closed"),
     ],
 )
-def test_mistake_is_named_with_its_line_and_without_the_password(tmp_path, program, old, new, message):
+def test_mistake_is_named_with_its_line_and_without_the_password(
+    tmp_path, program, old, new, message
+):
     name, text = CONFIGS[program]
     assert old in text
     error = refusal(tmp_path, {name: text.replace(old, new)})
@@ -266,10 +358,16 @@ def test_mistake_is_named_with_its_line_and_without_the_password(tmp_path, progr
 
 
 def test_plugins_are_listed_for_the_check_of_the_lab_s_smaller_builds(tmp_path):
-    assert {"receivers.filelog", "processors.probabilistic_sampler"} < set(load(tmp_path, dict([CONFIGS["otel-collector"]])).components)
+    assert {"receivers.filelog", "processors.probabilistic_sampler"} < set(
+        load(tmp_path, dict([CONFIGS["otel-collector"]])).components
+    )
     name, text = CONFIGS["filebeat"]
     text += "processors: [{if.equals.a: b, then: [add_cloud_metadata: ~]}]\nfilebeat.autodiscover.providers: [type: kubernetes]\n"
-    assert load(tmp_path, {name: text}).components == ("inputs.filestream", "processors.add_cloud_metadata", "providers.kubernetes")
+    assert load(tmp_path, {name: text}).components == (
+        "inputs.filestream",
+        "processors.add_cloud_metadata",
+        "providers.kubernetes",
+    )
 
 
 def test_ambiguous_config_needs_the_program(tmp_path):
@@ -293,15 +391,23 @@ AUTODISCOVER = "output.kafka: {hosts: [b], topic: t}\nfilebeat.autodiscover.prov
         ("hints.enabled: true", ""),
         ("hints: {enabled: true, default_config: {type: container}}", "Filebeat 9 may refuse"),
         ("hints: {enabled: true, default_config: {type: filestream}}", "skips links"),
-        ("templates: [{condition.equals.a: b, config: [{type: filestream, paths: [/var/log/pods/*/*/*.log]}]}]", "has a condition"),
+        (
+            "templates: [{condition.equals.a: b, config: [{type: filestream, paths: [/var/log/pods/*/*/*.log]}]}]",
+            "has a condition",
+        ),
     ],
 )
 def test_filebeat_input_that_may_read_nothing_gets_a_warning(tmp_path, provider, warning):
-    assert [warning in text for text in load(tmp_path, {"main.yml": AUTODISCOVER + provider}).warnings] == [True] * bool(warning)
+    assert [
+        warning in text for text in load(tmp_path, {"main.yml": AUTODISCOVER + provider}).warnings
+    ] == [True] * bool(warning)
 
 
 def test_filebeat_that_reads_only_annotated_pods_is_refused(tmp_path):
-    assert "annotation" in refusal(tmp_path, {"main.yml": AUTODISCOVER + "hints: {enabled: true, default_config.enabled: false}"})
+    assert "annotation" in refusal(
+        tmp_path,
+        {"main.yml": AUTODISCOVER + "hints: {enabled: true, default_config.enabled: false}"},
+    )
 
 
 def test_old_filebeat_gets_a_warning_about_kafka_4(tmp_path):
@@ -314,7 +420,11 @@ def test_old_filebeat_gets_a_warning_about_kafka_4(tmp_path):
     [
         ("pipeline: " + "[" * 100_000, "nested more than 100 levels"),
         ("pipeline: &a [*a]", "aliases"),
-        ("pipeline:\n  a0: &a0 [x]\n" + "".join(f"  a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 9}]\n" for n in range(9)), "aliases"),
+        (
+            "pipeline:\n  a0: &a0 [x]\n"
+            + "".join(f"  a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 9}]\n" for n in range(9)),
+            "aliases",
+        ),
         ("pipeline:\n" + "# padding\n" * 900_000, "more than 8,000,000 bytes"),
     ],
     ids=["deep", "circular", "exploding", "large"],
@@ -323,13 +433,34 @@ def test_oversized_yaml_is_refused(tmp_path, text, message):
     assert message in refusal(tmp_path, {"main.yaml": text})
 
 
-PIECES = st.sampled_from([*"\n\t \"'{}[]()<>:;,=#@$*&!`\\/", "${", "${X}", "null", "[]", "{}", "é", "\0", "..", "0", "- ", ": "])
+PIECES = st.sampled_from(
+    [
+        *"\n\t \"'{}[]()<>:;,=#@$*&!`\\/",
+        "${",
+        "${X}",
+        "null",
+        "[]",
+        "{}",
+        "é",
+        "\0",
+        "..",
+        "0",
+        "- ",
+        ": ",
+    ]
+)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("program", FORMATS)
-@settings(max_examples=30, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture])
-@given(edits=st.lists(st.tuples(st.integers(0, 1200), st.integers(0, 25), PIECES), min_size=1, max_size=3))
+@settings(
+    max_examples=30, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture]
+)
+@given(
+    edits=st.lists(
+        st.tuples(st.integers(0, 1200), st.integers(0, 25), PIECES), min_size=1, max_size=3
+    )
+)
 def test_parser_never_crashes_on_a_damaged_config(tmp_path, program, edits):
     name, text = CONFIGS[program]
     for start, length, piece in edits:

@@ -7,7 +7,12 @@ import pytest
 from lab.logs import host_paths
 from tests.unit.logs.test_listeners import deployment
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="the scripts need the GNU programs of a node")]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(
+        sys.platform != "linux", reason="the scripts need the GNU programs of a node"
+    ),
+]
 
 
 class LocalNode:
@@ -17,7 +22,11 @@ class LocalNode:
         self.record = record
 
     def shell(self, _node, script, timeout_s):
-        subprocess.run(["sh", "-ec", script.replace(host_paths.RECORD_FOLDER, str(self.record))], check=True, timeout=timeout_s)
+        subprocess.run(
+            ["sh", "-ec", script.replace(host_paths.RECORD_FOLDER, str(self.record))],
+            check=True,
+            timeout=timeout_s,
+        )
 
 
 def test_only_what_is_new_at_a_host_path_is_removed(tmp_path):
@@ -26,14 +35,32 @@ def test_only_what_is_new_at_a_host_path_is_removed(tmp_path):
         (root / folder).mkdir(parents=True)
     paths = {"log": "log", "lib": "lib", "state": "opt/it's new/state"}
     pod = {
-        "containers": [{"volumeMounts": [{"name": name, "readOnly": name == "lib"} for name in paths]}],
-        "volumes": [{"name": name, "hostPath": {"path": str(root / path)}} for name, path in paths.items()],
+        "containers": [
+            {"volumeMounts": [{"name": name, "readOnly": name == "lib"} for name in paths]}
+        ],
+        "volumes": [
+            {"name": name, "hostPath": {"path": str(root / path)}} for name, path in paths.items()
+        ],
     }
-    host_paths.record_host_paths(node, ["one"], [replace(deployment("a"), objects=({"kind": "Pod", "spec": pod},))])
-    for folder in ("log/offsets db", "opt/it's new/state/buffer", "log/pods/of-the-kubelet", "lib/of-the-node"):
+    host_paths.record_host_paths(
+        node, ["one"], [replace(deployment("a"), objects=({"kind": "Pod", "spec": pod},))]
+    )
+    for folder in (
+        "log/offsets db",
+        "opt/it's new/state/buffer",
+        "log/pods/of-the-kubelet",
+        "lib/of-the-node",
+    ):
         (root / folder).mkdir(parents=True)
     for _ in range(2):
         host_paths.remove_new_host_paths(node, ["one"])
     left = sorted(str(path.relative_to(root)) for path in root.rglob("*"))
-    assert left == ["lib", "lib/of-the-node", "lib/other", "log", "log/pods", "log/pods/of-the-kubelet"]
+    assert left == [
+        "lib",
+        "lib/of-the-node",
+        "lib/other",
+        "log",
+        "log/pods",
+        "log/pods/of-the-kubelet",
+    ]
     assert not node.record.exists()

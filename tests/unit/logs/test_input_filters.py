@@ -27,12 +27,24 @@ def vector(code=".a = 1", sink=(), **source):
     return {
         "sources": {"pods": {"type": "kubernetes_logs", **source}},
         "transforms": {"slim": {"type": "remap", "inputs": ["pods"], "source": code}},
-        "sinks": {"store": {"type": "elasticsearch", "inputs": ["slim"], "endpoints": [SEARCH], **dict(sink)}},
+        "sinks": {
+            "store": {
+                "type": "elasticsearch",
+                "inputs": ["slim"],
+                "endpoints": [SEARCH],
+                **dict(sink),
+            }
+        },
     }
 
 
 def links(**scanner):
-    return {"type": "filestream", "id": "pods", "paths": ["/var/log/containers/*.log"], "prospector.scanner": {"symlinks": True, **scanner}}
+    return {
+        "type": "filestream",
+        "id": "pods",
+        "paths": ["/var/log/containers/*.log"],
+        "prospector.scanner": {"symlinks": True, **scanner},
+    }
 
 
 def filebeat(*inputs, key="filebeat.inputs"):
@@ -48,22 +60,42 @@ def says(deployment, words):
     [
         (vector(extra_field_selector="metadata.namespace=shop"), [SHOP]),
         (
-            vector(extra_field_selector="status.phase=Running,metadata.namespace==shop", extra_label_selector="a=b"),
+            vector(
+                extra_field_selector="status.phase=Running,metadata.namespace==shop",
+                extra_label_selector="a=b",
+            ),
             [SHOP, "--writer-label a=b"],
         ),
         (vector(extra_field_selector="metadata.namespace!=lab"), ["--writer-namespace writers"]),
         (filebeat(links(include_files=["[/_](shop|cart)_"])), [SHOP]),
         (filebeat(links(exclude_files=["_lab_"])), ["--writer-namespace writers"]),
-        (filebeat({"type": "kubernetes", "namespace": "shop", "hints.enabled": True}, key="filebeat.autodiscover.providers"), [SHOP]),
+        (
+            filebeat(
+                {"type": "kubernetes", "namespace": "shop", "hints.enabled": True},
+                key="filebeat.autodiscover.providers",
+            ),
+            [SHOP],
+        ),
     ],
 )
 def test_input_for_other_namespaces_names_options_that_work(plan, config, options):
     before, after = plan(config), plan(config, namespace=options[0].split()[1], labels={"a": "b"})
-    assert (before.tested, list(before.needed_options), says(before, "No line arrives")) == ((), options, True)
-    assert (len(after.tested), after.needed_options, says(after, "No line arrives")) == (1, (), False)
+    assert (before.tested, list(before.needed_options), says(before, "No line arrives")) == (
+        (),
+        options,
+        True,
+    )
+    assert (len(after.tested), after.needed_options, says(after, "No line arrives")) == (
+        1,
+        (),
+        False,
+    )
 
 
-@pytest.mark.parametrize("config", [vector(extra_field_selector="metadata.name=db-0"), filebeat(links(include_files=["^/srv/"]))])
+@pytest.mark.parametrize(
+    "config",
+    [vector(extra_field_selector="metadata.name=db-0"), filebeat(links(include_files=["^/srv/"]))],
+)
 def test_filter_that_no_option_passes_is_not_called_tested(plan, config):
     found = plan(config)
     assert (found.tested, found.needed_options, says(found, "Remove that filter")) == ((), (), True)
@@ -92,7 +124,13 @@ def test_include_files_must_match_a_link_and_its_target(plan):
 @pytest.mark.parametrize("follows", [True, False])
 @pytest.mark.parametrize("order", [1, -1])
 def test_each_input_has_its_own_setting_for_links(plan, follows, order):
-    found = plan(filebeat(*[links(symlinks=follows), {**AUDIT, "prospector.scanner.symlinks": not follows}][::order]))
+    found = plan(
+        filebeat(
+            *[links(symlinks=follows), {**AUDIT, "prospector.scanner.symlinks": not follows}][
+                ::order
+            ]
+        )
+    )
     assert (bool(found.tested), says(found, "skips links")) == (follows, not follows)
 
 
@@ -125,4 +163,6 @@ FLUENTD = """<source>\n @type tail\n path /var/log/containers/*.log\n tag k\n</s
 
 @pytest.mark.parametrize("config", [FLUENT_BIT, FLUENTD], ids=["fluent-bit", "fluentd"])
 def test_other_programs_that_remove_the_labels_get_no_warning(plan, config):
-    assert [says(plan(config % key), "the index rejects") for key in ("kubernetes", "kubernetes.host")] == [False, True]
+    assert [
+        says(plan(config % key), "the index rejects") for key in ("kubernetes", "kubernetes.host")
+    ] == [False, True]

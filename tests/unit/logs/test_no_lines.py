@@ -16,11 +16,16 @@ SECRET = "made-up-token"
 @pytest.fixture
 def cause(monkeypatch):
     monkeypatch.setattr(no_lines, "log_tail", lambda *_: "the log")
-    deployment = replace(shipper("it", ("json", HttpAddress("logs.example", 80))), secrets=frozenset({SECRET}))
+    deployment = replace(
+        shipper("it", ("json", HttpAddress("logs.example", 80))), secrets=frozenset({SECRET})
+    )
 
     def cause(rejection):
         arrivals = LineArrivals()
-        arrivals.unreadable, arrivals.first_rejection = b"a record of another pod, which the server has taken", rejection
+        arrivals.unreadable, arrivals.first_rejection = (
+            b"a record of another pod, which the server has taken",
+            rejection,
+        )
         return no_lines.nothing_delivered_error(None, deployment, arrivals, 100).cause
 
     return cause
@@ -29,7 +34,11 @@ def cause(monkeypatch):
 def test_rejection_is_shown_instead_of_the_records_of_other_pods(cause):
     assert "another pod" in cause("")
     shown = cause(f"POST /{SECRET} got the status 400; no\x1b[2J")
-    assert ("POST /*** got the status 400; no\\x1b[2J" in shown, "another pod" in shown, shown.endswith("the log")) == (True, False, True)
+    assert (
+        "POST /*** got the status 400; no\\x1b[2J" in shown,
+        "another pod" in shown,
+        shown.endswith("the log"),
+    ) == (True, False, True)
 
 
 def test_cut_rejection_does_not_end_in_a_part_of_a_secret(cause):

@@ -7,7 +7,16 @@ from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
 from lab.logs.load import load_deployment
 from lab.logs.writer_pods import WriterPods
-from tests.support.shipper_inputs import find, fluent_bit, kubernetes_object, load, manifests, refusal, variables_of, write
+from tests.support.shipper_inputs import (
+    find,
+    fluent_bit,
+    kubernetes_object,
+    load,
+    manifests,
+    refusal,
+    variables_of,
+    write,
+)
 
 RBAC = "rbac.authorization.k8s.io/v1"
 PUSH = "http://store.example:3100/loki/api/v1/push"
@@ -22,7 +31,9 @@ def alloy(url=f'"{PUSH}"', source=FILES, more=""):
 
 
 def agent(config, image="grafana/alloy:1", name="agent", host_path="/var/log", env=(), **pod):
-    config_map, daemon_set = manifests(config, container={"image": image, "env": list(env)}, pod=pod)
+    config_map, daemon_set = manifests(
+        config, container={"image": image, "env": list(env)}, pod=pod
+    )
     config_map["metadata"]["name"] = daemon_set["metadata"]["name"] = name
     config, logs = daemon_set["spec"]["template"]["spec"]["volumes"]
     config["configMap"]["name"], logs["hostPath"]["path"] = name, host_path
@@ -30,7 +41,10 @@ def agent(config, image="grafana/alloy:1", name="agent", host_path="/var/log", e
 
 
 def from_secret(*names):
-    return [{"name": name, "valueFrom": {"secretKeyRef": {"name": "absent", "key": name}}} for name in names]
+    return [
+        {"name": name, "valueFrom": {"secretKeyRef": {"name": "absent", "key": name}}}
+        for name in names
+    ]
 
 
 def warnings_of(tmp_path, objects, **options):
@@ -59,12 +73,26 @@ def test_agent_that_only_mounts_the_logs_loses_against_an_operator_and_a_shipper
     detector = agent(TRACES, "problem-detector:1", "other")
     assert "Alloy Operator" in refusal(tmp_path, {"all.yaml": [*detector, OPERATED]})
     assert "config of Alloy" in refusal(
-        tmp_path, {"all.yaml": [*detector, *agent(FILES + 'otelcol.exporter.otlphttp "a" {\n  endpoint = "http://store.example/in"\n}')]}
+        tmp_path,
+        {
+            "all.yaml": [
+                *detector,
+                *agent(
+                    FILES
+                    + 'otelcol.exporter.otlphttp "a" {\n  endpoint = "http://store.example/in"\n}'
+                ),
+            ]
+        },
     )
 
 
 @pytest.mark.parametrize(
-    ("config", "image"), [(fluent_bit(), "fluent-bit:5"), (fluent_bit(), "team/agent:1"), (f"{alloy()}  log {{\n}}", "alloy:1")]
+    ("config", "image"),
+    [
+        (fluent_bit(), "fluent-bit:5"),
+        (fluent_bit(), "team/agent:1"),
+        (f"{alloy()}  log {{\n}}", "alloy:1"),
+    ],
 )
 def test_sidecar_that_reloads_the_config_is_no_second_shipper(tmp_path, config, image):
     objects = agent(config, image)
@@ -78,27 +106,51 @@ def test_sidecar_that_reloads_the_config_is_no_second_shipper(tmp_path, config, 
 def test_one_of_several_shippers_can_be_selected(tmp_path):
     bit, windows = (
         agent(fluent_bit(), "fluent-bit:5"),
-        agent(fluent_bit(), "fluent-bit:5", "windows", nodeSelector={"kubernetes.io/os": "windows"}),
+        agent(
+            fluent_bit(), "fluent-bit:5", "windows", nodeSelector={"kubernetes.io/os": "windows"}
+        ),
     )
     assert load(tmp_path, {"all.yaml": [*windows, *bit]}).workload.name == "agent"
-    files = {"all.yaml": [*agent(alloy()), *agent(f"clients:\n  - url: {PUSH}\n", "promtail:3", "old")]}
+    files = {
+        "all.yaml": [*agent(alloy()), *agent(f"clients:\n  - url: {PUSH}\n", "promtail:3", "old")]
+    }
     assert refusal(tmp_path, files).endswith("--program alloy")
     assert load(tmp_path, files, program="alloy").workload.name == "agent"
 
 
 def test_alloy_gets_its_server_at_any_path_and_the_secret_that_it_reads_through_the_api(tmp_path):
     secret = 'remote.kubernetes.secret "login" {\n  name = "login"\n  namespace = "logging"\n}\n'
-    deployment = load(tmp_path, {"all.yaml": agent(alloy('"http://store.example/in"') + secret, serviceAccountName="agent")})
-    assert ([output.kind for output in deployment.outputs], find(deployment, "Secret", "login")["data"]) == (["loki"], {})
-    assert {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]} in find(deployment, "ClusterRole")["rules"]
+    deployment = load(
+        tmp_path,
+        {
+            "all.yaml": agent(
+                alloy('"http://store.example/in"') + secret, serviceAccountName="agent"
+            )
+        },
+    )
+    assert (
+        [output.kind for output in deployment.outputs],
+        find(deployment, "Secret", "login")["data"],
+    ) == (["loki"], {})
+    assert {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]} in find(
+        deployment, "ClusterRole"
+    )["rules"]
 
 
 def bound(rules, subject=None, kind="ClusterRoleBinding", role="reader"):
     subjects = [subject or {"kind": "ServiceAccount", "name": "agent", "namespace": "logging"}]
     return [
         kubernetes_object("ServiceAccount"),
-        kubernetes_object("ClusterRole", "reader", "", apiVersion=RBAC, rules=[{"apiGroups": [""], **rules}]),
-        kubernetes_object(kind, "reader", apiVersion=RBAC, roleRef={"kind": "ClusterRole", "name": role}, subjects=subjects),
+        kubernetes_object(
+            "ClusterRole", "reader", "", apiVersion=RBAC, rules=[{"apiGroups": [""], **rules}]
+        ),
+        kubernetes_object(
+            kind,
+            "reader",
+            apiVersion=RBAC,
+            roleRef={"kind": "ClusterRole", "name": role},
+            subjects=subjects,
+        ),
     ]
 
 
@@ -115,24 +167,41 @@ ALL = {"resources": ["*"], "verbs": ["*"]}
         (bound(ALL | {"resourceNames": ["one"]}), "get pods and pods/log"),
         (bound(ALL, kind="RoleBinding"), "get pods and pods/log"),
         (bound(ALL, role="elsewhere"), "get pods and pods/log"),
-        (bound(ALL, {"kind": "ServiceAccount", "name": "agent", "namespace": "other"}), "get pods and pods/log"),
+        (
+            bound(ALL, {"kind": "ServiceAccount", "name": "agent", "namespace": "other"}),
+            "get pods and pods/log",
+        ),
     ],
     ids=range(8),
 )
 def test_missing_permission_is_granted_with_a_warning(tmp_path, rbac, missing):
-    deployment = load(tmp_path, {"all.yaml": [*agent(alloy(source=API), serviceAccountName="agent"), *rbac]})
+    deployment = load(
+        tmp_path, {"all.yaml": [*agent(alloy(source=API), serviceAccountName="agent"), *rbac]}
+    )
     roles = [item for item in deployment.objects if item["metadata"]["name"] == "shipper-agent-lab"]
-    assert (f"needs permission to {missing}" in str(deployment.warnings), "pods/log" in str(roles)) == (bool(missing), bool(missing))
+    assert (
+        f"needs permission to {missing}" in str(deployment.warnings),
+        "pods/log" in str(roles),
+    ) == (bool(missing), bool(missing))
     if missing:
-        assert roles[1]["subjects"] == [{"kind": "ServiceAccount", "name": "agent", "namespace": "logging"}]
+        assert roles[1]["subjects"] == [
+            {"kind": "ServiceAccount", "name": "agent", "namespace": "logging"}
+        ]
 
 
 def test_default_account_and_a_config_alone_get_their_permissions(tmp_path):
     config = fluent_bit() + "  filters:\n    - name: kubernetes\n      use_kubelet: on\n"
-    assert find(load(tmp_path, {"all.yaml": manifests(config)}), "ClusterRoleBinding")["subjects"][0]["name"] == "default"
+    assert (
+        find(load(tmp_path, {"all.yaml": manifests(config)}), "ClusterRoleBinding")["subjects"][0][
+            "name"
+        ]
+        == "default"
+    )
     alone = load(tmp_path, {"main.yaml": config})
     assert ("nodes/proxy" in str(alone.objects), alone.warnings) == (True, ())
-    assert "automountServiceAccountToken" in warnings_of(tmp_path, manifests(config, pod={"automountServiceAccountToken": False}))
+    assert "automountServiceAccountToken" in warnings_of(
+        tmp_path, manifests(config, pod={"automountServiceAccountToken": False})
+    )
 
 
 @pytest.mark.parametrize(
@@ -140,14 +209,22 @@ def test_default_account_and_a_config_alone_get_their_permissions(tmp_path):
     [
         ('selectors {\n field = "spec.nodeName=" + sys.env("HOSTNAME")\n}\n', True),
         ("clustering {\n enabled = true\n}\n", True),
-        ('rule {\n source_labels = ["__meta_kubernetes_pod_node_name"]\n action = "keep"\n}\n', True),
-        ('rule {\n source_labels = ["__meta_kubernetes_pod_node_name"]\n target_label = "node"\n}\nrule {\n action = "keep"\n}\n', False),
+        (
+            'rule {\n source_labels = ["__meta_kubernetes_pod_node_name"]\n action = "keep"\n}\n',
+            True,
+        ),
+        (
+            'rule {\n source_labels = ["__meta_kubernetes_pod_node_name"]\n target_label = "node"\n}\nrule {\n action = "keep"\n}\n',
+            False,
+        ),
         ('// field = "spec.nodeName=a"\n', False),
     ],
     ids=range(5),
 )
 def test_alloy_that_reads_all_nodes_gets_a_warning(tmp_path, limit, is_limited):
-    assert ("pods of all nodes" in warnings_of(tmp_path, agent(alloy(source=API + limit)))) != is_limited
+    assert (
+        "pods of all nodes" in warnings_of(tmp_path, agent(alloy(source=API + limit)))
+    ) != is_limited
 
 
 @pytest.mark.parametrize(
@@ -163,18 +240,30 @@ def test_alloy_that_reads_all_nodes_gets_a_warning(tmp_path, limit, is_limited):
 def test_unset_variable_in_a_url_leads_to_the_server(tmp_path, url, value):
     metrics = 'prometheus.remote_write "all" {\n  url = sys.env("METRICS_URL")\n}\n'
     files = {"all.yaml": agent(metrics + alloy(url), env=from_secret("METRICS_URL", "TO"))}
-    assert variables_of(load(tmp_path, files, destination=["loki=http://store.example:3100"]))["TO"] == value
+    assert (
+        variables_of(load(tmp_path, files, destination=["loki=http://store.example:3100"]))["TO"]
+        == value
+    )
     made_up = load(tmp_path, files)
-    assert [output.addresses[0].host in variables_of(made_up)["TO"] for output in made_up.outputs] == [True]
+    assert [
+        output.addresses[0].host in variables_of(made_up)["TO"] for output in made_up.outputs
+    ] == [True]
 
 
 def test_variable_of_an_unknown_program_is_asked_for_by_name(tmp_path):
     files = {"all.yaml": agent("nothing", "team/agent:1", env=from_secret("SINK_URL"))}
     assert "no value for its address in SINK_URL" in refusal(tmp_path, files)
-    assert variables_of(load(tmp_path, files, destination=["json=http://store.example/in"]))["SINK_URL"] == "http://store.example/in"
+    assert (
+        variables_of(load(tmp_path, files, destination=["json=http://store.example/in"]))[
+            "SINK_URL"
+        ]
+        == "http://store.example/in"
+    )
     files = {"all.yaml": agent("nothing", "team/agent:1", env=from_secret("A_URL", "B_URL"))}
     assert "--set A_URL=VALUE" in refusal(tmp_path, files, destination=[PUSH])
-    assert "does not name store.example" in warnings_of(tmp_path, agent("nothing", "team/agent:1"), destination=[PUSH])
+    assert "does not name store.example" in warnings_of(
+        tmp_path, agent("nothing", "team/agent:1"), destination=[PUSH]
+    )
 
 
 @pytest.mark.parametrize(
@@ -204,10 +293,18 @@ def test_placeholder_is_refused_only_where_it_cannot_work(tmp_path):
     assert "line 6\n  cause: ${STORE} is a placeholder" in refusal(
         tmp_path, {"all.yaml": agent(alloy('"http://${STORE}/loki/api/v1/push"'))}
     )
-    assert "line 7, ${SITE} is a placeholder" in warnings_of(tmp_path, agent(alloy(more='    tenant_id = "${SITE:=hidden}"\n')))
-    assert "placeholder" not in warnings_of(tmp_path, agent(alloy(more='    replacement = "${1}"\n')))
-    assert "placeholder" in warnings_of(tmp_path, manifests(fluent_bit("message_key: <path:logs/kafka#key>")))
-    assert "placeholder" in refusal(tmp_path, {"main.yaml": fluent_bit(brokers="${ .ClusterValues.brokers }")})
+    assert "line 7, ${SITE} is a placeholder" in warnings_of(
+        tmp_path, agent(alloy(more='    tenant_id = "${SITE:=hidden}"\n'))
+    )
+    assert "placeholder" not in warnings_of(
+        tmp_path, agent(alloy(more='    replacement = "${1}"\n'))
+    )
+    assert "placeholder" in warnings_of(
+        tmp_path, manifests(fluent_bit("message_key: <path:logs/kafka#key>"))
+    )
+    assert "placeholder" in refusal(
+        tmp_path, {"main.yaml": fluent_bit(brokers="${ .ClusterValues.brokers }")}
+    )
 
 
 BULK = "[INPUT]\n  Name tail\n  Path /var/log/containers/*.log\n[OUTPUT]\n  Name opensearch\n  Host store.example\n"
@@ -224,24 +321,51 @@ LABELS = "[FILTER]\n  Name kubernetes\n"
         ({"a.yaml": VECTOR % ("", "elasticsearch")}, ["app.kubernetes.io/name", "holds open"]),
         ({"a.yaml": agent(alloy())}, ["about 510 s"]),
         ({"a.yaml": agent(alloy(more="    max_backoff_retries = 0\n"))}, []),
-        ({"a.yaml": agent(f"clients:\n  - url: {PUSH}\n    backoff_config: {{max_retries: 12}}\n", "promtail:3")}, ["after 12 retries"]),
+        (
+            {
+                "a.yaml": agent(
+                    f"clients:\n  - url: {PUSH}\n    backoff_config: {{max_retries: 12}}\n",
+                    "promtail:3",
+                )
+            },
+            ["after 12 retries"],
+        ),
     ],
     ids=range(8),
 )
 def test_known_loss_is_named(tmp_path, files, expected):
     deployment = load(tmp_path, files)
     text = " ".join([*deployment.warnings, *deployment.untested])
-    phrases = ("reject every line", "app.kubernetes.io/name", "holds open", "about 510 s", "after 12 retries", "after 0")
+    phrases = (
+        "reject every line",
+        "app.kubernetes.io/name",
+        "holds open",
+        "about 510 s",
+        "after 12 retries",
+        "after 0",
+    )
     assert [phrase for phrase in phrases if phrase in text] == expected
 
 
 @pytest.mark.parametrize(
     ("selectors", "writers", "options"),
     [
-        ("extra_label_selector: 'a=b,c in (d, e),f'", WriterPods(labels={"c": "e"}), ("--writer-label a=b", "--writer-label f=true")),
+        (
+            "extra_label_selector: 'a=b,c in (d, e),f'",
+            WriterPods(labels={"c": "e"}),
+            ("--writer-label a=b", "--writer-label f=true"),
+        ),
         ("extra_label_selector: 'a!=b,!c,d notin (e,f,g)'", WriterPods(), ()),
-        ("extra_namespace_label_selector: 'a==b'", WriterPods(namespace_labels={"a": "c"}), ("--writer-namespace-label a=b",)),
-        ("extra_namespace_label_selector: kubernetes.io/metadata.name=shop", WriterPods(), ("--writer-namespace shop",)),
+        (
+            "extra_namespace_label_selector: 'a==b'",
+            WriterPods(namespace_labels={"a": "c"}),
+            ("--writer-namespace-label a=b",),
+        ),
+        (
+            "extra_namespace_label_selector: kubernetes.io/metadata.name=shop",
+            WriterPods(),
+            ("--writer-namespace shop",),
+        ),
     ],
     ids=range(4),
 )
@@ -252,11 +376,35 @@ def test_selector_names_the_options_that_meet_it(tmp_path, selectors, writers, o
 
 
 def test_damaged_config_of_another_program_never_crashes(tmp_path):
-    chance, text = np.random.default_rng(1), alloy('"http://" + sys.env("TO") + "/loki/api/v1/push"', API)
-    pieces = ["${", "}", '"', "\n", "${TO}", "%{A}", "$(B)", "://", "@", " + ", "{{ .Values.a }}", 'env("', "\\", "url = ", ""]
+    chance, text = (
+        np.random.default_rng(1),
+        alloy('"http://" + sys.env("TO") + "/loki/api/v1/push"', API),
+    )
+    pieces = [
+        "${",
+        "}",
+        '"',
+        "\n",
+        "${TO}",
+        "%{A}",
+        "$(B)",
+        "://",
+        "@",
+        " + ",
+        "{{ .Values.a }}",
+        'env("',
+        "\\",
+        "url = ",
+        "",
+    ]
     for _ in range(60):
         start = chance.integers(len(text))
-        files = {"all.yaml": agent(text[:start] + chance.choice(pieces) + text[start + chance.integers(8) :], env=from_secret("TO"))}
+        files = {
+            "all.yaml": agent(
+                text[:start] + chance.choice(pieces) + text[start + chance.integers(8) :],
+                env=from_secret("TO"),
+            )
+        }
         try:
             assert load(tmp_path, files, destination=[PUSH] * int(chance.integers(2))).outputs
         except Refused as error:
@@ -264,5 +412,7 @@ def test_damaged_config_of_another_program_never_crashes(tmp_path):
 
 
 def test_the_advice_on_suppress_type_name_names_the_version_that_it_needs(tmp_path):
-    deployment = load(tmp_path, {"a.conf": BULK.replace("opensearch", "es")}, image="fluent/fluent-bit:1.5.7")
+    deployment = load(
+        tmp_path, {"a.conf": BULK.replace("opensearch", "es")}, image="fluent/fluent-bit:1.5.7"
+    )
     assert "needs Fluent Bit 1.7.2 or later" in " ".join(deployment.warnings)

@@ -39,8 +39,19 @@ class FakeKube:
 
     def __init__(self, clock):
         self.clock = clock
-        app = {"spec": {"replicas": 20, "strategy": {"type": "Recreate"}, "template": {"metadata": {"annotations": {}}}}}
-        self.objects = {APP_PATH: app, NAMESPACE: {"metadata": {"annotations": overlays.namespace_annotations(overlays.Overlay())}}}
+        app = {
+            "spec": {
+                "replicas": 20,
+                "strategy": {"type": "Recreate"},
+                "template": {"metadata": {"annotations": {}}},
+            }
+        }
+        self.objects = {
+            APP_PATH: app,
+            NAMESPACE: {
+                "metadata": {"annotations": overlays.namespace_annotations(overlays.Overlay())}
+            },
+        }
         self.sets, self.status, self.secrets = {}, {}, {}
         self.busy = self.largest_step = self.lost_until_s = self.counting_until_s = 0
         for name, replicas in {"app": 1, **CORE}.items():
@@ -50,17 +61,28 @@ class FakeKube:
         return self.objects[path]
 
     def merge(self, path, change):
-        self.objects[path] = merged(merged(self.objects.get(path), change), {"metadata": {"generation": 2}})
+        self.objects[path] = merged(
+            merged(self.objects.get(path), change), {"metadata": {"generation": 2}}
+        )
 
     def apply_secret(self, name, files):
         self.secrets[name] = json.loads(files["gossip.json"].get_secret_value())
 
     def nodes(self):
-        return [{"metadata": {"name": "one"}, "status": READY if self.clock.now >= self.lost_until_s else {}}]
+        return [
+            {
+                "metadata": {"name": "one"},
+                "status": READY if self.clock.now >= self.lost_until_s else {},
+            }
+        ]
 
     def pods(self, selector="", namespace="lab"):
         names = [selector.partition("=")[2]] if selector else self.sets
-        pods = [{"metadata": pod, "status": self.status.get(name, READY)} for name in names for pod in self.sets.get(name, [])]
+        pods = [
+            {"metadata": pod, "status": self.status.get(name, READY)}
+            for name in names
+            for pod in self.sets.get(name, [])
+        ]
         return pods if namespace else [*pods, {"metadata": {"uid": "kube-proxy"}}]
 
     def scale(self, name, replicas, kind=""):
@@ -68,7 +90,10 @@ class FakeKube:
         self.largest_step = max(self.largest_step, replicas - len(pods) if name == "app" else 0)
         self.counting_until_s = self.clock.now + 1
         made = {"labels": {NAME_LABEL: name}, "creationTimestamp": self.clock.utc().isoformat()}
-        pods += [{"name": f"{name}-{number}", "uid": uuid4().hex, **made} for number in range(len(pods), replicas)]
+        pods += [
+            {"name": f"{name}-{number}", "uid": uuid4().hex, **made}
+            for number in range(len(pods), replicas)
+        ]
 
     def statefulsets_with_pods(self):
         return ["consul"] if self.clock.now < self.counting_until_s else []
@@ -86,12 +111,16 @@ class FakeKube:
     def close(self): ...
 
     def kubectl(self, argv, **_):
-        assert (self.pods(), self.statefulsets_with_pods()) == ([], []), "pods would be made from the old templates"
+        assert (self.pods(), self.statefulsets_with_pods()) == ([], []), (
+            "pods would be made from the old templates"
+        )
         assert {"--server-side", "--force-conflicts"} <= set(argv)
         kustomization = json.loads(Path(argv[-1], "kustomization.yaml").read_text())
         wanted = {**CORE, "app": kustomization["replicas"][0]["count"]}
         for component in (Path(path).name for path in kustomization["components"]):
-            assert component != "gossip-encryption" or self.secrets, "the servers would start with different keys"
+            assert component != "gossip-encryption" or self.secrets, (
+                "the servers would start with different keys"
+            )
             wanted |= CHANGES.get(component, {})
         for name, replicas in wanted.items():
             self.scale(name, replicas)
@@ -106,7 +135,13 @@ class FakePlatform(ManagedCluster):
     def __init__(self):
         roles = {"core": "core", "one": "app", "two": "app"}
         self.agent = FakeAgent()
-        super().__init__("lab", Path(), roles, Nodes(self.agent, lambda: {name: name for name in roles}), FakeClock())
+        super().__init__(
+            "lab",
+            Path(),
+            roles,
+            Nodes(self.agent, lambda: {name: name for name in roles}),
+            FakeClock(),
+        )
         self.api = FakeKube(self.clock)
         self.first_servers = list(self.api.sets["consul"])
         self.stale, self.caps, self.frozen = {}, {}, []
@@ -121,7 +156,9 @@ class FakePlatform(ManagedCluster):
     balancer = consul
 
     def members(self):
-        slots = range(json.loads(overlays.read_applied_annotation(self.api) or "{}").get("agents_per_pod", 1))
+        slots = range(
+            json.loads(overlays.read_applied_annotation(self.api) or "{}").get("agents_per_pod", 1)
+        )
         agents = [f"{pod['name']}-a{slot + 1}-0" for pod in self.api.sets["app"] for slot in slots]
         alive = dict.fromkeys([*agents, "consul-0", "consul-1", "consul-2"], "alive")
         return alive | self.stale if self.api.sets["consul"] == self.first_servers else alive

@@ -17,7 +17,9 @@ from lab.platform.overlays import Overlay
 from tests.support.fake_engine import FakeAgent, FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress, eventually
 
-BRAKES = Kubernetes(node_eviction_rate=0.1, unhealthy_zone_threshold=0.55, large_cluster_size_threshold=50)
+BRAKES = Kubernetes(
+    node_eviction_rate=0.1, unhealthy_zone_threshold=0.55, large_cluster_size_threshold=50
+)
 HONEST, NO_EVICTION = "kubernetes.cpu_requests=honest", "kubernetes.evict_pods=false"
 RESTART_S = 7
 
@@ -26,15 +28,28 @@ class ControlPlane:
     """Fakes a kubelet that replaces the controller manager `RESTART_S` after its manifest changed. It starts as kind-config.yaml says."""
 
     def __init__(self):
-        flags = YAML(typ="safe").load(main_config().document["kubeadmConfigPatches"][0])["controllerManager"]["extraArgs"]
-        self.running = ["kube-controller-manager", *(f"--{name}={value}" for name, value in flags.items())]
-        self.manifest = "spec:\n  containers:\n  - command:\n" + "".join(f"    - {word}\n" for word in self.running)
+        flags = YAML(typ="safe").load(main_config().document["kubeadmConfigPatches"][0])[
+            "controllerManager"
+        ]["extraArgs"]
+        self.running = [
+            "kube-controller-manager",
+            *(f"--{name}={value}" for name, value in flags.items()),
+        ]
+        self.manifest = "spec:\n  containers:\n  - command:\n" + "".join(
+            f"    - {word}\n" for word in self.running
+        )
         self.clock, self.restart_at_s, self.writes = FakeClock(), float("inf"), 0
-        agent = FakeAgent(read=lambda **_: self.manifest, write=self._write, run=self._list_processes)
+        agent = FakeAgent(
+            read=lambda **_: self.manifest, write=self._write, run=self._list_processes
+        )
         self.cluster = clusters(FakeDocker("cascade-lab"), agent, self.clock)[0]
 
     def _write(self, text, **_):
-        self.manifest, self.restart_at_s, self.writes = text, self.clock.now_s() + RESTART_S, self.writes + 1
+        self.manifest, self.restart_at_s, self.writes = (
+            text,
+            self.clock.now_s() + RESTART_S,
+            self.writes + 1,
+        )
 
     def _list_processes(self, argv, **_):
         if self.clock.now_s() >= self.restart_at_s:
@@ -43,7 +58,9 @@ class ControlPlane:
 
     def set(self, wanted, name="cascade"):
         evictions.set_eviction_flags(FakeProgress(), self.cluster, experiment_with(wanted, name))
-        return evictions.read_kubernetes_settings(self.cluster, experiment_with(wanted, name))["controller_manager"]
+        return evictions.read_kubernetes_settings(self.cluster, experiment_with(wanted, name))[
+            "controller_manager"
+        ]
 
 
 def experiment_with(kubernetes, name="cascade"):
@@ -53,7 +70,9 @@ def experiment_with(kubernetes, name="cascade"):
 def test_an_experiment_without_a_grace_period_keeps_that_of_12_s():
     control = ControlPlane()
     assert control.set(Kubernetes(), "domino")[evictions.GRACE_FLAG] == 12
-    assert [word for word in control.running if "grace" in word] == ["--node-monitor-grace-period=12s"]
+    assert [word for word in control.running if "grace" in word] == [
+        "--node-monitor-grace-period=12s"
+    ]
 
 
 def test_the_default_flags_are_those_of_a_new_cluster():
@@ -65,14 +84,18 @@ def test_the_default_flags_are_those_of_a_new_cluster():
 def test_other_flags_restart_the_controller_manager_and_the_next_run_gets_its_own():
     control = ControlPlane()
     assert control.set(BRAKES) == evictions.KUBERNETES_DEFAULT_FLAGS | {evictions.GRACE_FLAG: 20}
-    assert {"--large-cluster-size-threshold=50", "--node-monitor-grace-period=20.0s"} <= set(control.running)
+    assert {"--large-cluster-size-threshold=50", "--node-monitor-grace-period=20.0s"} <= set(
+        control.running
+    )
     assert sum("--node-eviction-rate" in word for word in control.running) == 1
     assert control.set(Kubernetes())["unhealthy-zone-threshold"] == 1
     assert control.writes == 2
 
 
 @pytest.mark.parametrize("wanted", [BRAKES, Kubernetes()])
-def test_a_run_that_was_killed_during_the_restart_does_not_decide_the_next_ones_flags(wanted, monkeypatch):
+def test_a_run_that_was_killed_during_the_restart_does_not_decide_the_next_ones_flags(
+    wanted, monkeypatch
+):
     control = ControlPlane()
     with monkeypatch.context() as patch:
         patch.setattr(evictions, "RESTART_TIMEOUT_S", 1)
@@ -81,7 +104,9 @@ def test_a_run_that_was_killed_during_the_restart_does_not_decide_the_next_ones_
     control.set(wanted)
     control.clock.sleep(RESTART_S)
     assert (
-        evictions.read_kubernetes_settings(control.cluster, experiment_with(wanted))["controller_manager"].items()
+        evictions.read_kubernetes_settings(control.cluster, experiment_with(wanted))[
+            "controller_manager"
+        ].items()
         > wanted.eviction_flags.items()
     )
 
@@ -93,23 +118,47 @@ def test_flags_that_changed_afterwards_abort_the_run():
 
 def test_the_flags_are_read_from_a_real_process():
     def run_here(argv, **_):
-        return [0, subprocess.run(argv, capture_output=True, check=False).stdout.decode(errors="replace")]
+        return [
+            0,
+            subprocess.run(argv, capture_output=True, check=False).stdout.decode(errors="replace"),
+        ]
 
     cluster = clusters(FakeDocker("cascade-lab"), FakeAgent(run=run_here))[0]
     argv = ["/bin/kube-controller-manager", "-c", "read -r line", "--node-eviction-rate=0.123"]
     with subprocess.Popen(argv, executable="/bin/bash", stdin=subprocess.PIPE):
-        assert eventually(lambda: [flags for flags in evictions._running_eviction_flags(cluster) if flags["node-eviction-rate"] == 0.123])
+        assert eventually(
+            lambda: [
+                flags
+                for flags in evictions._running_eviction_flags(cluster)
+                if flags["node-eviction-rate"] == 0.123
+            ]
+        )
 
 
 def honest_overlay(allocatable, *settings):
     experiment, names = load_experiment("domino", [HONEST, *settings]), list("abcde")
-    kube = SimpleNamespace(nodes=lambda: [{"metadata": {"name": name}, "status": {"allocatable": {"cpu": allocatable}}} for name in names])
-    return evictions.with_cpu_request(Overlay.from_experiment(experiment), kube, names, experiment.workload.pods)
+    kube = SimpleNamespace(
+        nodes=lambda: [
+            {"metadata": {"name": name}, "status": {"allocatable": {"cpu": allocatable}}}
+            for name in names
+        ]
+    )
+    return evictions.with_cpu_request(
+        Overlay.from_experiment(experiment), kube, names, experiment.workload.pods
+    )
 
 
-@pytest.mark.parametrize(("allocatable", "multiple", "millicores"), [("2", 1.25, 320), ("16", 2, 1600), ("3500m", 1.4, 500)])
-def test_honest_requests_fill_a_node_as_much_as_its_steady_use_fills_its_cap(allocatable, multiple, millicores):
-    assert honest_overlay(allocatable, f"shape.cap_multiple={multiple}").cpu_request_millicores == millicores
+@pytest.mark.parametrize(
+    ("allocatable", "multiple", "millicores"),
+    [("2", 1.25, 320), ("16", 2, 1600), ("3500m", 1.4, 500)],
+)
+def test_honest_requests_fill_a_node_as_much_as_its_steady_use_fills_its_cap(
+    allocatable, multiple, millicores
+):
+    assert (
+        honest_overlay(allocatable, f"shape.cap_multiple={multiple}").cpu_request_millicores
+        == millicores
+    )
 
 
 def test_honest_requests_that_leave_steady_pods_pending_are_refused():
@@ -120,14 +169,22 @@ def test_honest_requests_that_leave_steady_pods_pending_are_refused():
 @pytest.mark.needs("kubectl")
 def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
     def pod_spec(overlay):
-        return next(item for item in components.render(overlay) if item["metadata"]["name"] == "app" and item["kind"] == "Deployment")[
-            "spec"
-        ]["template"]["spec"]
+        return next(
+            item
+            for item in components.render(overlay)
+            if item["metadata"]["name"] == "app" and item["kind"] == "Deployment"
+        )["spec"]["template"]["spec"]
 
     usual = pod_spec(Overlay.from_experiment(load_experiment("domino")))
-    unlimited = [{key: value for key, value in toleration.items() if key != "tolerationSeconds"} for toleration in usual["tolerations"]]
+    unlimited = [
+        {key: value for key, value in toleration.items() if key != "tolerationSeconds"}
+        for toleration in usual["tolerations"]
+    ]
     assert unlimited != usual["tolerations"]
-    assert pod_spec(honest_overlay("2", NO_EVICTION)) == usual | {"tolerations": unlimited, "resources": {"requests": {"cpu": "347m"}}}
+    assert pod_spec(honest_overlay("2", NO_EVICTION)) == usual | {
+        "tolerations": unlimited,
+        "resources": {"requests": {"cpu": "347m"}},
+    }
 
 
 @pytest.mark.needs("kubectl")
@@ -142,7 +199,11 @@ def test_the_control_and_the_honest_requests_change_nothing_else_in_a_pod():
 def test_the_report_states_the_toleration_that_the_pods_get(settings, seconds, stated):
     experiment = load_experiment("cascade", settings)
     objects = components.render(Overlay.from_experiment(experiment))
-    app = next(item for item in objects if (item["kind"], item["metadata"]["name"]) == ("Deployment", "app"))
+    app = next(
+        item
+        for item in objects
+        if (item["kind"], item["metadata"]["name"]) == ("Deployment", "app")
+    )
 
     tolerations = app["spec"]["template"]["spec"]["tolerations"]
     assert [toleration.get("tolerationSeconds") for toleration in tolerations] == [seconds, seconds]
@@ -150,13 +211,23 @@ def test_the_report_states_the_toleration_that_the_pods_get(settings, seconds, s
 
 
 @pytest.mark.parametrize(
-    ("setting", "note"), [(NO_EVICTION, "never evicted"), (HONEST, "request 87%"), ("kubernetes.node_eviction_rate=0.1", "rate=0.1 ")]
+    ("setting", "note"),
+    [
+        (NO_EVICTION, "never evicted"),
+        (HONEST, "request 87%"),
+        ("kubernetes.node_eviction_rate=0.1", "rate=0.1 "),
+    ],
 )
 def test_each_setting_shares_the_calibration_of_its_control_and_is_stated(setting, note):
     experiment = load_experiment("domino", [setting])
     assert calibration_key(experiment) == calibration_key(load_experiment("domino"))
-    assert Overlay.from_workload(experiment.workload) == Overlay.from_experiment(load_experiment("domino"))
-    assert [note in " ".join(fidelity.notes_for_kind(one)) for one in (experiment, load_experiment("domino"))] == [True, False]
+    assert Overlay.from_workload(experiment.workload) == Overlay.from_experiment(
+        load_experiment("domino")
+    )
+    assert [
+        note in " ".join(fidelity.notes_for_kind(one))
+        for one in (experiment, load_experiment("domino"))
+    ] == [True, False]
 
 
 @pytest.mark.parametrize(
@@ -164,7 +235,11 @@ def test_each_setting_shares_the_calibration_of_its_control_and_is_stated(settin
     [
         ("domino", [], "freeze_kubelet stops a service"),
         ("cascade", [HONEST], "depends on the nodes' CPU caps"),
-        ("cascade", ["kubernetes.unhealthy_zone_threshold=0.55"], "restarts the controller manager"),
+        (
+            "cascade",
+            ["kubernetes.unhealthy_zone_threshold=0.55"],
+            "restarts the controller manager",
+        ),
         ("cascade", ["kubernetes.node_eviction_rate=1"], "exactly 1 can stop all evictions"),
         ("log-loss", [HONEST], "needs shape.capped"),
     ],

@@ -12,7 +12,9 @@ def test_a_key_is_created_once_and_only_its_owner_can_read_it(cluster, tmp_path)
     key = gossip_key(1)
     assert gossip_key(1) == key != gossip_key(2)
     assert len(base64.b64decode(key.get_secret_value())) == 16
-    assert [(tmp_path / name).stat().st_mode & 0o777 for name in ("secrets", "secrets/gossip-1.key")] == [0o700, 0o600]
+    assert [
+        (tmp_path / name).stat().st_mode & 0o777 for name in ("secrets", "secrets/gossip-1.key")
+    ] == [0o700, 0o600]
     assert key.get_secret_value() not in f"{key!r} {gossip_file(key, verify=True)}"
 
 

@@ -41,22 +41,43 @@ def test_agents_are_awaited_in_the_wanted_pool(pool, own, first):
 @pytest.mark.parametrize(
     ("pool", "own", "first", "said"),
     [
-        ("shared", Pool(f"{SERVERS} neighbour-app-1"), Pool(f"{SERVERS} neighbour-app-1"), "see 1 of 2 neighbours and 3 others"),
-        ("shared", Pool(f"{SERVERS} {AGENTS}"), Pool(SERVERS), "the first cluster sees 0 neighbours"),
+        (
+            "shared",
+            Pool(f"{SERVERS} neighbour-app-1"),
+            Pool(f"{SERVERS} neighbour-app-1"),
+            "see 1 of 2 neighbours and 3 others",
+        ),
+        (
+            "shared",
+            Pool(f"{SERVERS} {AGENTS}"),
+            Pool(SERVERS),
+            "the first cluster sees 0 neighbours",
+        ),
         ("shared", Pool(AGENTS), Pool(f"{SERVERS} {AGENTS}"), "and 0 others"),
         ("shared", Pool(f"{SERVERS} {AGENTS}", ""), Pool(f"{SERVERS} {AGENTS}"), "know no leader"),
-        ("own", Pool(f"{SERVERS} neighbour-consul-1 {AGENTS}"), Pool(f"{SERVERS} {AGENTS}"), "and 3 others; the first cluster sees 2"),
+        (
+            "own",
+            Pool(f"{SERVERS} neighbour-consul-1 {AGENTS}"),
+            Pool(f"{SERVERS} {AGENTS}"),
+            "and 3 others; the first cluster sees 2",
+        ),
     ],
 )
 def test_agents_in_another_pool_are_not_enough(pool, own, first, said):
     with pytest.raises(Aborted, match=said):
-        neighbour.await_members(FakeProgress(), FakeClock(), Neighbour(pods=2, pool=pool), own, first)
+        neighbour.await_members(
+            FakeProgress(), FakeClock(), Neighbour(pods=2, pool=pool), own, first
+        )
 
 
 def test_its_agent_has_the_same_settings_as_those_of_the_first_cluster():
     def agent(file: str) -> list[str]:
-        pod = YAML(typ="safe").load((paths.project() / "manifests" / file).read_text())["spec"]["template"]["spec"]
-        command = next(container["command"] for container in pod["containers"] if container["name"] == "consul")
+        pod = YAML(typ="safe").load((paths.project() / "manifests" / file).read_text())["spec"][
+            "template"
+        ]["spec"]
+        command = next(
+            container["command"] for container in pod["containers"] if container["name"] == "consul"
+        )
         return [word for word in command if not word.startswith(("-retry-join=", "-hcl=service"))]
 
     assert agent("neighbour/pods.yaml") == agent("workload/app.yaml")

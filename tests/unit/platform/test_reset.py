@@ -21,21 +21,36 @@ def fresh(cluster, pods=2, **arm):
 
 
 @pytest.mark.parametrize(
-    ("arm", "pods"), [({"logging": False}, 8), ({"vault": "raft"}, 10), ({"shippers": (SHIPPERS["rsyslog-daemonset"],)}, 11)]
+    ("arm", "pods"),
+    [
+        ({"logging": False}, 8),
+        ({"vault": "raft"}, 10),
+        ({"shippers": (SHIPPERS["rsyslog-daemonset"],)}, 11),
+    ],
 )
 def test_all_pods_are_replaced_when_an_overlay_is_applied_kept_or_removed(cluster, kube, arm, pods):
     cluster.agent.tallies["old-pod"] = b""
-    assert [(fresh(cluster, **wanted), len(kube.pods())) for wanted in (arm, arm, {})] == [(0, pods), (0, pods), (0, 9)]
+    assert [(fresh(cluster, **wanted), len(kube.pods())) for wanted in (arm, arm, {})] == [
+        (0, pods),
+        (0, pods),
+        (0, 9),
+    ]
     assert cluster.agent.tallies == {}
 
 
-@pytest.mark.parametrize(("pods", "arm", "kept"), [(1, {}, 8), (3, {}, 0), (1, {"consul": "1.2.3"}, 0)])
-def test_an_unused_cluster_is_kept_unless_it_has_more_pods_or_another_overlay(cluster, pods, arm, kept):
+@pytest.mark.parametrize(
+    ("pods", "arm", "kept"), [(1, {}, 8), (3, {}, 0), (1, {"consul": "1.2.3"}, 0)]
+)
+def test_an_unused_cluster_is_kept_unless_it_has_more_pods_or_another_overlay(
+    cluster, pods, arm, kept
+):
     cluster.mark_pristine(pods)
     assert fresh(cluster, **arm) == kept
 
 
-@pytest.mark.parametrize("stale", [{"gone": "failed"}, {"gone": "left"}, {"app-0-a1-0": "failed", "app-0-a1-1": "alive"}])
+@pytest.mark.parametrize(
+    "stale", [{"gone": "failed"}, {"gone": "left"}, {"app-0-a1-0": "failed", "app-0-a1-1": "alive"}]
+)
 def test_a_pool_that_remembers_departed_members_is_restarted(cluster, stale):
     cluster.mark_pristine(1)
     cluster.stale = stale
@@ -44,7 +59,11 @@ def test_a_pool_that_remembers_departed_members_is_restarted(cluster, stale):
 
 @pytest.mark.parametrize(
     ("stale", "cause"),
-    [({"app-0-a1-0": "failed"}, "4 alive, 1 missing"), ({"other": "alive"}, "1 unexpected"), ({"app-0-a1-1": "alive"}, "1 unexpected")],
+    [
+        ({"app-0-a1-0": "failed"}, "4 alive, 1 missing"),
+        ({"other": "alive"}, "1 unexpected"),
+        ({"app-0-a1-1": "alive"}, "1 unexpected"),
+    ],
 )
 def test_a_pool_that_may_still_correct_itself_is_waited_for(cluster, stale, cause):
     cluster.mark_pristine(1)
@@ -71,7 +90,12 @@ def test_services_that_do_not_become_ready_are_named(cluster, kube):
     cluster.healthy = False
     with pytest.raises(reset.PlatformNotReady, match="0 of 2 backends are healthy"):
         fresh(cluster)
-    kube.status["vault"] = {"containerStatuses": [{"state": {"waiting": {"reason": "ErrImageNeverPull"}}}, {"state": {"running": {}}}]}
+    kube.status["vault"] = {
+        "containerStatuses": [
+            {"state": {"waiting": {"reason": "ErrImageNeverPull"}}},
+            {"state": {"running": {}}},
+        ]
+    }
     with pytest.raises(reset.PlatformNotReady, match=r"0 of 2 vault ready \(ErrImageNeverPull\)"):
         fresh(cluster)
 
@@ -83,11 +107,14 @@ def test_many_agents_come_up_in_steps(cluster, kube, agents, at_once):
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "cause"), [("idle", 0.28, "they leave 28% of the host's CPU"), ("members", dict, "of 20 are members")]
+    ("name", "value", "cause"),
+    [("idle", 0.28, "they leave 28% of the host's CPU"), ("members", dict, "of 20 are members")],
 )
 def test_a_pool_that_overloads_the_machine_is_removed(cluster, kube, name, value, cause):
     setattr(cluster, name, value)
-    with pytest.raises(Aborted, match=f"bring up 20 agents on this machine\n.*{cause}.*\n.*fewer agents"):
+    with pytest.raises(
+        Aborted, match=f"bring up 20 agents on this machine\n.*{cause}.*\n.*fewer agents"
+    ):
         fresh(cluster, 7, agents_per_pod=10)
     assert kube.sets["app"] == []
 
@@ -100,11 +127,17 @@ def test_an_interrupted_change_of_the_overlay_is_repeated(cluster, kube, monkeyp
 
 
 @pytest.mark.parametrize(
-    ("encryption", "verify"), [("off", None), ("on", True), ("on-without-verify", False), ("same-key-everywhere", True)]
+    ("encryption", "verify"),
+    [("off", None), ("on", True), ("on-without-verify", False), ("same-key-everywhere", True)],
 )
 def test_the_key_is_in_the_secret_and_nowhere_else(cluster, kube, encryption, verify):
     fresh(cluster, encryption=encryption)
     key = gossip_key(1).get_secret_value()
-    settings = {"encrypt": key, "encrypt_verify_incoming": verify, "encrypt_verify_outgoing": verify, "disable_keyring_file": True}
+    settings = {
+        "encrypt": key,
+        "encrypt_verify_incoming": verify,
+        "encrypt_verify_outgoing": verify,
+        "disable_keyring_file": True,
+    }
     assert kube.secrets["gossip"] == ({} if verify is None else settings)
     assert key not in f"{kube.objects} {(overlays.FOLDER / 'kustomization.yaml').read_text()}"

@@ -65,7 +65,11 @@ def ensure(vaults, folder):
     return keys
 
 
-@pytest.mark.parametrize("since", [{}, {"sealed": True}, {"sealed": True, "key": None}], ids=["nothing", "restart", "storage lost"])
+@pytest.mark.parametrize(
+    "since",
+    [{}, {"sealed": True}, {"sealed": True, "key": None}],
+    ids=["nothing", "restart", "storage lost"],
+)
 def test_a_vault_is_set_up_once_and_unsealed_again(vaults, tmp_path, since):
     keys = ensure(vaults, tmp_path)
     vars(vaults[0]).update(since)
@@ -73,7 +77,9 @@ def test_a_vault_is_set_up_once_and_unsealed_again(vaults, tmp_path, since):
 
 
 @pytest.mark.parametrize("ours", [True, False])
-def test_an_interrupted_setup_is_completed_and_keys_of_an_earlier_vault_are_replaced(vaults, tmp_path, ours):
+def test_an_interrupted_setup_is_completed_and_keys_of_an_earlier_vault_are_replaced(
+    vaults, tmp_path, ours
+):
     left = (vaults[0] if ours else FakeVault("earlier", [])).init()
     left.save(tmp_path / "vault.json")
     keys = ensure(vaults, tmp_path)

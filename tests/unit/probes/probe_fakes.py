@@ -20,7 +20,12 @@ def answers(*results):
 
 def sampled(probe):
     """Take one sample, and return each value or reason by series and target."""
-    return {f"{reading.series} {reading.target}": reading.reason if reading.value is None else reading.value for reading in probe.sample()}
+    return {
+        f"{reading.series} {reading.target}": reading.reason
+        if reading.value is None
+        else reading.value
+        for reading in probe.sample()
+    }
 
 
 def over_time(probe, clock, times, key):
@@ -42,5 +47,14 @@ def pod(name, node="n1", phase="Running", *, ready=True, disruption="", reason="
         {"type": "Ready", "status": str(ready)},
         {"type": "DisruptionTarget", "status": str(bool(disruption)), "reason": disruption},
     ]
-    status = {"phase": phase, "conditions": conditions, "reason": reason, "containerStatuses": [{"containerID": f"docker://of-{name}"}]}
-    return {"metadata": {"name": name, "uid": name, "resourceVersion": "1", **metadata}, "spec": {"nodeName": node}, "status": status}
+    status = {
+        "phase": phase,
+        "conditions": conditions,
+        "reason": reason,
+        "containerStatuses": [{"containerID": f"docker://of-{name}"}],
+    }
+    return {
+        "metadata": {"name": name, "uid": name, "resourceVersion": "1", **metadata},
+        "spec": {"nodeName": node},
+        "status": status,
+    }

@@ -19,18 +19,29 @@ from tests.support.fake_engine import FakeAgent
 ID, WANTED = "4f" * 32, cpu_weights(37.55)
 
 
-@pytest.fixture(params=[("4:cpu:", "cpu/", "cpu.shares", 10.24), ("0::", "", "cpu.weight", 1)], ids=["v1", "v2"])
+@pytest.fixture(
+    params=[("4:cpu:", "cpu/", "cpu.shares", 10.24), ("0::", "", "cpu.weight", 1)], ids=["v1", "v2"]
+)
 def node(request, tmp_path, monkeypatch):
     """Return the weight file of each cgroup, and a function that checks once and returns the events."""
     controller, folder, name, scale = request.param
     files = {group: tmp_path / f"cg/{folder}docker/{ID}" / group / name for group in WANTED}
-    process = {tmp_path / "proc/7/cgroup": f"{controller}/docker/{ID}/init\n", tmp_path / "proc/7/status": "NSpid:\t7\t1\n"}
-    for file, text in (process | {files[group]: str(int(weight * scale)) for group, weight in WANTED.items()}).items():
+    process = {
+        tmp_path / "proc/7/cgroup": f"{controller}/docker/{ID}/init\n",
+        tmp_path / "proc/7/status": "NSpid:\t7\t1\n",
+    }
+    for file, text in (
+        process | {files[group]: str(int(weight * scale)) for group, weight in WANTED.items()}
+    ).items():
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text)
     handlers = Handlers()
     monkeypatch.setattr(handlers, "_authorize", lambda *_: None)
-    monkeypatch.setattr(handlers, "_node", lambda container: agent_nodes.Node(container, tmp_path / "proc", tmp_path / "cg"))
+    monkeypatch.setattr(
+        handlers,
+        "_node",
+        lambda container: agent_nodes.Node(container, tmp_path / "proc", tmp_path / "cg"),
+    )
 
     def transport(command, /, *, within_s, **params):
         try:
@@ -38,11 +49,20 @@ def node(request, tmp_path, monkeypatch):
         except CommandFailed as error:
             raise Unavailable(error.tried, error.cause) from error
 
-    watch = CpuWeightWatch(Nodes(transport, lambda: {"gone": "00" * 32, "app": ID}), ["gone", "app"], WANTED, lambda: True)
+    watch = CpuWeightWatch(
+        Nodes(transport, lambda: {"gone": "00" * 32, "app": ID}),
+        ["gone", "app"],
+        WANTED,
+        lambda: True,
+    )
 
     def check():
         events = []
-        watch.check(lambda kind, fields: events.append(fields["change"] if kind == "cpu_weight" else fields["value"]))
+        watch.check(
+            lambda kind, fields: events.append(
+                fields["change"] if kind == "cpu_weight" else fields["value"]
+            )
+        )
         return events
 
     return files, check
@@ -94,7 +114,10 @@ class Machine:
     def add_cpu(self, factor):
         action = AddAppCpu(action="add-app-cpu", factor=factor)
         targets = SimpleNamespace(cluster=SimpleNamespace(app_nodes=list(self.caps), nodes=self))
-        record = {"settings": action.model_dump(mode="json"), "baseline": action.read_baseline(targets)}
+        record = {
+            "settings": action.model_dump(mode="json"),
+            "baseline": action.read_baseline(targets),
+        }
         self.ledger.open(Entry(f"action-{factor}", action.action, record, 0.0))
         self.caps = {node: cores * factor for node, cores in self.caps.items()}
 
@@ -114,7 +137,10 @@ def test_a_reload_of_systemd_is_reported_once(machine):
     assert machine.changes() == []
     machine.weight = 100
     machine.caps = {"a": 0.06, "b": 0.06}
-    assert machine.changes() == ["the lab's CPU weight changed from 3200 to 100", "the CPU cap of a, b changed from 0.051 cores to 0.06"]
+    assert machine.changes() == [
+        "the lab's CPU weight changed from 3200 to 100",
+        "the CPU cap of a, b changed from 0.051 cores to 0.06",
+    ]
 
 
 def test_the_cpu_that_an_operator_adds_is_no_change_but_its_loss_is(machine):

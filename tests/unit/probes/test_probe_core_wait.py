@@ -16,17 +16,28 @@ class Cgroups:
     def __init__(self, root, version):
         self._is_v1 = version == "v1"
         self._cpu = root / ("cg/cpu" if self._is_v1 else "cg") / "docker" / ID
-        self.pressure = root / ("cg/unified" if self._is_v1 else "cg") / "docker" / ID / "cpu.pressure"
+        self.pressure = (
+            root / ("cg/unified" if self._is_v1 else "cg") / "docker" / ID / "cpu.pressure"
+        )
         write(root / "proc/7/cgroup", f"{'4:cpu' if self._is_v1 else '0:'}:/docker/{ID}/init\n")
         write(root / "proc/7/status", "NSpid:\t7\t1\n")
         node = Node(ID, root / "proc", root / "cg")
         self._now_s = 0.0
-        self.probe = core_wait_probe(["app"], lambda _: node.cpu_stalls(), SimpleNamespace(now_s=lambda: self._now_s))
+        self.probe = core_wait_probe(
+            ["app"], lambda _: node.cpu_stalls(), SimpleNamespace(now_s=lambda: self._now_s)
+        )
 
     def sample(self, stalled_s, throttled_s):
-        write(self.pressure, f"some avg10=0.00 total=999000000\nfull avg10=0.00 total={round(stalled_s * 1e6)}\n")
+        write(
+            self.pressure,
+            f"some avg10=0.00 total=999000000\nfull avg10=0.00 total={round(stalled_s * 1e6)}\n",
+        )
         for group, seconds in throttled_s.items():
-            line = f"throttled_time {round(seconds * 1e9)}" if self._is_v1 else f"throttled_usec {round(seconds * 1e6)}"
+            line = (
+                f"throttled_time {round(seconds * 1e9)}"
+                if self._is_v1
+                else f"throttled_usec {round(seconds * 1e6)}"
+            )
             write(self._cpu / group / "cpu.stat", f"nr_periods 9\n{line}\n")
         self._now_s += 2
         (reading,) = self.probe.sample()
@@ -45,7 +56,13 @@ def cgroups(request, tmp_path):
 
 @pytest.mark.parametrize(
     ("throttled_s", "share"),
-    [({".": 11.8}, 0.0), ({".": 10.0}, 0.9), ({".": 11.0}, 0.4), ({".": 10.0, PODS: 1.8}, 0.0), ({".": 11.8, PODS: 1.8}, 0.0)],
+    [
+        ({".": 11.8}, 0.0),
+        ({".": 10.0}, 0.9),
+        ({".": 11.0}, 0.4),
+        ({".": 10.0, PODS: 1.8}, 0.0),
+        ({".": 11.8, PODS: 1.8}, 0.0),
+    ],
     ids=["its cap", "other work", "both", "a container's limit", "overlapping limits"],
 )
 def test_only_a_stall_that_no_limit_explains_is_a_wait_for_a_core(cgroups, throttled_s, share):

@@ -16,9 +16,15 @@ from tests.support.fakes import silent
 
 
 def test_the_idle_share_is_measured_for_the_machine_and_the_pinned_cores_only():
-    first, later = {"cpu": [10, 40], "cpu0": [5, 20], "cpu1": [5, 20]}, {"cpu": [11, 44], "cpu0": [6, 22], "cpu1": [5, 22]}
+    first, later = (
+        {"cpu": [10, 40], "cpu0": [5, 20], "cpu1": [5, 20]},
+        {"cpu": [11, 44], "cpu0": [6, 22], "cpu1": [5, 22]},
+    )
     probe = idle_cpu_probe(answers(first, silent, later), {1})
-    assert [list(sampled(probe).values()) for _ in range(2)] == [[FIRST_READING] * 2, ["timed out"] * 2]
+    assert [list(sampled(probe).values()) for _ in range(2)] == [
+        [FIRST_READING] * 2,
+        ["timed out"] * 2,
+    ]
     assert sampled(probe) == {"host_idle_ratio host": 0.25, "host_idle_ratio cpu1": 0}
 
 
@@ -56,4 +62,9 @@ def test_the_cores_of_this_machine_add_up_to_its_counters():
     counters = machine.idle_and_total_cpu_seconds()
     idle_s, total_s = counters.pop("cpu")
     assert {f"cpu{core}" for core in os.sched_getaffinity(0)} <= counters.keys()
-    assert 0 < idle_s < total_s == pytest.approx(sum(total for _, total in counters.values()), rel=0.01)
+    assert (
+        0
+        < idle_s
+        < total_s
+        == pytest.approx(sum(total for _, total in counters.values()), rel=0.01)
+    )

@@ -34,20 +34,28 @@ def test_cpu_of_a_node_and_of_its_services_and_its_throttling_are_rates(clock):
     probe = CpuProbe(["lost", "n1"], lambda node: silent() if node == "lost" else read(), clock)
     for _, expected in story:
         sample = sampled(probe)
-        assert [sample[f"{series} n1"] for series in ("node_cpu_cores", "system_services_cpu_cores", "node_throttled_ratio")] == expected
+        assert [
+            sample[f"{series} n1"]
+            for series in ("node_cpu_cores", "system_services_cpu_cores", "node_throttled_ratio")
+        ] == expected
         clock.sleep(2)
 
 
 def test_services_come_from_their_own_cgroups_when_the_agent_reports_them(clock):
     """The node used 2 cores and its pods 1; interrupts and other daemons account for most of the rest."""
-    read = answers(CpuCounters(10, 0, 0, 4, 1.0), CpuCounters(14, 0, 0, 6, 1.5), CpuCounters(18, 0, 0, 8))
+    read = answers(
+        CpuCounters(10, 0, 0, 4, 1.0), CpuCounters(14, 0, 0, 6, 1.5), CpuCounters(18, 0, 0, 8)
+    )
     probe = CpuProbe(["n1"], lambda _: read(), clock)
     found = [clock.sleep(2) or sampled(probe)["system_services_cpu_cores n1"] for _ in range(3)]
     assert found == [FIRST_READING, 0.25, "the CPU use of its kubelet and runtime is not known"]
 
 
 def node(name, ready="True"):
-    return {"metadata": {"name": name}, "status": {"conditions": [{"type": "Ready", "status": ready}]} if ready else {}}
+    return {
+        "metadata": {"name": name},
+        "status": {"conditions": [{"type": "Ready", "status": ready}]} if ready else {},
+    }
 
 
 def test_ready_is_recorded_at_the_start_and_when_it_changes_and_removed_nodes_are_forgotten():
@@ -57,13 +65,20 @@ def test_ready_is_recorded_at_the_start_and_when_it_changes_and_removed_nodes_ar
         watch.apply("MODIFIED", node("n2", ready), events)
     watch.replace([node("n1")], events)
     watch.apply("DELETED", node("n1"), events)
-    assert (events, watch.ready()) == (["node n1 True", "node n2 True", "node n2 Unknown", "node n2 True"], {})
+    assert (events, watch.ready()) == (
+        ["node n1 True", "node n2 True", "node n2 Unknown", "node n2 True"],
+        {},
+    )
 
 
 @pytest.mark.parametrize("problems", [(None, None), ("refused", None), (None, "refused")])
-def test_nodes_that_are_not_ready_and_ages_of_leases_each_depend_on_their_own_watch(clock, problems):
+def test_nodes_that_are_not_ready_and_ages_of_leases_each_depend_on_their_own_watch(
+    clock, problems
+):
     nodes = listed(NodeWatch, node("n1"), node("n2", "Unknown"), node("n3", "False"))
-    leases = listed(LeaseWatch, node("n1") | {"spec": {"renewTime": JUST_NOW}}, node("n2") | {"spec": {}})
+    leases = listed(
+        LeaseWatch, node("n1") | {"spec": {"renewTime": JUST_NOW}}, node("n2") | {"spec": {}}
+    )
     nodes.problem, leases.problem = problems
     assert sampled(node_health(nodes, [leases], clock)) == {
         "nodes_not_ready cluster": problems[0] or 2,
@@ -85,14 +100,27 @@ def test_pods_are_stuck_half_a_minute_late_and_a_runtime_is_asked_for_one_that_s
     starting = [pod(made, "n2", "Pending", creationTimestamp=made) for made in (LONG_AGO, JUST_NOW)]
     watch = listed(PodWatch, pod("running", creationTimestamp=LONG_AGO), *stopping, *starting)
     stuck = sampled(runtime.stuck_pods(["n1", "n2"], watch, clock))
-    assert stuck == {"pods_not_stopped n1": 1, "pods_not_started n1": 0, "pods_not_stopped n2": 0, "pods_not_started n2": 1}
-    probe = runtime.container_status_latency(["n1", "n2"], watch, lambda node, timeout_s, container: {"of-a": 0.5}[container])
+    assert stuck == {
+        "pods_not_stopped n1": 1,
+        "pods_not_started n1": 0,
+        "pods_not_stopped n2": 0,
+        "pods_not_started n2": 1,
+    }
+    probe = runtime.container_status_latency(
+        ["n1", "n2"], watch, lambda node, timeout_s, container: {"of-a": 0.5}[container]
+    )
     assert [sampled(probe), sampled(probe)] == [{"container_status_ms n1": 500}, {}]
 
 
 def test_the_age_of_the_last_list_is_in_the_kubelets_metrics(clock):
-    kube = SimpleNamespace(text=answers("# HELP\nkubelet_pleg_last_seen_seconds 1.5475104e+09\nother 1\n", "other 0\n", silent))
-    assert over_time(runtime.kubelet_relist_age(["n1"], kube, clock), clock, 3, "kubelet_list_age_s n1") == [
+    kube = SimpleNamespace(
+        text=answers(
+            "# HELP\nkubelet_pleg_last_seen_seconds 1.5475104e+09\nother 1\n", "other 0\n", silent
+        )
+    )
+    assert over_time(
+        runtime.kubelet_relist_age(["n1"], kube, clock), clock, 3, "kubelet_list_age_s n1"
+    ) == [
         102,
         "its metrics do not say it",
         "timed out",
@@ -100,17 +128,33 @@ def test_the_age_of_the_last_list_is_in_the_kubelets_metrics(clock):
 
 
 def test_cpu_of_runtime_and_kubelet_is_a_rate_over_their_control_groups(clock):
-    probe = runtime.runtime_cpu(["n1"], lambda node, group: clock.now / 4 if group == "system.slice" else silent(), clock)
-    assert sampled(probe) == {"runtime_cpu_cores n1": FIRST_READING, "kubelet_cpu_cores n1": "timed out"}
+    probe = runtime.runtime_cpu(
+        ["n1"], lambda node, group: clock.now / 4 if group == "system.slice" else silent(), clock
+    )
+    assert sampled(probe) == {
+        "runtime_cpu_cores n1": FIRST_READING,
+        "kubelet_cpu_cores n1": "timed out",
+    }
     assert over_time(probe, clock, 1, "runtime_cpu_cores n1") == [0.25]
 
 
 def test_stolen_time_is_a_share_of_the_time_since_the_last_sample(clock):
-    probe = StealTimeProbe(answers(MachineCpu(0, 100, 1000), MachineCpu(0, 103, 1010), MachineCpu(0, 103, 1010), silent))
-    assert over_time(probe, clock, 4, "host_stolen_ratio host") == [FIRST_READING, 0.3, FIRST_READING, "timed out"]
+    probe = StealTimeProbe(
+        answers(
+            MachineCpu(0, 100, 1000), MachineCpu(0, 103, 1010), MachineCpu(0, 103, 1010), silent
+        )
+    )
+    assert over_time(probe, clock, 4, "host_stolen_ratio host") == [
+        FIRST_READING,
+        0.3,
+        FIRST_READING,
+        "timed out",
+    ]
 
 
-def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_counts_from_zero(clock):
+def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_counts_from_zero(
+    clock,
+):
     commands = [
         "lab run",
         " ".join(locust_argv("steady", "URL")),
@@ -118,7 +162,10 @@ def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_co
         "/usr/sbin/dockerd --host x",
         "kubectl get",
     ]
-    before, after = (dict(enumerate(zip(commands, used_s, strict=False))) for used_s in ([10, 50, 1, 5], [10.1, 51, 2, 6, 0.5]))
+    before, after = (
+        dict(enumerate(zip(commands, used_s, strict=False)))
+        for used_s in ([10, 50, 1, 5], [10.1, 51, 2, 6, 0.5])
+    )
     probe = LabCpuProbe(answers(silent, before, {}, after), clock)
     assert over_time(probe, clock, 3, "lab_cpu_cores lab") == ["timed out", FIRST_READING, 0]
     clock.sleep(5)

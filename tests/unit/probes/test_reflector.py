@@ -26,17 +26,28 @@ class FakeStream(threading.Event):
         self.then()
 
 
-def test_a_watch_resumes_from_its_last_version_lists_again_after_a_failure_and_stops_while_it_waits(monkeypatch):
+def test_a_watch_resumes_from_its_last_version_lists_again_after_a_failure_and_stops_while_it_waits(
+    monkeypatch,
+):
     monkeypatch.setattr("lab.probes.reflector._RETRY_S", 0)
     events, stop = Events(), threading.Event()
     streams = {
-        "10": FakeStream(("ADDED", pod("b", ready=False)), ("BOOKMARK", {"metadata": {"resourceVersion": "57"}})),
+        "10": FakeStream(
+            ("ADDED", pod("b", ready=False)), ("BOOKMARK", {"metadata": {"resourceVersion": "57"}})
+        ),
         "57": FakeStream(then=silent),
         "60": FakeStream(then=lambda: stop.set() or streams["60"].wait(60)),
     }
-    watch = PodWatch(SimpleNamespace(list=answers(([pod("a")], "10"), ([pod("a")], "60")), watch=streams.get))
+    watch = PodWatch(
+        SimpleNamespace(list=answers(([pod("a")], "10"), ([pod("a")], "60")), watch=streams.get)
+    )
     watch.run(events, stop)
-    assert events == ["pod a n1 running at start", "pod b n1 created", "pod b n1 scheduled", "pod b n1 deleted"]
+    assert events == [
+        "pod a n1 running at start",
+        "pod b n1 created",
+        "pod b n1 scheduled",
+        "pod b n1 deleted",
+    ]
     assert (watch.problem, streams["60"].is_set()) == (None, True)
 
 

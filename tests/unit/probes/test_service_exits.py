@@ -5,7 +5,10 @@ from lab.probes.services import ServiceWatch
 
 
 def consul(uid="1", **states):
-    ended = {state: {"terminated": {"containerID": name, "reason": "OOMKilled", "exitCode": 137}} for state, name in states.items()}
+    ended = {
+        state: {"terminated": {"containerID": name, "reason": "OOMKilled", "exitCode": 137}}
+        for state, name in states.items()
+    }
     return {
         "metadata": {"name": "consul-0", "uid": uid, "labels": {NAME_LABEL: "consul"}},
         "spec": {"containers": [{"name": "consul"}]},

@@ -8,8 +8,18 @@ from lab.report.common_time import CommonTime
 
 def run(steady_s, length_s, fails_from_s):
     """Return a run whose backlog grows by a byte a second. The other two times count from the end of its steady phase."""
-    rows = [(0, "phase", {"phase": "steady", "state": "begin"}), (steady_s, "phase", {"phase": "steady", "state": "end"})]
-    rows += [(steady_s + at_s + 0.5, "sample", {"series": "log_backlog_bytes", "target": "w", "value": at_s}) for at_s in range(length_s)]
+    rows = [
+        (0, "phase", {"phase": "steady", "state": "begin"}),
+        (steady_s, "phase", {"phase": "steady", "state": "end"}),
+    ]
+    rows += [
+        (
+            steady_s + at_s + 0.5,
+            "sample",
+            {"series": "log_backlog_bytes", "target": "w", "value": at_s},
+        )
+        for at_s in range(length_s)
+    ]
     for at_s in range(-steady_s, length_s, 5):
         deploy = {"series": "deploy_ms", "target": "canary", "value": 900}
         if at_s >= fails_from_s:
@@ -17,8 +27,13 @@ def run(steady_s, length_s, fails_from_s):
         rows.append((steady_s + at_s + 0.5, "sample", deploy))
     rows += [(steady_s + length_s, "phase", {"phase": "heal", "state": "begin"})]
     rows.sort(key=lambda row: row[0])
-    history = History([Event(seq, at_s, kind, None, fields) for seq, (at_s, kind, fields) in enumerate(rows)])
-    requests = [LoadRequest(steady_s + at_s + 0.5, "steady", "page", 5.0, at_s >= fails_from_s) for at_s in range(-steady_s, length_s)]
+    history = History(
+        [Event(seq, at_s, kind, None, fields) for seq, (at_s, kind, fields) in enumerate(rows)]
+    )
+    requests = [
+        LoadRequest(steady_s + at_s + 0.5, "steady", "page", 5.0, at_s >= fails_from_s)
+        for at_s in range(-steady_s, length_s)
+    ]
     history.add_samples(list(requests_as_samples(requests)))
     return history
 
@@ -42,7 +57,11 @@ def test_a_run_without_requests_is_compared_by_its_backlog_alone():
     longer = run(90, 400, 0)
     without_requests = History([event for event in longer.events if event.seq >= 0])
     costs = CommonTime.of(without_requests, run(30, 100, 0)).fixed
-    assert (costs.requests_failed_share, costs.requests_ms_p99, costs.backlog_bytes) == (None, None, 99)
+    assert (costs.requests_failed_share, costs.requests_ms_p99, costs.backlog_bytes) == (
+        None,
+        None,
+        99,
+    )
 
 
 def test_a_comparison_that_was_stored_without_deploys_is_still_read():

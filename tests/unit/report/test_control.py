@@ -15,12 +15,21 @@ from tests.support.histories import baseline, cascade, contained
 pytestmark = pytest.mark.slow
 
 
-def stored(place: Path, story: histories.Story, name: str, faults: list[dict[str, Any]], day: int, pods: int = 50) -> History:
+def stored(
+    place: Path,
+    story: histories.Story,
+    name: str,
+    faults: list[dict[str, Any]],
+    day: int,
+    pods: int = 50,
+) -> History:
     opening = histories.header(name, "held", [], faults)
     opening["experiment"]["workload"]["pods"] = pods
     opening["started_utc"] = f"2026-01-{day}T09:30:00+00:00"
     history = story.drop_kind("run").add(0.0, "run", **opening).history()
-    (histories.store(history, place / name) / "verdict.json").write_text(judge(history, None).to_json(), encoding="utf-8")
+    (histories.store(history, place / name) / "verdict.json").write_text(
+        judge(history, None).to_json(), encoding="utf-8"
+    )
     return history
 
 
@@ -45,7 +54,9 @@ def test_the_control_is_the_nearest_run_with_the_same_workload_and_no_fault(tmp_
 
 def test_a_run_with_other_measured_caps_is_no_control(tmp_path: Path) -> None:
     def capped(story: histories.Story, cores: float) -> histories.Story:
-        return story.add(4, "phase", phase="prepare", state="end", settings={"caps": {"app_cap_cores": cores}})
+        return story.add(
+            4, "phase", phase="prepare", state="end", settings={"caps": {"app_cap_cores": cores}}
+        )
 
     run = stored(tmp_path, capped(cascade(), 0.15), "cascade", [{"fault": "pause-broker"}], day=15)
     stored(tmp_path, capped(baseline(), 0.19), "more-cpu", [], day=15)

@@ -30,7 +30,10 @@ EVERY_S = 15
 def lines() -> list[dict[str, Any]]:
     events = cascade().history().events
     kept = [e for e in events if e.kind != "sample" or e.at_s % EVERY_S < 1]
-    return [{"seq": seq, "at_s": e.at_s, "kind": e.kind, "cause": None, **e.fields} for seq, e in enumerate(kept)]
+    return [
+        {"seq": seq, "at_s": e.at_s, "kind": e.kind, "cause": None, **e.fields}
+        for seq, e in enumerate(kept)
+    ]
 
 
 LINES = lines()
@@ -42,7 +45,9 @@ VALUES = st.one_of(
     st.text(max_size=9),
     st.sampled_from(["begin", "end", "True", "steady", "\x1b[2J", "\ud800", "<b>"]),
     st.lists(st.none() | st.integers(), max_size=2),
-    st.dictionaries(st.sampled_from(["name", "caps", "pods"]), st.none() | st.integers(), max_size=2),
+    st.dictionaries(
+        st.sampled_from(["name", "caps", "pods"]), st.none() | st.integers(), max_size=2
+    ),
 )
 
 
@@ -53,9 +58,13 @@ def damages(draw: st.DrawFn) -> list[dict[str, Any]]:
     kinds = sorted({line["kind"] for line in LINES})
     for _ in range(draw(st.integers(1, 3))):
         kind = draw(st.sampled_from(kinds))
-        number = draw(st.sampled_from([n for n, line in enumerate(events) if line.get("kind") == kind] or [0]))
+        number = draw(
+            st.sampled_from([n for n, line in enumerate(events) if line.get("kind") == kind] or [0])
+        )
         target = events[number]
-        while (inner := [name for name, value in target.items() if isinstance(value, dict) and value]) and draw(st.booleans()):
+        while (
+            inner := [name for name, value in target.items() if isinstance(value, dict) and value]
+        ) and draw(st.booleans()):
             target = target[draw(st.sampled_from(sorted(inner)))]
         name = draw(st.sampled_from(sorted(target) or ["kind"]))
         match draw(st.sampled_from(["change", "change", "forget", "drop", "repeat"])):
@@ -90,9 +99,15 @@ def use(folder: Path) -> None:
 
 
 @pytest.mark.slow
-@settings(max_examples=40, derandomize=True, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
+@settings(
+    max_examples=40,
+    derandomize=True,
+    suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
+)
 @given(damages())
-def test_a_damaged_history_is_refused_or_shown(tmp_path: Path, events: list[dict[str, Any]]) -> None:
+def test_a_damaged_history_is_refused_or_shown(
+    tmp_path: Path, events: list[dict[str, Any]]
+) -> None:
     (tmp_path / HISTORY_FILE).write_text("".join(json.dumps(line) + "\n" for line in events))
     try:
         use(tmp_path)

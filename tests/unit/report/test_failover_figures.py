@@ -25,12 +25,23 @@ def with_fault(name, changes=("injected", "witnessed")):
 
 def stopped_node(moved=10):
     story = with_fault("stop-node").during("lease_gap_s", STOPPED, (OUTAGE, OUTAGE + 48), 30, 1)
-    story.add(OUTAGE + 12, "node", node=STOPPED, ready="Unknown").add(OUTAGE + 48, "node", node=STOPPED, ready="True")
+    story.add(OUTAGE + 12, "node", node=STOPPED, ready="Unknown").add(
+        OUTAGE + 48, "node", node=STOPPED, ready="True"
+    )
     for pod in range(10):
-        story.add(OUTAGE + 22, "pod", pod=f"app-0{pod}", node=STOPPED, change="evicting", reason="DeletionByTaintManager")
+        story.add(
+            OUTAGE + 22,
+            "pod",
+            pod=f"app-0{pod}",
+            node=STOPPED,
+            change="evicting",
+            reason="DeletionByTaintManager",
+        )
         story.add(OUTAGE + 23, "pod", pod=f"new-{pod}", node=OTHER, change="created", reason="")
         if pod < moved:
-            story.add(OUTAGE + 25 + pod, "pod", pod=f"new-{pod}", node=OTHER, change="running", reason="")
+            story.add(
+                OUTAGE + 25 + pod, "pod", pod=f"new-{pod}", node=OTHER, change="running", reason=""
+            )
     return story
 
 
@@ -56,12 +67,16 @@ def test_pods_that_never_become_ready_have_not_moved():
 def test_only_other_nodes_count_as_starved_or_lost():
     story = stopped_node()
     assert [link.status for link in story.verdict().links[2:4]] == ["quiet", "quiet"]
-    story.during("lease_gap_s", OTHER, (80, 120), 30, 1).add(90, "node", node=OTHER, ready="Unknown")
+    story.during("lease_gap_s", OTHER, (80, 120), 30, 1).add(
+        90, "node", node=OTHER, ready="Unknown"
+    )
     assert [link.evidence["nodes"] for link in story.verdict().links[2:4]] == [[OTHER], [OTHER]]
 
 
 @pytest.mark.parametrize(("unanswered_s", "status"), [(45, "quiet"), (70, "fired")])
-def test_dead_agents_explain_unanswered_reads_only_while_their_node_is_stopped(unanswered_s, status):
+def test_dead_agents_explain_unanswered_reads_only_while_their_node_is_stopped(
+    unanswered_s, status
+):
     def read_ms(at_s):
         return None if OUTAGE <= at_s < OUTAGE + unanswered_s and at_s % 1.5 == 0 else 2
 
@@ -70,7 +85,11 @@ def test_dead_agents_explain_unanswered_reads_only_while_their_node_is_stopped(u
 
 
 @pytest.mark.parametrize(
-    ("back_s", "words"), [(OUTAGE + 2, "Consul had no leader for 2.3 s"), (END, "Consul did not answer in the remaining 240.0 s")]
+    ("back_s", "words"),
+    [
+        (OUTAGE + 2, "Consul had no leader for 2.3 s"),
+        (END, "Consul did not answer in the remaining 240.0 s"),
+    ],
 )
 def test_the_time_without_a_leader_ends_with_the_first_answer(back_s, words):
     story = with_fault("kill-consul-leader")
@@ -80,19 +99,37 @@ def test_the_time_without_a_leader_ends_with_the_first_answer(back_s, words):
 
 
 def test_only_restarts_beyond_those_of_the_fault_are_warnings():
-    node, leader = stopped_node(), with_fault("kill-consul-leader", ["open", "injected", "witnessed"])
+    node, leader = (
+        stopped_node(),
+        with_fault("kill-consul-leader", ["open", "injected", "witnessed"]),
+    )
     for number in (2, 3):
         node.add(END, "log_file", name=f"kubelet-worker{number}", restarts=1)
-        leader.add(OUTAGE + number, "service_exit", service=f"consul-{number}", reason="Error", exit_code=137)
-    assert [text.split()[0] for story in (node, leader) for text in story.verdict().warnings] == ["kubelet-worker3", "consul-3"]
+        leader.add(
+            OUTAGE + number,
+            "service_exit",
+            service=f"consul-{number}",
+            reason="Error",
+            exit_code=137,
+        )
+    assert [text.split()[0] for story in (node, leader) for text in story.verdict().warnings] == [
+        "kubelet-worker3",
+        "consul-3",
+    ]
 
 
 def test_no_election_is_reported_if_no_leader_was_killed():
-    assert summary(with_fault("kill-consul-leader", ["injected"])).startswith("This run cannot be judged")
+    assert summary(with_fault("kill-consul-leader", ["injected"])).startswith(
+        "This run cannot be judged"
+    )
 
 
 def test_the_first_experiments_of_the_manual_have_ten_valid_lines(tmp_path):
-    files = re.findall(r"```yaml[^\n]*\n(.*?)```", (project() / "docs/experiments/first-experiments.md").read_text(), re.DOTALL)
+    files = re.findall(
+        r"```yaml[^\n]*\n(.*?)```",
+        (project() / "docs/experiments/first-experiments.md").read_text(),
+        re.DOTALL,
+    )
     assert [len(text.splitlines()) for text in files] == [10] * 5
     for text in files:
         (tmp_path / "first.yaml").write_text(text)
@@ -101,15 +138,21 @@ def test_the_first_experiments_of_the_manual_have_ten_valid_lines(tmp_path):
 
 def test_killing_the_leader_needs_consul():
     with pytest.raises(LabError, match="consul_and_vault"):
-        load_experiment("log-loss", ["workload.consul_and_vault=false", "faults=[{fault: kill-consul-leader}]"])
+        load_experiment(
+            "log-loss", ["workload.consul_and_vault=false", "faults=[{fault: kill-consul-leader}]"]
+        )
 
 
 def limit_on(story, series, **settings):
-    (result,) = story.asking(limits=[{"name": "mine", "series": series, **settings}]).verdict().limits
+    (result,) = (
+        story.asking(limits=[{"name": "mine", "series": series, **settings}]).verdict().limits
+    )
     return result
 
 
-@pytest.mark.parametrize(("series", "took_s"), [("node_detection_s", 12), ("pod_move_s", 34), ("node_return_s", 3)])
+@pytest.mark.parametrize(
+    ("series", "took_s"), [("node_detection_s", 12), ("pod_move_s", 34), ("node_return_s", 3)]
+)
 def test_a_limit_judges_each_time_that_the_summary_gives_for_a_stopped_node(series, took_s):
     kept = limit_on(stopped_node(), series, max=took_s)
     assert (kept.status, kept.value) == ("kept", took_s)
@@ -127,7 +170,9 @@ def test_a_limit_judges_the_time_without_a_leader():
     story = with_fault("kill-consul-leader")
     for series in LEADER_SERIES:
         story.drop(series)
-    story.series("consul_read_ms", "servers", lambda at_s: None if OUTAGE <= at_s < OUTAGE + 4 else 100)
+    story.series(
+        "consul_read_ms", "servers", lambda at_s: None if OUTAGE <= at_s < OUTAGE + 4 else 100
+    )
     result = limit_on(story, "consul_leaderless_s", max=3)
     assert (result.status, result.value) == ("broken", 4.1)
 
@@ -136,10 +181,14 @@ def repeated_kills(*replaced_after_s):
     story = with_fault("kill-pod")
     for place, after_s in enumerate(replaced_after_s):
         at_s = OUTAGE + 20 * place
-        story.add(at_s, "fault", fault="kill-pod", target="pods", change="hit", pods=[f"app-0{place}"])
+        story.add(
+            at_s, "fault", fault="kill-pod", target="pods", change="hit", pods=[f"app-0{place}"]
+        )
         story.add(at_s + 0.1, "pod", pod=f"app-0{place}", node=STOPPED, change="deleted", reason="")
         story.add(at_s + 0.2, "pod", pod=f"new-{place}", node=OTHER, change="created", reason="")
-        story.add(at_s + after_s, "pod", pod=f"new-{place}", node=OTHER, change="running", reason="")
+        story.add(
+            at_s + after_s, "pod", pod=f"new-{place}", node=OTHER, change="running", reason=""
+        )
     return story
 
 
@@ -152,7 +201,9 @@ def repeated_kills(*replaced_after_s):
         ("pod_replacement_s", {"during": "recovery"}, "unknown", None),
     ],
 )
-def test_a_limit_judges_the_replacement_of_each_pod_that_was_killed_in_its_period(series, period, status, value):
+def test_a_limit_judges_the_replacement_of_each_pod_that_was_killed_in_its_period(
+    series, period, status, value
+):
     story = repeated_kills(4, 18, 5)
     result = limit_on(story, series, max=15, **period)
     assert (result.status, result.value) == (status, value)
@@ -160,5 +211,8 @@ def test_a_limit_judges_the_replacement_of_each_pod_that_was_killed_in_its_perio
 
 
 def test_a_limit_on_the_replacement_of_pods_is_valid_with_the_fault_that_kills_them():
-    changes = ["faults=[{fault: kill-pod, every_s: 20}]", "limits=[{name: replaced, series: pod_replacement_s, max: 15 s}]"]
+    changes = [
+        "faults=[{fault: kill-pod, every_s: 20}]",
+        "limits=[{name: replaced, series: pod_replacement_s, max: 15 s}]",
+    ]
     assert load_experiment("log-burst", changes).limits[0].max == 15

@@ -47,7 +47,10 @@ def exported(run):
     families = text_string_to_metric_families(openmetrics_text(summary_metrics(run)).decode())
     own = ("link", "phase", "outcome")
     return {
-        (sample.name.removeprefix("cascade_lab_"), *(sample.labels[name] for name in own if name in sample.labels)): sample.value
+        (
+            sample.name.removeprefix("cascade_lab_"),
+            *(sample.labels[name] for name in own if name in sample.labels),
+        ): sample.value
         for family in families
         for sample in family.samples
     }
@@ -62,28 +65,43 @@ def outputs(run):
         "report": visible(report.partition("<main>")[2].partition("</main>")[0]),
         "overview": visible(report.partition('id="overview"')[2].partition("</section>")[0]),
         "diff": plain(" ".join(diff.format_diff_text(*sides))),
-        "diff's overview": visible(diff.render_diff_page(*sides).partition('id="overview-2"')[2].partition("</section>")[0]),
+        "diff's overview": visible(
+            diff.render_diff_page(*sides).partition('id="overview-2"')[2].partition("</section>")[0]
+        ),
         "junit": plain(b"".join(export_junit(run).values()).decode()),
     }
 
 
 def test_consuls_p99_is_the_same_everywhere(run, exported, outputs):
-    steady, peak = (plain(number(1000 * exported[f"consul_read_p99_{name}_seconds",], "answer ms")) for name in ("steady", "peak"))
+    steady, peak = (
+        plain(number(1000 * exported[f"consul_read_p99_{name}_seconds",], "answer ms"))
+        for name in ("steady", "peak")
+    )
     for name in ("terminal", "report", "junit"):
         rises = re.findall(r"p99 rose from (\S+ m?s) to (\S+ m?s)", outputs[name])
-        assert (len(rises) >= 2, set(rises)) == (True, {(steady, peak)}), name  # The summary and link 6 both give it.
+        assert (len(rises) >= 2, set(rises)) == (True, {(steady, peak)}), (
+            name
+        )  # The summary and link 6 both give it.
     assert all(f"{steady} → {peak}" in outputs[name] for name in ("overview", "diff's overview"))
-    assert f"Consul's p99, steady {steady} {steady} Consul's p99, peak {peak} {peak}" in outputs["diff"]
+    assert (
+        f"Consul's p99, steady {steady} {steady} Consul's p99, peak {peak} {peak}"
+        in outputs["diff"]
+    )
     assert f"6 Consul slow {peak} {peak}" in outputs["diff"]
     times = RunTimes.from_history(run.history)
-    assert peak_value(samples_after_steady(slowest_p99(run.history, times), times)) == exported["link_peak", "6"]
+    assert (
+        peak_value(samples_after_steady(slowest_p99(run.history, times), times))
+        == exported["link_peak", "6"]
+    )
 
 
 def test_the_live_view_has_the_same_steady_p99_and_the_same_zero(run, exported):
     tracker = RunTracker()
     for event in run.history.events:
         tracker.observe(event)
-    assert tracker.state.p99_steady_ms == pytest.approx(1000 * exported["consul_read_p99_steady_seconds",])
+    assert tracker.state.p99_steady_ms == pytest.approx(
+        1000 * exported["consul_read_p99_steady_seconds",]
+    )
     assert tracker.state.clock.zero_s == pytest.approx(exported["report_zero_seconds",], abs=0.5)
 
 
@@ -92,17 +110,27 @@ def test_vaults_outage_and_the_failures_are_the_same_everywhere(exported, output
     requests, deploys = (
         f"{failed:,.0f} of {failed + others:,.0f}"
         for failed, others in (
-            (exported["user_requests", "after_steady", "failed"], exported["user_requests", "after_steady", "answered"]),
+            (
+                exported["user_requests", "after_steady", "failed"],
+                exported["user_requests", "after_steady", "answered"],
+            ),
             (exported["deploys", "failed"], exported["deploys", "succeeded"]),
         )
     )
     for name in ("terminal", "report", "junit"):
-        assert f"Vault was down for {outage}, {deploys} deploys failed and {requests} user requests failed" in outputs[name]
+        assert (
+            f"Vault was down for {outage}, {deploys} deploys failed and {requests} user requests failed"
+            in outputs[name]
+        )
     for name in ("overview", "diff's overview"):
         assert f"Vault down for {outage} Balancer's" in outputs[name]
         assert f"Users' requests {requests} failed Deploys {deploys} failed" in outputs[name]
         assert f"Nodes {exported['nodes_lost',]:.0f} became NotReady" in outputs[name]
-    for row, value in (("Vault's outage", outage), ("users' requests that failed", requests), ("deploys that failed", deploys)):
+    for row, value in (
+        ("Vault's outage", outage),
+        ("users' requests that failed", requests),
+        ("deploys that failed", deploys),
+    ):
         assert f"{row} {value} {value}" in outputs["diff"]
 
 
@@ -114,7 +142,9 @@ def test_people_read_times_from_kafkas_return_and_files_keep_the_run_clock(run, 
     assert f"Nodes NotReady fired at +{lost_s:.0f} s" in outputs["terminal"]
     assert f"Nodes NotReady fired +{lost_s:.1f} s" in outputs["report"]
     assert f"Nodes NotReady +{lost_s:.1f} s" in outputs["diff"]
-    assert plain(explain_link(run.history, run.verdict, 3).answer).startswith(f"fired at +{lost_s:.1f} s")
+    assert plain(explain_link(run.history, run.verdict, 3).answer).startswith(
+        f"fired at +{lost_s:.1f} s"
+    )
 
 
 def with_fault(fault, *periods_s):
@@ -133,7 +163,11 @@ def with_fault(fault, *periods_s):
         (lambda: with_fault("pause-broker", (52, END + 1)), 52, "the first fault"),
         (lambda: with_fault("stress-node", (51, 200)), 51, "the first fault"),
         (baseline, FLOOD, "the start of the flood phase"),
-        (lambda: baseline().drop_kind("phase", phase="flood"), OUTAGE, "the end of the steady phase"),
+        (
+            lambda: baseline().drop_kind("phase", phase="flood"),
+            OUTAGE,
+            "the end of the steady phase",
+        ),
         (lambda: baseline().stop(20), STEADY, "the start of the steady phase"),
     ],
 )

@@ -24,7 +24,13 @@ MARKED = [
 
 def printed(folder, story, limits, *, on_terminal):
     console = terminal()
-    console.rich = Console(file=io.StringIO(), force_terminal=on_terminal, force_interactive=on_terminal, color_system=None, soft_wrap=True)
+    console.rich = Console(
+        file=io.StringIO(),
+        force_terminal=on_terminal,
+        force_interactive=on_terminal,
+        color_system=None,
+        soft_wrap=True,
+    )
     run = JudgedRun(folder, *story.asking(limits=limits).judged())
     run.print_result(console)
     run.print_paths(console)
@@ -36,7 +42,11 @@ def test_the_limits_follow_the_headline_and_only_a_pipe_has_their_long_lines(tmp
     lines = printed(tmp_path, baseline(), LIMITS, on_terminal=on_terminal)
     assert lines[2:5] == MARKED
     long_lines = [line.partition(",")[0] for line in lines if line.startswith("  limit ")]
-    assert long_lines == ([] if on_terminal else ["  limit median: kept", "  limit users' p99: broken", "  limit phantoms: unknown"])
+    assert long_lines == (
+        []
+        if on_terminal
+        else ["  limit median: kept", "  limit users' p99: broken", "  limit phantoms: unknown"]
+    )
 
 
 def test_a_dozen_limits_with_odd_names_fit_one_screen(tmp_path):

@@ -27,7 +27,9 @@ def _each_computation_costs_100_ms(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def replayed(history=CASCADE, after_s: float = 0.0) -> tuple[LivePage, FakeClock]:
     clock = FakeClock()
-    live = LivePage(GrowingRun(Replay(history.events, clock, 1).read_due_events, clock), lambda: None)
+    live = LivePage(
+        GrowingRun(Replay(history.events, clock, 1).read_due_events, clock), lambda: None
+    )
     clock.sleep(after_s)
     return live, clock
 
@@ -59,17 +61,23 @@ def test_a_failing_platform_is_not_titled_by_its_phase_and_the_overview_grows() 
 
 def test_evicted_pods_are_drawn_on_their_lost_node() -> None:
     parts = update(replayed(after_s=120)[0])["parts"]
-    lost = re.search(r'<li class="box down"><p class="box-name"><b>worker2</b>.*?</li>', parts, re.DOTALL)
+    lost = re.search(
+        r'<li class="box down"><p class="box-name"><b>worker2</b>.*?</li>', parts, re.DOTALL
+    )
     assert lost
     assert 'class="terminating" title="app-00"' in lost[0]
 
 
-def test_ten_viewers_share_one_rendering_and_charts_grow_between_renderings(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ten_viewers_share_one_rendering_and_charts_grow_between_renderings(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     live, clock = replayed(after_s=20)
     version = update(live)["version"]
     rendered = []
     original = page.render_live_parts
-    monkeypatch.setattr(page, "render_live_parts", lambda run: rendered.append(run) or original(run))
+    monkeypatch.setattr(
+        page, "render_live_parts", lambda run: rendered.append(run) or original(run)
+    )
     clock.sleep(5)
     assert rendered == []
     updates = [update(live, version) for _ in range(10)]
@@ -104,7 +112,9 @@ def test_viewer_counts_until_it_has_the_report_or_stops_polling() -> None:
 
 def test_judging_is_paced_by_its_cost() -> None:
     clock, judged = FakeClock(), []
-    run = GrowingRun(Replay(CASCADE.events, clock, 1).read_due_events, clock, on_judged=judged.append)
+    run = GrowingRun(
+        Replay(CASCADE.events, clock, 1).read_due_events, clock, on_judged=judged.append
+    )
     assert run.update() == pytest.approx(0.1 / JUDGING_CPU_SHARE)
     for wait_s, count in ((19, 1), (2, 2)):
         clock.sleep(wait_s)
@@ -129,7 +139,10 @@ def test_replay_is_shared_ends_with_the_report_and_starts_again(tmp_path: Path) 
     clock.sleep(6)
     assert b"<strong>Outage" in site.answer("/runs/run/replay?speed=10&have=none").body
     clock.sleep(60)
-    assert json.loads(site.answer("/runs/run/replay?speed=10&have=old").body) == {"page": "the report", "ended": True}
+    assert json.loads(site.answer("/runs/run/replay?speed=10&have=old").body) == {
+        "page": "the report",
+        "ended": True,
+    }
     assert b"<strong>Steady state" in site.answer("/runs/run/replay?speed=10").body
     for speed in ("0", "nan", "fast"):
         assert b"speed must be a number" in site.answer(f"/runs/run/replay?speed={speed}").body
@@ -138,12 +151,23 @@ def test_replay_is_shared_ends_with_the_report_and_starts_again(tmp_path: Path) 
 def test_run_in_progress_is_listed_first_and_a_killed_one_becomes_a_report(tmp_path: Path) -> None:
     clock = FakeClock()
     for name, age_s in (("a-running", 0), ("z-old", 3600)):
-        folder = histories.store(histories.cascade().stop(60).drop_kind("end").history(), tmp_path / name)
+        folder = histories.store(
+            histories.cascade().stop(60).drop_kind("end").history(), tmp_path / name
+        )
         os.utime(folder / HISTORY_FILE, (clock.utc().timestamp() - age_s,) * 2)
     site = ReportSite(RunIndex(tmp_path, clock))
-    assert re.findall(r'href="/runs/([^/"]+)/report.html"', site.answer("/").body.decode()) == ["a-running", "z-old"]
+    assert re.findall(r'href="/runs/([^/"]+)/report.html"', site.answer("/").body.decode()) == [
+        "a-running",
+        "z-old",
+    ]
     assert b'class="is-live"' in site.answer("/runs/a-running/report.html").body
-    os.utime(tmp_path / "a-running" / HISTORY_FILE, (clock.utc().timestamp() - ACTIVE_HISTORY_AGE_S_MAX - 1,) * 2)
+    os.utime(
+        tmp_path / "a-running" / HISTORY_FILE,
+        (clock.utc().timestamp() - ACTIVE_HISTORY_AGE_S_MAX - 1,) * 2,
+    )
     clock.sleep(1)
-    assert "Links of the chain</h2>" in json.loads(site.answer("/runs/a-running/report.html?have=old").body)["page"]
+    assert (
+        "Links of the chain</h2>"
+        in json.loads(site.answer("/runs/a-running/report.html?have=old").body)["page"]
+    )
     assert RunIndex(tmp_path, clock, lambda: [tmp_path / "a-running"]).is_in_progress("a-running")

@@ -7,7 +7,10 @@ from tests.support.histories import baseline
 
 def test_the_report_shows_the_kernel_the_real_limits_the_share_and_the_corrections():
     pinned = {"cap_cores": 0.11, "period_s": 0.75, "cpus": [1]}
-    check = {"nodes": {"cascade-lab-worker2": pinned, "cascade-lab-worker3": pinned}, "system_cpu_share": 0.17}
+    check = {
+        "nodes": {"cascade-lab-worker2": pinned, "cascade-lab-worker3": pinned},
+        "system_cpu_share": 0.17,
+    }
     settings = {"machine_check": check, "correction_reasons": ["the period is <longer>"]}
     history = baseline().add(0, "phase", phase="prepare", state="end", settings=settings).history()
     history.header.fields["host"] = {"cores": 8, "kernel": "6.8.0", "cgroup": "v2"}

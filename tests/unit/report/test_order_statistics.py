@@ -18,5 +18,7 @@ from lab.report.sweep.order_statistics import MedianWithInterval, median_with_in
     ],
     ids=["five", "one", "four", "nine", "two not seen to end"],
 )
-def test_the_interval_lies_between_two_of_the_values(values: list[float], expected: MedianWithInterval) -> None:
+def test_the_interval_lies_between_two_of_the_values(
+    values: list[float], expected: MedianWithInterval
+) -> None:
     assert median_with_interval(values) == expected

@@ -17,8 +17,16 @@ def limits_decide(limit):
 
 
 CASES = [
-    (baseline, "The run passed: the platform was expected to hold, and it did.", "verdict held, expected held: as expected"),
-    (cascade, "The run passed: the platform was expected to fail, and it did.", "verdict deviated, expected deviated: as expected"),
+    (
+        baseline,
+        "The run passed: the platform was expected to hold, and it did.",
+        "verdict held, expected held: as expected",
+    ),
+    (
+        cascade,
+        "The run passed: the platform was expected to fail, and it did.",
+        "verdict deviated, expected deviated: as expected",
+    ),
     (
         lambda: contained().asking(expected={"verdict": "held"}),
         "The run did not pass: the platform was expected to hold, but it did not.",
@@ -34,7 +42,11 @@ CASES = [
         "The run did not pass: the platform was expected to keep its limits, but it did not.",
         "verdict deviated, expected held: NOT as expected",
     ),
-    (unknown, "The run is inconclusive: it cannot tell whether the platform behaves as expected.", "verdict unknown, expected"),
+    (
+        unknown,
+        "The run is inconclusive: it cannot tell whether the platform behaves as expected.",
+        "verdict unknown, expected",
+    ),
 ]
 
 
@@ -42,7 +54,10 @@ CASES = [
 def test_a_terminal_gets_a_sentence_and_a_pipe_the_line_for_scripts(story, sentence, line):
     history, verdict = story().judged()
     for on_terminal in (True, False):
-        for lines in (screen_lines(history, verdict, 30, on_terminal=on_terminal), result_lines(history, verdict, on_terminal=on_terminal)):
+        for lines in (
+            screen_lines(history, verdict, 30, on_terminal=on_terminal),
+            result_lines(history, verdict, on_terminal=on_terminal),
+        ):
             text = "\n".join(lines)
             assert (f"\n{sentence}" in text, f"\n{line}" in text) == (on_terminal, not on_terminal)
 
@@ -54,11 +69,18 @@ def test_no_green_badge_stands_beside_a_red_one(story):
     assert bool(tones & {"deviated", "no"}) == (story is not baseline)
 
 
-@pytest.mark.parametrize(("story", "is_folded"), [(baseline, False), (lambda: limits_decide(KEPT), True)])
+@pytest.mark.parametrize(
+    ("story", "is_folded"), [(baseline, False), (lambda: limits_decide(KEPT), True)]
+)
 def test_the_links_are_folded_only_where_limits_decide(story, is_folded):
     history, verdict = story().judged()
-    fold = render_report(history, verdict).partition('id="fold-links"')[2].partition("\n</details>")[0]
-    assert ('id="chain"' in fold and 'id="links"' in fold, 'id="series"' in fold) == (is_folded, False)
+    fold = (
+        render_report(history, verdict).partition('id="fold-links"')[2].partition("\n</details>")[0]
+    )
+    assert ('id="chain"' in fold and 'id="links"' in fold, 'id="series"' in fold) == (
+        is_folded,
+        False,
+    )
     assert ("quiet:" in "".join(screen_lines(history, verdict, 30))) != is_folded
 
 

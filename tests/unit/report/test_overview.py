@@ -13,14 +13,33 @@ from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.report.run.serving_pods import count_serving_pods
 from lab.report.run.strips import vault_instance_strips
-from tests.support.histories import APP_NODES, END, FLOOD, NODES, OUTAGE, baseline, between, cascade, constant, platform
+from tests.support.histories import (
+    APP_NODES,
+    END,
+    FLOOD,
+    NODES,
+    OUTAGE,
+    baseline,
+    between,
+    cascade,
+    constant,
+    platform,
+)
 
 
 def overview_of(story):
     history, verdict = story.judged()
     times = RunTimes.from_history(history)
     time = chain.incident_axis(chain.run_time_axis(history, times), times)
-    return Overview(history, verdict.links, verdict.requests, IncidentClock.from_history(history), time, time.end_s, limits=verdict.limits)
+    return Overview(
+        history,
+        verdict.links,
+        verdict.requests,
+        IncidentClock.from_history(history),
+        time,
+        time.end_s,
+        limits=verdict.limits,
+    )
 
 
 def row_of(story, name):
@@ -38,9 +57,24 @@ def test_the_axis_begins_before_the_outage_and_counts_from_kafkas_return():
 @pytest.mark.parametrize(
     ("story", "names"),
     [
-        (platform, ["logs", "nodes", "serving", "consul", "vault", "backends", "requests", "deploys"]),
-        (lambda: baseline().drop("agent_read_ms").drop("consul_read_ms"), ["logs", "nodes", "serving"]),
-        (lambda: baseline().drop("kafka_answer_ms").drop("log_backlog_bytes").drop_kind("node").drop_kind("pod"), ["consul"]),
+        (
+            platform,
+            ["logs", "nodes", "serving", "consul", "vault", "backends", "requests", "deploys"],
+        ),
+        (
+            lambda: baseline().drop("agent_read_ms").drop("consul_read_ms"),
+            ["logs", "nodes", "serving"],
+        ),
+        (
+            lambda: (
+                baseline()
+                .drop("kafka_answer_ms")
+                .drop("log_backlog_bytes")
+                .drop_kind("node")
+                .drop_kind("pod")
+            ),
+            ["consul"],
+        ),
     ],
 )
 def test_only_what_was_measured_has_a_row(story, names):
@@ -48,10 +82,17 @@ def test_only_what_was_measured_has_a_row(story, names):
 
 
 @pytest.mark.parametrize(
-    ("least", "figure", "is_bad"), [(10, "never below 10", False), (9, "fell from 10 to 9", False), (0, "fell from 10 to 0", True)]
+    ("least", "figure", "is_bad"),
+    [
+        (10, "never below 10", False),
+        (9, "fell from 10 to 9", False),
+        (0, "fell from 10 to 0", True),
+    ],
 )
 def test_the_backends_row_gives_their_low(least, figure, is_bad):
-    row = row_of(platform().during("lb_backends_live", "balancer", (100, 140), least, 10), "backends")
+    row = row_of(
+        platform().during("lb_backends_live", "balancer", (100, 140), least, 10), "backends"
+    )
     assert (row.figure, row.is_bad) == (figure, is_bad)
 
 
@@ -63,7 +104,9 @@ def heights(curve):
 def with_system_cpu(story, least_cores):
     for node in APP_NODES:
         story.series("system_services_cpu_cores", node, constant(0.02), 2)
-    return story.during("system_services_cpu_cores", APP_NODES[0], (FLOOD - 5, 200), least_cores, 0.02, every_s=2)
+    return story.during(
+        "system_services_cpu_cores", APP_NODES[0], (FLOOD - 5, 200), least_cores, 0.02, every_s=2
+    )
 
 
 def test_the_cpu_row_and_the_summary_give_what_the_worst_node_kept():
@@ -71,7 +114,10 @@ def test_the_cpu_row_and_the_summary_give_what_the_worst_node_kept():
     row = row_of(story, "cpu")
     assert (row.figure, row.is_bad) == (f"20{NBSP}% of the usual", True)
     assert (heights(row.curve)[0], max(heights(row.curve)), heights(row.curve)[-1]) == (0, 80, 0)
-    assert f"kubelet and runtime kept 20{NBSP}% of their usual CPU, 4 nodes became NotReady" in summarize_run(*story.judged())
+    assert (
+        f"kubelet and runtime kept 20{NBSP}% of their usual CPU, 4 nodes became NotReady"
+        in summarize_run(*story.judged())
+    )
 
 
 def test_a_kubelet_that_needs_less_cpu_is_not_starved():
@@ -84,17 +130,30 @@ def test_evicted_pods_serve_until_they_stop_and_new_ones_from_when_they_join():
     story = baseline().add(100, "node", node=APP_NODES[0], ready="Unknown")
     for pod in ("app-00", "app-01"):
         story.add(110, "pod", pod=pod, node=APP_NODES[0], change="evicting")
-    story.members(["app-00", "app-10"], 150, "left").add(170, "pod", pod="app-01", node=APP_NODES[0], change="deleted")
-    story.add(111, "pod", pod="new", node=APP_NODES[1], change="scheduled").members(["new", "consul-0"], 190, "alive")
+    story.members(["app-00", "app-10"], 150, "left").add(
+        170, "pod", pod="app-01", node=APP_NODES[0], change="deleted"
+    )
+    story.add(111, "pod", pod="new", node=APP_NODES[1], change="scheduled").members(
+        ["new", "consul-0"], 190, "alive"
+    )
     counts = {sample.at_s: sample.value for sample in count_serving_pods(story.history())}
     assert [counts[at_s] for at_s in (90, 140, 160, 180, 200)] == [50, 50, 49, 48, 49]
-    assert (row_of(story, "serving").figure, row_of(story, "serving").is_bad) == ("fell from 50 to 48", True)
+    assert (row_of(story, "serving").figure, row_of(story, "serving").is_bad) == (
+        "fell from 50 to 48",
+        True,
+    )
 
 
 def test_the_pods_of_a_stopped_node_do_not_serve():
     fault = {"fault": "stop-node", "nodes": [APP_NODES[0]], "effects": ["nodes-stopped"]}
-    story = baseline().add(99, "fault", change="opened", **fault).add(100, "fault", change="injected", **fault)
-    story.add(130, "pod", pod="app-00", node=APP_NODES[0], change="evicting").add(160, "fault", change="healed", **fault)
+    story = (
+        baseline()
+        .add(99, "fault", change="opened", **fault)
+        .add(100, "fault", change="injected", **fault)
+    )
+    story.add(130, "pod", pod="app-00", node=APP_NODES[0], change="evicting").add(
+        160, "fault", change="healed", **fault
+    )
     counts = {sample.at_s: sample.value for sample in count_serving_pods(story.history())}
     assert [counts[at_s] for at_s in (90, 110, 170)] == [50, 40, 49]
 
@@ -111,20 +170,33 @@ def test_the_pods_of_a_stopped_node_do_not_serve():
     ],
 )
 def test_a_limits_curve_is_its_figure_and_only_a_broken_one_is_red(limit, red_side, is_beyond):
-    story = baseline().series("consul_write_ms", "servers", lambda at_s: 1000 if at_s % 5 == 0 else 10)
-    story.during("pods_running", "lab", (100, 120), 40, 50).series("leader_changes", "servers", between(100, END, constant(2), constant(0)))
+    story = baseline().series(
+        "consul_write_ms", "servers", lambda at_s: 1000 if at_s % 5 == 0 else 10
+    )
+    story.during("pods_running", "lab", (100, 120), 40, 50).series(
+        "leader_changes", "servers", between(100, END, constant(2), constant(0))
+    )
     story.asking(limits=[{"name": "a", **limit}])
     (row,) = overview_of(story).limit_rows
     drawn, (bound, _) = heights(row.curve), row.curve.threshold
     assert (row.is_bad, row.curve.red_side) == (bool(red_side), red_side)
     assert (max(drawn) > bound if "min" in limit else min(drawn[:-1]) < bound) == is_beyond
-    assert ('class="red ' in render_report(*story.judged()).partition('class="lane limit"')[2].partition('class="lane ')[0]) == is_beyond
+    assert (
+        'class="red '
+        in render_report(*story.judged())
+        .partition('class="lane limit"')[2]
+        .partition('class="lane ')[0]
+    ) == is_beyond
 
 
 def test_each_lost_node_is_red_from_its_loss_and_has_its_evictions():
     row = row_of(cascade(), "nodes")
     strips = {strip.label: strip for strip in row.strips}
-    assert (row.figure, sum(bool(tooltips(strip, "down")) for strip in row.strips), len(strips)) == ("4 became NotReady", 4, len(NODES))
+    assert (
+        row.figure,
+        sum(bool(tooltips(strip, "down")) for strip in row.strips),
+        len(strips),
+    ) == ("4 became NotReady", 4, len(NODES))
     assert tooltips(strips["worker3"], "down") == ["NotReady (no heartbeat) from +23 s to +95 s"]
     assert sum(part.count for part in strips["worker3"].parts if part.tone == "evicted") == 10
 
@@ -137,7 +209,11 @@ def test_a_large_cluster_has_a_curve_of_its_lost_nodes():
         story.add(155, "node", node=f"extra{number}", ready="Unknown")
     row = row_of(story, "nodes")
     assert NODE_STRIPS_MAX < 20
-    assert (row.figure, row.strips, row.curve.line) == ("10 became NotReady", [], "M0 100L50 100L50 50L100 50h0")
+    assert (row.figure, row.strips, row.curve.line) == (
+        "10 became NotReady",
+        [],
+        "M0 100L50 100L50 50L100 50h0",
+    )
 
 
 @pytest.mark.parametrize(("story", "is_slow"), [(cascade, True), (baseline, False)])
@@ -150,22 +226,38 @@ def test_consuls_curve_passes_its_threshold_only_if_the_link_fired(story, is_slo
 def test_the_chart_marks_the_steady_p99_that_the_figure_gives():
     row = row_of(cascade(), "consul")
     height, label = row.curve.steady
-    assert (label, height > row.curve.threshold[0]) == (f"steady {row.figure.partition(' → ')[0]}", True)
+    assert (label, height > row.curve.threshold[0]) == (
+        f"steady {row.figure.partition(' → ')[0]}",
+        True,
+    )
 
 
 def test_slow_reads_at_the_servers_alone_raise_the_curve():
-    curve = row_of(baseline().during("consul_read_ms", "servers", (100, 150), 1000, 2), "consul").curve
-    assert min(float(height) for height in re.findall(r" ([\d.]+)", curve.line)) == 25  # The scale has four decades.
+    curve = row_of(
+        baseline().during("consul_read_ms", "servers", (100, 150), 1000, 2), "consul"
+    ).curve
+    assert (
+        min(float(height) for height in re.findall(r" ([\d.]+)", curve.line)) == 25
+    )  # The scale has four decades.
 
 
 def test_the_noise_of_a_calm_backlog_stays_at_the_bottom():
-    assert min(float(height) for height in re.findall(r" ([\d.]+)", row_of(baseline(), "logs").curve.line)) > 80
+    assert (
+        min(
+            float(height)
+            for height in re.findall(r" ([\d.]+)", row_of(baseline(), "logs").curve.line)
+        )
+        > 80
+    )
 
 
 def test_vault_is_red_for_as_long_as_its_figure_says_and_each_instance_has_its_states():
     story = platform().during("vault_health_code", "vault-0", (100, 140), None, 200, every_s=2)
     row = row_of(story, "vault")
-    assert (row.figure, tooltips(row.strips[0], "down")) == (f"down for 40{NBSP}s", ["down from +4 s to +44 s"])
+    assert (row.figure, tooltips(row.strips[0], "down")) == (
+        f"down for 40{NBSP}s",
+        ["down from +4 s to +44 s"],
+    )
     active, standby = vault_instance_strips(story.history(), overview_of(story).time, END)
     assert ([part.tone for part in active.parts], tooltips(standby, "up")) == (
         ["active", "down", "active"],
@@ -175,17 +267,29 @@ def test_vault_is_red_for_as_long_as_its_figure_says_and_each_instance_has_its_s
 
 def test_a_strip_is_empty_where_the_probe_wrote_nothing():
     story = baseline()
-    story.samples["kafka_answer_ms", "broker"] = [sample for sample in story.samples["kafka_answer_ms", "broker"] if sample[0] <= 100]
+    story.samples["kafka_answer_ms", "broker"] = [
+        sample for sample in story.samples["kafka_answer_ms", "broker"] if sample[0] <= 100
+    ]
     assert tooltips(row_of(story, "logs").strips[0], "up") == ["answering from -75 s to +20 s"]
 
 
 def test_the_crosses_of_failed_deploys_add_up_to_the_figure():
-    row = row_of(platform().during("deploy_ms", "canary", (100, 140), None, 1800, every_s=4, reason="failed at token: 500"), "deploys")
-    assert (row.figure, sum(part.count for part in row.strips[0].parts if part.tone == "failed")) == ("10 of 60 failed", 10)
+    row = row_of(
+        platform().during(
+            "deploy_ms", "canary", (100, 140), None, 1800, every_s=4, reason="failed at token: 500"
+        ),
+        "deploys",
+    )
+    assert (
+        row.figure,
+        sum(part.count for part in row.strips[0].parts if part.tone == "failed"),
+    ) == ("10 of 60 failed", 10)
 
 
 def test_a_bar_has_the_share_of_the_requests_that_failed():
     row = row_of(platform().during("lb_answer_ms", "balancer", (101, 102), None, 6), "requests")
-    assert [(part.tooltip.split(" at ")[0], part.height) for part in row.strips[0].parts if part.tone == "down"] == [
-        ("1 of 3 failed", 33.3)
-    ]
+    assert [
+        (part.tooltip.split(" at ")[0], part.height)
+        for part in row.strips[0].parts
+        if part.tone == "down"
+    ] == [("1 of 3 failed", 33.3)]

@@ -23,45 +23,105 @@ def run(name: str) -> tuple[History, Verdict]:
     return getattr(histories, name)().judged()
 
 
-@pytest.mark.parametrize(("link", "first"), [(0, ["kafka_answer_ms"]), (3, ["node"]), (4, ["pod", "node"]), (6, ["agent_read_ms"])])
+@pytest.mark.parametrize(
+    ("link", "first"),
+    [(0, ["kafka_answer_ms"]), (3, ["node"]), (4, ["pod", "node"]), (6, ["agent_read_ms"])],
+)
 def test_each_link_is_shown_by_an_event_of_its_own_kind(link: int, first: list[str]) -> None:
-    assert [event.get("series", event.kind) for event in explain_link(*run("cascade"), link).path[: len(first)]] == first
+    assert [
+        event.get("series", event.kind)
+        for event in explain_link(*run("cascade"), link).path[: len(first)]
+    ] == first
 
 
 @pytest.mark.parametrize(("at_s", "kind"), [(111.9, "node"), (100.0, "kube_event")])
-def test_the_loss_of_a_node_is_its_first_trouble_unless_kubernetes_saw_another_well_before(at_s: float, kind: str) -> None:
-    story = cascade().add(at_s, "kube_event", object="Node/cascade-lab-worker2", reason="SystemOOM", message="out of memory")
+def test_the_loss_of_a_node_is_its_first_trouble_unless_kubernetes_saw_another_well_before(
+    at_s: float, kind: str
+) -> None:
+    story = cascade().add(
+        at_s,
+        "kube_event",
+        object="Node/cascade-lab-worker2",
+        reason="SystemOOM",
+        message="out of memory",
+    )
     assert answer_question(*story.judged(), "worker2").path[0].kind == kind
 
 
-FROM, AGES = between(140, END, constant(None), constant(20.0)), between(140, END, lambda at_s: at_s - 139, constant(0.0))
+FROM, AGES = (
+    between(140, END, constant(None), constant(20.0)),
+    between(140, END, lambda at_s: at_s - 139, constant(0.0)),
+)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("link", "series", "target", "shape", "reason", "said"),
     [
-        (7, "vault_health_code", "vault-0", between(140, END, constant(None), constant(200)), "timed out after 5 s", "vault-0: no value"),
-        (7, "vault_sealed", "vault-1", between(140, END, constant(1), constant(0)), "", "vault_sealed of vault-1: 1"),
+        (
+            7,
+            "vault_health_code",
+            "vault-0",
+            between(140, END, constant(None), constant(200)),
+            "timed out after 5 s",
+            "vault-0: no value",
+        ),
+        (
+            7,
+            "vault_sealed",
+            "vault-1",
+            between(140, END, constant(1), constant(0)),
+            "",
+            "vault_sealed of vault-1: 1",
+        ),
         (8, "lb_config_age_s", "balancer", AGES, "", "the load balancer is stale: 16 s"),
-        (8, "lb_backends_live", "balancer", between(140, END, constant(3), constant(PODS)), "", "healthy backends of the load balancer: 3"),
-        (8, "lb_answer_ms", "balancer", FROM, "timed out after 10 s", "request through the load balancer: no value"),
-        (9, "deploy_ms", "canary", FROM, "failed at token: status 500", "canary deploy: no value (failed at token: status 500)"),
+        (
+            8,
+            "lb_backends_live",
+            "balancer",
+            between(140, END, constant(3), constant(PODS)),
+            "",
+            "healthy backends of the load balancer: 3",
+        ),
+        (
+            8,
+            "lb_answer_ms",
+            "balancer",
+            FROM,
+            "timed out after 10 s",
+            "request through the load balancer: no value",
+        ),
+        (
+            9,
+            "deploy_ms",
+            "canary",
+            FROM,
+            "failed at token: status 500",
+            "canary deploy: no value (failed at token: status 500)",
+        ),
     ],
 )
 def test_the_platforms_links_are_shown_by_what_broke_and_lead_to_a_step(  # one case a row
     link: int, series: str, target: str, shape: Shape, reason: str, said: str
 ) -> None:
-    history, verdict = cascade().with_platform().series(series, target, shape, 2, reason=reason).judged()
+    history, verdict = (
+        cascade().with_platform().series(series, target, shape, 2, reason=reason).judged()
+    )
     answer = explain_link(history, verdict, link)
     assert verdict.link(link).status == "fired"
     assert said in describe_event(answer.path[0]).replace(NBSP, " ")
     assert answer.path[-1].kind == "step"
-    assert ("the first sample that proves it came" in answer.answer) == (answer.path[0].at_s > verdict.link(link).fired_at_s + 1)
+    assert ("the first sample that proves it came" in answer.answer) == (
+        answer.path[0].at_s > verdict.link(link).fired_at_s + 1
+    )
 
 
 def test_vault_is_traced_through_slow_consul_even_if_gossip_churned_later() -> None:
-    story = cascade().with_platform().series("vault_health_code", "vault-0", between(140, END, constant(None), constant(200)), 2)
+    story = (
+        cascade()
+        .with_platform()
+        .series("vault_health_code", "vault-0", between(140, END, constant(None), constant(200)), 2)
+    )
     history, verdict = story.judged()
     assert verdict.link(6).fired_at_s < verdict.link(5).fired_at_s < verdict.link(7).fired_at_s
     assert verdict.link(7).after == 6
@@ -82,7 +142,9 @@ def test_every_link_that_fired_leads_to_a_step() -> None:
 def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog() -> None:
     history = cascade().drop_kind("locust").history()
     verdict = judge(history, None)
-    told_of = [describe_event(event).replace(NBSP, " ") for event in explain_link(history, verdict, 3).path]
+    told_of = [
+        describe_event(event).replace(NBSP, " ") for event in explain_link(history, verdict, 3).path
+    ]
     assert told_of == [
         "node worker2 was lost: Ready became Unknown",
         "time since worker2 renewed its lease: 13 s",
@@ -90,11 +152,19 @@ def test_without_a_log_burst_a_lost_node_leads_to_kafkas_return_via_the_backlog(
         "fault pause-broker on kafka: healed",
         "timeline step release begins",
     ]
-    assert [event.kind for event in explain_link(history, verdict, 2).path] == ["sample", "sample", "fault", "step"]
+    assert [event.kind for event in explain_link(history, verdict, 2).path] == [
+        "sample",
+        "sample",
+        "fault",
+        "step",
+    ]
     assert (verdict.link(1).evidence["flood_at_s"], verdict.link(2).lag_s) == (FLOOD, 5.18)
     assert ", 5.2 s after the flood of link 1" in explain_link(history, verdict, 2).answer
     assert [
-        shade["label"] for shade in chain.shaded_periods(history, RunTimes.from_history(history), chain.run_time_axis(history, None))
+        shade["label"]
+        for shade in chain.shaded_periods(
+            history, RunTimes.from_history(history), chain.run_time_axis(history, None)
+        )
     ] == [
         "Kafka away",
         "Log flood",
@@ -110,14 +180,20 @@ def test_a_link_that_did_not_fire_is_said_to_be_quiet() -> None:
 
 def test_a_node_is_asked_about_by_either_of_its_names() -> None:
     history, verdict = run("cascade")
-    assert answer_question(history, verdict, "worker2").path == answer_question(history, verdict, "cascade-lab-worker2").path
+    assert (
+        answer_question(history, verdict, "worker2").path
+        == answer_question(history, verdict, "cascade-lab-worker2").path
+    )
     assert answer_question(history, verdict, "worker2").path[0].at_s == 112.0
 
 
 def test_an_event_is_asked_about_by_its_number() -> None:
     history, verdict = run("cascade")
     event = next(each for each in history.events_of("member_change") if each["state"] == "failed")
-    assert answer_question(history, verdict, str(event.seq)).path == answer_question(history, verdict, f"#{event.seq}").path
+    assert (
+        answer_question(history, verdict, str(event.seq)).path
+        == answer_question(history, verdict, f"#{event.seq}").path
+    )
     assert answer_question(history, verdict, f"#{event.seq}").path[0] == event
 
 
@@ -150,9 +226,15 @@ def test_every_event_has_a_description() -> None:
 
 @pytest.mark.parametrize(
     ("file", "message"),
-    [("edge.html", "edge search.*edge.html"), ("sweep.html", "a sweep.*sweep.html"), ("a/history.jsonl", "has 1 run in it.*/a")],
+    [
+        ("edge.html", "edge search.*edge.html"),
+        ("sweep.html", "a sweep.*sweep.html"),
+        ("a/history.jsonl", "has 1 run in it.*/a"),
+    ],
 )
-def test_folder_of_a_study_or_of_runs_is_refused_with_where_to_look(tmp_path, file: str, message: str) -> None:
+def test_folder_of_a_study_or_of_runs_is_refused_with_where_to_look(
+    tmp_path, file: str, message: str
+) -> None:
     (tmp_path / file).parent.mkdir(exist_ok=True)
     (tmp_path / file).touch()
     with pytest.raises(Refused, match=f"(?s){message}"):

@@ -50,7 +50,9 @@ def site(runs: Path) -> ReportSite:
 
 def begun(runs: Path, until_s: float = 200.0, age_s: float = 1.0) -> Path:
     """Store a run in progress, whose history has no end yet."""
-    folder = histories.store(cascade().stop(until_s).drop_kind("end").history(), runs / "20260112T000000Z-cascade")
+    folder = histories.store(
+        cascade().stop(until_s).drop_kind("end").history(), runs / "20260112T000000Z-cascade"
+    )
     os.utime(folder / HISTORY_FILE, (NOW_S - age_s, NOW_S - age_s))
     return folder
 
@@ -60,7 +62,11 @@ def metrics(site: ReportSite) -> dict[str, dict[str, float]]:
     text = site.answer("/metrics").body.decode()
     return {
         sample.name: {
-            ",".join(value for label, value in other.labels.items() if label not in {"experiment", "run", "world"}): other.value
+            ",".join(
+                value
+                for label, value in other.labels.items()
+                if label not in {"experiment", "run", "world"}
+            ): other.value
             for other in family.samples
         }
         for family in text_string_to_metric_families(text)
@@ -70,7 +76,11 @@ def metrics(site: ReportSite) -> dict[str, dict[str, float]]:
 
 @pytest.mark.slow
 def test_the_report_links_to_logs_that_the_site_serves(tmp_path: Path) -> None:
-    story = baseline().add(1, "log_file", name="consul-0", lines=1).add(1, "log_file", name="vault-0", problem="no")
+    story = (
+        baseline()
+        .add(1, "log_file", name="consul-0", lines=1)
+        .add(1, "log_file", name="vault-0", problem="no")
+    )
     folder = histories.store(story.history(), tmp_path / "run")
     os.utime(folder / HISTORY_FILE, (NOW_S - 3600, NOW_S - 3600))
     (folder / "logs").mkdir()
@@ -84,13 +94,19 @@ def test_the_report_links_to_logs_that_the_site_serves(tmp_path: Path) -> None:
 
 def test_the_first_page_lists_the_runs_newest_first(site: ReportSite) -> None:
     page = site.answer("/").body.decode()
-    assert re.findall(r'href="/runs/([^/"]+)/report.html"', page) == ["20260111T000000Z-cascade", "20260110T000000Z-baseline"]
+    assert re.findall(r'href="/runs/([^/"]+)/report.html"', page) == [
+        "20260111T000000Z-cascade",
+        "20260110T000000Z-baseline",
+    ]
     assert "deviated" in page
     assert "<b>running</b>" not in page
 
 
 def test_an_empty_folder_says_how_to_start(tmp_path: Path) -> None:
-    assert "lab run cascade" in ReportSite(RunIndex(tmp_path / "none", FakeClock())).answer("/").body.decode()
+    assert (
+        "lab run cascade"
+        in ReportSite(RunIndex(tmp_path / "none", FakeClock())).answer("/").body.decode()
+    )
 
 
 def test_stored_files_are_given_with_their_type(site: ReportSite) -> None:
@@ -151,7 +167,19 @@ def test_metrics_follow_a_history_as_it_grows(site: ReportSite, runs: Path) -> N
     folder = begun(runs)
     assert metrics(site)["cascade_lab_run_active"] == {"": 1.0}
     with (folder / HISTORY_FILE).open("a", encoding="utf-8") as file:
-        file.write(json.dumps({"seq": 10**6, "at_s": 201.0, "kind": "end", "cause": None, "status": "completed", "reason": ""}) + "\n")
+        file.write(
+            json.dumps(
+                {
+                    "seq": 10**6,
+                    "at_s": 201.0,
+                    "kind": "end",
+                    "cause": None,
+                    "status": "completed",
+                    "reason": "",
+                }
+            )
+            + "\n"
+        )
     os.utime(folder / HISTORY_FILE, (NOW_S, NOW_S))
     assert metrics(site) == {"cascade_lab_run_active": {"": 0.0}}
 
@@ -167,7 +195,9 @@ def test_a_replay_serves_metrics_from_the_first_scrape_until_its_end(runs: Path)
     site = ReportSite(RunIndex(runs, clock), ("20260111T000000Z-cascade", 10.0))
     assert metrics(site)["cascade_lab_run_phase"] == {"steady": 1.0}
     clock.sleep(8)
-    site.answer("/runs/20260111T000000Z-cascade/replay?speed=10")  # A viewer shares the replay, and takes no events from the metrics.
+    site.answer(
+        "/runs/20260111T000000Z-cascade/replay?speed=10"
+    )  # A viewer shares the replay, and takes no events from the metrics.
     assert metrics(site)["cascade_lab_fault_open"] == {"pause-broker,kafka": 1.0}
     clock.sleep(12)
     assert metrics(site)["cascade_lab_node_ready"]["cascade-lab-worker2"] == 0.0
@@ -186,12 +216,20 @@ def test_the_dashboard_asks_only_for_metrics_that_are_served() -> None:
     served: set[str] = set()
     for story in (cascade(), platform()):
         newest = LiveMetrics("x")
-        for event in story.history().events:  # at the end of a cascade not every question has an answer
+        for (
+            event
+        ) in story.history().events:  # at the end of a cascade not every question has an answer
             if event.kind == "phase":
-                served |= {sample.name for family in newest.metric_families() for sample in family.samples}
+                served |= {
+                    sample.name for family in newest.metric_families() for sample in family.samples
+                }
             newest.observe([event])
     board = json.loads((TEMPLATE_FOLDER / "dashboard.json").read_text(encoding="utf-8"))
-    asked = set(re.findall(r"cascade_lab_[a-z_]+", json.dumps([panel["targets"] for panel in board["panels"]])))
+    asked = set(
+        re.findall(
+            r"cascade_lab_[a-z_]+", json.dumps([panel["targets"] for panel in board["panels"]])
+        )
+    )
     assert len(asked) > 20
     assert asked <= served
 
@@ -202,12 +240,16 @@ def test_a_simulated_run_is_labelled_wherever_it_is_listed(site: ReportSite, run
     histories.store(story.history(), runs / "20260113T000000Z-baseline-sim")
     page = site.answer("/").body.decode()
     assert page.count("<small>simulated</small>") == 1
-    compared = site.answer("/diff?a=20260110T000000Z-baseline&b=20260113T000000Z-baseline-sim").body.decode()
+    compared = site.answer(
+        "/diff?a=20260110T000000Z-baseline&b=20260113T000000Z-baseline-sim"
+    ).body.decode()
     assert "A baseline and B baseline (simulated)" in compared
 
 
 @pytest.mark.slow
-def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(site: ReportSite, runs: Path) -> None:
+def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(
+    site: ReportSite, runs: Path
+) -> None:
     for name, content in {
         "20260201T000000Z-bytes": b'{"seq":0,"at_s":0,"kind":"caf\xe9","cause":null}\n',
         "20260202T000000Z-newer": b'{"seq":0,"at_s":0,"kind":"run","cause":null,"format":99}\n',
@@ -231,7 +273,9 @@ def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(site:
     assert metrics(site)["cascade_lab_run_active"] == {"": 1.0}
 
 
-def test_unreadable_folder_is_listed_with_a_reason(site: ReportSite, runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unreadable_folder_is_listed_with_a_reason(
+    site: ReportSite, runs: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     looked_at = Path.is_file
 
     def is_file(path: Path) -> bool:
@@ -239,7 +283,9 @@ def test_unreadable_folder_is_listed_with_a_reason(site: ReportSite, runs: Path,
             raise PermissionError(13, "Permission denied")
         return looked_at(path)
 
-    monkeypatch.setattr(Path, "is_file", is_file)  # root, who runs the tests in a container, may look into every folder
+    monkeypatch.setattr(
+        Path, "is_file", is_file
+    )  # root, who runs the tests in a container, may look into every folder
     page = site.answer("/").body.decode()
     assert "cannot be read: Permission denied" in page
     assert "20260111T000000Z-cascade/report.html" in page
@@ -253,11 +299,18 @@ def test_a_page_that_cannot_be_made_says_why(site: ReportSite, runs: Path) -> No
 
 
 def test_a_further_host_name_is_answered_and_the_refusal_of_others_names_the_option() -> None:
-    site = LocalSite(lambda _: HttpReply(200, "text/plain", b"page"), listen(0), [host_name("https://Lab.Example:8443/")])
+    site = LocalSite(
+        lambda _: HttpReply(200, "text/plain", b"page"),
+        listen(0),
+        [host_name("https://Lab.Example:8443/")],
+    )
     threading.Thread(target=site.serve, args=(0.01,)).start()
     try:
         port = int(site.address.rstrip("/").rpartition(":")[2])
-        replies = [plain_http.request("GET", port, "/", timeout_s=30, headers={"Host": host}) for host in ("lab.example:80", "b.example")]
+        replies = [
+            plain_http.request("GET", port, "/", timeout_s=30, headers={"Host": host})
+            for host in ("lab.example:80", "b.example")
+        ]
     finally:
         site.close()
     assert [reply.status for reply in replies] == [200, 403]
@@ -265,13 +318,23 @@ def test_a_further_host_name_is_answered_and_the_refusal_of_others_names_the_opt
 
 
 def test_every_spelling_of_the_loopback_address_is_this_machine() -> None:
-    local = ("localhost", "LOCALHOST.:80", "127.0.0.2", "[::1]", "[0:0:0:0:0:0:0:1]:8321", "[::ffff:127.0.0.1]")
+    local = (
+        "localhost",
+        "LOCALHOST.:80",
+        "127.0.0.2",
+        "[::1]",
+        "[0:0:0:0:0:0:0:1]:8321",
+        "[::ffff:127.0.0.1]",
+    )
     foreign = ("localhost.example", "127.0.0.1.example", "[::2]", "192.0.2.1", "")
     site = LocalSite(lambda _: HttpReply(200, "text/plain", b"page"), listen(0))
     threading.Thread(target=site.serve, args=(0.01,)).start()
     try:
         port = int(site.address.rstrip("/").rpartition(":")[2])
-        statuses = {host: plain_http.request("GET", port, "/", timeout_s=30, headers={"Host": host}).status for host in (*local, *foreign)}
+        statuses = {
+            host: plain_http.request("GET", port, "/", timeout_s=30, headers={"Host": host}).status
+            for host in (*local, *foreign)
+        }
     finally:
         site.close()
     assert statuses == dict.fromkeys(local, 200) | dict.fromkeys(foreign, 403)

@@ -11,7 +11,11 @@ from tests.support.topics import tally_file
 def test_the_caps_are_gone_only_while_locust_writes_and_the_count_is_that_of_the_pods():
     world, recorder = Mock(cluster=FakeCluster()), Mock(now_s=lambda: 102.0)
     writer = BacklogWriter(
-        TimeLapse(begin_s=0, return_s=60, backlog_s=900, lines_per_s=10), world.cluster, world.sizing, world.load, recorder
+        TimeLapse(begin_s=0, return_s=60, backlog_s=900, lines_per_s=10),
+        world.cluster,
+        world.sizing,
+        world.load,
+        recorder,
     )
     world.cluster.agent.tallies |= {"a": tally_file(300), "b": tally_file(200)}
     for state in ("pause", "write", "rest"):

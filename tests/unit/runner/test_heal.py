@@ -29,7 +29,9 @@ def test_an_empty_ledger_needs_no_cluster(ledger: Ledger) -> None:
     assert heal_open_faults(ledger, nobody) == []
 
 
-def test_an_open_fault_is_healed_closed_and_cleared_from_the_agent(ledger: Ledger, cluster: Any) -> None:
+def test_an_open_fault_is_healed_closed_and_cleared_from_the_agent(
+    ledger: Ledger, cluster: Any
+) -> None:
     cluster.agent.held = {"a": [], "b": []}
     ledger.open(Entry("a", "pause-broker", {}, 0))
     assert heal_open_faults(ledger, cluster) == ["pause-broker"]
@@ -37,7 +39,9 @@ def test_an_open_fault_is_healed_closed_and_cleared_from_the_agent(ledger: Ledge
     assert ledger.open_entries() == []
 
 
-def test_a_fault_that_stays_active_is_reported_after_the_timeout(ledger: Ledger, cluster: Any) -> None:
+def test_a_fault_that_stays_active_is_reported_after_the_timeout(
+    ledger: Ledger, cluster: Any
+) -> None:
     cluster.agent.stuck = True
     cluster.agent.held = {"a": []}
     ledger.open(Entry("a", "pause-broker", {}, 0))
@@ -47,7 +51,9 @@ def test_a_fault_that_stays_active_is_reported_after_the_timeout(ledger: Ledger,
     assert len(ledger.open_entries()) == 1
 
 
-def test_a_fault_that_cannot_be_healed_does_not_block_the_others(ledger: Ledger, cluster: Any) -> None:
+def test_a_fault_that_cannot_be_healed_does_not_block_the_others(
+    ledger: Ledger, cluster: Any
+) -> None:
     for entry in (Entry("a", "pause-broker", {}, 0), Entry("b", "unknown-fault", {}, 0)):
         ledger.open(entry)
     with pytest.raises(NotHealed, match="unknown-fault") as caught:
@@ -60,7 +66,9 @@ def test_a_fault_that_cannot_be_healed_does_not_block_the_others(ledger: Ledger,
 @pytest.mark.parametrize("fails", [silent, lambda: 1 / 0])
 def test_healing_is_retried_after_any_error(ledger: Ledger, cluster: Any, fails: Any) -> None:
     send, back_s = cluster.agent.send_signal, cluster.clock.now + 40
-    cluster.agent.send_signal = lambda **words: fails() if cluster.clock.now < back_s else send(**words)
+    cluster.agent.send_signal = lambda **words: (
+        fails() if cluster.clock.now < back_s else send(**words)
+    )
     ledger.open(Entry("a", "pause-broker", {}, 0))
     with pytest.raises(NotHealed, match=r"timed out|ZeroDivisionError"):
         heal_open_faults(ledger, cluster)

@@ -28,7 +28,9 @@ def parts(tmp_path: Path) -> Iterator[tuple[Any, Ledger, FaultInjector]]:
     history.close()
 
 
-def test_the_undo_step_is_stored_from_before_injection_until_healing(parts: tuple[Any, Ledger, FaultInjector]) -> None:
+def test_the_undo_step_is_stored_from_before_injection_until_healing(
+    parts: tuple[Any, Ledger, FaultInjector],
+) -> None:
     agent, ledger, injector = parts
     send, seen = agent.send_signal, []
 
@@ -39,14 +41,22 @@ def test_the_undo_step_is_stored_from_before_injection_until_healing(parts: tupl
     agent.send_signal = look
     injector.inject(0, FAULT, 1040.0, 0)
     (entry,), held = seen[0]
-    assert (entry.id, entry.fault, entry.heal_by_s) == ("run/0", "pause-broker", 1040.0 + WATCHDOG_GRACE_S)
-    assert [(order["order"], order["number"]) for order in held["run/0"]] == [("send_signal", signal.SIGCONT)]
+    assert (entry.id, entry.fault, entry.heal_by_s) == (
+        "run/0",
+        "pause-broker",
+        1040.0 + WATCHDOG_GRACE_S,
+    )
+    assert [(order["order"], order["number"]) for order in held["run/0"]] == [
+        ("send_signal", signal.SIGCONT)
+    ]
     assert agent.held == held
     assert injector.heal(0, None) is None
     assert (agent.held, ledger.open_entries(), agent.frozen) == ({}, [], set())
 
 
-def test_nothing_is_injected_if_the_agent_cannot_store_the_undo_commands(parts: tuple[Any, Ledger, FaultInjector]) -> None:
+def test_nothing_is_injected_if_the_agent_cannot_store_the_undo_commands(
+    parts: tuple[Any, Ledger, FaultInjector],
+) -> None:
     agent, ledger, injector = parts
     agent.register_undo = silent
     with pytest.raises(Aborted, match="timed out; nothing was injected"):
@@ -55,9 +65,18 @@ def test_nothing_is_injected_if_the_agent_cannot_store_the_undo_commands(parts: 
     assert (agent.asked, ledger.open_entries()) == (["register_undo"], [])
 
 
-@pytest.mark.parametrize("error", [Unavailable("ask the node", "timed out after 8 s"), ValueError("invalid literal for int(): ''")])
+@pytest.mark.parametrize(
+    "error",
+    [
+        Unavailable("ask the node", "timed out after 8 s"),
+        ValueError("invalid literal for int(): ''"),
+    ],
+)
 def test_the_check_for_an_effect_is_retried_after_an_error(
-    parts: tuple[Any, Ledger, FaultInjector], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: Exception
+    parts: tuple[Any, Ledger, FaultInjector],
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    error: Exception,
 ) -> None:
     """The fault itself may cause the error."""
     answers = iter([error, False])
@@ -70,4 +89,6 @@ def test_the_check_for_an_effect_is_retried_after_an_error(
     monkeypatch.setattr(FakeCluster, "broker_answers", late)
     parts[2].inject(0, FAULT, 1040.0, 0)
     parts[2].await_effects()
-    assert [event["change"] for event in History.read(tmp_path / "history.jsonl").events_of("fault")] == ["open", "injected", "witnessed"]
+    assert [
+        event["change"] for event in History.read(tmp_path / "history.jsonl").events_of("fault")
+    ] == ["open", "injected", "witnessed"]

@@ -38,7 +38,10 @@ def test_a_signal_in_a_shield_waits_for_its_end(interrupts: Interrupts) -> None:
 
 
 def test_only_the_first_signal_is_raised(interrupts: Interrupts) -> None:
-    with pytest.raises(Interrupted), suppress(Exception):  # A client that retries catches Exception like this.
+    with (
+        pytest.raises(Interrupted),
+        suppress(Exception),
+    ):  # A client that retries catches Exception like this.
         press_ctrl_c()
     press_ctrl_c()
     with interrupts.shielded():

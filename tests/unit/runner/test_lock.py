@@ -28,11 +28,18 @@ def path(tmp_path: Path) -> Path:
 
 
 def test_a_second_run_is_refused_and_told_who_holds_it_and_since_when(path: Path) -> None:
-    with subprocess.Popen([sys.executable, "-c", HOLDER, str(path)], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
+    with subprocess.Popen(
+        [sys.executable, "-c", HOLDER, str(path)],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as holder:
         assert holder.stdout is not None
         assert holder.stdout.readline() == "held\n"
         with (
-            pytest.raises(Refused, match=rf"process {holder.pid} has been using it since 20\d\d-\d\d-\d\dT") as caught,
+            pytest.raises(
+                Refused, match=rf"process {holder.pid} has been using it since 20\d\d-\d\d-\d\dT"
+            ) as caught,
             run_lock(path, FakeClock()),
         ):
             pass
@@ -45,7 +52,10 @@ def test_a_second_run_is_refused_and_told_who_holds_it_and_since_when(path: Path
 def test_a_lock_file_with_invalid_content_still_blocks_a_second_run(path: Path) -> None:
     with run_lock(path, FakeClock()):
         path.write_text("???")
-        with pytest.raises(Refused, match="another process holds the lock"), run_lock(path, FakeClock()):
+        with (
+            pytest.raises(Refused, match="another process holds the lock"),
+            run_lock(path, FakeClock()),
+        ):
             pass
 
 
@@ -96,7 +106,10 @@ def test_another_user_sees_a_run_and_sees_when_it_is_over() -> None:
 def test_a_folder_that_another_user_has_made_is_refused_and_left_alone(path: Path) -> None:
     path.parent.mkdir()
     os.chown(path.parent, NOBODY, NOBODY)
-    with pytest.raises(Refused, match=f"belongs to the user with the id {NOBODY}"), run_lock(path, FakeClock()):
+    with (
+        pytest.raises(Refused, match=f"belongs to the user with the id {NOBODY}"),
+        run_lock(path, FakeClock()),
+    ):
         pass
     assert list(path.parent.iterdir()) == []
 

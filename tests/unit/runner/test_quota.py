@@ -13,7 +13,9 @@ from lab.runner.heal import claim_and_heal
 from lab.runner.run import Request, RunContext, run_experiment
 from tests.support.fakes import FakeProgress, FakeSizing, FakeWatchdog, FakeWorld
 
-WITH_QUOTA = experiment(flood=0, kafka=Kafka(quota=True, quota_multiple=2.5)).model_copy(update={"steady_s": 0.15})
+WITH_QUOTA = experiment(flood=0, kafka=Kafka(quota=True, quota_multiple=2.5)).model_copy(
+    update={"steady_s": 0.15}
+)
 
 
 class Lab:
@@ -52,31 +54,49 @@ class Lab:
 
     def run(self, *observers):
         request = Request(WITH_QUOTA, out=self.folder / "run", state=self.folder)
-        outcome = run_experiment(request, RunContext(self.world, SystemClock(), FakeProgress(), FakeWatchdog(), observers))
+        outcome = run_experiment(
+            request,
+            RunContext(self.world, SystemClock(), FakeProgress(), FakeWatchdog(), observers),
+        )
         self.history = History.read(self.folder / "run" / "history.jsonl")
         return outcome
 
 
 @pytest.fixture
 def lab(tmp_path, monkeypatch):
-    for limit in ("quota.WARM_UP_S_MAX", "quota.MEASURE_S_MAX", "quota.READ_BACK_TIMEOUT_S", "heal.HEAL_TIMEOUT_S"):
+    for limit in (
+        "quota.WARM_UP_S_MAX",
+        "quota.MEASURE_S_MAX",
+        "quota.READ_BACK_TIMEOUT_S",
+        "heal.HEAL_TIMEOUT_S",
+    ):
         monkeypatch.setattr(f"lab.runner.{limit}", 0)
     monkeypatch.setattr("lab.runner.quota.SAMPLE_INTERVAL_S", 0.02)
     return Lab(tmp_path)
 
 
-def test_the_quota_is_a_multiple_of_the_normal_rate_and_lasts_from_before_the_fault_until_after_the_count(lab):
+def test_the_quota_is_a_multiple_of_the_normal_rate_and_lasts_from_before_the_fault_until_after_the_count(
+    lab,
+):
     assert lab.run().error is None
     events = list(lab.history.events_of("quota"))
-    assert [(event["change"], event.get("bytes_per_s")) for event in events] == [("set", 2500), ("checked", 2500), ("removed", None)]
+    assert [(event["change"], event.get("bytes_per_s")) for event in events] == [
+        ("set", 2500),
+        ("checked", 2500),
+        ("removed", None),
+    ]
     assert events[0].seq < lab.history.first_event("fault").seq
     assert lab.open_at_change == [["broker-quota"]] * 2
     assert (lab.quota_at_count, lab.quota, lab.ledger.open_entries()) == (2500, None, [])
-    assert (lab.asked, {sample.value for sample in lab.history.samples("kafka_throttle_s")}) == ({"a", "b"}, {2.0})
+    assert (lab.asked, {sample.value for sample in lab.history.samples("kafka_throttle_s")}) == (
+        {"a", "b"},
+        {2.0},
+    )
 
 
 @pytest.mark.parametrize(
-    ("name", "value", "words"), [("producers", None, "too few produce requests"), ("ignores_set", True, "reports none")]
+    ("name", "value", "words"),
+    [("producers", None, "too few produce requests"), ("ignores_set", True, "reports none")],
 )
 def test_a_quota_that_cannot_be_set_aborts_the_run_before_the_fault(lab, name, value, words):
     setattr(lab, name, value)
@@ -105,7 +125,12 @@ def test_a_quota_that_the_run_could_not_remove_is_removed_from_the_ledger_alone(
 
 def test_the_caps_are_removed_while_the_quota_still_holds_the_flood_back(lab):
     quotas = []
-    lab.world.sizing = FakeSizing(WITH_QUOTA, lambda: lab.ledger.open(Entry("cpu-limits", "cpu-limits", {}, 1e9)))
-    lab.world.cluster.remove_cpu_limits, lab.world.cluster.has_cpu_limits = lambda: quotas.append(lab.quota), lambda: False
+    lab.world.sizing = FakeSizing(
+        WITH_QUOTA, lambda: lab.ledger.open(Entry("cpu-limits", "cpu-limits", {}, 1e9))
+    )
+    lab.world.cluster.remove_cpu_limits, lab.world.cluster.has_cpu_limits = (
+        lambda: quotas.append(lab.quota),
+        lambda: False,
+    )
     assert lab.run().error is None
     assert (quotas, lab.ledger.open_entries()) == ([2500], [])

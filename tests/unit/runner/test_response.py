@@ -14,7 +14,9 @@ ON_THE_CLUSTER = sorted(OPERATOR_ACTIONS.keys() - {"do-nothing", "shed-queries"}
 
 
 def started(tmp_path, *steps, settings=()):
-    run = ActingRun(tmp_path, f"runbook=[{', '.join(f'{{action: {step}}}' for step in steps)}]", *settings)
+    run = ActingRun(
+        tmp_path, f"runbook=[{', '.join(f'{{action: {step}}}' for step in steps)}]", *settings
+    )
     return run, run.agent.state()
 
 
@@ -28,7 +30,11 @@ def test_each_action_proves_its_effect_and_any_process_can_undo_it(tmp_path, nam
     if undoer == "node agent":
         run.agent.undo_all()
     else:
-        assert run.response.finish() == [] if undoer == "runner" else heal_open_faults(run.ledger, run.cluster) == [name]
+        assert (
+            run.response.finish() == []
+            if undoer == "runner"
+            else heal_open_faults(run.ledger, run.cluster) == [name]
+        )
         assert run.ledger.open_entries() == []
     assert (run.agent.state(), run.agent.held) == (before, {})
 
@@ -72,7 +78,11 @@ def test_shippers_of_new_pods_are_paused_too_and_the_nodes_take_turns_in_the_rel
 
 
 def test_pods_and_queries_return_in_equal_steps(tmp_path):
-    run, _ = started(tmp_path, "scale-app, keep_share: 0.2, for_s: 10, steps: 4", "shed-queries, for_s: 10, steps: 4")
+    run, _ = started(
+        tmp_path,
+        "scale-app, keep_share: 0.2, for_s: 10, steps: 4",
+        "shed-queries, for_s: 10, steps: 4",
+    )
     seen = []
     for at_s in (9, 10, 20, 30, 40):
         run.run_until(at_s)
@@ -91,7 +101,12 @@ def test_each_trigger_counts_from_its_own_event(tmp_path):
     run.run_until(50)
     run.judge.fired[4] = 40.0  # The link is noticed 10 s late.
     run.run_until(120)
-    assert run.times("started") == [("shed-queries", 70), ("add-app-cpu", 75), ("add-consul-cpu", 77), ("stop-evictions", 101)]
+    assert run.times("started") == [
+        ("shed-queries", 70),
+        ("add-app-cpu", 75),
+        ("add-consul-cpu", 77),
+        ("stop-evictions", 101),
+    ]
 
 
 def test_a_trigger_that_never_fires_is_told_apart_from_an_action_without_effect(tmp_path):
@@ -101,11 +116,16 @@ def test_a_trigger_that_never_fires_is_told_apart_from_an_action_without_effect(
     assert "link 4, never fired" in inconclusive_reasons(action_results(run.history, {}))[0]
     run.judge.fired[4] = 10.0
     run.run_until(20)
-    assert "pause-shippers had no visible effect" in inconclusive_reasons(action_results(run.history, {4: 10.0}))[0]
+    assert (
+        "pause-shippers had no visible effect"
+        in inconclusive_reasons(action_results(run.history, {4: 10.0}))[0]
+    )
 
 
 def test_a_recovered_run_ends_only_after_its_runbook_has_been_over_for_the_stable_time(tmp_path):
-    run, _ = started(tmp_path, "add-app-cpu, wait_s: 50, for_s: 50", settings=["recovery_ends_early=true"])
+    run, _ = started(
+        tmp_path, "add-app-cpu, wait_s: 50, for_s: 50", settings=["recovery_ends_early=true"]
+    )
     run.judge.recovered_at_s = 0.0
     run.run_until(129)
     assert not run.response.is_over
@@ -118,7 +138,10 @@ def test_a_held_run_records_its_recovery_and_a_relapse_but_goes_on(tmp_path):
     for at_s, recovered_at_s in ((40, 0.0), (50, None)):
         run.judge.recovered_at_s = recovered_at_s
         run.run_until(at_s)
-    assert [event["state"] for event in run.history.events_of("recovery")] == ["recovered", "relapsed"]
+    assert [event["state"] for event in run.history.events_of("recovery")] == [
+        "recovered",
+        "relapsed",
+    ]
     assert not run.response.is_over
 
 
@@ -147,8 +170,16 @@ def test_a_run_does_not_stop_early_before_link_10_is_decided(tmp_path):
 
 
 @pytest.mark.parametrize(("calm_from_s", "end_s"), [(0, 200), (230, 230)])
-def test_a_run_that_is_expected_to_hold_stops_once_it_is_long_enough_and_calm(tmp_path, calm_from_s, end_s):
-    run = ActingRun(tmp_path, "stop_early=true", "expected.verdict=held", "expected.links=[]", "recovery_s_min=80")
+def test_a_run_that_is_expected_to_hold_stops_once_it_is_long_enough_and_calm(
+    tmp_path, calm_from_s, end_s
+):
+    run = ActingRun(
+        tmp_path,
+        "stop_early=true",
+        "expected.verdict=held",
+        "expected.links=[]",
+        "recovery_s_min=80",
+    )
     run.run_until(calm_from_s)
     run.judge.is_calm = True
     run.run_until(300)
@@ -169,7 +200,12 @@ def test_a_run_whose_links_have_all_fired_goes_on_without_stop_early(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("name", "setting"), [("baseline", "seed=1"), ("cascade", "hold=true"), ("cascade", "runbook=[{action: do-nothing}]")]
+    ("name", "setting"),
+    [
+        ("baseline", "seed=1"),
+        ("cascade", "hold=true"),
+        ("cascade", "runbook=[{action: do-nothing}]"),
+    ],
 )
 def test_stop_early_is_refused_where_the_result_needs_the_recovery_phase(name, setting):
     with pytest.raises(Refused, match=r"stop_early (needs|cannot)"):

@@ -28,7 +28,14 @@ from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
 from lab.runner.run import Request, RunContext, run_experiment
 from lab.runner.watchdog import Healer
-from tests.support.fakes import FakeProgress, FakeSizing, FakeWatchdog, FakeWorld, largest_file, silent
+from tests.support.fakes import (
+    FakeProgress,
+    FakeSizing,
+    FakeWatchdog,
+    FakeWorld,
+    largest_file,
+    silent,
+)
 
 
 class Harness:
@@ -44,8 +51,20 @@ class Harness:
         self.parts: dict[str, Any] = {}
 
     def run(self, **changed: Any) -> RunOutcome:
-        request = Request(experiment(**changed), command="lab run short", out=self.out, state=self.state)
-        return run_experiment(request, RunContext(self.world, SystemClock(), FakeProgress(), self.watchdog, self.observers, **self.parts))
+        request = Request(
+            experiment(**changed), command="lab run short", out=self.out, state=self.state
+        )
+        return run_experiment(
+            request,
+            RunContext(
+                self.world,
+                SystemClock(),
+                FakeProgress(),
+                self.watchdog,
+                self.observers,
+                **self.parts,
+            ),
+        )
 
     @property
     def history(self) -> History:
@@ -77,7 +96,9 @@ def done(tmp_path_factory: pytest.TempPathFactory) -> Harness:
     return harness
 
 
-def test_a_correction_in_the_warm_up_reaches_the_timeline_the_header_and_the_experiments_file(harness: Harness) -> None:
+def test_a_correction_in_the_warm_up_reaches_the_timeline_the_header_and_the_experiments_file(
+    harness: Harness,
+) -> None:
     harness.world.sizing = FakeSizing(experiment().model_copy(update={"faults": []}))
     assert harness.run().error is None
     assert harness.history.first_event("fault") is None
@@ -85,7 +106,11 @@ def test_a_correction_in_the_warm_up_reaches_the_timeline_the_header_and_the_exp
     growing = History([first])
     assert growing.header["experiment"]["faults"]
     growing.extend(rest)
-    assert growing.header["experiment"]["faults"] == json.loads((harness.out / "experiment.json").read_text())["faults"] == []
+    assert (
+        growing.header["experiment"]["faults"]
+        == json.loads((harness.out / "experiment.json").read_text())["faults"]
+        == []
+    )
 
 
 def test_a_run_goes_through_its_phases_in_order_and_leaves_nothing_open(done: Harness) -> None:
@@ -96,7 +121,9 @@ def test_a_run_goes_through_its_phases_in_order_and_leaves_nothing_open(done: Ha
     assert done.ledger.open_entries() == []
 
 
-def test_the_history_starts_with_metadata_and_ends_with_overhead_accounting_and_status(done: Harness) -> None:
+def test_the_history_starts_with_metadata_and_ends_with_overhead_accounting_and_status(
+    done: Harness,
+) -> None:
     events = done.history.events
     assert events[0].kind == "run"
     assert events[0]["experiment"]["name"] == "short"
@@ -107,7 +134,13 @@ def test_the_history_starts_with_metadata_and_ends_with_overhead_accounting_and_
 
 
 def test_a_fault_goes_through_open_injected_witnessed_healed_closed(done: Harness) -> None:
-    assert [e["change"] for e in done.history.events_of("fault")] == ["open", "injected", "witnessed", "healed", "closed"]
+    assert [e["change"] for e in done.history.events_of("fault")] == [
+        "open",
+        "injected",
+        "witnessed",
+        "healed",
+        "closed",
+    ]
 
 
 def test_every_event_but_the_first_leads_back_to_the_first(done: Harness) -> None:
@@ -128,11 +161,15 @@ def test_injection_and_healing_name_their_timeline_steps_as_causes(done: Harness
 def test_the_load_is_steady_then_flood_then_steady_then_stopped(done: Harness) -> None:
     assert done.world.generator.profile is None
     assert [(e["change"], e["profile"]) for e in done.history.events_of("locust")] == [
-        (change, profile) for profile in ("steady", "flood", "steady") for change in ("start", "stop")
+        (change, profile)
+        for profile in ("steady", "flood", "steady")
+        for change in ("start", "stop")
     ]
 
 
-def test_a_steady_state_that_does_not_hold_aborts_before_anything_is_injected(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_steady_state_that_does_not_hold_aborts_before_anything_is_injected(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("lab.runner.phases.SETTLE_TIMEOUT_S", 0.1)
     harness.world.pods_missing = 1
     outcome = harness.run()
@@ -142,7 +179,9 @@ def test_a_steady_state_that_does_not_hold_aborts_before_anything_is_injected(ha
     assert list(harness.history.events_of("fault")) == []
 
 
-def test_a_run_without_its_blocking_queries_stops_before_the_fault(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_run_without_its_blocking_queries_stops_before_the_fault(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("lab.runner.phases.SETTLE_TIMEOUT_S", 0.1)
     outcome = harness.run(workload=experiment().workload.model_copy(update={"watches": 100}))
     assert "blocking queries" in outcome.reason
@@ -152,11 +191,36 @@ def test_a_run_without_its_blocking_queries_stops_before_the_fault(harness: Harn
 @pytest.mark.parametrize(
     ("phase", "damage", "reason", "opened"),
     [
-        ("prepare", lambda harness: setattr(harness.world, "reset", silent), "could not ask a silent service: timed out", False),
-        ("outage", lambda harness: setattr(harness.watchdog, "ensure_ready", silent), "timed out", False),
-        ("outage", lambda harness: setattr(harness.world.agent, "immune", True), "applied but is not active", True),
-        ("outage", lambda harness: setattr(harness.world.cluster, "broker_answers", lambda _: 1 / 0), "ZeroDivisionError", True),
-        ("outage", lambda harness: setattr(harness.world.generator, "died", "exit code 1"), "exit code 1", True),
+        (
+            "prepare",
+            lambda harness: setattr(harness.world, "reset", silent),
+            "could not ask a silent service: timed out",
+            False,
+        ),
+        (
+            "outage",
+            lambda harness: setattr(harness.watchdog, "ensure_ready", silent),
+            "timed out",
+            False,
+        ),
+        (
+            "outage",
+            lambda harness: setattr(harness.world.agent, "immune", True),
+            "applied but is not active",
+            True,
+        ),
+        (
+            "outage",
+            lambda harness: setattr(harness.world.cluster, "broker_answers", lambda _: 1 / 0),
+            "ZeroDivisionError",
+            True,
+        ),
+        (
+            "outage",
+            lambda harness: setattr(harness.world.generator, "died", "exit code 1"),
+            "exit code 1",
+            True,
+        ),
     ],
     ids=["no cluster", "no watchdog", "fault without effect", "bug", "load died"],
 )
@@ -166,13 +230,22 @@ def test_a_failure_aborts_the_run_with_its_reason_and_all_is_healed(
     harness.at("phase", lambda: damage(harness), phase=phase, state="begin")
     assert harness.run(recovery_s=120.0).status == "aborted"
     assert reason in harness.history.events[-1]["reason"]
-    assert (harness.world.frozen, harness.ledger.open_entries(), bool(list(harness.history.events_of("fault")))) == (False, [], opened)
+    assert (
+        harness.world.frozen,
+        harness.ledger.open_entries(),
+        bool(list(harness.history.events_of("fault"))),
+    ) == (False, [], opened)
 
 
 def test_a_fault_without_a_visible_effect_is_not_recorded_as_witnessed(harness: Harness) -> None:
     harness.world.cluster.deaf = True
     assert harness.run().status == "completed"
-    assert [e["change"] for e in harness.history.events_of("fault")] == ["open", "injected", "healed", "closed"]
+    assert [e["change"] for e in harness.history.events_of("fault")] == [
+        "open",
+        "injected",
+        "healed",
+        "closed",
+    ]
 
 
 def test_a_fault_that_cannot_be_healed_ends_with_exit_5_and_stays_open(harness: Harness) -> None:
@@ -188,7 +261,11 @@ def test_a_late_heal_aborts_with_exit_4_instead_of_5(harness: Harness) -> None:
     harness.world.agent.stuck = True
     harness.at("phase", lambda: setattr(harness.world.agent, "stuck", False), phase="heal")
     outcome = harness.run()
-    assert (outcome.status, type(outcome.error), outcome.error and outcome.error.exit_code) == ("aborted", Aborted, 4)
+    assert (outcome.status, type(outcome.error), outcome.error and outcome.error.exit_code) == (
+        "aborted",
+        Aborted,
+        4,
+    )
     assert harness.ledger.open_entries() == []
 
 
@@ -199,14 +276,20 @@ def test_the_next_run_heals_what_an_earlier_one_left(harness: Harness) -> None:
     harness.world.prepare_machine = lambda: seen.append(harness.world.frozen)
     harness.at("run", lambda: seen.append(harness.world.frozen))
     harness.run()
-    assert seen == [False, False], "healed before anything is provided, and before the history begins"
+    assert seen == [False, False], (
+        "healed before anything is provided, and before the history begins"
+    )
     assert harness.ledger.open_entries() == []
 
 
 def test_the_next_run_undoes_what_only_the_node_agent_still_knows(harness: Harness) -> None:
     """The ledger is in /var/tmp, where the system deletes old files."""
     harness.world.agent.frozen = {"java"}
-    harness.world.agent.held = {"old/0": [{"order": "send_signal", "nodes": [], "program": "java", "number": signal.SIGCONT}]}
+    harness.world.agent.held = {
+        "old/0": [
+            {"order": "send_signal", "nodes": [], "program": "java", "number": signal.SIGCONT}
+        ]
+    }
     harness.world.reset = silent
     harness.run()
     assert (harness.world.agent.held, harness.world.frozen) == ({}, False)
@@ -230,7 +313,9 @@ def test_the_next_run_refuses_to_start_on_a_fault_that_cannot_be_healed(harness:
         ("recovery", signal.SIGHUP),
     ],
 )
-def test_a_signal_in_any_phase_heals_and_ends_with_exit_4(harness: Harness, phase: str, number: signal.Signals) -> None:
+def test_a_signal_in_any_phase_heals_and_ends_with_exit_4(
+    harness: Harness, phase: str, number: signal.Signals
+) -> None:
     harness.at("phase", lambda: os.kill(os.getpid(), number), phase=phase, state="begin")
     handler = signal.getsignal(number)
     outcome = harness.run()
@@ -243,9 +328,13 @@ def test_a_signal_in_any_phase_heals_and_ends_with_exit_4(harness: Harness, phas
     assert harness.history.events[-1].kind == "end"
 
 
-@pytest.mark.parametrize("way_out", [SystemExit(3), pytest.fail.Exception("Timeout"), KeyboardInterrupt()], ids=repr)
+@pytest.mark.parametrize(
+    "way_out", [SystemExit(3), pytest.fail.Exception("Timeout"), KeyboardInterrupt()], ids=repr
+)
 @pytest.mark.parametrize("where", ["outage", "healing", "counting"])
-def test_any_other_way_out_heals_ends_the_history_and_is_raised_again(harness: Harness, way_out: BaseException, where: str) -> None:
+def test_any_other_way_out_heals_ends_the_history_and_is_raised_again(
+    harness: Harness, way_out: BaseException, where: str
+) -> None:
     def leave_once(owner: Any, name: str) -> None:
         def leave(*_: Any, **__: Any) -> None:
             delattr(owner, name)
@@ -260,18 +349,30 @@ def test_any_other_way_out_heals_ends_the_history_and_is_raised_again(harness: H
     }[where]
     harness.at("fault", lambda: leave_once(owner, name), change="witnessed")
     if where == "healing":
-        harness.at("fault", lambda: setattr(harness.world.generator, "died", "exit code 1"), change="witnessed")
+        harness.at(
+            "fault",
+            lambda: setattr(harness.world.generator, "died", "exit code 1"),
+            change="witnessed",
+        )
     with pytest.raises(type(way_out)) as raised:
         harness.run()
     assert raised.value is way_out
-    assert (harness.world.frozen, harness.ledger.open_entries(), harness.world.generator.profile) == (False, [], None)
+    assert (
+        harness.world.frozen,
+        harness.ledger.open_entries(),
+        harness.world.generator.profile,
+    ) == (False, [], None)
     assert not [thread for thread in threading.enumerate() if thread.name == "probe-steady"]
     end = harness.history.events[-1]
     assert (end.kind, end["status"]) == ("end", "aborted" if where == "healing" else "interrupted")
 
 
 def test_ctrl_c_pressed_again_and_again_does_not_cut_the_healing_short(harness: Harness) -> None:
-    harness.observers.append(lambda event: os.kill(os.getpid(), signal.SIGINT) if event.kind in {"fault", "phase"} else None)
+    harness.observers.append(
+        lambda event: (
+            os.kill(os.getpid(), signal.SIGINT) if event.kind in {"fault", "phase"} else None
+        )
+    )
     harness.at("fault", lambda: os.kill(os.getpid(), signal.SIGINT), change="healed")
     outcome = harness.run()
     assert outcome.status == "interrupted"
@@ -306,7 +407,9 @@ def test_a_folder_that_is_not_empty_is_refused_and_left_alone(harness: Harness) 
     assert harness.world.provided == 0
 
 
-def test_a_nearly_full_disk_is_refused_before_anything_is_made(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_nearly_full_disk_is_refused_before_anything_is_made(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("lab.runner.folder.FREE_MB_MIN", 10**9)
     with pytest.raises(Refused, match="MB are free"):
         harness.run()
@@ -335,7 +438,9 @@ def test_a_load_that_cannot_be_stopped_does_not_stop_the_healing(harness: Harnes
     assert harness.ledger.open_entries() == []
 
 
-def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_is(harness: Harness) -> None:
+def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_is(
+    harness: Harness,
+) -> None:
     going: list[str] = []
     done = {
         "begin": lambda *_, **__: going.append("it"),
@@ -347,13 +452,22 @@ def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_
     remedy = RedeployAgents(remedy="redeploy-agents", inject_at_s=0.25, heal_at_s=0.5)
     opened: list[list[str]] = []
     harness.at(
-        "fault", lambda: opened.append([entry.fault for entry in harness.ledger.open_entries()]), fault="redeploy-agents", change="open"
+        "fault",
+        lambda: opened.append([entry.fault for entry in harness.ledger.open_entries()]),
+        fault="redeploy-agents",
+        change="open",
     )
     assert harness.run(remedies=[remedy]).status == "completed"
-    changes = [event["change"] for event in harness.history.events_of("fault") if event["fault"] == "redeploy-agents"]
+    changes = [
+        event["change"]
+        for event in harness.history.events_of("fault")
+        if event["fault"] == "redeploy-agents"
+    ]
     assert changes == ["open", "injected", "witnessed", "healed", "closed"]
     assert opened == [["redeploy-agents"]]
-    steps = [event["step"] for event in harness.history.events_of("step") if event["state"] == "begin"]
+    steps = [
+        event["step"] for event in harness.history.events_of("step") if event["state"] == "begin"
+    ]
     steps.remove("flood")  # It waits for the heal of the fault, and the remedy does not.
     assert steps == ["pause-broker", "release", "redeploy-agents", "remedy-over"]
     assert (going, harness.ledger.open_entries()) == ([], [])
@@ -363,7 +477,10 @@ def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_
 def test_the_recovery_phase_can_end_early(harness: Harness) -> None:
     """Links 4 to 6 need samples, because a link that has none for some seconds rules out a recovery."""
     own = harness.world.probes
-    readings = [Reading(series, "lab", 0) for series in ("evictions_total", "members_alive", "agent_read_ms")]
+    readings = [
+        Reading(series, "lab", 0)
+        for series in ("evictions_total", "members_alive", "agent_read_ms")
+    ]
     harness.world.probes = lambda: [*own(), SimpleProbe("links", 0.1, 60.0, lambda: readings)]
     outcome = harness.run(recovery_s=120.0, recovery_ends_early=True, recovery_stable_s=0.5)
     assert outcome.status == "completed"
@@ -371,10 +488,17 @@ def test_the_recovery_phase_can_end_early(harness: Harness) -> None:
     assert harness.history.end_s < 120
 
 
-def test_nothing_is_injected_when_the_ledger_cannot_be_written(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
-    append_to_full_disk = Ledger(Path("/dev/full"))._append_line  # Only writes may go there, because reading that device never ends.
+def test_nothing_is_injected_when_the_ledger_cannot_be_written(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    append_to_full_disk = Ledger(
+        Path("/dev/full")
+    )._append_line  # Only writes may go there, because reading that device never ends.
     harness.at(
-        "step", lambda: monkeypatch.setattr(Ledger, "_append_line", staticmethod(append_to_full_disk)), step="pause-broker", state="begin"
+        "step",
+        lambda: monkeypatch.setattr(Ledger, "_append_line", staticmethod(append_to_full_disk)),
+        step="pause-broker",
+        state="begin",
     )
     outcome = harness.run()
     assert outcome.status == "aborted"
@@ -385,7 +509,11 @@ def test_nothing_is_injected_when_the_ledger_cannot_be_written(harness: Harness,
 def test_a_disk_that_fills_up_in_the_outage_ends_the_run_healed(harness: Harness) -> None:
     history = harness.out / "history.jsonl"
     with contextlib.ExitStack() as full:
-        harness.at("fault", lambda: full.enter_context(largest_file(history.stat().st_size + 300)), change="witnessed")
+        harness.at(
+            "fault",
+            lambda: full.enter_context(largest_file(history.stat().st_size + 300)),
+            change="witnessed",
+        )
         outcome = harness.run(flood_s=120.0)
     assert outcome.status == "aborted"
     assert outcome.error is not None
@@ -405,21 +533,32 @@ def test_a_run_of_another_machine_on_the_same_engine_is_left_alone(harness: Harn
 
 
 def test_a_concurrent_run_is_refused_without_side_effects(harness: Harness) -> None:
-    with run_lock(harness.state / "run.lock", SystemClock()), pytest.raises(Refused, match="use the lab"):
+    with (
+        run_lock(harness.state / "run.lock", SystemClock()),
+        pytest.raises(Refused, match="use the lab"),
+    ):
         harness.run()
-    assert (harness.out.exists(), harness.world.provided, harness.world.agent.asked) == (False, 0, [])
+    assert (harness.out.exists(), harness.world.provided, harness.world.agent.asked) == (
+        False,
+        0,
+        [],
+    )
 
 
 def test_the_live_view_gets_the_folder_before_anything_happens_in_it(harness: Harness) -> None:
     shown = []
-    harness.parts["view"] = SimpleNamespace(opened=lambda folder: shown.append((folder, len(harness.history.events))))
+    harness.parts["view"] = SimpleNamespace(
+        opened=lambda folder: shown.append((folder, len(harness.history.events)))
+    )
     harness.run()
     assert shown == [(harness.out, 0)]
 
 
 def test_the_watchdog_is_notified_before_injection_and_after_healing(harness: Harness) -> None:
     heard = []
-    harness.watchdog.ledger_changed = lambda: heard.append((len(harness.ledger.open_entries()), harness.world.frozen))
+    harness.watchdog.ledger_changed = lambda: heard.append(
+        (len(harness.ledger.open_entries()), harness.world.frozen)
+    )
     harness.run()
     assert heard == [(1, False), (0, False)]
 
@@ -431,14 +570,18 @@ def test_no_fault_is_injected_if_the_setup_changed_in_the_steady_phase(harness: 
     assert harness.history.first_event("fault") is None
 
 
-def test_waiting_for_the_effect_of_one_fault_delays_no_other(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_waiting_for_the_effect_of_one_fault_delays_no_other(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The first effect shows only once the second fault is injected, so a runner that waits for it never sees it."""
     monkeypatch.setattr("lab.runner.injector.FIRST_LOOK_S", 30)
     second_is_injected = threading.Event()
     harness.at("fault", second_is_injected.set, fault="kill-agents", change="injected")
     harness.world.cluster.broker_answers = lambda _: not second_is_injected.wait(20)
     (first,) = experiment().faults
-    second = KillAgents(fault="kill-agents", inject_at_s=first.heal_at_s / 2, heal_at_s=first.heal_at_s)
+    second = KillAgents(
+        fault="kill-agents", inject_at_s=first.heal_at_s / 2, heal_at_s=first.heal_at_s
+    )
     harness.world.sizing = FakeSizing(experiment().model_copy(update={"faults": [first, second]}))
     assert harness.run().error is None
     paused, killed = harness.history.faults
@@ -453,24 +596,36 @@ def test_the_history_says_which_probes_ran_and_what_a_fault_does(done: Harness) 
 
 def test_a_run_whose_caps_another_process_has_removed_is_aborted(harness: Harness) -> None:
     harness.world.sizing = FakeSizing(experiment())
-    harness.at("fault", lambda: setattr(harness.world.sizing, "has_lost_caps", True), change="injected")
+    harness.at(
+        "fault", lambda: setattr(harness.world.sizing, "has_lost_caps", True), change="injected"
+    )
     outcome = harness.run()
     assert outcome.status == "aborted"
     assert "CPU caps" in outcome.reason
 
 
-def test_a_run_whose_fault_another_process_has_healed_is_aborted(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_run_whose_fault_another_process_has_healed_is_aborted(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("lab.runner.phases.CAPS_POLL_S", 0)
     harness.at("fault", lambda: harness.ledger.close("run/0"), change="injected")
     (fault,) = experiment().faults
     longer = {"faults": [fault.model_copy(update={"heal_at_s": 30})], "outage_s": 30}
     harness.world.sizing = FakeSizing(experiment().model_copy(update=longer))
     outcome = harness.run()
-    assert outcome.reason == "could not keep pause-broker in place: another process healed it before its time"
+    assert (
+        outcome.reason
+        == "could not keep pause-broker in place: another process healed it before its time"
+    )
 
 
-@pytest.mark.parametrize(("later", "kind"), [(RuntimeError("no ledger"), Aborted), (NotHealed("heal cpu-limits", "no ledger"), NotHealed)])
-def test_an_error_in_the_clean_up_does_not_hide_that_of_the_run(harness: Harness, monkeypatch: pytest.MonkeyPatch, later, kind) -> None:
+@pytest.mark.parametrize(
+    ("later", "kind"),
+    [(RuntimeError("no ledger"), Aborted), (NotHealed("heal cpu-limits", "no ledger"), NotHealed)],
+)
+def test_an_error_in_the_clean_up_does_not_hide_that_of_the_run(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch, later, kind
+) -> None:
     def fail(*_):
         raise later
 
@@ -483,12 +638,20 @@ def test_an_error_in_the_clean_up_does_not_hide_that_of_the_run(harness: Harness
         assert "no ledger" in text
 
 
-def hold_up(monkeypatch: pytest.MonkeyPatch, fault: type, method: str, until: threading.Event, first: Any = lambda: None) -> None:
+def hold_up(
+    monkeypatch: pytest.MonkeyPatch,
+    fault: type,
+    method: str,
+    until: threading.Event,
+    first: Any = lambda: None,
+) -> None:
     """Make a method of a fault call `first`, and then wait for an event before it acts."""
     act = getattr(fault, method)
 
     def act_late(self: Any, cluster: Any) -> None:
-        is_only_recorded = inspect.isfunction(cluster.nodes.transport)  # The injector collects the undo commands in this way.
+        is_only_recorded = inspect.isfunction(
+            cluster.nodes.transport
+        )  # The injector collects the undo commands in this way.
         if not is_only_recorded:
             first()
             assert until.wait(20), f"nothing happened during {method}"
@@ -507,30 +670,46 @@ def fault_changes(harness: Harness) -> list[tuple[int, str]]:
 
 
 @pytest.mark.parametrize(("method", "change"), [("inject", "injected"), ("heal", "healed")])
-def test_a_slow_injection_or_heal_delays_no_other_fault(harness: Harness, monkeypatch: pytest.MonkeyPatch, method, change) -> None:
+def test_a_slow_injection_or_heal_delays_no_other_fault(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch, method, change
+) -> None:
     """The slow change ends only once the second fault is over, so a runner that waits for it never gets there."""
     second_is_over = threading.Event()
     harness.at("fault", second_is_over.set, fault="pause-broker", change="closed")
     hold_up(monkeypatch, KillAgents, method, second_is_over)
     slow = KillAgents(fault="kill-agents", heal_at_s=0.05)
-    assert run_with_faults(harness, slow, PauseBroker(fault="pause-broker", inject_at_s=0.1, heal_at_s=0.2)).error is None
+    assert (
+        run_with_faults(
+            harness, slow, PauseBroker(fault="pause-broker", inject_at_s=0.1, heal_at_s=0.2)
+        ).error
+        is None
+    )
     changes = fault_changes(harness)
     assert changes.index((1, "closed")) < changes.index((0, change))
     assert harness.history.faults[0].healed_s <= harness.history.phase_span_s("flood")[0]
 
 
-def test_a_fault_waits_for_the_heal_of_an_earlier_one_that_would_undo_it(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_fault_waits_for_the_heal_of_an_earlier_one_that_would_undo_it(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     third_is_injected = threading.Event()
     harness.at("fault", third_is_injected.set, fault="kill-agents", change="injected")
     hold_up(monkeypatch, PauseBroker, "heal", third_is_injected)
     first = PauseBroker(fault="pause-broker", heal_at_s=0.05)
     second = PauseBroker(fault="pause-broker", inject_at_s=0.05, heal_at_s=0.2)
-    assert run_with_faults(harness, first, second, KillAgents(fault="kill-agents", inject_at_s=0.15, heal_at_s=0.2)).error is None
+    assert (
+        run_with_faults(
+            harness, first, second, KillAgents(fault="kill-agents", inject_at_s=0.15, heal_at_s=0.2)
+        ).error
+        is None
+    )
     changes = fault_changes(harness)
     assert changes.index((0, "closed")) < changes.index((1, "open"))
 
 
-def test_a_waiting_fault_is_not_injected_once_the_watchdog_has_closed_its_entry(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_waiting_fault_is_not_injected_once_the_watchdog_has_closed_its_entry(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     entry_is_closed = threading.Event()
 
     def close_entry() -> None:
@@ -541,18 +720,32 @@ def test_a_waiting_fault_is_not_injected_once_the_watchdog_has_closed_its_entry(
     hold_up(monkeypatch, PauseBroker, "heal", entry_is_closed)
     first = PauseBroker(fault="pause-broker", heal_at_s=0.05)
     second = PauseBroker(fault="pause-broker", inject_at_s=0.05, heal_at_s=0.2)
-    outcome = run_with_faults(harness, first, second, KillAgents(fault="kill-agents", inject_at_s=0.15, heal_at_s=0.2))
+    outcome = run_with_faults(
+        harness, first, second, KillAgents(fault="kill-agents", inject_at_s=0.15, heal_at_s=0.2)
+    )
     assert "another process healed it" in outcome.reason
     assert (1, "open") not in fault_changes(harness)
 
 
-def test_ctrl_c_during_an_injection_heals_the_fault_after_it(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ctrl_c_during_an_injection_heals_the_fault_after_it(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The injection goes on only once the other fault is healed, which therefore must not wait for it."""
     other_is_injected, other_is_healed = threading.Event(), threading.Event()
     harness.at("fault", other_is_injected.set, fault="kill-agents", change="injected")
     harness.at("fault", other_is_healed.set, fault="kill-agents", change="healed")
-    hold_up(monkeypatch, PauseBroker, "inject", other_is_healed, lambda: other_is_injected.wait(20) and os.kill(os.getpid(), signal.SIGINT))
-    outcome = run_with_faults(harness, KillAgents(fault="kill-agents", heal_at_s=60), PauseBroker(fault="pause-broker", heal_at_s=60))
+    hold_up(
+        monkeypatch,
+        PauseBroker,
+        "inject",
+        other_is_healed,
+        lambda: other_is_injected.wait(20) and os.kill(os.getpid(), signal.SIGINT),
+    )
+    outcome = run_with_faults(
+        harness,
+        KillAgents(fault="kill-agents", heal_at_s=60),
+        PauseBroker(fault="pause-broker", heal_at_s=60),
+    )
     assert outcome.status == "interrupted"
     assert fault_changes(harness)[-2:] == [(1, "healed"), (1, "closed")]
     assert (1, "injected") in fault_changes(harness)
@@ -560,10 +753,14 @@ def test_ctrl_c_during_an_injection_heals_the_fault_after_it(harness: Harness, m
     assert harness.ledger.open_entries() == []
 
 
-def test_an_injection_that_outlasts_the_run_stays_in_the_ledger_and_heals_itself(harness: Harness, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_injection_that_outlasts_the_run_stays_in_the_ledger_and_heals_itself(
+    harness: Harness, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr("lab.runner.injector.CHANGE_TIMEOUT_S", 0)
     run_is_over = threading.Event()
-    hold_up(monkeypatch, PauseBroker, "inject", run_is_over, lambda: os.kill(os.getpid(), signal.SIGINT))
+    hold_up(
+        monkeypatch, PauseBroker, "inject", run_is_over, lambda: os.kill(os.getpid(), signal.SIGINT)
+    )
     outcome = run_with_faults(harness, PauseBroker(fault="pause-broker", heal_at_s=60))
     assert isinstance(outcome.error, NotHealed)
     open_ids = [entry.id for entry in harness.ledger.open_entries()]
@@ -578,7 +775,9 @@ class WatchdogInProcess(FakeWatchdog):
     """Runs the real watchdog's loop when the run ends."""
 
     def __init__(self, harness):
-        self.healer = Healer(harness.ledger, harness.state, lambda: harness.world.cluster, SystemClock())
+        self.healer = Healer(
+            harness.ledger, harness.state, lambda: harness.world.cluster, SystemClock()
+        )
 
     def end(self):
         reading, writing = os.pipe()

@@ -22,8 +22,15 @@ class OnePod:
     """Fakes a cluster, its API and its node agent. The sidecar uses what it needs, up to the limit that its kubelet has applied."""
 
     def __init__(self, need_cores, clock=None):
-        self.need_cores, self.clock, self.nodes, self.kubelet_works = need_cores, clock or FakeClock(), self, True
-        self.asked = self.applied = re.search(r"cpu: (\S+)", (project() / COMPONENT / "logger.yaml").read_text())[1]
+        self.need_cores, self.clock, self.nodes, self.kubelet_works = (
+            need_cores,
+            clock or FakeClock(),
+            self,
+            True,
+        )
+        self.asked = self.applied = re.search(
+            r"cpu: (\S+)", (project() / COMPONENT / "logger.yaml").read_text()
+        )[1]
 
     def kube(self):
         return self
@@ -33,9 +40,19 @@ class OnePod:
 
     def pods(self, _selector):
         def containers(cpu):
-            return [{"name": "app"}, {"name": "logger", "containerID": "containerd://abc", "resources": {"limits": {"cpu": cpu}}}]
+            return [
+                {"name": "app"},
+                {
+                    "name": "logger",
+                    "containerID": "containerd://abc",
+                    "resources": {"limits": {"cpu": cpu}},
+                },
+            ]
 
-        spec, status = {"nodeName": "w", "containers": containers(self.asked)}, {"containerStatuses": containers(self.applied)}
+        spec, status = (
+            {"nodeName": "w", "containers": containers(self.asked)},
+            {"containerStatuses": containers(self.applied)},
+        )
         return [{"metadata": {"name": "p"}, "spec": spec, "status": status}]
 
     def merge(self, path, change):
@@ -45,7 +62,13 @@ class OnePod:
 
     def cgroup_usage(self, node, names):
         assert (node, names) == ("w", ["abc"])
-        return {"abc": (7 + self.clock.now_s() * min(self.need_cores, int(self.applied[:-1]) / 1000), None, None)}
+        return {
+            "abc": (
+                7 + self.clock.now_s() * min(self.need_cores, int(self.applied[:-1]) / 1000),
+                None,
+                None,
+            )
+        }
 
 
 @pytest.mark.parametrize(("need_cores", "cpu"), [(0.003, "10m"), (0.009, "18m"), (0.04, "80m")])
@@ -69,8 +92,15 @@ def test_a_limit_that_the_kubelet_does_not_apply_aborts_the_run():
 
 
 def test_only_the_built_in_folder_is_measured(tmp_path):
-    folders = (COMPONENT, project() / COMPONENT, shutil.copytree(project() / COMPONENT, tmp_path / "sidecar-limit"))
-    assert [has_measured_limit(load_experiment("cascade", [f"components=[{folder}]"])) for folder in folders] == [True, True, False]
+    folders = (
+        COMPONENT,
+        project() / COMPONENT,
+        shutil.copytree(project() / COMPONENT, tmp_path / "sidecar-limit"),
+    )
+    assert [
+        has_measured_limit(load_experiment("cascade", [f"components=[{folder}]"]))
+        for folder in folders
+    ] == [True, True, False]
 
 
 def test_a_run_sets_and_records_the_limit_before_it_caps_the_nodes(tmp_path, monkeypatch):
@@ -79,6 +109,13 @@ def test_a_run_sets_and_records_the_limit_before_it_caps_the_nodes(tmp_path, mon
     pod, world, at_sizing = OnePod(0.0, SystemClock()), FakeWorld(), []
     quiet = experiment(faults=False, flood=0)
     world.sizing = FakeSizing(quiet, lambda: at_sizing.append(pod.applied))
-    context = RunContext(world, SystemClock(), FakeProgress(), FakeWatchdog(), sidecar_limit=SidecarLimit([pod]))
-    assert run_experiment(Request(quiet, out=tmp_path / "run", state=tmp_path), context).error is None
-    assert (at_sizing, History.read(tmp_path / "run/history.jsonl").first_event("sidecar_limit")["limit_cores"]) == (["10m"], 0.01)
+    context = RunContext(
+        world, SystemClock(), FakeProgress(), FakeWatchdog(), sidecar_limit=SidecarLimit([pod])
+    )
+    assert (
+        run_experiment(Request(quiet, out=tmp_path / "run", state=tmp_path), context).error is None
+    )
+    assert (
+        at_sizing,
+        History.read(tmp_path / "run/history.jsonl").first_event("sidecar_limit")["limit_cores"],
+    ) == (["10m"], 0.01)

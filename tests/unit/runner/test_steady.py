@@ -17,17 +17,31 @@ GOOD = {
     [
         ({("other", "x"): [(99.0, 1.0)]}, 1, []),
         ({}, 2, ["pods_running[lab] was 7, must be 50"]),
-        ({("nodes_not_ready", "cluster"): [(95.0, 1.0), (99.0, 0.0)]}, 1, ["nodes_not_ready[cluster] was 1, must be 0"]),
+        (
+            {("nodes_not_ready", "cluster"): [(95.0, 1.0), (99.0, 0.0)]},
+            1,
+            ["nodes_not_ready[cluster] was 1, must be 0"],
+        ),
         ({("pods_running", "lab"): [(99.0, 51.0)]}, 1, ["pods_running[lab] was 51, must be 50"]),
-        ({("pods_running", "lab"): [(89.0, 50.0), (99.0, None)]}, 1, ["pods_running[lab] was not measured"]),
-        ({("consul_read_ms", "servers"): [(99.0, None)]}, 1, ["the Consul servers did not answer a read"]),
+        (
+            {("pods_running", "lab"): [(89.0, 50.0), (99.0, None)]},
+            1,
+            ["pods_running[lab] was not measured"],
+        ),
+        (
+            {("consul_read_ms", "servers"): [(99.0, None)]},
+            1,
+            ["the Consul servers did not answer a read"],
+        ),
     ],
 )
 def test_violations_within_the_window_are_reported(changed, windows, wrong):
     gate = SteadyStateCheck(pods=50)
     for (series, target), values in (GOOD | changed).items():
         for at_s, value in values:
-            gate.observe(Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value}))
+            gate.observe(
+                Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value})
+            )
     assert gate.violations(100.0, windows) == wrong
 
 
@@ -43,6 +57,8 @@ def test_the_servers_must_hold_the_blocking_queries(counts, wrong):
     gate = SteadyStateCheck(pods=50, queries=3000)
     for (series, target), values in (GOOD | {("consul_open_queries", "servers"): counts}).items():
         for at_s, value in values:
-            gate.observe(Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value}))
+            gate.observe(
+                Event(0, at_s, "sample", None, {"series": series, "target": target, "value": value})
+            )
     assert [wrong in violation for violation in gate.violations(100.0)] == ([True] if wrong else [])
     assert ("locust.log" in gate.failure(100.0).next_step) == bool(wrong)

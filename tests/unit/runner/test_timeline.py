@@ -7,7 +7,9 @@ from lab.runner.timeline import timeline, timeline_end_s
 
 
 def test_the_log_burst_starts_when_the_broker_is_back() -> None:
-    assert [(step.at_s, step.action, step.name) for step in timeline(load_experiment("log-burst"))] == [
+    assert [
+        (step.at_s, step.action, step.name) for step in timeline(load_experiment("log-burst"))
+    ] == [
         (0, "begin-phase", "outage"),
         (0, "inject", "pause-broker"),
         (40, "heal", "release"),
@@ -33,7 +35,9 @@ def test_the_backlog_is_written_within_the_pause_and_counted_before_the_return()
 def test_baseline_passes_through_the_same_phases_and_does_nothing() -> None:
     baseline, cascade = load_experiment("baseline"), load_experiment("cascade")
     phases = [(step.at_s, step.name) for step in timeline(cascade) if step.action == "begin-phase"]
-    assert [(step.at_s, step.action, step.name) for step in timeline(baseline)] == [(at_s, "begin-phase", name) for at_s, name in phases]
+    assert [(step.at_s, step.action, step.name) for step in timeline(baseline)] == [
+        (at_s, "begin-phase", name) for at_s, name in phases
+    ]
     assert timeline_end_s(baseline) == timeline_end_s(cascade)
 
 
@@ -43,13 +47,32 @@ def test_empty_phases_are_skipped_except_recovery() -> None:
 
 def test_a_fault_that_ends_as_another_begins_is_healed_first() -> None:
     experiment = load_experiment("partition")
-    acts = [(step.at_s, step.action, step.fault) for step in timeline(experiment) if step.fault is not None]
-    assert acts == [(0, "inject", 0), (8, "heal", 0), (20, "inject", 1), (60, "heal", 1), (60, "inject", 2), (90, "heal", 2)]
+    acts = [
+        (step.at_s, step.action, step.fault)
+        for step in timeline(experiment)
+        if step.fault is not None
+    ]
+    assert acts == [
+        (0, "inject", 0),
+        (8, "heal", 0),
+        (20, "inject", 1),
+        (60, "heal", 1),
+        (60, "inject", 2),
+        (90, "heal", 2),
+    ]
 
 
 def test_a_remedy_has_its_own_end_step_and_may_run_in_any_phase() -> None:
     remedy = "{remedy: redeploy-agents, inject_at_s: 50, heal_at_s: 175}"
     experiment = load_experiment("log-burst", [f"remedies=[{remedy}]"])
-    acts = [(step.at_s, step.action, step.name, step.fault) for step in timeline(experiment) if step.fault is not None]
-    assert acts[1:] == [(40, "heal", "release", 0), (50, "inject", "redeploy-agents", 1), (175, "heal", "remedy-over", 1)]
+    acts = [
+        (step.at_s, step.action, step.name, step.fault)
+        for step in timeline(experiment)
+        if step.fault is not None
+    ]
+    assert acts[1:] == [
+        (40, "heal", "release", 0),
+        (50, "inject", "redeploy-agents", 1),
+        (175, "heal", "remedy-over", 1),
+    ]
     assert [act.name for act in experiment.actions] == ["pause-broker", "redeploy-agents"]

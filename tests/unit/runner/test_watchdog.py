@@ -35,7 +35,11 @@ def broker(monkeypatch):
 
 @contextmanager
 def runner_in(phase, state):
-    with subprocess.Popen([sys.executable, HERE / "victim.py", state, state / "run", phase], stdout=subprocess.PIPE, text=True) as runner:
+    with subprocess.Popen(
+        [sys.executable, HERE / "victim.py", state, state / "run", phase],
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as runner:
         try:
             assert runner.stdout.readline() == f"{phase}\n"
             yield runner
@@ -44,7 +48,13 @@ def runner_in(phase, state):
 
 
 def watchdog_of(pid):
-    (process,) = eventually(lambda: [child for child in psutil.Process(pid).children() if "lab.runner.watchdog" in command_line(child)])
+    (process,) = eventually(
+        lambda: [
+            child
+            for child in psutil.Process(pid).children()
+            if "lab.runner.watchdog" in command_line(child)
+        ]
+    )
     return process
 
 
@@ -57,19 +67,28 @@ def new_client(state, cluster="process_cluster:open_cluster"):
 
 
 def is_healed(broker, state):
-    return broker.status() != psutil.STATUS_STOPPED and not Ledger(state / "ledger.jsonl").open_entries()
+    return (
+        broker.status() != psutil.STATUS_STOPPED
+        and not Ledger(state / "ledger.jsonl").open_entries()
+    )
 
 
 def logged_events(state):
     file = state / "watchdog.jsonl"
-    return [json.loads(line)["what"] for line in file.read_text().splitlines()] if file.exists() else []
+    return (
+        [json.loads(line)["what"] for line in file.read_text().splitlines()]
+        if file.exists()
+        else []
+    )
 
 
 @pytest.mark.parametrize("phase", ["prepare", "steady", "outage", "flood", "recovery"])
 def test_after_kill_9_in_any_phase_the_watchdog_heals_and_ends(broker, tmp_path, phase):
     with runner_in(phase, tmp_path) as runner:
         watchdog = watchdog_of(runner.pid)
-        assert os.getsid(watchdog.pid) == watchdog.pid, "a signal to the runner's group must not reach it"
+        assert os.getsid(watchdog.pid) == watchdog.pid, (
+            "a signal to the runner's group must not reach it"
+        )
         assert (broker.status() == psutil.STATUS_STOPPED) == (phase == "outage")
     eventually(lambda: has_ended(watchdog))
     assert is_healed(broker, tmp_path)
@@ -86,16 +105,25 @@ def test_after_a_signal_the_runner_heals_and_exits_4(broker, tmp_path, number):
 
 
 @pytest.mark.parametrize("overdue", [True, False])
-def test_an_overdue_or_leftover_fault_is_healed_despite_connection_errors(broker, tmp_path, overdue):
+def test_an_overdue_or_leftover_fault_is_healed_despite_connection_errors(
+    broker, tmp_path, overdue
+):
     client = new_client(tmp_path, "process_cluster:open_flaky_cluster")
     client.ensure_ready()
     broker.suspend()
-    Ledger(tmp_path / "ledger.jsonl").open(Entry("x/0", "pause-broker", {}, SystemClock().now_s() + (0.3 if overdue else 1000)))
+    Ledger(tmp_path / "ledger.jsonl").open(
+        Entry("x/0", "pause-broker", {}, SystemClock().now_s() + (0.3 if overdue else 1000))
+    )
     client.ledger_changed()
     eventually(lambda: is_healed(broker, tmp_path) == overdue)
     client.end()
     assert is_healed(broker, tmp_path)
-    assert logged_events(tmp_path) == [*["overdue"] * overdue, "not healed yet", "not healed yet", "healed"]
+    assert logged_events(tmp_path) == [
+        *["overdue"] * overdue,
+        "not healed yet",
+        "not healed yet",
+        "healed",
+    ]
 
 
 def test_a_killed_watchdog_is_restarted_and_exits_silently_with_the_run(tmp_path):
@@ -110,7 +138,9 @@ def test_a_killed_watchdog_is_restarted_and_exits_silently_with_the_run(tmp_path
 
 
 @pytest.mark.parametrize(("state", "files"), [(".", ["watchdog.jsonl"]), ("removed", [])])
-def test_a_watchdog_that_cannot_start_aborts_the_run_and_logs_if_its_folder_exists(tmp_path, state, files):
+def test_a_watchdog_that_cannot_start_aborts_the_run_and_logs_if_its_folder_exists(
+    tmp_path, state, files
+):
     client = new_client(tmp_path / state, "nowhere:open")
     with pytest.raises(Aborted, match="not ready"):
         client.ensure_ready()

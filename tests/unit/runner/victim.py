@@ -25,15 +25,24 @@ def main() -> int:
         chosen = chosen.model_copy(update={"faults": [spec]})
 
     def observe(event: Event) -> None:
-        begun = event.kind == "phase" and event.get("phase") == phase and event.get("state") == "begin"
-        if (begun and phase != "outage") or (phase == "outage" and event.get("change") == "witnessed"):
+        begun = (
+            event.kind == "phase" and event.get("phase") == phase and event.get("state") == "begin"
+        )
+        if (begun and phase != "outage") or (
+            phase == "outage" and event.get("change") == "witnessed"
+        ):
             sys.stdout.write(f"{phase}\n")
             sys.stdout.flush()
 
-    watchdog = Watchdog(WatchdogSpec("process_cluster:open_cluster", state / "ledger.jsonl", state), clock)
+    watchdog = Watchdog(
+        WatchdogSpec("process_cluster:open_cluster", state / "ledger.jsonl", state), clock
+    )
     world = FakeWorld()
     world.cluster = open_cluster()
-    outcome = run_experiment(Request(chosen, out=out, state=state), RunContext(world, clock, FakeProgress(), watchdog, [observe]))
+    outcome = run_experiment(
+        Request(chosen, out=out, state=state),
+        RunContext(world, clock, FakeProgress(), watchdog, [observe]),
+    )
     sys.stderr.write(f"{outcome.status} {outcome.reason}\n")
     return outcome.error.exit_code if outcome.error else 0
 

@@ -46,7 +46,11 @@ output.kafka: {hosts: ["kafka.example:9092"], topic: logs}
 
 
 def planned(*inputs, **options):
-    return shipper_plan._load_and_plan(ShipperRequest.of(*inputs, **options), terminal()).stored_plan().shippers
+    return (
+        shipper_plan._load_and_plan(ShipperRequest.of(*inputs, **options), terminal())
+        .stored_plan()
+        .shippers
+    )
 
 
 def file_with(folder, text):
@@ -57,19 +61,43 @@ def file_with(folder, text):
 @pytest.mark.parametrize(
     ("text", "edit", "expected"),
     [
-        (CLASSIC, ("set", ("pipeline", "inputs", 1, "Read_from_Head"), True), ["input tail (k8s-logs): Read_from_Head true"]),
+        (
+            CLASSIC,
+            ("set", ("pipeline", "inputs", 1, "Read_from_Head"), True),
+            ["input tail (k8s-logs): Read_from_Head true"],
+        ),
         (CLASSIC, ("set", ("service", "storage.path"), "/state"), ["service: storage.path /state"]),
-        (CLASSIC, ("remove", ("pipeline", "outputs", 0, "Retry_Limit")), ["output kafka: remove Retry_Limit"]),
+        (
+            CLASSIC,
+            ("remove", ("pipeline", "outputs", 0, "Retry_Limit")),
+            ["output kafka: remove Retry_Limit"],
+        ),
         (
             COLLECTOR,
             ("set", ("exporters", "kafka/main", "a"), {"b": 0, "c": [1]}),
             ["exporter kafka/main: a.b 0", "exporter kafka/main: a.c [1]"],
         ),
-        (COLLECTOR, ("drop", ("service", "pipelines", "logs", "processors"), "batch"), ["pipeline logs: remove batch from processors"]),
-        (COLLECTOR, ("append", ("service", "extensions"), "file_storage"), ["service: add file_storage to extensions"]),
-        (FILEBEAT, ("set", ("filebeat.inputs", 0, "close", "removed"), False), ["input filestream (pods): close.removed false"]),
+        (
+            COLLECTOR,
+            ("drop", ("service", "pipelines", "logs", "processors"), "batch"),
+            ["pipeline logs: remove batch from processors"],
+        ),
+        (
+            COLLECTOR,
+            ("append", ("service", "extensions"), "file_storage"),
+            ["service: add file_storage to extensions"],
+        ),
+        (
+            FILEBEAT,
+            ("set", ("filebeat.inputs", 0, "close", "removed"), False),
+            ["input filestream (pods): close.removed false"],
+        ),
         (FILEBEAT, ("set", ("queue.disk", "max_size"), "1GB"), ["config: queue.disk.max_size 1GB"]),
-        (FILEBEAT, AddVolume("state", "/data", {"hostPath": {"path": "/var/a"}}), ["pod: hostPath volume at /data {path: /var/a}"]),
+        (
+            FILEBEAT,
+            AddVolume("state", "/data", {"hostPath": {"path": "/var/a"}}),
+            ["pod: hostPath volume at /data {path: /var/a}"],
+        ),
         (FILEBEAT, AddArgument("-v"), ["pod: argument -v"]),
         (FILEBEAT, SetSecurityContext("runAsUser", 0), ["pod: securityContext.runAsUser 0"]),
     ],
@@ -77,17 +105,30 @@ def file_with(folder, text):
 def test_edit_is_described_under_the_users_own_names(tmp_path, text, edit, expected):
     source = ShipperInput(path=file_with(tmp_path, text))
     config = read_config(read_input(source, None, None), source)
-    assert edit_lines(config, ConfigEdit(config.files[0].path, *edit) if isinstance(edit, tuple) else edit) == expected
+    assert (
+        edit_lines(
+            config, ConfigEdit(config.files[0].path, *edit) if isinstance(edit, tuple) else edit
+        )
+        == expected
+    )
 
 
 @pytest.mark.parametrize(
     ("text", "component"),
-    [(CLASSIC, "input tail (k8s-logs): "), (COLLECTOR, "exporter kafka/main: "), (FILEBEAT, "input filestream (pods): ")],
+    [
+        (CLASSIC, "input tail (k8s-logs): "),
+        (COLLECTOR, "exporter kafka/main: "),
+        (FILEBEAT, "input filestream (pods): "),
+    ],
 )
 def test_plan_stores_the_fixes_of_the_users_config(tmp_path, text, component):
     (shipper,) = planned(file_with(tmp_path, text), quick=True, all_nodes=True)
     lines = "".join(fix.lines for fix in shipper.advice.fixes)
-    assert (component in lines, "systemd" in lines, "remove transform/cards" in lines) == (True, False, False)
+    assert (component in lines, "systemd" in lines, "remove transform/cards" in lines) == (
+        True,
+        False,
+        False,
+    )
     assert shipper.advice.command == f"lab shipper fix {tmp_path}/agent --quick"
 
 
@@ -97,17 +138,31 @@ def test_every_program_with_rules_gets_advice():
 
 def test_stored_fix_has_no_secret(tmp_path, monkeypatch):
     def quoting_fix(config, **_):
-        return [Fix("a", ("outage",), PASSWORD, (ConfigEdit(config.files[0].path, "set", ("service", "a"), [PASSWORD]),), PASSWORD)]
+        return [
+            Fix(
+                "a",
+                ("outage",),
+                PASSWORD,
+                (ConfigEdit(config.files[0].path, "set", ("service", "a"), [PASSWORD]),),
+                PASSWORD,
+            )
+        ]
 
     monkeypatch.setattr(shipper_advice, "find_fixes", quoting_fix)
     (shipper,) = planned(file_with(tmp_path, fluent_bit(sasl("me", PASSWORD))))
-    assert (shipper.advice.fixes[0].lines, PASSWORD in shipper.model_dump_json()) == ("service: a [***]\n", False)
+    assert (shipper.advice.fixes[0].lines, PASSWORD in shipper.model_dump_json()) == (
+        "service: a [***]\n",
+        False,
+    )
 
 
 def test_failure_in_finding_fixes_does_not_stop_the_test(tmp_path, monkeypatch):
     monkeypatch.setattr(shipper_advice, "find_fixes", lambda *_, **__: {}["missing"])
     (shipper,) = planned(file_with(tmp_path, CLASSIC))
-    assert (shipper.advice.fixes, shipper.advice.command) == (None, f"lab shipper fix {tmp_path}/agent")
+    assert (shipper.advice.fixes, shipper.advice.command) == (
+        None,
+        f"lab shipper fix {tmp_path}/agent",
+    )
 
 
 def test_hardened_syslog_ng_has_every_printed_setting_and_the_default_has_none():
@@ -117,5 +172,9 @@ def test_hardened_syslog_ng_has_every_printed_setting_and_the_default_has_none()
 
 
 def test_printed_advice_fits_the_output_and_limits_its_buffer():
-    assert {"kafka" in fix.model_dump_json().lower() for fix in printed_fixes(kafka=False)} == {False}
-    assert {"disk-buf-size" in fix.lines for fix in printed_fixes() if "disk-buffer" in fix.lines} == {True}
+    assert {"kafka" in fix.model_dump_json().lower() for fix in printed_fixes(kafka=False)} == {
+        False
+    }
+    assert {
+        "disk-buf-size" in fix.lines for fix in printed_fixes() if "disk-buffer" in fix.lines
+    } == {True}

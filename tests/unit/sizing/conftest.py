@@ -17,13 +17,21 @@ load_once = functools.cache(load_experiment)
 
 def reach_the_fault(machine, world):
     world.experiment, world.events = world.prepare_machine(), []
-    machine.pods, machine.housekeeping_s = world.experiment.workload.pods, world.experiment.shape.kubelet_housekeeping_s
-    machine.grace_s, machine.started_s = world.experiment.shape.node_grace_period_s, machine.clock.now_s()
+    machine.pods, machine.housekeeping_s = (
+        world.experiment.workload.pods,
+        world.experiment.shape.kubelet_housekeeping_s,
+    )
+    machine.grace_s, machine.started_s = (
+        world.experiment.shape.node_grace_period_s,
+        machine.clock.now_s(),
+    )
     machine.written = machine.shipped = machine.sidecar_cpu_s = 0
     machine.limits.clear()
     load = world.load_generator(world.cluster.state)
     world.reset(machine.pods)
-    world.experiment = world.sizing.settle(load, machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields)))
+    world.experiment = world.sizing.settle(
+        load, machine.wait, lambda **fields: world.events.append((machine.elapsed_s, fields))
+    )
     world.settings = world.facts()["settings"]
     return world
 
@@ -33,8 +41,16 @@ def use_machine(monkeypatch, tmp_path):
     """Return a function that makes the lab use a model, with an empty cache at first, and that returns the console."""
     monkeypatch.setenv("CASCADE_LAB_CACHE", str(tmp_path))
     monkeypatch.setattr(prepare, "build_images", lambda *_: None)
-    monkeypatch.setattr(prepare, "STEPS", [step for step in prepare.STEPS if "CPU weights" in step.title or "one core" in step.title])
-    monkeypatch.setattr(calibration, "local_lab", SimpleNamespace(ensure_engine_for=lambda *_: None, ensure_cluster_for=lambda *_: None))
+    monkeypatch.setattr(
+        prepare,
+        "STEPS",
+        [step for step in prepare.STEPS if "CPU weights" in step.title or "one core" in step.title],
+    )
+    monkeypatch.setattr(
+        calibration,
+        "local_lab",
+        SimpleNamespace(ensure_engine_for=lambda *_: None, ensure_cluster_for=lambda *_: None),
+    )
     monkeypatch.setattr(kind_world.KindCluster, "state", tmp_path)
     monkeypatch.setattr(kind_world.KindCluster, "kind_create_pids", lambda _: [])
     monkeypatch.setattr(kind_world, "linked_modules_of_image", lambda _: "not recorded")
@@ -49,7 +65,11 @@ def use_machine(monkeypatch, tmp_path):
             return SimpleNamespace(error=None)
 
         for module in (calibration, kind_world):
-            monkeypatch.setattr(module, "open_clusters", lambda: clusters(machine, machine.node_agent, machine.clock))
+            monkeypatch.setattr(
+                module,
+                "open_clusters",
+                lambda: clusters(machine, machine.node_agent, machine.clock),
+            )
         monkeypatch.setattr(kind_world, "LocalLoadGenerator", lambda _: machine)
         monkeypatch.setattr(calibration.execution, "execute", execute)
         console = FakeProgress()

@@ -16,15 +16,21 @@ def settings(monkeypatch, tmp_path):
     return locust.LoadSettings(tmp_path / "requests.csv", 4, 0, 0, watches=6, workloads=2)
 
 
-def test_the_calibration_finds_a_third_of_the_cost_of_a_line(start, settings, monkeypatch, tmp_path):
+def test_the_calibration_finds_a_third_of_the_cost_of_a_line(
+    start, settings, monkeypatch, tmp_path
+):
     usual = start(Machine()).experiment.workload.backlog_s
     (tmp_path / "sizing.json").unlink()
     machine = Machine()
     write = machine.start_backlog
-    monkeypatch.setattr(locust.LocalLoadGenerator, "start_backlog", lambda _, *arguments: write(*arguments))
+    monkeypatch.setattr(
+        locust.LocalLoadGenerator, "start_backlog", lambda _, *arguments: write(*arguments)
+    )
     fast_cpu.pretend(monkeypatch.setattr)
     machine.start_backlog = locust.LocalLoadGenerator(settings).start_backlog
-    assert start(machine).experiment.workload.backlog_s == pytest.approx(fast_cpu.SPEED * usual, rel=0.02)
+    assert start(machine).experiment.workload.backlog_s == pytest.approx(
+        fast_cpu.SPEED * usual, rel=0.02
+    )
 
 
 def test_a_third_of_the_queries_watch_the_pods(settings, monkeypatch):

@@ -26,7 +26,9 @@ RELEASED_RUN = Path(__file__).parents[2] / "data" / "recorded" / "shared-service
 def start(start, monkeypatch):
     """Leave the experiment as it is written, so that only the loop is tested."""
     monkeypatch.setattr("lab.sizing.node_sizing.needs_calibration", lambda _: False)
-    return lambda machine, *settings, given=None, **more: start(machine, *settings, given=given or SizingRecord(), **more)
+    return lambda machine, *settings, given=None, **more: start(
+        machine, *settings, given=given or SizingRecord(), **more
+    )
 
 
 def released_record():
@@ -35,10 +37,17 @@ def released_record():
 
 def test_a_steady_machine_gets_exact_caps_at_once(start):
     world = start(machine := Machine(cores=ROOMY))
-    assert (world.experiment, machine.lines, len(world.events)) == (load_experiment("cascade"), [], 1)
+    assert (world.experiment, machine.lines, len(world.events)) == (
+        load_experiment("cascade"),
+        [],
+        1,
+    )
     check = world.settings["machine_check"]
     assert check["nodes"][APP] == {"cap_cores": 0.288, "period_s": 0.5, "cpus": [0]}
-    assert (world.settings["sizing"]["achieved_multiple"], world.settings["caps"]["core_cap_cores"]) == (2.4, 0.8)
+    assert (
+        world.settings["sizing"]["achieved_multiple"],
+        world.settings["caps"]["core_cap_cores"],
+    ) == (2.4, 0.8)
     assert machine.elapsed_s == 50
 
 
@@ -46,13 +55,21 @@ def test_a_steady_machine_gets_exact_caps_at_once(start):
 @pytest.mark.parametrize("excess", [0.5, -0.3])
 @pytest.mark.parametrize("decay_s", [20, 40, 60])
 @pytest.mark.parametrize("seed", range(3))
-def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, excess, decay_s, seed):
+def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(
+    start, excess, decay_s, seed
+):
     noise = 1 + 0.05 * np.random.default_rng(seed).standard_normal(100)
-    machine = Machine(load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)])
+    machine = Machine(
+        load=lambda at_s: (1 + excess * math.exp(-at_s / decay_s)) * noise[int(at_s // 10)]
+    )
     world = start(machine, "shape.cap_multiple=1.5")
     assert world.settings["sizing"]["achieved_multiple"] == pytest.approx(1.5, rel=0.05)
-    assert machine.elapsed_s - world.events[-1][0] >= 10, "the use was measured again under the final caps"
-    first = max(place for place, (at_s, _) in enumerate(world.events) if at_s <= machine.elapsed_s - 30)
+    assert machine.elapsed_s - world.events[-1][0] >= 10, (
+        "the use was measured again under the final caps"
+    )
+    first = max(
+        place for place, (at_s, _) in enumerate(world.events) if at_s <= machine.elapsed_s - 30
+    )
     in_steady_s = [fields["app_cap_cores"] for _, fields in world.events[first:]]
     assert in_steady_s == pytest.approx([machine.limits[APP][0]] * len(in_steady_s), rel=0.15)
     machine.load = lambda at_s: 1 + excess * math.exp(-at_s / decay_s)
@@ -62,7 +79,9 @@ def test_the_fault_meets_the_multiple_despite_a_slow_warm_up_and_noise(start, ex
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
-    noise = 1 + 0.085 * np.random.default_rng(seed).standard_normal(100)  # The node's use scatters by 6 %, as on the cluster.
+    noise = 1 + 0.085 * np.random.default_rng(seed).standard_normal(
+        100
+    )  # The node's use scatters by 6 %, as on the cluster.
     machine = Machine(speed=1.2, load=lambda at_s: noise[int(at_s // 10)], cores=ROOMY)
     world = start(machine)
     assert machine.elapsed_s - world.events[0][0] <= 60
@@ -71,7 +90,9 @@ def test_noise_on_a_steady_use_does_not_prolong_the_sizing(start, seed):
 
 def test_a_large_adjustment_starts_the_steady_seconds_again(start):
     world = start(machine := Machine(load=lambda at_s: 1.4 if at_s >= 20 else 1), name=TIGHT)
-    assert [fields["app_cap_cores"] for _, fields in world.events] == pytest.approx([0.192, 0.246], abs=0.001)
+    assert [fields["app_cap_cores"] for _, fields in world.events] == pytest.approx(
+        [0.192, 0.246], abs=0.001
+    )
     assert machine.elapsed_s - world.events[-1][0] == world.experiment.steady_s
 
 
@@ -83,7 +104,10 @@ def test_a_use_that_never_settles_stops_the_run_and_shows_the_windows(start):
 
 
 def test_a_use_that_keeps_swinging_a_little_gets_the_caps_of_its_mean(start):
-    machine = Machine(load=lambda at_s: 0.75 if at_s // 20 % 3 == 1 else 1 + 0.25 * (at_s // 20 % 3 == 2), cores=ROOMY)
+    machine = Machine(
+        load=lambda at_s: 0.75 if at_s // 20 % 3 == 1 else 1 + 0.25 * (at_s // 20 % 3 == 2),
+        cores=ROOMY,
+    )
     start(machine)
     assert ADJUST_TIMEOUT_S < machine.elapsed_s < SIZING_S_MAX
     assert machine.limits[APP][0] == pytest.approx(2.4 * 0.12, rel=0.03)
@@ -91,7 +115,9 @@ def test_a_use_that_keeps_swinging_a_little_gets_the_caps_of_its_mean(start):
 
 def swinging_then(level):
     """Return a load that swings until the loop gives up, and that then stays at this level."""
-    return lambda at_s: level if at_s >= 220 else 0.75 if at_s // 20 % 3 == 1 else 1 + 0.25 * (at_s // 20 % 3 == 2)
+    return lambda at_s: (
+        level if at_s >= 220 else 0.75 if at_s // 20 % 3 == 1 else 1 + 0.25 * (at_s // 20 % 3 == 2)
+    )
 
 
 def test_a_use_that_falls_after_the_caps_followed_its_mean_stops_the_run(start):
@@ -102,15 +128,25 @@ def test_a_use_that_falls_after_the_caps_followed_its_mean_stops_the_run(start):
 
 
 @pytest.mark.parametrize(("level", "is_warned"), [(1, False), (0.86, True)])
-def test_a_multiple_that_is_a_little_off_after_the_caps_followed_the_mean_is_said(start, level, is_warned):
+def test_a_multiple_that_is_a_little_off_after_the_caps_followed_the_mean_is_said(
+    start, level, is_warned
+):
     start(machine := Machine(load=swinging_then(level), cores=ROOMY))
-    assert any("times their use instead of 2.4 times" in line for line in machine.lines) == is_warned
+    assert (
+        any("times their use instead of 2.4 times" in line for line in machine.lines) == is_warned
+    )
 
 
-@pytest.mark.parametrize(("work_ms", "said"), [(3.2, ""), (2, "1.5 times as fast"), (4.5, "1.5 times as slow")])
-def test_a_run_with_the_caps_of_another_says_before_its_fault_that_the_speed_differs(start, monkeypatch, work_ms, said):
+@pytest.mark.parametrize(
+    ("work_ms", "said"), [(3.2, ""), (2, "1.5 times as fast"), (4.5, "1.5 times as slow")]
+)
+def test_a_run_with_the_caps_of_another_says_before_its_fault_that_the_speed_differs(
+    start, monkeypatch, work_ms, said
+):
     monkeypatch.setattr("lab.probes.speed.deque", lambda maxlen: [work_ms] * maxlen)
-    start(machine := Machine(), given=released_record().model_copy(update={"caps_host_work_ms": 3.0}))
+    start(
+        machine := Machine(), given=released_record().model_copy(update={"caps_host_work_ms": 3.0})
+    )
     warnings = [line for line in machine.lines if "in the run that set the caps" in line]
     assert [said in line for line in warnings] == ([True] if said else [])
 
@@ -153,7 +189,11 @@ def test_the_cap_of_consuls_servers_follows_the_machines_speed_and_is_stored(sta
     world = start(machine := Machine(speed=speed, cores=ROOMY))
     cap_cores = pytest.approx(load_experiment("cascade").shape.consul_cap_multiple * 0.02 / speed)
     assert [machine.limits[f"pod{number}"][0] for number in range(3)] == [cap_cores] * 3
-    assert world.settings["caps"]["consul_cap_cores"] == world.settings["machine_check"]["nodes"]["consul-2"]["cap_cores"] == cap_cores
+    assert (
+        world.settings["caps"]["consul_cap_cores"]
+        == world.settings["machine_check"]["nodes"]["consul-2"]["cap_cores"]
+        == cap_cores
+    )
 
 
 def test_consuls_cap_stays_above_the_use_of_its_idle_leader(start):
@@ -183,7 +223,10 @@ def test_given_caps_stay_and_their_multiple_is_measured(start):
     [
         (lambda machine: machine.pinned.pop(APP), "is not pinned: it may use 2 cores"),
         (lambda machine: machine.cap(APP, 0.193, 0.5), "a CPU cap of 0.200 cores instead of 0.192"),
-        (lambda machine: machine.limits.update({APP: (0.192, 0.1)}), "a cap period of 0.1 s instead of 0.5 s"),
+        (
+            lambda machine: machine.limits.update({APP: (0.192, 0.1)}),
+            "a cap period of 0.1 s instead of 0.5 s",
+        ),
         (lambda machine: machine.cap(CORE, 0), "has no CPU cap"),
         (lambda machine: machine.limits.pop("pod1"), "consul-1 has no CPU cap"),
     ],
@@ -197,7 +240,12 @@ def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, s
 
 
 def test_the_eviction_flags_are_stored_with_the_run(start):
-    assert start(Machine(cores=ROOMY), name="domino").settings["controller_manager"]["node-eviction-rate"] == 5
+    assert (
+        start(Machine(cores=ROOMY), name="domino").settings["controller_manager"][
+            "node-eviction-rate"
+        ]
+        == 5
+    )
 
 
 def test_await_idle_waits_until_the_use_no_longer_falls(monkeypatch):

@@ -10,12 +10,19 @@ from lab.studies.edge.estimate import RUNS_MAX, SearchAxis, ThresholdEstimate, e
 OUTAGE = SearchAxis(30, 300)
 
 
-def search(axis: SearchAxis, edge: float, seed: int, hint: float | None = None) -> tuple[ThresholdEstimate, int]:
+def search(
+    axis: SearchAxis, edge: float, seed: int, hint: float | None = None
+) -> tuple[ThresholdEstimate, int]:
     """Search a platform that breaks at `edge`, with 15 % noise and 2 % outliers."""
     generator = np.random.default_rng(seed)
     outcomes: list[tuple[float, bool]] = []
-    while not (estimated := estimate_threshold(axis, outcomes, hint)).converged and len(outcomes) < RUNS_MAX:
-        beyond = axis.step_of_value(estimated.next) * math.log(1.09) + 0.15 * generator.normal() > axis.step_of_value(edge) * math.log(1.09)
+    while (
+        not (estimated := estimate_threshold(axis, outcomes, hint)).converged
+        and len(outcomes) < RUNS_MAX
+    ):
+        beyond = axis.step_of_value(estimated.next) * math.log(
+            1.09
+        ) + 0.15 * generator.normal() > axis.step_of_value(edge) * math.log(1.09)
         outcomes.append((estimated.next, beyond != (generator.random() < 0.02)))
     return estimated, len(outcomes)
 
@@ -26,7 +33,9 @@ def test_the_first_run_is_in_the_middle_of_the_range_or_where_the_simulator_has_
 
 
 def test_runs_on_both_sides_enclose_the_edge() -> None:
-    estimated = estimate_threshold(OUTAGE, [(95, False), (170, True), (125, False), (150, True), (135, False)])
+    estimated = estimate_threshold(
+        OUTAGE, [(95, False), (170, True), (125, False), (150, True), (135, False)]
+    )
     assert estimated.found == "edge"
     assert 125 < estimated.middle < 160
     assert estimated.likely[0] < estimated.middle < estimated.likely[1]
@@ -35,11 +44,15 @@ def test_runs_on_both_sides_enclose_the_edge() -> None:
 def test_one_outlier_hardly_moves_the_estimate() -> None:
     outcomes = [(95, False), (170, True), (125, False), (150, True), (135, False)]
     with_outlier = estimate_threshold(OUTAGE, [*outcomes, (60, True)])
-    assert with_outlier.middle == pytest.approx(estimate_threshold(OUTAGE, outcomes).middle, rel=0.1)
+    assert with_outlier.middle == pytest.approx(
+        estimate_threshold(OUTAGE, outcomes).middle, rel=0.1
+    )
 
 
 def test_a_threshold_outside_the_range_is_reported_as_none_or_all() -> None:
-    survived = estimate_threshold(OUTAGE, [(95, False), (170, False), (240, False), (300, False), (300, False)])
+    survived = estimate_threshold(
+        OUTAGE, [(95, False), (170, False), (240, False), (300, False), (300, False)]
+    )
     assert (survived.found, survived.converged, survived.next) == ("none", True, 300)
     lost = estimate_threshold(OUTAGE, [(95, True), (52, True), (37, True), (30, True), (30, True)])
     assert (lost.found, lost.converged, lost.next) == ("all", True, 30)
@@ -55,12 +68,16 @@ def test_a_search_takes_at_least_three_runs() -> None:
 def test_a_simulated_search_is_near_the_edge_after_some_seven_runs(axis: SearchAxis) -> None:
     edges = np.random.default_rng(1).uniform(50, 250, 60)
     estimated = [search(axis, edge, seed) for seed, edge in enumerate(edges)]
-    errors = [abs(result.middle / edge - 1) for (result, _), edge in zip(estimated, edges, strict=True)]
+    errors = [
+        abs(result.middle / edge - 1) for (result, _), edge in zip(estimated, edges, strict=True)
+    ]
     assert np.median(errors) < 0.09
     assert np.quantile(errors, 0.9) < 0.25
     assert np.mean([runs for _, runs in estimated]) < 8
 
 
 def test_a_good_hint_saves_runs() -> None:
-    alone, helped = (np.mean([search(OUTAGE, 140, seed, hint)[1] for seed in range(40)]) for hint in (None, 150))
+    alone, helped = (
+        np.mean([search(OUTAGE, 140, seed, hint)[1] for seed in range(40)]) for hint in (None, 150)
+    )
     assert helped < alone - 0.5

@@ -37,10 +37,17 @@ def kafka() -> FakeKafka:
 
 
 @pytest.fixture
-def programs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kafka: FakeKafka) -> Iterator[SimpleNamespace]:
+def programs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kafka: FakeKafka
+) -> Iterator[SimpleNamespace]:
     """Import the pod's programs again, with their own folders and a fake Kafka client."""
     monkeypatch.syspath_prepend(str(PROGRAMS))
-    for name, value in {"POD_NAME": "app-1", "NODE_NAME": "node-1", "LOG_DIR": str(tmp_path), "TALLY_DIR": str(tmp_path / "tally")}.items():
+    for name, value in {
+        "POD_NAME": "app-1",
+        "NODE_NAME": "node-1",
+        "LOG_DIR": str(tmp_path),
+        "TALLY_DIR": str(tmp_path / "tally"),
+    }.items():
         monkeypatch.setenv(name, value)
     (tmp_path / "tally").mkdir()
     shipping = ModuleType("shipping")

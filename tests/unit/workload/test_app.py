@@ -20,7 +20,11 @@ def test_lines_have_about_200_bytes_their_pod_and_the_next_number_also_after_a_r
     for count in (3, 9):
         programs.app.LogFile().log(count, "GET / 200")
     log = (programs.folder / "app.log").read_bytes()
-    assert LINE_START_PATTERN.findall(log) == LINE_ID_PATTERN.findall(log) == [(b"app-1", b"%d" % seq) for seq in range(1, 13)]
+    assert (
+        LINE_START_PATTERN.findall(log)
+        == LINE_ID_PATTERN.findall(log)
+        == [(b"app-1", b"%d" % seq) for seq in range(1, 13)]
+    )
     assert all(190 <= len(line) <= 205 for line in log.splitlines())
     assert (tally(programs).written_lines, tally(programs).written_bytes) == (12, len(log))
 

@@ -28,21 +28,27 @@ def reload(tmp_path: Path) -> Callable[[], subprocess.Popen[bytes]]:
     """Return a function that starts the script in the test's own folder."""
     text = YAML(typ="safe").load(CONFIG.read_text())["data"]["reload.sh"]
     assert "-lt 200" in text
-    (tmp_path / "reload.sh").write_text(text.replace("/run/balancer", str(tmp_path)).replace("-lt 200", "-lt ${TRIES:-1000}"))
+    (tmp_path / "reload.sh").write_text(
+        text.replace("/run/balancer", str(tmp_path)).replace("-lt 200", "-lt ${TRIES:-1000}")
+    )
     return lambda: subprocess.Popen(["sh", tmp_path / "reload.sh", "users"], stderr=subprocess.PIPE)
 
 
 @pytest.fixture
 def master(tmp_path: Path) -> Iterator[subprocess.Popen[str]]:
     """Start a fake HAProxy master that does not serve yet."""
-    with subprocess.Popen([sys.executable, "-c", MASTER], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        [sys.executable, "-c", MASTER], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as process:
         process.stdout.readline()
         yield process
         process.kill()
 
 
 @pytest.mark.parametrize("pid_file", ["written", "empty", "removed"])
-def test_a_change_that_comes_while_the_master_starts_is_counted_and_loaded(reload, master, tmp_path, pid_file):
+def test_a_change_that_comes_while_the_master_starts_is_counted_and_loaded(
+    reload, master, tmp_path, pid_file
+):
     (tmp_path / "users.renders").write_text("6\n")
     if pid_file != "removed":
         (tmp_path / "users.pid").write_text(f"{master.pid}\n" if pid_file == "written" else "")

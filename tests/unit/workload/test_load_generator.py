@@ -37,11 +37,15 @@ class Handler(BaseHTTPRequestHandler):
             self.server.queries.append(index)
             self.server.services[index, urlsplit(self.path).path.rpartition("/")[2]] += 1
         if index is None or index in self.server.later:
-            self.send_response({"error": 500, "rejected": 429}.get(self.server.later.get(index), 200))
+            self.send_response(
+                {"error": 500, "rejected": 429}.get(self.server.later.get(index), 200)
+            )
             self.server.clients.add(index and self.client_address)
             self.send_header("X-Consul-Index", self.server.later.get(index))
             is_chunked = index == "7"  # Consul sends long answers in chunks.
-            self.send_header(*(("Transfer-Encoding", "chunked") if is_chunked else ("Content-Length", "2")))
+            self.send_header(
+                *(("Transfer-Encoding", "chunked") if is_chunked else ("Content-Length", "2"))
+            )
             self.end_headers()
             self.wfile.write(b"1\r\n[\r\n1\r\n]\r\n0\r\n\r\n" if is_chunked else b"[]")
         else:
@@ -68,7 +72,14 @@ def start(tmp_path, server, request):
         consul = f"127.0.0.1:{server.server_port}"
         load = LocalLoadGenerator(
             LoadSettings(
-                tmp_path / "locust.csv", 10, 1000, 12.5, f"http://127.0.0.1:{port}", watches=watches, consul=consul, workloads=workloads
+                tmp_path / "locust.csv",
+                10,
+                1000,
+                12.5,
+                f"http://127.0.0.1:{port}",
+                watches=watches,
+                consul=consul,
+                workloads=workloads,
             )
         )
         request.addfinalizer(load.stop)
@@ -83,8 +94,14 @@ def rows(folder):
     return list(csv.DictReader(path.read_text().splitlines())) if path.exists() else []
 
 
-def test_flood_uses_new_connections_and_ignores_user_locust_settings(tmp_path, server, start, monkeypatch):
-    own = {".locust.conf": "tags = smoke", "locust.conf": "csv = mine", "pyproject.toml": "[tool.locust]\nmaster = true"}
+def test_flood_uses_new_connections_and_ignores_user_locust_settings(
+    tmp_path, server, start, monkeypatch
+):
+    own = {
+        ".locust.conf": "tags = smoke",
+        "locust.conf": "csv = mine",
+        "pyproject.toml": "[tool.locust]\nmaster = true",
+    }
     for name, text in own.items():
         (tmp_path / name).write_text(text)
     monkeypatch.chdir(tmp_path)
@@ -112,7 +129,9 @@ def test_the_backlog_is_written_exactly_although_requests_fail(tmp_path, request
 
     with HTTPServer(("127.0.0.1", 0), FlakyApp) as app:
         threading.Thread(target=app.serve_forever, args=(0.05,), daemon=True).start()
-        load = LocalLoadGenerator(LoadSettings(tmp_path / "locust.csv", 10, 0, 0, f"http://127.0.0.1:{app.server_port}"))
+        load = LocalLoadGenerator(
+            LoadSettings(tmp_path / "locust.csv", 10, 0, 0, f"http://127.0.0.1:{app.server_port}")
+        )
         request.addfinalizer(load.stop)
         load.start_backlog(100_003, 7)
         eventually(lambda: sum(asked) >= 100_003)
@@ -131,8 +150,12 @@ def test_requests_are_evenly_spaced_beyond_the_first_period(tmp_path, start):
 
 def test_a_host_that_hangs_does_not_take_the_requests_of_a_further_host(tmp_path, server, request):
     with socket.create_server(("127.0.0.1", 0)) as silent:
-        hanging, answering = (f"http://127.0.0.1:{port}" for port in (silent.getsockname()[1], server.server_port))
-        load = LocalLoadGenerator(LoadSettings(tmp_path / "locust.csv", 20, 0, 0, hanging, further_hosts=(answering,)))
+        hanging, answering = (
+            f"http://127.0.0.1:{port}" for port in (silent.getsockname()[1], server.server_port)
+        )
+        load = LocalLoadGenerator(
+            LoadSettings(tmp_path / "locust.csv", 20, 0, 0, hanging, further_hosts=(answering,))
+        )
         request.addfinalizer(load.stop)
         load.start("steady", 120)
         eventually(lambda: len(rows(tmp_path)) >= 10)
@@ -155,23 +178,35 @@ def test_failed_load_program_reports_its_error(tmp_path, start):
     (tmp_path / "locust.csv").mkdir()
     assert "IsADirectoryError" in eventually(start().problem)
     (tmp_path / "locust.csv").rmdir()
-    assert "the program that watches Consul stopped with exit code 1" in eventually(start(watches="many").problem)
+    assert "the program that watches Consul stopped with exit code 1" in eventually(
+        start(watches="many").problem
+    )
 
 
-@pytest.mark.parametrize(("watches", "later", "indices"), [(1, {"0": "7", "7": "9", "9": "3"}, "07907"), (3, {"0": "7"}, "0777")])
-def test_blocking_queries_resume_at_the_last_index_or_reset_to_zero(server, start, watches, later, indices):
+@pytest.mark.parametrize(
+    ("watches", "later", "indices"),
+    [(1, {"0": "7", "7": "9", "9": "3"}, "07907"), (3, {"0": "7"}, "0777")],
+)
+def test_blocking_queries_resume_at_the_last_index_or_reset_to_zero(
+    server, start, watches, later, indices
+):
     server.later = later
     start(watches=watches)
     eventually(lambda: len(server.queries) >= len(indices))
     assert "".join(server.queries).startswith(indices)
 
 
-@pytest.mark.parametrize(("workloads", "watched"), [(0, {"app": 6}), (3, {"workload-a": 2, "workload-b": 2, "workload-c": 2})])
+@pytest.mark.parametrize(
+    ("workloads", "watched"),
+    [(0, {"app": 6}), (3, {"workload-a": 2, "workload-b": 2, "workload-c": 2})],
+)
 def test_blocking_queries_are_spread_evenly_over_the_services(server, start, workloads, watched):
     server.later = {"0": "5"}
     start(watches=6, workloads=workloads)
     eventually(lambda: server.queries.count("5") == 6)
-    assert {service: count for (index, service), count in server.services.items() if index == "5"} == watched
+    assert {
+        service: count for (index, service), count in server.services.items() if index == "5"
+    } == watched
 
 
 def test_a_query_that_consul_fails_starts_again_on_the_same_connection(server, start):
@@ -191,12 +226,18 @@ def test_a_rejected_query_gives_up_its_connection_and_is_logged_once(server, sta
 def with_open_files(monkeypatch, option):
     command = locust.watchers_argv
     limited = ["sh", "-c", f'ulimit {option} 16 && exec "$@"', "sh"]
-    monkeypatch.setattr(locust, "watchers_argv", lambda *arguments: [*limited, *command(*arguments)])
+    monkeypatch.setattr(
+        locust, "watchers_argv", lambda *arguments: [*limited, *command(*arguments)]
+    )
 
 
 def test_watchers_that_start_before_locust_keep_their_number_of_queries(server, tmp_path, request):
     server.later, address = {"0": "7"}, f"127.0.0.1:{server.server_port}"
-    load = LocalLoadGenerator(LoadSettings(tmp_path / "locust.csv", 10, 0, 0, f"http://{address}", watches=20, consul=address))
+    load = LocalLoadGenerator(
+        LoadSettings(
+            tmp_path / "locust.csv", 10, 0, 0, f"http://{address}", watches=20, consul=address
+        )
+    )
     request.addfinalizer(load.stop)
     load.start_watchers(5)
     load.start("steady", 120)
@@ -208,9 +249,13 @@ def test_watchers_that_start_before_locust_keep_their_number_of_queries(server, 
 
 def test_watchers_in_a_pod_open_all_queries_without_a_limit_from_the_lab(server, tmp_path, request):
     server.later = {"0": "7"}
-    settings = LoadSettings(tmp_path / "locust.csv", 10, 0, 0, watches=20, consul=f"127.0.0.1:{server.server_port}")
+    settings = LoadSettings(
+        tmp_path / "locust.csv", 10, 0, 0, watches=20, consul=f"127.0.0.1:{server.server_port}"
+    )
     python, *watchers = locust.watchers_argv(settings)
-    program = ChildProcess([python, project() / "loadtests/kill_on_disconnect.py", *watchers], tmp_path / "locust.log")
+    program = ChildProcess(
+        [python, project() / "loadtests/kill_on_disconnect.py", *watchers], tmp_path / "locust.log"
+    )
     request.addfinalizer(lambda: program.close_stdin_and_wait(60))
 
     def send_heartbeat_and_count():
@@ -229,7 +274,9 @@ def test_watchers_raise_a_low_open_file_limit(server, start, monkeypatch):
 
 def test_watchers_report_a_hard_open_file_limit(start, monkeypatch):
     with_open_files(monkeypatch, "-n")
-    assert "30 queries need 94 open files, but only 16 are allowed" in eventually(start(watches=30).problem)
+    assert "30 queries need 94 open files, but only 16 are allowed" in eventually(
+        start(watches=30).problem
+    )
 
 
 def test_watchers_survive_a_profile_change_and_stop_with_the_load(start):

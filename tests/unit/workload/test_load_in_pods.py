@@ -48,7 +48,11 @@ def test_the_workers_share_the_rate_and_their_requests_come_back(app, tmp_path, 
         port = str(free.getsockname()[1])
 
     def start(_, argv, errors):
-        program = ChildProcess([sys.executable if word == "python3" else word for word in argv], env={"LOAD_PORT": port}, errors=errors)
+        program = ChildProcess(
+            [sys.executable if word == "python3" else word for word in argv],
+            env={"LOAD_PORT": port},
+            errors=errors,
+        )
         threading.Thread(target=greet, args=(program,), daemon=True).start()
         return program
 
@@ -73,5 +77,7 @@ def test_the_workers_share_the_rate_and_their_requests_come_back(app, tmp_path, 
 def test_load_program_exits_without_heartbeats():
     script = "import sys, kill_on_disconnect as wrapper; wrapper.SILENCE_S = 0.2; "
     script += "sys.argv[1:] = ['-c', 'import time; time.sleep(600)']; sys.exit(wrapper.main())"
-    with subprocess.Popen([sys.executable, "-c", script], cwd=project() / "loadtests", stdin=subprocess.PIPE) as wrapper:
+    with subprocess.Popen(
+        [sys.executable, "-c", script], cwd=project() / "loadtests", stdin=subprocess.PIPE
+    ) as wrapper:
         assert wrapper.wait(60) == 0

@@ -99,7 +99,11 @@ def rows(folder):
 
 def on_the_host(folder, apps):
     further_hosts = tuple(app.url for app in apps[1:])
-    return LocalLoadGenerator(LoadSettings(folder / "requests.csv", RATE_PER_S, 0, 0, apps[0].url, further_hosts=further_hosts))
+    return LocalLoadGenerator(
+        LoadSettings(
+            folder / "requests.csv", RATE_PER_S, 0, 0, apps[0].url, further_hosts=further_hosts
+        )
+    )
 
 
 def in_pods(folder, apps):
@@ -107,7 +111,11 @@ def in_pods(folder, apps):
         port = str(free.getsockname()[1])
 
     def start(_, argv, errors):
-        program = ChildProcess([sys.executable if word == "python3" else word for word in argv], env={"LOAD_PORT": port}, errors=errors)
+        program = ChildProcess(
+            [sys.executable if word == "python3" else word for word in argv],
+            env={"LOAD_PORT": port},
+            errors=errors,
+        )
         threading.Thread(target=send_heartbeats, args=(program,), daemon=True).start()
         return program
 
@@ -121,12 +129,19 @@ def in_pods(folder, apps):
 
 
 def most_open_at_once(requests):
-    periods = [(float(row["at_s"]), float(row["at_s"]) + float(row["latency_ms"]) / 1000) for row in requests]
+    periods = [
+        (float(row["at_s"]), float(row["at_s"]) + float(row["latency_ms"]) / 1000)
+        for row in requests
+    ]
     return max(sum(begin_s <= at_s < end_s for begin_s, end_s in periods) for at_s, _ in periods)
 
 
-@pytest.mark.parametrize(("generator", "clusters"), [(on_the_host, 1), (on_the_host, 2), (in_pods, 1)])
-def test_a_hang_counts_in_full_although_the_profile_changes(generator, clusters, new_app, tmp_path, monkeypatch, request):
+@pytest.mark.parametrize(
+    ("generator", "clusters"), [(on_the_host, 1), (on_the_host, 2), (in_pods, 1)]
+)
+def test_a_hang_counts_in_full_although_the_profile_changes(
+    generator, clusters, new_app, tmp_path, monkeypatch, request
+):
     monkeypatch.chdir(project())
     apps = [new_app() for _ in range(clusters)]
     hanging = apps[-1]
@@ -163,7 +178,9 @@ def test_the_requests_that_are_open_at_the_stop_get_their_true_result(new_app, t
 
 @pytest.mark.parametrize("kind", [ClosingApp, ResettingApp])
 @pytest.mark.parametrize("generator", [on_the_host, in_pods])
-def test_a_dropped_connection_is_a_failed_request(generator, kind, new_app, tmp_path, monkeypatch, request):
+def test_a_dropped_connection_is_a_failed_request(
+    generator, kind, new_app, tmp_path, monkeypatch, request
+):
     monkeypatch.chdir(project())
     app = new_app(kind)
     load = generator(tmp_path, [app])
@@ -178,9 +195,15 @@ def test_a_dropped_connection_is_a_failed_request(generator, kind, new_app, tmp_
 
 
 @pytest.mark.parametrize(("option", "is_short"), [("-Sn", False), ("-n", True)])
-def test_a_low_limit_on_open_files_fails_no_request(option, is_short, new_app, tmp_path, monkeypatch, request):
+def test_a_low_limit_on_open_files_fails_no_request(
+    option, is_short, new_app, tmp_path, monkeypatch, request
+):
     command = locust.locust_argv
-    monkeypatch.setattr(locust, "locust_argv", lambda *words: ["sh", "-c", f'ulimit {option} 80 && exec "$@"', "sh", *command(*words)])
+    monkeypatch.setattr(
+        locust,
+        "locust_argv",
+        lambda *words: ["sh", "-c", f'ulimit {option} 80 && exec "$@"', "sh", *command(*words)],
+    )
     app = new_app()
     app.hangs = True
     load = on_the_host(tmp_path, [app])

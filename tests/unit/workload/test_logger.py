@@ -37,7 +37,12 @@ def test_message_has_the_line_and_the_host(programs, kafka):
 
 def test_logger_built_on_the_labs_image_can_ship_lines_unchanged(programs, kafka, monkeypatch):
     monkeypatch.setattr(programs.logger, "main", lambda: None)
-    exec((PROGRAMS.parents[1] / "tests" / "data" / "plain-logger" / "plain.py").read_text(encoding="utf-8"), {})
+    exec(
+        (PROGRAMS.parents[1] / "tests" / "data" / "plain-logger" / "plain.py").read_text(
+            encoding="utf-8"
+        ),
+        {},
+    )
     programs.app.LogFile().log(2, "a")
     ship_all(programs.logger.Shipper())
     assert kafka.taken == (programs.folder / "app.log").read_bytes().splitlines()
@@ -122,6 +127,12 @@ def test_client_imports_only_the_producer_and_backs_off_in_milliseconds():
     )
     path = next(entry for entry in sys.path if entry.endswith("site-packages"))
     run = subprocess.run(
-        [sys.executable, "-S", "-c", code], cwd=PROGRAMS, env={"PYTHONPATH": path}, capture_output=True, text=True, check=True, timeout=30
+        [sys.executable, "-S", "-c", code],
+        cwd=PROGRAMS,
+        env={"PYTHONPATH": path},
+        capture_output=True,
+        text=True,
+        check=True,
+        timeout=30,
     )
     assert [float(word) for word in run.stdout.split()] == [100.0, 2500.0]

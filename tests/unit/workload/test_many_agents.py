@@ -77,7 +77,9 @@ def test_each_agent_has_its_own_name_folder_and_ports(pod: Pod) -> None:
     calls = pod.calls(3)
     assert names(calls) == {GossipMember("app-x2vqz", slot, 0) for slot in (1, 2, 3)}
     assert {last(call, "serf-lan-port") for call in calls} == {"10000", "11000", "12000"}
-    assert {last(call, "data-dir") for call in calls} == {str(pod.folder / "data" / str(slot)) for slot in (1, 2, 3)}
+    assert {last(call, "data-dir") for call in calls} == {
+        str(pod.folder / "data" / str(slot)) for slot in (1, 2, 3)
+    }
     ports = {" ".join(call).rpartition("-hcl=")[2] for call in calls}
     assert ports == {f"ports {{ dns = -1, http = {port} }}" for port in (8500, 8501, 8502)}
     assert all("-config-file=/etc/gossip/gossip.json" in call for call in calls)
@@ -85,7 +87,10 @@ def test_each_agent_has_its_own_name_folder_and_ports(pod: Pod) -> None:
 
 def test_only_the_first_agent_registers_the_app_service(pod: Pod) -> None:
     service = {
-        parse_member_name(last(call, "node")).slot: " ".join(call).partition("-hcl=service ")[2].partition("}")[0] for call in pod.calls(3)
+        parse_member_name(last(call, "node")).slot: " ".join(call)
+        .partition("-hcl=service ")[2]
+        .partition("}")[0]
+        for call in pod.calls(3)
     }
     assert service == {1: '{ name = "app" ', 2: '{ name = "more" ', 3: '{ name = "more" '}
 

@@ -16,10 +16,20 @@ class Consul:
     """Holds the sessions, the locks, and the service of each pod's agent. It executes a request in `unanswered`, and then times out."""
 
     def __init__(self):
-        self.sessions, self.locks, self.services, self.created, self.pod, self.unanswered = {}, {}, {}, 0, None, None
+        self.sessions, self.locks, self.services, self.created, self.pod, self.unanswered = (
+            {},
+            {},
+            {},
+            0,
+            None,
+            None,
+        )
 
     def request(self, method, target, body=None):
-        path, query = urlsplit(target).path, parse_qs(urlsplit(target).query, keep_blank_values=True)
+        path, query = (
+            urlsplit(target).path,
+            parse_qs(urlsplit(target).query, keep_blank_values=True),
+        )
         last = path.rpartition("/")[2]
         if query.get("index", ["0"]) != ["0"]:
             raise WouldBlock
@@ -51,8 +61,12 @@ class Consul:
 
     def fail(self, pod):
         """Mark the pod's agent as failed, which ends its sessions and deletes their locks."""
-        self.sessions = {session: owner for session, owner in self.sessions.items() if owner is not pod}
-        self.locks = {name: session for name, session in self.locks.items() if session in self.sessions}
+        self.sessions = {
+            session: owner for session, owner in self.sessions.items() if owner is not pod
+        }
+        self.locks = {
+            name: session for name, session in self.locks.items() if session in self.sessions
+        }
 
     def settle(self, *pods):
         """Let the pods take turns, and return their services."""

@@ -35,7 +35,9 @@ def started(folder, port, **variables):
         "LINES_PER_REQUEST": "3",
         **variables,
     }
-    return subprocess.Popen([sys.executable, "-S", str(PROGRAM)], env=env, stdout=subprocess.PIPE, text=True)
+    return subprocess.Popen(
+        [sys.executable, "-S", str(PROGRAM)], env=env, stdout=subprocess.PIPE, text=True
+    )
 
 
 def ask(app, port, path):
@@ -56,7 +58,9 @@ def test_lines_go_to_stdout_and_the_tally_counts_on_after_a_restart(tmp_path, po
             ask(app, port, "/")
             lines += [app.stdout.readline() for _ in range(3)]
             app.terminate()
-    assert [LINE_ID_PATTERN.findall(line.encode()) for line in lines] == [[(b"app-1", str(seq).encode())] for seq in range(1, 7)]
+    assert [LINE_ID_PATTERN.findall(line.encode()) for line in lines] == [
+        [(b"app-1", str(seq).encode())] for seq in range(1, 7)
+    ]
     assert all(set(json.loads(line)) == {"pod", "seq", "at", "message"} for line in lines)
     tally = parse((tmp_path / "tally" / "app-1").read_bytes())
     assert (tally.written_lines, tally.written_bytes) == (6, sum(map(len, lines)))

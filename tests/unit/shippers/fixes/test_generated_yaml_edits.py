@@ -10,7 +10,24 @@ import yaml
 
 from lab.shippers.fixes.text.yaml_text import edit_yaml
 
-SCALARS = [None, True, 7, 0.5, "word", "two words", "on", "1G", "*", "${X}", "é: #", "{{ .X }}", "it's", "a\nb\n", "a\n\n  # b", " a\nb\n"]
+SCALARS = [
+    None,
+    True,
+    7,
+    0.5,
+    "word",
+    "two words",
+    "on",
+    "1G",
+    "*",
+    "${X}",
+    "é: #",
+    "{{ .X }}",
+    "it's",
+    "a\nb\n",
+    "a\n\n  # b",
+    " a\nb\n",
+]
 KEYS = ["a", "b", "c.d", "e/f", "on"]
 
 
@@ -21,15 +38,27 @@ def pick(rng, options):
 def random_value(rng, depth):
     kind = rng.integers(3) if depth else 0
     if kind == 1:
-        return {KEYS[index]: random_value(rng, depth - 1) for index in rng.permutation(len(KEYS))[: rng.integers(4)]}
-    return [random_value(rng, depth - 1) for _ in range(rng.integers(4))] if kind else pick(rng, SCALARS)
+        return {
+            KEYS[index]: random_value(rng, depth - 1)
+            for index in rng.permutation(len(KEYS))[: rng.integers(4)]
+        }
+    return (
+        [random_value(rng, depth - 1) for _ in range(rng.integers(4))]
+        if kind
+        else pick(rng, SCALARS)
+    )
 
 
 class Writer:
     """Writes a tree as rows of a line, the path of its value, and whether that value is a collection on the following lines."""
 
     def __init__(self, rng):
-        self.rng, self.indent, self.list_indent, self.comments = rng, pick(rng, [2, 4]), pick(rng, [0, 2]), 0
+        self.rng, self.indent, self.list_indent, self.comments = (
+            rng,
+            pick(rng, [2, 4]),
+            pick(rng, [0, 2]),
+            0,
+        )
 
     def comment(self):
         self.comments += 1
@@ -41,7 +70,10 @@ class Writer:
             if rows and self.rng.random() < 0.3:
                 rows.append((" " * at + self.comment().strip(), path, True))
             rows += self.entry(
-                " " * at + ("-" if isinstance(key, int) else '"on":' if key == "on" else f"{key}:"), tree[key], (*path, key), at
+                " " * at + ("-" if isinstance(key, int) else '"on":' if key == "on" else f"{key}:"),
+                tree[key],
+                (*path, key),
+                at,
             )
         return rows
 
@@ -51,16 +83,38 @@ class Writer:
             (first, *owner), *rest = self.collection(value, path, at + 2)
             return [(lead + first[at + 1 :], *owner), *rest]
         if is_collection and chance < 0.7:
-            step = self.list_indent if isinstance(value, list) and lead.endswith(":") else self.indent
+            step = (
+                self.list_indent if isinstance(value, list) and lead.endswith(":") else self.indent
+            )
             return [(lead + self.comment(), path, True), *self.collection(value, path, at + step)]
         if is_collection and chance < 0.8:
             first, *rest = json.dumps(value, indent=2).split("\n")
-            return [(line, path, False) for line in [f"{lead} {first}{self.comment()}", *(" " * (at + 1) + line for line in rest)]]
+            return [
+                (line, path, False)
+                for line in [
+                    f"{lead} {first}{self.comment()}",
+                    *(" " * (at + 1) + line for line in rest),
+                ]
+            ]
         if isinstance(value, str) and "\n" in value and chance < 0.8:
             header = f"{lead} |{self.indent if value[0] == ' ' else ''}{'' if value[-1] == chr(10) else '-'}{self.comment()}"
-            return [(line, path, False) for line in [header, *(line and " " * (at + self.indent) + line for line in value.splitlines())]]
-        written = yaml.safe_dump([value], default_flow_style=True, width=9999, allow_unicode=True).strip()[1:-1]
-        written = json.dumps(value) if "\n" in written else "" if value is None and chance < 0.5 else written
+            return [
+                (line, path, False)
+                for line in [
+                    header,
+                    *(line and " " * (at + self.indent) + line for line in value.splitlines()),
+                ]
+            ]
+        written = yaml.safe_dump(
+            [value], default_flow_style=True, width=9999, allow_unicode=True
+        ).strip()[1:-1]
+        written = (
+            json.dumps(value)
+            if "\n" in written
+            else ""
+            if value is None and chance < 0.5
+            else written
+        )
         return [(f"{lead} {written}".rstrip() + self.comment(), path, False)]
 
 
@@ -97,7 +151,11 @@ def check_one_edit(rng):
     tree = {key: random_value(rng, 3) for key in KEYS[:3]}
     rows = [*Writer(rng).collection(tree, (), 0), ("last: 1", ("last",), False)]
     tree["last"], line_end = 1, pick(rng, ["\n", "\r\n"])
-    text = pick(rng, ["", "\ufeff"]) + line_end.join(["# top", *(row[0] for row in rows)]) + pick(rng, ["", line_end])
+    text = (
+        pick(rng, ["", "\ufeff"])
+        + line_end.join(["# top", *(row[0] for row in rows)])
+        + pick(rng, ["", line_end])
+    )
     assert yaml.safe_load(text) == tree
     edit, expected, scopes = random_edit(rng, tree)
     edited = edit_yaml(text, *edit)
@@ -105,7 +163,11 @@ def check_one_edit(rng):
     assert edit_yaml(edited, *edit) == edited, (text, edit)
     assert edited.startswith(text[:6])
     outside = [row for row in rows if not any(row[1][: len(scope)] == scope for scope in scopes)]
-    assert all(note in edited for row in outside for note in re.findall(r"# note \d+;", row[0])), (text, edit, edited)
+    assert all(note in edited for row in outside for note in re.findall(r"# note \d+;", row[0])), (
+        text,
+        edit,
+        edited,
+    )
     lines, changed = edited.split(line_end), 0
     for line, path, is_block in outside:
         if is_block or scopes[0][: len(path)] != path:

@@ -13,20 +13,32 @@ from tests.support.fix_rule_inputs import ALL, read
 
 def with_state_folder(shipper):
     """Return the config with the value of STATE_DIR in place of that variable."""
-    return json.loads(json.dumps(shipper.tree()).replace("${env:STATE_DIR}", "${STATE_DIR}").replace("${STATE_DIR}", "/var/lib/shipper"))
+    return json.loads(
+        json.dumps(shipper.tree())
+        .replace("${env:STATE_DIR}", "${STATE_DIR}")
+        .replace("${STATE_DIR}", "/var/lib/shipper")
+    )
 
 
 def fluent_bit(shipper):
     tree = with_state_folder(shipper)
-    tree["service"] = {key: value for key, value in tree["service"].items() if key not in ("http_server", "http_port")}
+    tree["service"] = {
+        key: value
+        for key, value in tree["service"].items()
+        if key not in ("http_server", "http_port")
+    }
     return tree
 
 
 def collector(shipper):
     tree = with_state_folder(shipper)
     del tree["service"]["telemetry"]
-    tree["receivers"]["file_log"]["operators"][0].pop("if", None)  # A sidecar's file is not in the runtime's format.
-    return tree, shipper.config.container.spec["command"] + shipper.config.container.spec.get("args", [])
+    tree["receivers"]["file_log"]["operators"][0].pop(
+        "if", None
+    )  # A sidecar's file is not in the runtime's format.
+    return tree, shipper.config.container.spec["command"] + shipper.config.container.spec.get(
+        "args", []
+    )
 
 
 def filebeat(shipper):
@@ -35,7 +47,9 @@ def filebeat(shipper):
 
     tree = nested(shipper.config.root)
     del tree[INPUTS]
-    tree["output"]["kafka"].pop("required_acks", None)  # No scenario can prove this edit, so no patch has it.
+    tree["output"]["kafka"].pop(
+        "required_acks", None
+    )  # No scenario can prove this edit, so no patch has it.
     tree.pop("http", None)
     inputs = tree["filebeat"]["inputs"]
     inputs.pop(1, None)  # This input reads a sidecar's file, which the first one excludes.
@@ -44,7 +58,10 @@ def filebeat(shipper):
     return tree
 
 
-@pytest.mark.parametrize(("program", "compared"), [("fluent-bit", fluent_bit), ("otel-collector", collector), ("filebeat", filebeat)])
+@pytest.mark.parametrize(
+    ("program", "compared"),
+    [("fluent-bit", fluent_bit), ("otel-collector", collector), ("filebeat", filebeat)],
+)
 def test_hardened_config_is_the_default_one_with_all_fixes(tmp_path, program, compared):
     hardened = read(tmp_path, f"{program}-lossless")
     assert compared(read(tmp_path, program).fixed(ALL)) == compared(hardened)

@@ -30,7 +30,11 @@ def read(folder, files):
 
 
 def flush_of(draft, source):
-    return parse_config("fluent-bit", read_config(draft, source).files[0].text).get("service", {}).get("flush")
+    return (
+        parse_config("fluent-bit", read_config(draft, source).files[0].text)
+        .get("service", {})
+        .get("flush")
+    )
 
 
 @pytest.mark.parametrize("namespace", ["logging", ""])
@@ -39,11 +43,17 @@ def test_edits_change_a_copy_once(tmp_path, namespace):
     pod_spec(objects[1])["containers"].insert(0, {"name": "sidecar", "image": "busybox"})
     draft, source = read(tmp_path, {"all.yaml": objects})
     before, expected = copy.deepcopy(draft.objects), copy.deepcopy(draft.objects)
-    expected[0]["data"]["main.yaml"] = fluent_bit().replace("events\n", "events\nservice:\n  flush: 2\n")
-    pod_spec(expected[1])["volumes"].append({"name": "state", "hostPath": {"path": "/var/lib/agent"}})
+    expected[0]["data"]["main.yaml"] = fluent_bit().replace(
+        "events\n", "events\nservice:\n  flush: 2\n"
+    )
+    pod_spec(expected[1])["volumes"].append(
+        {"name": "state", "hostPath": {"path": "/var/lib/agent"}}
+    )
     container = pod_spec(expected[1])["containers"][1]
     container["volumeMounts"].append({"name": "state", "mountPath": "/state"})
-    container.update(args=[*container["args"], "--verbose"], env=[NODE], securityContext={"runAsUser": 0})
+    container.update(
+        args=[*container["args"], "--verbose"], env=[NODE], securityContext={"runAsUser": 0}
+    )
     patched = apply_edits(draft, source, [FLUSH, *POD_EDITS, *POD_EDITS])
     assert (patched.objects, draft.objects) == (expected, before)
     assert patched.content != draft.content
@@ -61,7 +71,12 @@ def test_edits_change_a_copy_once(tmp_path, namespace):
     ],
 )
 def test_config_is_found_behind_each_kind_of_mount(tmp_path, volume, mount):
-    objects = [*manifests(), kubernetes_object("Secret", "own", data={"text": base64.b64encode(fluent_bit().encode()).decode()})]
+    objects = [
+        *manifests(),
+        kubernetes_object(
+            "Secret", "own", data={"text": base64.b64encode(fluent_bit().encode()).decode()}
+        ),
+    ]
     pod_spec(objects[1])["volumes"][0] = {"name": "config", **volume}
     pod_spec(objects[1])["containers"][0]["volumeMounts"][0] |= mount
     draft, source = read(tmp_path, {"all.yaml": objects})
@@ -72,22 +87,39 @@ def test_config_is_found_behind_each_kind_of_mount(tmp_path, volume, mount):
 
 
 def test_lone_config_and_its_included_file_are_edited(tmp_path):
-    tail, kafka = "[INPUT]\n  Name tail\n  Path /var/log/containers/*.log\n", "[OUTPUT]\n  Name kafka\n  Brokers b.example\n"
+    tail, kafka = (
+        "[INPUT]\n  Name tail\n  Path /var/log/containers/*.log\n",
+        "[OUTPUT]\n  Name kafka\n  Brokers b.example\n",
+    )
     draft, source = read(tmp_path, {"main.conf": f"{tail}@INCLUDE out.conf\n", "out.conf": kafka})
     main, included = read_config(draft, source).files
-    edits = [ConfigEdit(main.path, "set", FLUSH.path, 2), ConfigEdit(included.path, "set", ("pipeline", "outputs", 0, "Workers"), 1)]
+    edits = [
+        ConfigEdit(main.path, "set", FLUSH.path, 2),
+        ConfigEdit(included.path, "set", ("pipeline", "outputs", 0, "Workers"), 1),
+    ]
     patched = apply_edits(draft, source, [*edits, STATE])
-    assert (flush_of(patched, source), read_config(patched, source).files[1].text) == ("2", f"{kafka}  Workers 1\n")
+    assert (flush_of(patched, source), read_config(patched, source).files[1].text) == (
+        "2",
+        f"{kafka}  Workers 1\n",
+    )
     assert read_config(patched, source).container.node_path("/state/db") == "/var/lib/agent/db"
 
 
 @pytest.mark.parametrize(
     ("container", "edit", "cause"),
     [
-        ({"command": ["/bin/sh", "-c"], "args": ["exec fluent-bit -c /config/main.yaml"]}, AddArgument("-v"), "a shell script starts"),
+        (
+            {"command": ["/bin/sh", "-c"], "args": ["exec fluent-bit -c /config/main.yaml"]},
+            AddArgument("-v"),
+            "a shell script starts",
+        ),
         ({"env": [{"name": "NODE", "value": "x"}]}, AddVariable(NODE), "another value"),
         ({}, AddVolume("logs", "/state", STATE.source), "another volume has this name"),
-        ({}, AddVolume("state", "/var/log/", STATE.source), "another volume is mounted at /var/log"),
+        (
+            {},
+            AddVolume("state", "/var/log/", STATE.source),
+            "another volume is mounted at /var/log",
+        ),
         ({}, ConfigEdit("/config/other.yaml", "set", FLUSH.path, 2), "no ConfigMap or Secret"),
     ],
 )

@@ -29,8 +29,26 @@ from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, SetSec
 from lab.shippers.fixes.patches import patch as patches
 from lab.shippers.fixes.patches.check import differences
 from lab.shippers.fixes.patches.patch import write_patch
-from tests.support.shipper_inputs import PASSWORD, fluent_bit, kubernetes_object, manifests, needs_helm, needs_kubectl, sasl, write
-from tests.support.shipper_patches import PROGRAMS, changed_names, config_of, git, git_apply, lines_of, patch_of, snapshot
+from tests.support.shipper_inputs import (
+    PASSWORD,
+    fluent_bit,
+    kubernetes_object,
+    manifests,
+    needs_helm,
+    needs_kubectl,
+    sasl,
+    write,
+)
+from tests.support.shipper_patches import (
+    PROGRAMS,
+    changed_names,
+    config_of,
+    git,
+    git_apply,
+    lines_of,
+    patch_of,
+    snapshot,
+)
 
 CONFIG = """\
 # Ask the platform team before changing this.
@@ -43,7 +61,10 @@ pipeline:
       brokers: b1.example:9092
       topics: events
 """
-CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: agent\ndata:\n  main.yaml: |\n" + textwrap.indent(CONFIG, "    ")
+CONFIG_MAP = (
+    "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: agent\ndata:\n  main.yaml: |\n"
+    + textwrap.indent(CONFIG, "    ")
+)
 DAEMON_SET = """\
 apiVersion: apps/v1
 kind: DaemonSet
@@ -71,9 +92,19 @@ spec:
           hostPath: {path: /var/log}
 """
 BOTH = f"{CONFIG_MAP}---\n{DAEMON_SET}"
-CHART = {"chart/Chart.yaml": "apiVersion: v2\nname: agent\nversion: 1.0.0\n", "chart/values.yaml": "topic: events\n"}
-STATE = AddVolume("state", "/state", {"hostPath": {"path": "/var/lib/agent", "type": "DirectoryOrCreate"}})
-POD_EDITS = [STATE, AddArgument("--quiet"), AddVariable({"name": "ZONE", "value": "a"}), SetSecurityContext("runAsUser", 0)]
+CHART = {
+    "chart/Chart.yaml": "apiVersion: v2\nname: agent\nversion: 1.0.0\n",
+    "chart/values.yaml": "topic: events\n",
+}
+STATE = AddVolume(
+    "state", "/state", {"hostPath": {"path": "/var/lib/agent", "type": "DirectoryOrCreate"}}
+)
+POD_EDITS = [
+    STATE,
+    AddArgument("--quiet"),
+    AddVariable({"name": "ZONE", "value": "a"}),
+    SetSecurityContext("runAsUser", 0),
+]
 
 
 def offsets(file="/config/main.yaml", key="db"):
@@ -104,7 +135,10 @@ def assert_has_edits(path, **options):
     assert "/state/tail.db" in config.settings.state_files
     assert config.container.node_path("/state/tail.db") == "/var/lib/agent/tail.db"
     assert spec["args"] == ["--config=/config/main.yaml", "--quiet"]
-    assert (spec["env"], spec["securityContext"]) == ([{"name": "ZONE", "value": "a"}], {"runAsUser": 0})
+    assert (spec["env"], spec["securityContext"]) == (
+        [{"name": "ZONE", "value": "a"}],
+        {"runAsUser": 0},
+    )
 
 
 def config_patch(name="agent.yaml"):
@@ -129,7 +163,9 @@ def test_git_applies_the_patch_and_the_file_keeps_its_form(tmp_path, name, conve
     write(tmp_path, {name: convert(CONFIG)})
     patch = config_patch(name)
     git_apply(patch)
-    assert Path(name).read_bytes() == convert(CONFIG.replace("  outputs:", "      db: /state/tail.db\n  outputs:"))
+    assert Path(name).read_bytes() == convert(
+        CONFIG.replace("  outputs:", "      db: /state/tail.db\n  outputs:")
+    )
     assert lines_of(patch, "+") == ["db: /state/tail.db"]
 
 
@@ -144,7 +180,9 @@ def test_an_edit_goes_into_the_included_file_and_notes_describe_the_pod(tmp_path
     git_apply(patch)
     assert changed_names(patch) == ["etc/pods.conf"]
     assert "/state/tail.db" in config_of("etc").settings.state_files
-    for note, part in zip(patch.notes, ['"path": "/var/lib/agent"', "--quiet", "ZONE", "runAsUser: 0"], strict=True):
+    for note, part in zip(
+        patch.notes, ['"path": "/var/lib/agent"', "--quiet", "ZONE", "runAsUser: 0"], strict=True
+    ):
         assert part in note
     (spec,) = pod_spec(patch.draft.objects[-1])["containers"]
     assert [mount["mountPath"] for mount in spec["volumeMounts"]].count("/state") == 1
@@ -178,7 +216,9 @@ def test_a_piped_config_becomes_a_new_file_unless_it_has_a_password(pipe):
 
 
 def as_list(*documents):
-    return "apiVersion: v1\nkind: List\nitems:\n" + "".join("- " + textwrap.indent(text, "  ")[2:] for text in documents)
+    return "apiVersion: v1\nkind: List\nitems:\n" + "".join(
+        "- " + textwrap.indent(text, "  ")[2:] for text in documents
+    )
 
 
 @pytest.mark.slow
@@ -204,15 +244,28 @@ def test_manifests_only_gain_lines(tmp_path, files):
 
 @pytest.mark.slow
 def test_manifests_in_json_stay_json(tmp_path):
-    write(tmp_path, {"all.json": json.dumps(yaml.safe_load(as_list(CONFIG_MAP, DAEMON_SET)), indent=2)})
+    write(
+        tmp_path,
+        {"all.json": json.dumps(yaml.safe_load(as_list(CONFIG_MAP, DAEMON_SET)), indent=2)},
+    )
     git_apply(patch_of("all.json", EDITS))
     json.loads(Path("all.json").read_text())
     assert_has_edits("all.json")
 
 
 def test_a_second_daemon_set_with_the_same_config_stays_unchanged(tmp_path):
-    other = BOTH.replace("agent", "aaa").replace("fluent/fluent-bit:5.1.1", "example/backup:1").replace("/config/main.yaml", "/other")
-    write(tmp_path, {"deploy/a.yaml": other.replace("mountPath: /config", "mountPath: /backup"), "deploy/b.yaml": BOTH})
+    other = (
+        BOTH.replace("agent", "aaa")
+        .replace("fluent/fluent-bit:5.1.1", "example/backup:1")
+        .replace("/config/main.yaml", "/other")
+    )
+    write(
+        tmp_path,
+        {
+            "deploy/a.yaml": other.replace("mountPath: /config", "mountPath: /backup"),
+            "deploy/b.yaml": BOTH,
+        },
+    )
     assert changed_names(patch_of("deploy", EDITS, program="fluent-bit")) == ["deploy/b.yaml"]
 
 
@@ -232,7 +285,11 @@ def test_edits_go_into_the_base_and_the_generators_file(tmp_path, monkeypatch, l
     monkeypatch.chdir("prod")
     patch = patch_of(".", EDITS)
     git_apply(patch)
-    assert (patch.folder, changed_names(patch), patch.notes) == (tmp_path, ["base/conf/bit.yaml", "base/pods.yaml"], ())
+    assert (patch.folder, changed_names(patch), patch.notes) == (
+        tmp_path,
+        ["base/conf/bit.yaml", "base/pods.yaml"],
+        (),
+    )
     assert_has_edits(".")
     assert patch.draft.label == "."
 
@@ -240,9 +297,14 @@ def test_edits_go_into_the_base_and_the_generators_file(tmp_path, monkeypatch, l
 @needs_kubectl
 def test_an_overlay_that_replaces_the_arguments_gets_the_new_one(tmp_path):
     pod = {"containers": [{"name": "main", "args": ["--config=/config/main.yaml"]}]}
-    own = kubernetes_object("DaemonSet", namespace="", apiVersion="apps/v1", spec={"template": {"spec": pod}})
+    own = kubernetes_object(
+        "DaemonSet", namespace="", apiVersion="apps/v1", spec={"template": {"spec": pod}}
+    )
     kustomization = OVERLAY["prod/kustomization.yaml"] + "patches:\n- path: args.yaml\n"
-    write(tmp_path, OVERLAY | {"prod/kustomization.yaml": kustomization, "prod/args.yaml": yaml.safe_dump(own)})
+    write(
+        tmp_path,
+        OVERLAY | {"prod/kustomization.yaml": kustomization, "prod/args.yaml": yaml.safe_dump(own)},
+    )
     patch = patch_of("prod", EDITS)
     git_apply(patch)
     assert changed_names(patch) == ["base/conf/bit.yaml", "prod/args.yaml"]
@@ -250,8 +312,14 @@ def test_an_overlay_that_replaces_the_arguments_gets_the_new_one(tmp_path):
 
 
 def in_secret(config):
-    secret = kubernetes_object("Secret", namespace="", data={"main.yaml": base64.b64encode(config.encode()).decode()})
-    return yaml.safe_dump(secret) + "---\n" + DAEMON_SET.replace("configMap: {name: agent}", "secret: {secretName: agent}")
+    secret = kubernetes_object(
+        "Secret", namespace="", data={"main.yaml": base64.b64encode(config.encode()).decode()}
+    )
+    return (
+        yaml.safe_dump(secret)
+        + "---\n"
+        + DAEMON_SET.replace("configMap: {name: agent}", "secret: {secretName: agent}")
+    )
 
 
 def packaged_chart():
@@ -289,18 +357,38 @@ def test_a_config_in_base64_gets_a_kustomize_patch(tmp_path):
 @needs_kubectl
 def test_a_chart_without_such_values_gets_a_kustomize_patch(tmp_path):
     password = "---\napiVersion: v1\nkind: Secret\nmetadata: {name: own}\nstringData: {key: x{{ randAlphaNum 20 }} }\n"
-    write(tmp_path, CHART | {"chart/templates/all.yaml": BOTH.replace("events", "{{ .Values.topic }}") + password})
+    write(
+        tmp_path,
+        CHART
+        | {"chart/templates/all.yaml": BOTH.replace("events", "{{ .Values.topic }}") + password},
+    )
     patch = patch_of(packaged_chart(), EDITS, set_values=["topic=team-logs"])
     command = [PROGRAMS["helm"](), "template", "agent", "chart", "--set", "topic=team-logs"]
-    use_kustomize_patch(patch, subprocess.run(command, capture_output=True, text=True, check=True, timeout=30).stdout)
+    use_kustomize_patch(
+        patch,
+        subprocess.run(command, capture_output=True, text=True, check=True, timeout=30).stdout,
+    )
     assert list(config_of("agent-fix").settings.topics) == ["team-logs"]
 
 
 @needs_helm
 def test_a_random_value_of_a_chart_does_not_reject_new_values(tmp_path):
-    template = CONFIG_MAP.partition("    #")[0] + "    {{- .Values.config | nindent 4 }}\n---\n" + DAEMON_SET
-    template = template.replace("      labels:", "      annotations: {rollme: x{{ randAlphaNum 9 }} }\n      labels:")
-    write(tmp_path, CHART | {"chart/templates/all.yaml": template, "team.yaml": "config: |\n" + textwrap.indent(CONFIG, "  ")})
+    template = (
+        CONFIG_MAP.partition("    #")[0]
+        + "    {{- .Values.config | nindent 4 }}\n---\n"
+        + DAEMON_SET
+    )
+    template = template.replace(
+        "      labels:", "      annotations: {rollme: x{{ randAlphaNum 9 }} }\n      labels:"
+    )
+    write(
+        tmp_path,
+        CHART
+        | {
+            "chart/templates/all.yaml": template,
+            "team.yaml": "config: |\n" + textwrap.indent(CONFIG, "  "),
+        },
+    )
     patch = patch_of("chart", [offsets()], values=["team.yaml"])
     assert (changed_names(patch), patch.notes) == (["team.yaml"], ())
 
@@ -308,8 +396,18 @@ def test_a_random_value_of_a_chart_does_not_reject_new_values(tmp_path):
 @needs_helm
 def test_a_config_beside_a_helm_release_is_edited_in_its_config_map(tmp_path):
     chart = {"chart": "./chart", "sourceRef": {"kind": "GitRepository", "name": "platform"}}
-    release = kubernetes_object("HelmRelease", apiVersion="helm.toolkit.fluxcd.io/v2", spec={"chart": {"spec": chart}})
-    write(tmp_path, CHART | {"chart/templates/all.yaml": DAEMON_SET, "apps/release.yaml": [release], "apps/config.yaml": CONFIG_MAP})
+    release = kubernetes_object(
+        "HelmRelease", apiVersion="helm.toolkit.fluxcd.io/v2", spec={"chart": {"spec": chart}}
+    )
+    write(
+        tmp_path,
+        CHART
+        | {
+            "chart/templates/all.yaml": DAEMON_SET,
+            "apps/release.yaml": [release],
+            "apps/config.yaml": CONFIG_MAP,
+        },
+    )
     assert changed_names(patch_of("apps", [offsets()])) == ["apps/config.yaml"]
 
 
@@ -319,7 +417,14 @@ def test_a_config_beside_a_helm_release_is_edited_in_its_config_map(tmp_path):
 def test_a_kustomize_patch_never_copies_a_secret(tmp_path, pipe, origin):
     config = CONFIG + textwrap.indent(sasl("me", PASSWORD), " " * 6)
     both = BOTH.replace(textwrap.indent(CONFIG, "    "), textwrap.indent(config, "    "))
-    write(tmp_path, CHART | {"all.yaml": in_secret(config), "chart/templates/all.yaml": both.replace(PASSWORD, "{{ .Values.word }}")})
+    write(
+        tmp_path,
+        CHART
+        | {
+            "all.yaml": in_secret(config),
+            "chart/templates/all.yaml": both.replace(PASSWORD, "{{ .Values.word }}"),
+        },
+    )
     pipe(both)
     options = {
         "secret": {"path": "all.yaml"},
@@ -334,7 +439,10 @@ def test_a_kustomize_patch_never_copies_a_secret(tmp_path, pipe, origin):
 
 @needs_helm
 def test_rendering_with_changes_sees_a_charts_own_values_and_a_further_file(tmp_path):
-    write(tmp_path, CHART | {"chart/templates/all.yaml": BOTH.replace("events", "{{ .Values.topic }}")})
+    write(
+        tmp_path,
+        CHART | {"chart/templates/all.yaml": BOTH.replace("events", "{{ .Values.topic }}")},
+    )
     before = snapshot(tmp_path)
     for name in ("chart/values.yaml", "more.yaml"):
         draft = render_with(ShipperInput(path="chart"), {Path(name): "topic: other\n"}, **PROGRAMS)
@@ -347,10 +455,18 @@ def test_rendering_with_changes_sees_a_charts_own_values_and_a_further_file(tmp_
 def test_the_shown_diff_hides_secrets_in_context_lines(tmp_path):
     config = fluent_bit(sasl("me", PASSWORD) + "client_id: only-the-caller-knows")
     write(tmp_path, {"agent.yaml": config.rstrip() + "\n"})
-    edit = ConfigEdit(config_of("agent.yaml").files[0].path, "set", ("pipeline", "outputs", 0, "retry_limit"), "no_limits")
+    edit = ConfigEdit(
+        config_of("agent.yaml").files[0].path,
+        "set",
+        ("pipeline", "outputs", 0, "retry_limit"),
+        "no_limits",
+    )
     patch = patch_of("agent.yaml", [edit])
     assert PASSWORD.encode() in patch.diff
-    assert "rdkafka.sasl.password: ***\n       client_id: ***\n+      retry_limit: no_limits" in patch.shown_diff(["only-the-caller-knows"])
+    assert (
+        "rdkafka.sasl.password: ***\n       client_id: ***\n+      retry_limit: no_limits"
+        in patch.shown_diff(["only-the-caller-knows"])
+    )
 
 
 def test_the_shown_diff_hides_a_secret_that_follows_the_daemon_set(tmp_path):
@@ -381,7 +497,9 @@ def test_writing_keeps_the_mode_and_a_link(tmp_path, link):
     assert stat.S_IMODE(Path("real.yaml").stat().st_mode) == 0o662
 
 
-def test_writing_changes_nothing_if_one_file_has_changed_or_cannot_be_written(tmp_path, monkeypatch):
+def test_writing_changes_nothing_if_one_file_has_changed_or_cannot_be_written(
+    tmp_path, monkeypatch
+):
     write(tmp_path, {"deploy/a.yaml": CONFIG_MAP, "deploy/b.yaml": DAEMON_SET})
     patch, before = patch_of("deploy", EDITS), snapshot(tmp_path)
     Path("deploy/b.yaml").write_text(DAEMON_SET + "# Later.\n")
@@ -405,9 +523,14 @@ def test_writing_changes_nothing_if_one_file_has_changed_or_cannot_be_written(tm
 @pytest.fixture
 def compare(tmp_path):
     """Return the differences after a function has changed the ConfigMap and the pod's template."""
-    objects = manifests(fluent_bit("workers: 2"), container={"env": [{"name": "A", "value": "1"}, {"name": "B", "value": "2"}]})
+    objects = manifests(
+        fluent_bit("workers: 2"),
+        container={"env": [{"name": "A", "value": "1"}, {"name": "B", "value": "2"}]},
+    )
     objects[1]["spec"]["template"]["metadata"]["annotations"] = {"checksum/config": "a" * 64}
-    objects[0]["metadata"]["name"] = pod_spec(objects[1])["volumes"][0]["configMap"]["name"] = "agent-5h2bk7g9mt"
+    objects[0]["metadata"]["name"] = pod_spec(objects[1])["volumes"][0]["configMap"]["name"] = (
+        "agent-5h2bk7g9mt"
+    )
     write(tmp_path, {"all.yaml": objects})
     source = ShipperInput(path="all.yaml")
     expected = read_input(source, **PROGRAMS)
@@ -423,9 +546,14 @@ def compare(tmp_path):
 def test_the_check_ignores_style_order_checksums_and_hashed_names(compare):
     def restyle(config_map, template):
         config_map["data"]["main.yaml"] = "# New.\n" + fluent_bit("workers: '2'")
-        config_map["metadata"]["name"] = template["spec"]["volumes"][0]["configMap"]["name"] = "agent-9t8mg7k6hb"
+        config_map["metadata"]["name"] = template["spec"]["volumes"][0]["configMap"]["name"] = (
+            "agent-9t8mg7k6hb"
+        )
         template["metadata"]["annotations"]["checksum/config"] = "b" * 64
-        for entries in (template["spec"]["volumes"], *(template["spec"]["containers"][0][key] for key in ("env", "volumeMounts"))):
+        for entries in (
+            template["spec"]["volumes"],
+            *(template["spec"]["containers"][0][key] for key in ("env", "volumeMounts")),
+        ):
             entries.reverse()
 
     assert compare(restyle) == []
@@ -434,12 +562,31 @@ def test_the_check_ignores_style_order_checksums_and_hashed_names(compare):
 @pytest.mark.parametrize(
     ("change", "place"),
     [
-        (lambda config_map, _: config_map["data"].update({"main.yaml": fluent_bit(f"workers: 2\nclient_id: {PASSWORD}")}), "client_id"),
-        (lambda config_map, _: config_map["data"].update({"main.yaml": fluent_bit("workers: 3")}), "outputs[0].workers"),
-        (lambda config_map, _: config_map["data"].update({"main.yaml": "pipeline: ["}), "could not"),
+        (
+            lambda config_map, _: config_map["data"].update(
+                {"main.yaml": fluent_bit(f"workers: 2\nclient_id: {PASSWORD}")}
+            ),
+            "client_id",
+        ),
+        (
+            lambda config_map, _: config_map["data"].update(
+                {"main.yaml": fluent_bit("workers: 3")}
+            ),
+            "outputs[0].workers",
+        ),
+        (
+            lambda config_map, _: config_map["data"].update({"main.yaml": "pipeline: ["}),
+            "could not",
+        ),
         (lambda _, template: template["spec"]["containers"][0]["env"].pop(), "env.B is missing"),
-        (lambda _, template: template["spec"]["containers"][0]["env"][0].update(value=PASSWORD), "env.A.value"),
-        (lambda _, template: template["spec"]["containers"][0]["args"].append("--quiet"), "args[2]"),
+        (
+            lambda _, template: template["spec"]["containers"][0]["env"][0].update(value=PASSWORD),
+            "env.A.value",
+        ),
+        (
+            lambda _, template: template["spec"]["containers"][0]["args"].append("--quiet"),
+            "args[2]",
+        ),
         (lambda _, template: template["metadata"]["annotations"].update(team="a"), "annotations"),
     ],
 )

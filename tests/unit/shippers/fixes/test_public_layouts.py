@@ -26,7 +26,11 @@ def repository(tmp_path, monkeypatch):
 
 
 def usable(path, allowed=()):
-    return [fix for fix in find_fixes(config_of(path), allowed) if fix.edits and set(fix.choices) <= set(allowed)]
+    return [
+        fix
+        for fix in find_fixes(config_of(path), allowed)
+        if fix.edits and set(fix.choices) <= set(allowed)
+    ]
 
 
 def tree_of(path, **options):
@@ -63,7 +67,9 @@ def test_an_old_collector_gets_only_its_own_settings():
     config = config_of("fix-old-collector.yaml")
     fixes = {fix.name: fix for fix in find_fixes(config, ALL)}
     assert "0.130.0 or later" in fixes["batch-in-queue"].note
-    assert "need OpenTelemetry Collector 0.96.0 or later" in version_note(config, fixes.values(), "cascade-lab/otel-collector:0.165.0")
+    assert "need OpenTelemetry Collector 0.96.0 or later" in version_note(
+        config, fixes.values(), "cascade-lab/otel-collector:0.165.0"
+    )
     tree = patched_tree("fix-old-collector.yaml", ALL)
     assert set(tree["exporters"]["otlphttp"]["sending_queue"]) == {"storage", "queue_size"}
     assert "operators" not in tree["receivers"]["filelog"]
@@ -81,7 +87,9 @@ def test_a_template_stays_if_a_branch_sets_the_same_key():
     patch = patch_of(CHART, edits_of(usable(CHART)))
     git_apply(patch)
     assert "`{{- if .Values.queueSize }}`" in " ".join(patch.notes)
-    assert tree_of(CHART, values=[f"{CHART}/values-production.yaml"])["exporters"]["otlp"]["sending_queue"] == {"queue_size": 5000}
+    assert tree_of(CHART, values=[f"{CHART}/values-production.yaml"])["exporters"]["otlp"][
+        "sending_queue"
+    ] == {"queue_size": 5000}
     assert TEMPLATE.as_posix() not in changed_names(patch)
 
 
@@ -92,7 +100,11 @@ def test_a_template_stays_if_another_values_file_would_break(has_production, is_
     queue = '{{- toYaml (dict "sending_queue" (dict "queue_size" .Values.queueSize)) | nindent 8 }}'
     helper = '{{- define "queue" }}{{- if .Values.queueSize }}' + queue + "{{- end }}{{- end }}\n"
     TEMPLATE.with_name("_helpers.tpl").write_text(helper)
-    TEMPLATE.write_text(TEMPLATE.read_text().replace("{{- if" + branch + "{{- end }}", '{{- include "queue" . }}'))
+    TEMPLATE.write_text(
+        TEMPLATE.read_text().replace("{{- if" + branch + "{{- end }}", '{{- include "queue" . }}')
+    )
     if not has_production:
         Path(CHART, "values-production.yaml").unlink()
-    assert (TEMPLATE.as_posix() in changed_names(patch_of(CHART, edits_of(usable(CHART))))) == is_edited
+    assert (
+        TEMPLATE.as_posix() in changed_names(patch_of(CHART, edits_of(usable(CHART))))
+    ) == is_edited

@@ -9,19 +9,34 @@ from tests.support.fix_rule_inputs import STATE, collector, deploy, filebeat, fl
 
 KAFKA = {"name": "kafka", "brokers": "b.example:9092"}
 BROKERS = {"brokers": ["b.example:9092"]}
-RULES = {"hosts": ["b.example:9092"], "topic": "%{[fields.team]}", "topics": [{"topic": "errors", "when.contains.message": "ERR"}]}
+RULES = {
+    "hosts": ["b.example:9092"],
+    "topic": "%{[fields.team]}",
+    "topics": [{"topic": "errors", "when.contains.message": "ERR"}],
+}
 
 
 @pytest.mark.parametrize(
     ("program", "config", "topics"),
     [
         ("fluent-bit", fluent_bit(), ["v1-fluent-bit"]),
-        ("fluent-bit", fluent_bit({}, KAFKA | {"Topics": "a, b"}, outputs=[KAFKA | {"topics": "c"}]), ["v1-a", "v1-b", "v1-c"]),
-        ("fluent-bit", fluent_bit({}, KAFKA | {"topics": "${TOPICS}"}, env={"TOPICS": "a,b"}), ["v1-a", "v1-b"]),
+        (
+            "fluent-bit",
+            fluent_bit({}, KAFKA | {"Topics": "a, b"}, outputs=[KAFKA | {"topics": "c"}]),
+            ["v1-a", "v1-b", "v1-c"],
+        ),
+        (
+            "fluent-bit",
+            fluent_bit({}, KAFKA | {"topics": "${TOPICS}"}, env={"TOPICS": "a,b"}),
+            ["v1-a", "v1-b"],
+        ),
         ("otel-collector", collector(), ["v1-otlp_logs"]),
         (
             "otel-collector",
-            collector({}, {"kafka": BROKERS | {"topic": "a"}, "kafka/b": BROKERS | {"logs": {"topic": "b"}}}),
+            collector(
+                {},
+                {"kafka": BROKERS | {"topic": "a"}, "kafka/b": BROKERS | {"logs": {"topic": "b"}}},
+            ),
             ["v1-a", "v1-b"],
         ),
         ("filebeat", filebeat(**{"output.kafka": RULES}), ["v1-*", "v1-errors"]),
@@ -47,12 +62,18 @@ def test_a_topic_from_the_record_is_refused(tmp_path, program, config):
 @pytest.mark.parametrize(
     ("program", "config"),
     [
-        ("fluent-bit", lambda folder: fluent_bit({"db": f"{folder}/flb.db"}, service={"storage.path": f"{folder}/flb/"})),
+        (
+            "fluent-bit",
+            lambda folder: fluent_bit(
+                {"db": f"{folder}/flb.db"}, service={"storage.path": f"{folder}/flb/"}
+            ),
+        ),
         ("filebeat", lambda folder: filebeat(**{"path.data": f"{folder}/beat"})),
         (
             "otel-collector",
             lambda folder: collector(
-                extensions={"file_storage": {"directory": f"{folder}/otel"}}, service={"extensions": ["file_storage"]}
+                extensions={"file_storage": {"directory": f"{folder}/otel"}},
+                service={"extensions": ["file_storage"]},
             ),
         ),
     ],

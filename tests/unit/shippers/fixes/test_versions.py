@@ -30,23 +30,44 @@ def test_only_known_tags_give_a_version(program, image, version):
 
 
 @pytest.mark.parametrize(
-    ("own", "tested", "is_named"), [("0.165.0", "0.165.0", False), ("0.140.0", "0.165.0", True), ("latest", "latest", True)]
+    ("own", "tested", "is_named"),
+    [("0.165.0", "0.165.0", False), ("0.140.0", "0.165.0", True), ("latest", "latest", True)],
 )
 def test_the_needed_version_is_named_unless_the_users_own_has_run(tmp_path, own, tested, is_named):
-    shipper = deploy(tmp_path, "otel-collector", collector(), container={"image": f"{OFFICIAL}:{own}"})
-    assert ("0.130.0 or later" in version_note(shipper.config, shipper.usable().values(), f"{OFFICIAL}:{tested}")) == is_named
+    shipper = deploy(
+        tmp_path, "otel-collector", collector(), container={"image": f"{OFFICIAL}:{own}"}
+    )
+    assert (
+        "0.130.0 or later"
+        in version_note(shipper.config, shipper.usable().values(), f"{OFFICIAL}:{tested}")
+    ) == is_named
 
 
 @pytest.mark.parametrize(
     ("program", "config", "image", "old", "needed"),
     [
-        ("otel-collector", collector({"operators": [{"type": "regex_parser", "regex": "(?P<a>.*)"}]}), OFFICIAL, "0.97.0", "0.101.0"),
+        (
+            "otel-collector",
+            collector({"operators": [{"type": "regex_parser", "regex": "(?P<a>.*)"}]}),
+            OFFICIAL,
+            "0.97.0",
+            "0.101.0",
+        ),
         ("fluent-bit", fluent_bit({"parser": "own"}), "fluent/fluent-bit", "1.7.0", "1.8.0"),
         ("filebeat", filebeat({"type": "log"}), "elastic/filebeat", "7.10.0", "7.17.0"),
     ],
 )
-def test_advice_by_hand_is_given_only_to_a_version_that_can_follow_it(tmp_path, program, config, image, old, needed):
+def test_advice_by_hand_is_given_only_to_a_version_that_can_follow_it(
+    tmp_path, program, config, image, old, needed
+):
     too_old, new = (
-        deploy(tmp_path, program, config, container={"image": f"{image}:{tag}"}).fixes()["join-long-lines"] for tag in (old, needed)
+        deploy(tmp_path, program, config, container={"image": f"{image}:{tag}"}).fixes()[
+            "join-long-lines"
+        ]
+        for tag in (old, needed)
     )
-    assert (too_old.is_manual, f"{needed} or later" in too_old.note, new.is_manual) == (False, True, True)
+    assert (too_old.is_manual, f"{needed} or later" in too_old.note, new.is_manual) == (
+        False,
+        True,
+        True,
+    )

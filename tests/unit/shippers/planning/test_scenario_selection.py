@@ -39,7 +39,10 @@ def test_released_commands_keep_their_scenarios():
 
 
 def test_exploration_runs_no_other_scenario_unless_asked():
-    assert (names(explore_minutes=5), names(explore_minutes=5, scenarios="Outage")) == ([], ["outage"])
+    assert (names(explore_minutes=5), names(explore_minutes=5, scenarios="Outage")) == (
+        [],
+        ["outage"],
+    )
 
 
 def test_limit_on_the_burst_gets_the_control_and_needs_an_outage():
@@ -49,7 +52,14 @@ def test_limit_on_the_burst_gets_the_control_and_needs_an_outage():
 
 
 @pytest.mark.parametrize(
-    "options", [{"max_memory": "lots"}, {"max_disk": 0}, {"max_burst": 0.5}, {"explore_minutes": 0}, {"quick": True, "thorough": True}]
+    "options",
+    [
+        {"max_memory": "lots"},
+        {"max_disk": 0},
+        {"max_burst": 0.5},
+        {"explore_minutes": 0},
+        {"quick": True, "thorough": True},
+    ],
 )
 def test_option_out_of_range_is_refused(options):
     with pytest.raises(Refused):
@@ -64,10 +74,17 @@ def test_misspelt_scenario_is_refused_with_the_closest_name():
 def test_scenario_on_all_nodes_and_one_that_deletes_topics_get_their_own_rounds(tmp_path):
     scenarios = [*find_scenarios(["control,topic-recreated,refused,outage"]), read(tmp_path, FILE)]
     rounds = [[one.name for one in each] for each in arrange_rounds(scenarios, 2)]
-    assert rounds == [["control", "refused"], ["mine-node1", "mine-node2"], ["outage"], ["topic-recreated"]]
+    assert rounds == [
+        ["control", "refused"],
+        ["mine-node1", "mine-node2"],
+        ["outage"],
+        ["topic-recreated"],
+    ]
 
 
-@pytest.mark.parametrize("scenario", [one for one in SCENARIOS if not one.frozen], ids=lambda one: one.name)
+@pytest.mark.parametrize(
+    "scenario", [one for one in SCENARIOS if not one.frozen], ids=lambda one: one.name
+)
 def test_printed_scenario_reads_back_the_same(tmp_path, scenario):
     assert read(tmp_path, scenario.to_yaml()) == replace(scenario, selection="thorough")
 
@@ -95,7 +112,10 @@ def test_file_may_be_saved_in_any_usual_way(tmp_path, content):
         ("nodes: all\nsteps: [recreate-topics]", "only one can delete"),
         ("steps: [{step: write, rate: 5}]", "'rate': it has only seconds, lines_per_s"),
         ("steps: [{step: write, seconds: soon}]", r"step 1 \(write\), field 'seconds'"),
-        ("steps: [{step: write, seconds: 1800}, {step: write, seconds: 1800}, write]", "the limit is 3600 s"),
+        (
+            "steps: [{step: write, seconds: 1800}, {step: write, seconds: 1800}, write]",
+            "the limit is 3600 s",
+        ),
         ("steps: [{write: 5}]", "step 1 must be a name"),
         ("name: a b; rm\nsteps: [write]", "letters, digits and hyphens"),
         ("step: [write]", "the fields are name"),
@@ -122,7 +142,9 @@ def test_damaged_file_is_read_or_refused(tmp_path):
     for _ in range(300):
         text = list(FILE)
         for _ in range(draw.integers(1, 4)):
-            text[draw.integers(len(text))] = draw.choice(["", "-", ":", " ", "\n", "{", "[", "&a ", "*a ", "!", "9", "\1", "é", "~"])
+            text[draw.integers(len(text))] = draw.choice(
+                ["", "-", ":", " ", "\n", "{", "[", "&a ", "*a ", "!", "9", "\1", "é", "~"]
+            )
         with suppress(Refused):
             accepted += bool(read(tmp_path, "".join(text)).steps)
     assert 0 < accepted < 300
@@ -136,4 +158,7 @@ def test_seed_decides_the_sequences_and_an_accepted_step_is_not_drawn():
         return any(step.name == "run-short-lived-pods" for steps in sequences for step in steps)
 
     assert drawn(1) == drawn(1) != drawn(2)
-    assert (has_short_lived_pods(drawn(1)), has_short_lived_pods(drawn(1, find_scenarios(["short-lived-pods"])))) == (True, False)
+    assert (
+        has_short_lived_pods(drawn(1)),
+        has_short_lived_pods(drawn(1, find_scenarios(["short-lived-pods"]))),
+    ) == (True, False)

@@ -3,7 +3,13 @@
 import pytest
 
 from lab.shippers.fixes.edits import Fix
-from lab.shippers.proof.pairs import Evidence, best_version, first_versions, judge_patch, second_versions
+from lab.shippers.proof.pairs import (
+    Evidence,
+    best_version,
+    first_versions,
+    judge_patch,
+    second_versions,
+)
 from lab.shippers.scorecard.stored import judge_folder
 from tests.support.shipper_tests import FLUENT_BIT, outcome, store
 
@@ -19,9 +25,14 @@ def judge(tmp_path_factory):
         shippers = [FLUENT_BIT.model_copy(update={"name": name}) for name in versions]
         rows = zip(*(outcomes_of(fixes) for fixes in versions.values()), strict=True)
         outcomes = {
-            name: [outcome(lost=one) if isinstance(one, int) else one for one in row] for name, row in zip(SCENARIOS, rows, strict=True)
+            name: [outcome(lost=one) if isinstance(one, int) else one for one in row]
+            for name, row in zip(SCENARIOS, rows, strict=True)
         }
-        return judge_folder(store(tmp_path_factory.mktemp("test"), outcomes, shippers=shippers, saturation=saturation)).scorecard
+        return judge_folder(
+            store(
+                tmp_path_factory.mktemp("test"), outcomes, shippers=shippers, saturation=saturation
+            )
+        ).scorecard
 
     return judge
 
@@ -33,8 +44,13 @@ def evidence_of(judge, fixes, outcomes_of):
 
 
 def test_each_fix_gets_the_pair_of_its_own_loss(judge):
-    evidence, best = evidence_of(judge, [A, B], lambda fixes: (0 if "a" in fixes else 300, 0 if "b" in fixes else 700))
-    found = {name: [(pair.scenario, pair.missing_with, pair.missing_without) for pair in pairs] for name, pairs in evidence.pairs.items()}
+    evidence, best = evidence_of(
+        judge, [A, B], lambda fixes: (0 if "a" in fixes else 300, 0 if "b" in fixes else 700)
+    )
+    found = {
+        name: [(pair.scenario, pair.missing_with, pair.missing_without) for pair in pairs]
+        for name, pairs in evidence.pairs.items()
+    }
     assert (found, best) == ({"a": [("outage", 0, 300)], "b": [("backlog", 0, 700)]}, "patched")
 
 
@@ -44,22 +60,29 @@ def test_a_fix_without_an_effect_is_left_out(judge):
 
 
 @pytest.mark.parametrize(
-    ("with_it", "without", "is_proven"), [(400, 480, False), (400, 520, True), (10, 30, False), (0, 1, True), (400, 400, False)]
+    ("with_it", "without", "is_proven"),
+    [(400, 480, False), (400, 520, True), (10, 30, False), (0, 1, True), (400, 400, False)],
 )
 def test_a_difference_within_the_scatter_proves_nothing(judge, with_it, without, is_proven):
     evidence, _ = evidence_of(judge, [A], lambda fixes: (with_it if fixes else without, 0))
     assert bool(evidence.proven()) == is_proven
 
 
-@pytest.mark.parametrize("without", [outcome(never_arrived=300, still_arriving=True), outcome(lost=300, happened=False)])
+@pytest.mark.parametrize(
+    "without", [outcome(never_arrived=300, still_arriving=True), outcome(lost=300, happened=False)]
+)
 def test_a_doubtful_loss_proves_nothing(judge, without):
     assert not evidence_of(judge, [A], lambda fixes: (0 if fixes else without, 0))[0].proven()
 
 
-@pytest.mark.parametrize(("without", "is_proven"), [(outcome(lost=700), True), (outcome(never_arrived=700), False)])
+@pytest.mark.parametrize(
+    ("without", "is_proven"), [(outcome(lost=700), True), (outcome(never_arrived=700), False)]
+)
 def test_on_a_saturated_machine_only_skipped_lines_prove_a_fix(judge, without, is_proven):
     evidence, versions = Evidence(), first_versions([A])
-    card = judge(versions, lambda fixes: (0, 0 if fixes else without), "The machine had no CPU to spare.")
+    card = judge(
+        versions, lambda fixes: (0, 0 if fixes else without), "The machine had no CPU to spare."
+    )
     evidence.add("test-1", card, versions, [A])
     assert card.shippers[0].scenarios[1].outcome == "unknown"
     assert [pair.saturated for pair in evidence.pairs["a"]] == [True] * is_proven

@@ -38,7 +38,9 @@ class Agent(FakeAgent):
         return [0, ""]
 
     def machine_cpu(self):
-        return MachineCpu(idle_s=self.idle_share * self.clock.now_s(), stolen_s=0, all_s=self.clock.now_s())
+        return MachineCpu(
+            idle_s=self.idle_share * self.clock.now_s(), stolen_s=0, all_s=self.clock.now_s()
+        )
 
 
 class Lab:
@@ -68,15 +70,22 @@ class Lab:
         selection, deployments = select_scenarios(asked), list(self.testbed.deployments.values())
         rounds = arrange_rounds(selection.to_run(deployments), 5)
         plan = Plan(
-            shippers=[PlannedShipper(name=name, filters=one.filters) for name, one in self.testbed.habits.items()],
-            scenarios=[one.planned(number) for number, each in enumerate(rounds, 1) for one in each],
+            shippers=[
+                PlannedShipper(name=name, filters=one.filters)
+                for name, one in self.testbed.habits.items()
+            ],
+            scenarios=[
+                one.planned(number) for number, each in enumerate(rounds, 1) for one in each
+            ],
             accepted=[one.name for one in selection.accepted],
             limits=asked.limits(),
             untried=[one.name for one in selection.untried(deployments)],
         )
         search = Search(asked.seed, 5, selection.accepted) if asked.explore_minutes else None
         search_s = 60 * (asked.explore_minutes or 0)
-        request = ShipperTestRequest(plan, rounds, asked.wait_s, folder / "run", folder / "state", search, search_s)
+        request = ShipperTestRequest(
+            plan, rounds, asked.wait_s, folder / "run", folder / "state", search, search_s
+        )
         self.outcome = execute_shipper_test(request, self, FakeProgress(), FakeWatchdog())
         agent = self.cluster.agent
         assert not any([self.is_installed, agent.frozen, agent.markers, agent.cut_off, agent.held])
@@ -94,5 +103,6 @@ def losing(judged, shipper):
 
 def cells(judged):
     return {
-        verdict.scenario: short_result(verdict).replace("\N{NO-BREAK SPACE}", " ") for verdict in judged.scorecard.shippers[0].scenarios
+        verdict.scenario: short_result(verdict).replace("\N{NO-BREAK SPACE}", " ")
+        for verdict in judged.scorecard.shippers[0].scenarios
     }

@@ -63,16 +63,23 @@ class FakeTestbed:
     def __init__(self, cluster, habits):
         self.cluster, self.clock, self.habits = cluster, cluster.clock, habits
         self.deployments = {
-            name: SimpleNamespace(**vars(one), name=name, outputs=[Output((name,), "pods"), *one.copies]) for name, one in habits.items()
+            name: SimpleNamespace(
+                **vars(one), name=name, outputs=[Output((name,), "pods"), *one.copies]
+            )
+            for name, one in habits.items()
         }
         self.destinations = [KafkaDestination(cluster, self, list(self.deployments.values()))]
         self.arrivals = arrivals_by_shipper(self.destinations)
         self.writers = DEFAULT_WRITERS
         self.log = defaultdict(list)
-        self.ids = {output.title: "old" for one in self.deployments.values() for output in one.outputs}
+        self.ids = {
+            output.title: "old" for one in self.deployments.values() for output in one.outputs
+        }
         self.nodes, self.orders, self.counts, self.due = {}, {}, Counter(), defaultdict(float)
         self.processes = {
-            (name, node): Process(ShipperPod(name, f"{name}-{node}", "id", True)) for name in habits for node in cluster.app_nodes
+            (name, node): Process(ShipperPod(name, f"{name}-{node}", "id", True))
+            for name in habits
+            for node in cluster.app_nodes
         }
         self.discarded, self.crashes, self.log_bytes = [], defaultdict(set), Counter()
         self.stepped_s, self.away_s = self.clock.now_s(), -1e9
@@ -87,10 +94,17 @@ class FakeTestbed:
         is_frozen = not self.cluster.broker_answers(0)
         self.away_s = now_s if is_frozen else self.away_s
         for (name, node), process in self.processes.items():
-            habits, is_away = self.habits[name], is_frozen or f"id-{node}" in self.cluster.agent.cut_off
+            habits, is_away = (
+                self.habits[name],
+                is_frozen or f"id-{node}" in self.cluster.agent.cut_off,
+            )
             process.hangs |= is_away and habits.hangs_after_outage
             process.away_s = now_s if is_away else process.away_s
-            if not is_away and not process.hangs and now_s % max(habits.flush_s, 1e-9) < max(elapsed_s, 1e-9):
+            if (
+                not is_away
+                and not process.hangs
+                and now_s % max(habits.flush_s, 1e-9) < max(elapsed_s, 1e-9)
+            ):
                 self._ship(name, process, habits, int(habits.lines_per_s * elapsed_s))
         return dict(self.counts)
 
@@ -99,24 +113,38 @@ class FakeTestbed:
         first = self.counts[stream] + 1
         self.counts[stream] = min(int(self.due[stream]), order.lines_max or 10**9)
         self.due[stream] = min(self.due[stream], self.counts[stream] + 1 - 1e-6)
-        self.log_bytes[stream] += (self.counts[stream] + 1 - first) * (120 + fmean(order.text_bytes or [115]))
+        self.log_bytes[stream] += (self.counts[stream] + 1 - first) * (
+            120 + fmean(order.text_bytes or [115])
+        )
         if 0 < order.crash_after <= self.counts[stream]:
             self.crashes[stream].add(order.crash_after)
         for name, habits in self.habits.items():
             numbers = filter(habits.keeps, range(first, self.counts[stream] + 1))
-            self.processes[name, node].queue += [(self.clock.now_s(), stream, number, order.sizes.get(number, 2)) for number in numbers]
+            self.processes[name, node].queue += [
+                (self.clock.now_s(), stream, number, order.sizes.get(number, 2))
+                for number in numbers
+            ]
 
     def _ship(self, name, process, habits, lines_max):
         now_s = self.clock.now_s()
         queue = process.queue  # It is in the order of time.
         del queue[: bisect(queue, False, key=lambda line: now_s - line[0] < habits.timeout_s)]
-        held = bisect(queue, process.away_s, key=lambda line: line[0]) if now_s < process.away_s + habits.late_s else 0
+        held = (
+            bisect(queue, process.away_s, key=lambda line: line[0])
+            if now_s < process.away_s + habits.late_s
+            else 0
+        )
         sent = queue[held : held + lines_max]
         del queue[held : held + lines_max]
         process.sent += len(sent)
-        texts = [f"line:{pod}:{number}:2:{'a.' if size <= habits.line_bytes_max else 'a'}" for _, pod, number, size in sent]
+        texts = [
+            f"line:{pod}:{number}:2:{'a.' if size <= habits.line_bytes_max else 'a'}"
+            for _, pod, number, size in sent
+        ]
         for output, age_s_max in {Output((name,)): habits.timeout_s, **habits.copies}.items():
-            if kept := [text for text, line in zip(texts, sent, strict=True) if now_s - line[0] < age_s_max]:
+            if kept := [
+                text for text, line in zip(texts, sent, strict=True) if now_s - line[0] < age_s_max
+            ]:
                 self.log[output.title].append("\n".join(kept).encode())
 
     def partitions(self):
@@ -142,7 +170,14 @@ class FakeTestbed:
         return WriterPod(pod, len(self.crashes[pod])) if pod in self.nodes else WriterPod()
 
     def log_files(self, node, pod):
-        return ["0.log", *(f"0.log.{number}" for number in range(int(self.log_bytes[pod] // (10 * 2**20))))] if pod in self.nodes else []
+        return (
+            [
+                "0.log",
+                *(f"0.log.{number}" for number in range(int(self.log_bytes[pod] // (10 * 2**20)))),
+            ]
+            if pod in self.nodes
+            else []
+        )
 
     def count_in_log(self, node, pod, pattern):
         return sum(size // 16384 for size in self.orders[pod].sizes.values())
@@ -165,27 +200,43 @@ class FakeTestbed:
 
     def kill_shippers(self, node):
         for name in self.habits:
-            self._restart(name, node, restarts=self.processes[name, node].pod.restarts + 1, last_exit_code=137)
+            self._restart(
+                name, node, restarts=self.processes[name, node].pod.restarts + 1, last_exit_code=137
+            )
 
     def discard_shippers(self, node):
         self.discarded.append(node)
         old = {name: pods[0] for name, pods in self.shipper_pods(node).items()}
-        self.processes |= {(name, node): Process(replace(pod, uid=pod.uid + "+")) for name, pod in old.items()}
+        self.processes |= {
+            (name, node): Process(replace(pod, uid=pod.uid + "+")) for name, pod in old.items()
+        }
         return {pod.uid for pod in old.values()}
 
     def _restart(self, name, node, **changes):
         old = self.processes[name, node]
         habits = self.habits[name]
-        kept = [line for line in old.queue if not habits.rereads_logs or line[1].removesuffix(HEARTBEAT_SUFFIX) in self.nodes]
-        self.processes[name, node] = Process(replace(old.pod, **changes), [] if habits.queue_in_memory else kept)
+        kept = [
+            line
+            for line in old.queue
+            if not habits.rereads_logs or line[1].removesuffix(HEARTBEAT_SUFFIX) in self.nodes
+        ]
+        self.processes[name, node] = Process(
+            replace(old.pod, **changes), [] if habits.queue_in_memory else kept
+        )
 
     def usage(self, node):
         """A shipper needs 10 microseconds to send a line, and 1 MB and 100 bytes for each line that it holds."""
         own = {name: self.processes[name, node] for name in self.habits}
-        return {name: ContainerUsage(str(one.pod), one.sent / 1e5, 10**6 + 100 * len(one.queue)) for name, one in own.items()}
+        return {
+            name: ContainerUsage(str(one.pod), one.sent / 1e5, 10**6 + 100 * len(one.queue))
+            for name, one in own.items()
+        }
 
     def disk_bytes(self, node):
-        return {name: 0 if one.queue_in_memory else 200 * len(self.processes[name, node].queue) for name, one in self.habits.items()}
+        return {
+            name: 0 if one.queue_in_memory else 200 * len(self.processes[name, node].queue)
+            for name, one in self.habits.items()
+        }
 
     def scrape(self, name, node, pod):
         return {"dropped_total": 0.0}

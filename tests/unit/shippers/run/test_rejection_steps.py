@@ -48,8 +48,14 @@ def lab(monkeypatch):
 def test_rejection_is_proven_by_those_since_its_start(lab, tmp_path):
     judged = lab.run(tmp_path, "control", "status-429", "bulk-fails-in-part")
     _, status, bulk = judged.scorecard.shippers[0].scenarios
-    assert (status.evidence, bulk.evidence) == ("The server rejected 30 of its requests.", "The server rejected 30 of its items.")
-    assert (losing(judged, "it"), status.extent) == ({"status-429", "bulk-fails-in-part"}, "what is older than about 10 s")
+    assert (status.evidence, bulk.evidence) == (
+        "The server rejected 30 of its requests.",
+        "The server rejected 30 of its items.",
+    )
+    assert (losing(judged, "it"), status.extent) == (
+        {"status-429", "bulk-fails-in-part"},
+        "what is older than about 10 s",
+    )
 
 
 def test_server_that_rejected_nothing_gives_no_pass(lab, tmp_path):
@@ -66,12 +72,16 @@ def test_changed_type_is_proven_by_the_log(lab, tmp_path, in_log, exit_code):
 def test_burst_is_written_while_the_shipper_is_frozen(lab, tmp_path):
     nodes, written_at = lab.cluster.nodes, []
     agent = lab.cluster.agent
-    agent.signal_shippers = lambda nodes, number, pods=None: written_at.append((number == SIGSTOP, lab.testbed.counts["app-large-batch"]))
+    agent.signal_shippers = lambda nodes, number, pods=None: written_at.append(
+        (number == SIGSTOP, lab.testbed.counts["app-large-batch"])
+    )
     nodes.shipper_states = lambda _: {"pod": "T" if written_at and written_at[-1][0] else "S"}
     assert lab.run(tmp_path, "large-batch").scorecard.exit_code == 0
     assert (written_at[0], written_at[1][0], written_at[1][1] >= 9000) == ((True, 0), False, True)
 
 
 def test_scenario_that_applies_to_no_shipper_is_refused_if_nothing_else_runs(tmp_path):
-    with pytest.raises(Refused, match="status-500 does not apply, because it needs a server with HTTP statuses"):
+    with pytest.raises(
+        Refused, match="status-500 does not apply, because it needs a server with HTTP statuses"
+    ):
         Lab({"it": Habits()}).run(tmp_path, "status-500")

@@ -26,7 +26,9 @@ from lab.shippers.scorecard.wording import short_result, summarize
 from tests.support.fakes import FakeClock
 from tests.support.shipper_tests import outcome, store
 
-SEARCH, AUDIT = (Output((), "*", "opensearch", (HttpAddress(host, 9200),)) for host in ("search", "audit"))
+SEARCH, AUDIT = (
+    Output((), "*", "opensearch", (HttpAddress(host, 9200),)) for host in ("search", "audit")
+)
 KAFKA, HEARTBEAT = Output(("logs",)), "app.heartbeat"
 
 
@@ -36,7 +38,10 @@ class Stage:
     def __init__(self, outputs, deliver, rejections=0):
         self.clock, self.deliver, self.second, self.rejected = FakeClock(), deliver, 0, rejections
         self.arrivals = {"it": ShipperArrivals({output: LineArrivals() for output in outputs})}
-        self.deployments, self.destinations = {"it": SimpleNamespace(flush_s=1.0, filters=())}, [self]
+        self.deployments, self.destinations = (
+            {"it": SimpleNamespace(flush_s=1.0, filters=())},
+            [self],
+        )
         self.order, self.reject, self.observer = Mock(), Mock(), Mock()
 
     def written(self):
@@ -49,7 +54,9 @@ class Stage:
         return {"it": self.rejected * bool(self.second)}
 
     def run(self, name):
-        steps = find_scenarios([name])[0].run(ScenarioContext(self, self.clock, "one", ["app", *"abcd"], self.observer))
+        steps = find_scenarios([name])[0].run(
+            ScenarioContext(self, self.clock, "one", ["app", *"abcd"], self.observer)
+        )
         self._arrive()
         for _ in steps:
             self.clock.sleep(1)
@@ -60,7 +67,13 @@ class Stage:
     def _arrive(self):
         for output, lines in self.arrivals["it"].by_output.items():
             lines.expect(self.written(), 0)
-            lines.add([Batch(f"line:{pod}:{number}:".encode(), 1, 0) for pod, number in self.deliver(self.second, output)], 0)
+            lines.add(
+                [
+                    Batch(f"line:{pod}:{number}:".encode(), 1, 0)
+                    for pod, number in self.deliver(self.second, output)
+                ],
+                0,
+            )
 
 
 def heartbeats_until(ends_s):
@@ -68,27 +81,46 @@ def heartbeats_until(ends_s):
 
 
 @pytest.mark.parametrize(
-    ("ends_s", "happened", "harm"), [({AUDIT: 0}, True, ""), ({AUDIT: 0, SEARCH: 30}, True, "blocked output"), ({}, False, "")]
+    ("ends_s", "happened", "harm"),
+    [({AUDIT: 0}, True, ""), ({AUDIT: 0, SEARCH: 30}, True, "blocked output"), ({}, False, "")],
 )
 def test_healthy_output_must_deliver_until_the_end_of_the_other_ones_outage(ends_s, happened, harm):
     stage = Stage([SEARCH, AUDIT], heartbeats_until(ends_s))
     proof = stage.run("dead-output")
-    assert (proof.happened, proof.harm, stage.observer.begin_outage.call_args.args[1][0].ports) == (happened, harm, ["9201"])
+    assert (proof.happened, proof.harm, stage.observer.begin_outage.call_args.args[1][0].ports) == (
+        happened,
+        harm,
+        ["9201"],
+    )
 
 
 def test_dead_output_spares_kafka_and_does_not_apply_if_one_output_gets_the_lines():
     stage = Stage([SEARCH, KAFKA], heartbeats_until({SEARCH: 0}))
-    assert (stage.run("dead-output").happened, stage.observer.begin_outage.call_args.args[1][0].ports) == (True, ["9200"])
+    assert (
+        stage.run("dead-output").happened,
+        stage.observer.begin_outage.call_args.args[1][0].ports,
+    ) == (True, ["9200"])
     assert not Stage([SEARCH, AUDIT], heartbeats_until({AUDIT: -1})).run("dead-output").applies
-    reasons = [find_scenarios(["dead-output"])[0].why_not_applicable(Mock(outputs=one)) for one in ([SEARCH], [KAFKA] * 2, [KAFKA, AUDIT])]
+    reasons = [
+        find_scenarios(["dead-output"])[0].why_not_applicable(Mock(outputs=one))
+        for one in ([SEARCH], [KAFKA] * 2, [KAFKA, AUDIT])
+    ]
     assert list(map(bool, reasons)) == [True, True, False]
 
 
 @pytest.mark.parametrize(
-    ("again_s", "harm"), [(range(5, 60, 5), "endless duplicates"), (range(2, 22, 2), ""), ((7, 20, 38, 55), ""), ((), "")]
+    ("again_s", "harm"),
+    [
+        (range(5, 60, 5), "endless duplicates"),
+        (range(2, 22, 2), ""),
+        ((7, 20, 38, 55), ""),
+        ((), ""),
+    ],
 )
 def test_duplicates_are_endless_if_they_come_often_and_until_the_end(again_s, harm):
-    proof = Stage([SEARCH], lambda second, _: [("app", 1)] * (second in (0, *again_s)), rejections=3).run("rejected-line")
+    proof = Stage(
+        [SEARCH], lambda second, _: [("app", 1)] * (second in (0, *again_s)), rejections=3
+    ).run("rejected-line")
     assert (proof.happened, proof.harm, proof.repeats) == (True, harm, len(again_s))
 
 
@@ -97,7 +129,11 @@ def test_line_that_was_never_rejected_proves_nothing():
 
 
 def test_server_rejects_only_the_marked_line_and_the_count_excuses_it():
-    lines = [format_line("app", 1), format_line("app", 2, text=REJECTED_TEXT), format_line("app", 3)]
+    lines = [
+        format_line("app", 1),
+        format_line("app", 2, text=REJECTED_TEXT),
+        format_line("app", 3),
+    ]
     arrivals = LineArrivals(sized=True)
     arrivals.expect({"app": 3}, 0)
 
@@ -106,17 +142,31 @@ def test_server_rejects_only_the_marked_line_and_the_count_excuses_it():
         return [{"index": {"status": 201}} for _ in items]
 
     body = "".join(f'{{"index": {{}}}}\n{line}' for line in lines).encode()
-    answer = BulkApi(Mock(write=write), 0).answer(Request("POST", "/logs/_bulk", body, "application/json"))
+    answer = BulkApi(Mock(write=write), 0).answer(
+        Request("POST", "/logs/_bulk", body, "application/json")
+    )
     assert [item["index"]["status"] for item in json.loads(answer.body)["items"]] == [201, 400, 201]
     count = ScenarioCount(arrivals, ["app"], rejected={2})
     count.update({"app": 3}, 0)
-    assert (answer.rejected["rejected-line"], (one := count.count(count.baseline(), 0, 30)).missing, one.excused) == (1, 0, 1)
+    assert (
+        answer.rejected["rejected-line"],
+        (one := count.count(count.baseline(), 0, 30)).missing,
+        one.excused,
+    ) == (1, 0, 1)
 
 
 def test_harm_fails_a_scenario_without_a_loss(tmp_path):
     harmed = Proof(happened=True, evidence="It stopped too.", harm="blocked output")
-    proofs = {"dead-output": harmed, "rejected-line": Proof(happened=False, applies=False, evidence="it filters")}
-    card = judge_folder(store(tmp_path, {name: [outcome().model_copy(update={"proof": one})] for name, one in proofs.items()})).scorecard
+    proofs = {
+        "dead-output": harmed,
+        "rejected-line": Proof(happened=False, applies=False, evidence="it filters"),
+    }
+    card = judge_folder(
+        store(
+            tmp_path,
+            {name: [outcome().model_copy(update={"proof": one})] for name, one in proofs.items()},
+        )
+    ).scorecard
     assert [(one.outcome, short_result(one)) for one in card.shippers[0].scenarios] == [
         ("failed", "blocked output"),
         ("skipped", "does not apply"),
@@ -127,13 +177,23 @@ def test_harm_fails_a_scenario_without_a_loss(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("hangs", "late_s", "expected"),
-    [(False, 50, ("no loss", "passed")), (False, 130, ("no loss", "unknown")), (True, 130, ("stuck", "passed"))],
+    [
+        (False, 50, ("no loss", "passed")),
+        (False, 130, ("no loss", "unknown")),
+        (True, 130, ("stuck", "passed")),
+    ],
 )
-def test_busy_node_waits_long_for_the_others_only_if_the_deciding_shipper_has_lost_lines(tmp_path, monkeypatch, hangs, late_s, expected):
+def test_busy_node_waits_long_for_the_others_only_if_the_deciding_shipper_has_lost_lines(
+    tmp_path, monkeypatch, hangs, late_s, expected
+):
     refuse, write = BUSY_NODE.steps
-    short = replace(BUSY_NODE, steps=[refuse, write.model_copy(update={"seconds": 80})], decided_by="it")
+    short = replace(
+        BUSY_NODE, steps=[refuse, write.model_copy(update={"seconds": 80})], decided_by="it"
+    )
     monkeypatch.setattr(fake_shipper_lab, "arrange_rounds", lambda *_: [[short]])
-    judged = Lab({"it": Habits(hangs_after_outage=hangs), "slow": Habits(late_s=late_s, retry_pause_s=150)}).run(tmp_path, "busy-node")
+    judged = Lab(
+        {"it": Habits(hangs_after_outage=hangs), "slow": Habits(late_s=late_s, retry_pause_s=150)}
+    ).run(tmp_path, "busy-node")
     slow = judged.scorecard.shippers[1].scenarios[0]
     assert (cells(judged)["busy-node"].partition(",")[0], slow.outcome) == expected
     assert "40 pods wrote" in slow.evidence
