@@ -50,7 +50,7 @@ class _PyConsulClient(base.Consul):
         return self._transport
 
 
-class Consul:
+class ConsulClient:
     """Queries Consul on a port of 127.0.0.1.
 
     Every method raises `Unavailable` if its request times out or fails, as it may without a leader.
@@ -108,7 +108,7 @@ class Consul:
     def gossip_pool_view(self) -> PoolView:
         """Return one agent's view of the pool. Behind a Service, each call may reach another."""
         # Both requests must reach the same agent, so they share a new connection.
-        with closing(Consul(self._port, timeout_s=self._timeout_s)) as agent:
+        with closing(ConsulClient(self._port, timeout_s=self._timeout_s)) as agent:
             info = agent._agent_info()
             score = info["Stats"]["serf_lan"].get("health_score")
             return PoolView(

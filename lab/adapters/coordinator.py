@@ -51,7 +51,7 @@ def start_with_heartbeat(
     return program
 
 
-class Coordinator:
+class CoordinatorClient:
     """Sends commands to the node agents of an existing cluster.
 
     The class is thread-safe. It connects on first use, and again after the connection has ended.

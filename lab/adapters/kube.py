@@ -1,7 +1,7 @@
 """Provides a Kubernetes API client that reads, watches and changes objects.
 
 Objects stay plain JSON, because converting them to the models of the kubernetes package takes ten
-times as much CPU. `Kube` builds the requests, and a `Transport` authenticates and carries them.
+times as much CPU. `Kube` builds the requests, and a `KubeTransport` authenticates and carries them.
 `lab.adapters.scoped_kube` adapts the client to an existing cluster.
 """
 
@@ -180,7 +180,7 @@ class KubeCollection:
         return self.kube.watch(self.path, version, self.query)
 
 
-class Transport(Protocol):
+class KubeTransport(Protocol):
     """Carries authenticated requests to an API server."""
 
     def request(self, method: str, target: str, **options: Any) -> urllib3.BaseHTTPResponse:
@@ -253,7 +253,7 @@ class Kube:
     _node_query: ClassVar[dict[str, str]] = {}
     """This query selects the nodes that the client sees."""
 
-    def __init__(self, source: Path | Transport = KUBECONFIG) -> None:
+    def __init__(self, source: Path | KubeTransport = KUBECONFIG) -> None:
         self._transport = DirectTransport(source) if isinstance(source, Path) else source
 
     def close(self) -> None:

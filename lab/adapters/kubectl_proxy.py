@@ -50,7 +50,7 @@ class LoginFailed(Unavailable):
 
 
 class KubectlProxy:
-    """Implements `lab.adapters.kube.Transport` for a kubeconfig context. Get one from `shared`.
+    """Implements `lab.adapters.kube.KubeTransport` for a kubeconfig context. Get one from `shared`.
 
     The class is thread-safe, and restarts kubectl if that has exited.
     """

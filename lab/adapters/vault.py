@@ -33,7 +33,7 @@ RequestBody = Mapping[str, str | int | SecretStr]
 
 
 @dataclass(frozen=True, slots=True)
-class Health:
+class VaultHealth:
     """Holds the result of an instance's health check.
 
     Args:
@@ -45,7 +45,7 @@ class Health:
     sealed: bool | None
 
 
-class Vault:
+class VaultClient:
     """Queries one Vault instance. It is thread-safe, because each request opens its own connection.
 
     Args:
@@ -59,14 +59,14 @@ class Vault:
         self._port = endpoints.vaults[number]
         self._timeout_s = timeout_s
 
-    def health(self) -> Health:
+    def health(self) -> VaultHealth:
         """Return the health of this instance. No HTTP status counts as a failure here."""
         response = self._request("GET", "sys/health")
         try:
             sealed = json.loads(response.body).get("sealed")
         except ValueError:
             sealed = None
-        return Health(response.status, sealed if isinstance(sealed, bool) else None)
+        return VaultHealth(response.status, sealed if isinstance(sealed, bool) else None)
 
     def initialized(self) -> bool:
         """Return whether this instance is initialised. With Raft, it must join the others first."""

@@ -46,7 +46,7 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
         world: "kind" or "sim".
         out: the run's folder, or None for `runs/UTC-name`.
         command: repeats the run, and is stored in the history. The simulator needs the one that
-            `run_command` returns.
+            `format_run_command` returns.
         console: shows the progress.
         target: an existing cluster to use instead of kind.
         first: the sizing of the run on kind that this run is compared with.
@@ -125,7 +125,7 @@ def refuse_unsupported(
         requirements.check_for_existing_cluster(experiment)
 
 
-def run_command(experiment: str, changes: Sequence[str], fixes: Sequence[str] = ()) -> str:
+def format_run_command(experiment: str, changes: Sequence[str], fixes: Sequence[str] = ()) -> str:
     """Return the command that repeats a run, such as `lab run cascade --set workload.pods=40`."""
     # Standard input cannot be read again, so the command names the copy in the run's folder.
     if experiment == "-":

@@ -12,8 +12,8 @@ from lab.core.errors import Refused
 from lab.core.series_types import Need
 from lab.experiments.defaults import overrides_to_defaults
 from lab.experiments.experiment import Experiment
-from lab.experiments.traits import Setting, iter_settings
-from lab.sim.chain.plan import Scenario
+from lab.experiments.traits import FieldSetting, iter_settings
+from lab.sim.chain.plan import RunPlan
 
 _USE_CONTAINERS = "run the same command without --world sim"
 
@@ -37,7 +37,7 @@ def check_for_simulator(experiment: Experiment) -> None:
     _check_simulated_limits_and_faults(experiment)
 
 
-def _is_simulated(setting: Setting) -> bool:
+def _is_simulated(setting: FieldSetting) -> bool:
     if setting.path == "components":
         return all(sidecar_limit_cores(component) is not None for component in setting.value)
     return setting.traits.simulated or setting.is_default
@@ -50,10 +50,10 @@ def _check_simulated_limits_and_faults(experiment: Experiment) -> None:
         cause = f"the simulator has no {limit.series}"
         raise Refused(f"simulate the limit {limit.name}", cause, "remove the limit, or --world sim")
 
-    Scenario(experiment)  # This refuses faults that the simulator has no model of.
+    RunPlan(experiment)  # This refuses faults that the simulator has no model of.
 
 
-def _advice_on_unsimulated(experiment: Experiment, settings: Sequence[Setting]) -> str:
+def _advice_on_unsimulated(experiment: Experiment, settings: Sequence[FieldSetting]) -> str:
     """Say how to change the command so that the simulator accepts it, if that is possible."""
     try:
         _check_simulated_limits_and_faults(experiment)

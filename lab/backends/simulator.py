@@ -28,7 +28,7 @@ from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError, Refused
 from lab.core.files import write_atomically
-from lab.core.progress import Step
+from lab.core.progress import ProgressStep
 from lab.core.requests import REQUESTS_FILES, requests_for_history
 from lab.core.stored import find_stored, open_stored
 from lab.experiments.experiment import Experiment
@@ -96,7 +96,7 @@ def simulate_and_report(
         return judged
 
 
-def _progress_callback(step: Step, clock: Clock) -> ProgressCallback:
+def _progress_callback(step: ProgressStep, clock: Clock) -> ProgressCallback:
     """Return a callback that shows the progress, and stops a simulation that takes too long."""
     started_s = clock.now_s()
 

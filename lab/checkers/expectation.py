@@ -7,7 +7,7 @@ certain state, and that the backlog of logs does not keep growing. Its limits mu
 from collections.abc import Sequence
 
 from lab.checkers.crashes import CRASHED
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import log_flood
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.order import out_of_order_reasons
@@ -17,7 +17,7 @@ from lab.core.formatting import format_links, number
 from lab.experiments.links import METASTABLE_LINK
 
 
-def failure_reasons(run: Run, expected: ExpectedVerdict) -> list[str]:
+def failure_reasons(run: MeasuredRun, expected: ExpectedVerdict) -> list[str]:
     """Name what fails the run whatever its answer is: broken limits and a growing backlog."""
     broken = [limit for limit in run.limits if limit.status == "broken"]
     reasons = [f"the limit {limit.name} was broken: {limit.reason}" for limit in broken]

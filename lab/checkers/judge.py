@@ -20,7 +20,7 @@ from lab.checkers.claims import compute_claims
 from lab.checkers.crashes import CRASHED, Crashes, describe_crash
 from lab.checkers.doubts.apply import RaisedDoubts, doubt_limits, doubt_links, raise_doubts
 from lab.checkers.doubts.completion import read_end_status
-from lab.checkers.doubts.run import Answer, Check, Run
+from lab.checkers.doubts.run import Answer, Check, MeasuredRun
 from lab.checkers.doubts.table import CRASHED_CHECK
 from lab.checkers.expectation import chain_reasons, contradicts_expectation, failure_reasons
 from lab.checkers.limits import LimitResult, check_limits
@@ -110,7 +110,7 @@ def _measure_run(
     times: RunTimes | None,
     requests: Sequence[LoadRequest] | None,
     crashes: Crashes,
-) -> tuple[Run, Recovery | None]:
+) -> tuple[MeasuredRun, Recovery | None]:
     """Judge the links, the recovery and the limits, before any doubt."""
     judged_history = events_until_early_end(history)
     links = check_all_links(judged_history, RunTimes.from_history(judged_history))
@@ -120,7 +120,7 @@ def _measure_run(
     recovery = crashes.attempt(judge_recovery, history, links, requests, lost_lines)
     limits = crashes.attempt(check_limits, history, times, requests) or []
 
-    run = Run(
+    run = MeasuredRun(
         history=history,
         times=times or RunTimes.without_steady_phase(history),
         requests=requests,
@@ -199,7 +199,7 @@ def _worst_answer(
     return "held"
 
 
-def _after_doubts(measured: Run, doubts: RaisedDoubts) -> Run:
+def _after_doubts(measured: MeasuredRun, doubts: RaisedDoubts) -> MeasuredRun:
     """Return the run with the results and the answer that the doubts leave."""
     experiment = measured.history.experiment
     links = doubt_links(measured.links, doubts.results)
@@ -219,7 +219,7 @@ def _after_doubts(measured: Run, doubts: RaisedDoubts) -> Run:
     )
 
 
-def _run_check(check: Check, run: Run, crashes: Crashes) -> list[str]:
+def _run_check(check: Check, run: MeasuredRun, crashes: Crashes) -> list[str]:
     """Return the sentences of a check, or none if it crashed."""
     return crashes.attempt(lambda: list(check(run)), name=check.__name__) or []
 
@@ -263,7 +263,9 @@ def _collect_evidence(
     )
 
 
-def _collect_figures(run: Run, times: RunTimes | None, crashes: Crashes) -> dict[str, object]:
+def _collect_figures(
+    run: MeasuredRun, times: RunTimes | None, crashes: Crashes
+) -> dict[str, object]:
     """Return the fields of the verdict that only describe the run."""
     history = run.history
     lasting_failure = crashes.attempt(_metastable_verdict, history, run.links)

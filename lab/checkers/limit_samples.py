@@ -28,12 +28,12 @@ from lab.checkers.series import (
     with_timeouts_as_values,
 )
 from lab.core.series import TIMED_OUT_MS
-from lab.core.series_types import Series
+from lab.core.series_types import SeriesDefinition
 from lab.history.history import History, Sample
 
 
 def limited_samples(
-    series: Series, history: History, times: RunTimes, period_s: Period
+    series: SeriesDefinition, history: History, times: RunTimes, period_s: Period
 ) -> list[Sample]:
     """Return the samples of a period. Those of a counter are its increase since the begin."""
     samples = _computed_samples(series.name, history, times, period_s)
@@ -79,7 +79,9 @@ def _computed_samples(
     return samples
 
 
-def _samples_by_definition(series: Series, history: History, times: RunTimes) -> Sequence[Sample]:
+def _samples_by_definition(
+    series: SeriesDefinition, history: History, times: RunTimes
+) -> Sequence[Sample]:
     """Read a series in the way that the table of series prescribes."""
     if series.origin == "failover":
         return failover_samples(series.name, history, times.end_s)
@@ -138,7 +140,7 @@ def _increases(counts: Sequence[Sample]) -> list[Sample]:
     return sorted(increases, key=attrgetter("at_s"))
 
 
-def _running_totals(increases: Sequence[Sample], series: Series) -> list[Sample]:
+def _running_totals(increases: Sequence[Sample], series: SeriesDefinition) -> list[Sample]:
     """Add up the increases of all targets, or else those of the target that has counted most."""
     total_by_target: defaultdict[str, float] = defaultdict(float)
     totals = []

@@ -150,7 +150,7 @@ def _judge_samples(
     limit: Limit, samples: Series, gap: str | None, history: History, source: History
 ) -> _Judgement:
     """Judge the samples. `gap` is a sentence about those that are missing, if any are."""
-    value, worst = measure(limit, samples)
+    value, worst = measure_limit(limit, samples)
     has_several_targets = len(source.targets(limit.definition.name)) > 1
     target = worst.target if worst and has_several_targets else ""
     reason = _describe_value(limit, value, target)
@@ -187,7 +187,7 @@ def _judge_total(limit: Limit, history: History, times: RunTimes) -> _Judgement:
 
 
 def _judge_failovers(limit: Limit, failovers: Series) -> _Judgement:
-    value, _ = measure(limit, failovers)
+    value, _ = measure_limit(limit, failovers)
     reason = _describe_value(limit, value, target="")
 
     unfinished = sum(failover.reason is not None for failover in failovers)
@@ -201,7 +201,7 @@ def _judge_failovers(limit: Limit, failovers: Series) -> _Judgement:
     return _Judgement("unknown", value, reason)
 
 
-def measure(limit: Limit, points: Sequence[Sample]) -> tuple[float, Sample | None]:
+def measure_limit(limit: Limit, points: Sequence[Sample]) -> tuple[float, Sample | None]:
     """Return the value that the limit judges, and the sample that has it.
 
     That is the worst sample. If the limit names a statistic, such as the p99, there is no sample.

@@ -8,7 +8,7 @@ import math
 from collections.abc import Callable
 from statistics import median
 
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import log_flood
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost
 from lab.checkers.result import LinkResult, find_result
@@ -45,7 +45,7 @@ ADVICE = {
 """What to try for each link, if the run shows no more specific cause."""
 
 
-def explain_missed_links(run: Run) -> list[str]:
+def explain_missed_links(run: MeasuredRun) -> list[str]:
     """Return a sentence for each expected link that did not fire. A shared reason is given once."""
     sentences = []
     first_link_by_reason: dict[str, int] = {}
@@ -70,7 +70,7 @@ def explain_missed_links(run: Run) -> list[str]:
     return sentences
 
 
-def _reason_with_advice(run: Run, result: LinkResult) -> str:
+def _reason_with_advice(run: MeasuredRun, result: LinkResult) -> str:
     for explain in _EXPLANATIONS:
         if explanation := explain(run, result.link):
             return explanation
@@ -95,7 +95,7 @@ def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None
     return median(shares) if shares else None
 
 
-def _flood_was_short(run: Run, link: int) -> str | None:
+def _flood_was_short(run: MeasuredRun, link: int) -> str | None:
     drained_s = find_result(run.links, log_flood.LINK.number).recovered_at_s
     returned_s = log_flood.broker_release_s(run.history, run.times)
     if link not in LINKS_OF_LOST_NODES or drained_s is None or returned_s is None:
@@ -122,7 +122,7 @@ def _flood_was_short(run: Run, link: int) -> str | None:
     return f"{problem}; try {settings}, or lab calibrate if the lab chose the backlog"
 
 
-def _flood_left_kubelets_their_cpu(run: Run, link: int) -> str | None:
+def _flood_left_kubelets_their_cpu(run: MeasuredRun, link: int) -> str | None:
     if link not in LINKS_OF_LOST_NODES or first_loss_times_s(run.history, run.times):
         return None
 
@@ -135,14 +135,14 @@ def _flood_left_kubelets_their_cpu(run: Run, link: int) -> str | None:
     )
 
 
-def _nodes_never_returned(run: Run, link: int) -> str | None:
+def _nodes_never_returned(run: MeasuredRun, link: int) -> str | None:
     still_lost = nodes_still_lost(run.history, run.times)
     if link not in LINKS_OF_RETURNING_NODES or not still_lost:
         return None
     return f"the run ended before {join_names(still_lost)} returned; raise recovery_s"
 
 
-def _earlier_link_was_quiet(run: Run, link: int) -> str | None:
+def _earlier_link_was_quiet(run: MeasuredRun, link: int) -> str | None:
     """Refer to a quiet link up to the eviction of pods, because all later links need those."""
     first_quiet = run.missed_links[0]
     if first_quiet < min(link, LINKS_OF_RETURNING_NODES.start):
@@ -150,7 +150,7 @@ def _earlier_link_was_quiet(run: Run, link: int) -> str | None:
     return None
 
 
-def _nodes_were_lost_late(run: Run, link: int) -> str | None:
+def _nodes_were_lost_late(run: MeasuredRun, link: int) -> str | None:
     """Blame a very fast core, on which a starved kubelet keeps up for most of the flood.
 
     The nodes are then lost late, and return too soon.
@@ -172,7 +172,7 @@ def _nodes_were_lost_late(run: Run, link: int) -> str | None:
     )
 
 
-_EXPLANATIONS: tuple[Callable[[Run, int], str | None], ...] = (
+_EXPLANATIONS: tuple[Callable[[MeasuredRun, int], str | None], ...] = (
     _flood_was_short,
     _flood_left_kubelets_their_cpu,
     _nodes_never_returned,

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
 from operator import itemgetter
 
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.periods import Period, length_s
 from lab.checkers.run_times import RunTimes
@@ -25,7 +25,7 @@ STUCK_S_MIN = 60
 and an election takes seconds."""
 
 
-def service_warnings(run: Run) -> list[str]:
+def service_warnings(run: MeasuredRun) -> list[str]:
     """Return a sentence for each failure of a single service."""
     clock = IncidentClock.from_history(run.history)
     return [

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from lab.checkers import clock_jumps, services
 from lab.checkers.doubts import load, machine
-from lab.checkers.doubts.run import Check, Run
+from lab.checkers.doubts.run import Check, MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names
 from lab.checkers.machine import describe_shortage, high_steal_share, measure_lab_cost
@@ -29,7 +29,7 @@ LAB_CPU_CORES_MAX = 0.05
 """If the lab's own processes use more, they may themselves have delayed the samples."""
 
 
-def _wrong_caps(run: Run) -> Iterator[str]:
+def _wrong_caps(run: MeasuredRun) -> Iterator[str]:
     """Warn if the sizing gave the nodes other caps than the experiment asks for."""
     figures = run.history.sizing.sizing
     if figures is None:
@@ -59,7 +59,7 @@ def _wrong_caps(run: Run) -> Iterator[str]:
         )
 
 
-def _busy_machine(run: Run) -> Iterator[str]:
+def _busy_machine(run: MeasuredRun) -> Iterator[str]:
     """Warn of the signs of a busy machine that are too weak for a doubt."""
     grace_s = run.history.experiment.shape.node_grace_period_s
     short_of_cpu = [
@@ -86,17 +86,17 @@ def _busy_machine(run: Run) -> Iterator[str]:
         )
 
 
-def _changed_cpu_settings(run: Run) -> list[str]:
+def _changed_cpu_settings(run: MeasuredRun) -> list[str]:
     return [event["message"] for event in run.history.events_of("cpu_setting")]
 
 
-def _clock_jumps(run: Run) -> Iterator[str]:
+def _clock_jumps(run: MeasuredRun) -> Iterator[str]:
     for at_s, jump_s in sorted(clock_jumps.find_jumps_s(run.history).items()):
         when = IncidentClock.from_history(run.history).describe(at_s)
         yield f"the machine's clock jumped by {jump_s} s at {when}, which link 2 leaves out"
 
 
-def _differences_from_real_time(run: Run) -> list[str]:
+def _differences_from_real_time(run: MeasuredRun) -> list[str]:
     """Say how a simulation or a time-lapse differs from a real outage on containers."""
     if run.history.is_simulated:
         return simulated_order_warnings(run.links)
@@ -107,7 +107,7 @@ def _differences_from_real_time(run: Run) -> list[str]:
     return with_real_time_command(differences, header.get("command", ""), backlog_s)
 
 
-def _changed_speed(run: Run) -> Iterator[str]:
+def _changed_speed(run: MeasuredRun) -> Iterator[str]:
     """Name a change of speed only if it works towards the verdict.
 
     A faster machine causes no failure, and a slower one prevents none.
@@ -121,7 +121,7 @@ def _changed_speed(run: Run) -> Iterator[str]:
         yield f"{slower.description}, so the nodes had less capacity than the experiment asks for"
 
 
-def _short_load(run: Run) -> list[str]:
+def _short_load(run: MeasuredRun) -> list[str]:
     """Warn of a short load that explained no result, and so did not become a doubt."""
     if "short-load" in run.doubts:
         return []

@@ -25,7 +25,7 @@ from lab.report.run.response import buttons_context
 from lab.runner.control import (
     CONTROL_FOLDER_NAME,
     PAGE_ADDRESS_FILE,
-    Command,
+    OperatorCommand,
     find_held_run,
     send_command,
 )
@@ -87,20 +87,22 @@ def act(
         _list_actions()
 
 
-def _parse_command(name: str | None, changes: list[str], *, release: bool) -> Command | None:
+def _parse_command(
+    name: str | None, changes: list[str], *, release: bool
+) -> OperatorCommand | None:
     """Return what to send to the run, or None if the user has named nothing."""
     if name is None or name == END:
         if changes or release:
             cause = "--set and --release need the name of an action"
             raise Refused("act in the run", cause, "lab act shed-queries --release")
-        return Command("end") if name == END else None
+        return OperatorCommand("end") if name == END else None
 
     settings = _parse_settings(changes)
     if release and settings:
         raise Refused(f"release {name}", "--set only works when an action starts", "remove --set")
 
     action = parse_manual_action(name, settings)
-    return Command("release" if release else "start", action.action, settings)
+    return OperatorCommand("release" if release else "start", action.action, settings)
 
 
 def _parse_settings(changes: list[str]) -> dict[str, str]:

@@ -27,7 +27,7 @@ from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole, terminal
 from lab.sim.fit.equations import Estimate, fit_costs
 from lab.sim.fit.observed import read_observations
-from lab.sim.fit.store import USER_CALIBRATION_FILE, Calibration, FittedRun
+from lab.sim.fit.store import USER_CALIBRATION_FILE, FittedRun, SimulatorFit
 
 SOLVE_TIMEOUT_S = 120.0
 """This time limit is several times the duration on two cores."""
@@ -82,7 +82,7 @@ def calibrate(
 def _calibrate_machine(pods: int, requests_per_s: float) -> None:
     """Replace this machine's calibration, and print the nodes' CPU use and the corrections."""
     from lab.backends.kind import calibration  # noqa: PLC0415
-    from lab.sizing.corrections import Corrections, can_calibrate, reference  # noqa: PLC0415
+    from lab.sizing.corrections import Corrections, can_calibrate, reference_experiment  # noqa: PLC0415
     from lab.sizing.fit import values_for_line_cost  # noqa: PLC0415
 
     load_settings = [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"]
@@ -93,7 +93,7 @@ def _calibrate_machine(pods: int, requests_per_s: float) -> None:
     measured = calibration.calibrate(console)
     use = measured.use if is_usual_load else calibration.measure_use(console, load_settings)
 
-    corrections = Corrections(values_for_line_cost(measured)).describe(reference())
+    corrections = Corrections(values_for_line_cost(measured)).describe(reference_experiment())
     console.text(
         f"An app node uses {use.app_cores:.3f} cores without faults, and the core node "
         f"{use.core_cores:.3f} ({pods} pods, {requests_per_s:.3g} requests/s)."
@@ -125,7 +125,7 @@ def _fit_simulator(folders: list[Path], out: Path, seeds: int) -> None:
     estimates |= _fit_by_simulation(folders, estimates, seeds, console)
 
     versions = {name: version(name) for name in ("cascade-lab", "scipy", "numpy", "numba")}
-    write_output(out, Calibration(estimates, sources, versions).to_json())
+    write_output(out, SimulatorFit(estimates, sources, versions).to_json())
 
     _print_estimates(estimates, console)
     if out.name == USER_CALIBRATION_FILE:

@@ -63,15 +63,15 @@ def doctor_command(as_json: JsonOption = False) -> None:
         raise typer.Exit(Refused.exit_code)
 
 
-def _command_log_finding() -> doctor.Finding:
+def _command_log_finding() -> doctor.Diagnosis:
     """Return a finding that says where the logs of the lab's commands are."""
     failed_log = command_log.last_failed_command_log()
     advice = f"last failed command: less {shlex.quote(str(failed_log))}" if failed_log else ""
     location = f"output of all commands: {command_log.log_folder()}"
-    return doctor.Finding("logs", "ok", location, advice)
+    return doctor.Diagnosis("logs", "ok", location, advice)
 
 
-def _print_finding(finding: doctor.Finding, console: LabConsole) -> None:
+def _print_finding(finding: doctor.Diagnosis, console: LabConsole) -> None:
     """Print a finding in three columns: its level, its subject, and the wrapped text."""
     text = "\n".join(part for part in (finding.saw, finding.fix) if part)
     indent = LABEL_COLUMNS + SUBJECT_COLUMNS

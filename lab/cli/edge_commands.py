@@ -15,7 +15,7 @@ from urllib.parse import unquote
 
 import typer
 
-from lab.backends.dispatch import refuse_unsupported, run_command
+from lab.backends.dispatch import format_run_command, refuse_unsupported
 from lab.backends.judging import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.help import flag, register_command
@@ -255,7 +255,7 @@ def _next_steps(spec: SearchSpec, result: SearchResult, folder: Path) -> list[tu
     if spec.plan.experiment == "-":
         return []
     variant = spec.planned_run(spec.arms[0], 1, run.value).variant
-    command = run_command(spec.plan.experiment, [*spec.plan.changes, *variant.settings])
+    command = format_run_command(spec.plan.experiment, [*spec.plan.changes, *variant.settings])
     return [(command, f"try the settings of {description} on containers")]
 
 

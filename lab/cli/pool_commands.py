@@ -27,7 +27,7 @@ from lab.report.template import render_template
 from lab.sim import study
 from lab.sim import validate as validation
 from lab.sim.fit.store import current_calibration
-from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Comparison, Tally
+from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Tally, ValidationRow
 
 # These time limits are several times the duration on two cores.
 POOL_TIMEOUT_S = 1800.0
@@ -155,7 +155,7 @@ def validate(
         raise typer.Exit(1)
 
 
-def _run_quick_comparisons(seeds: int, console: LabConsole) -> list[Comparison]:
+def _run_quick_comparisons(seeds: int, console: LabConsole) -> list[ValidationRow]:
     rows = []
     for title, compare in validation.QUICK_COMPARISONS.items():
         with console.step(title, VALIDATION_STEP_TIMEOUT_S) as step:
@@ -186,7 +186,7 @@ def _simulate_lifeguard_grid(seeds: int, console: LabConsole) -> dict[str, list[
     return tallies
 
 
-def _print_validation(rows: list[Comparison], console: LabConsole) -> None:
+def _print_validation(rows: list[ValidationRow], console: LabConsole) -> None:
     failed = [row for row in rows if not row.passes]
     score = f"{len(rows) - len(failed)} of {pluralize(len(rows), 'row')}"
     console.line(f"SIMULATED, compared with published results: {score} pass.")

@@ -13,7 +13,7 @@ from lab.clusters.kind import engine, leftovers
 from lab.clusters.kind.cluster import open_clusters
 from lab.core import paths
 from lab.live.console import terminal
-from lab.platform.health import Health, read_health_quickly
+from lab.platform.health import ClusterHealth, read_health_quickly
 from lab.runner.lock import is_held
 
 LABEL_COLUMNS = 13
@@ -58,10 +58,10 @@ def _read_local_inventory() -> leftovers.LabInventory:
 
 def _print_as_json(inventory: leftovers.LabInventory) -> None:
     """Print the inventory. If the counts of nodes and pods are unknown, they are null."""
-    if isinstance(inventory.health, Health):
+    if isinstance(inventory.health, ClusterHealth):
         counts = asdict(inventory.health)
     else:
-        counts = dict.fromkeys(field.name for field in fields(Health))
+        counts = dict.fromkeys(field.name for field in fields(ClusterHealth))
 
     lists = {
         "clusters": inventory.clusters,
@@ -80,7 +80,7 @@ def _print_as_table(inventory: leftovers.LabInventory) -> None:
 
     # In place of the counts, `health` can be the reason why they could not be read.
     health = inventory.health
-    if isinstance(health, Health):
+    if isinstance(health, ClusterHealth):
         rows["nodes"] = health.describe_nodes()
         rows["pods"] = health.describe_pods()
     elif health:

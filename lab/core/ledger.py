@@ -19,7 +19,7 @@ _GIVEN_UP_SUFFIX = "/given-up"
 
 
 @dataclass(frozen=True, slots=True)
-class Entry:
+class LedgerEntry:
     """Holds everything that another process needs to heal one fault.
 
     Args:
@@ -35,7 +35,7 @@ class Entry:
     record: dict[str, Any]
     heal_by_s: float
 
-    def as_given_up(self, heal_by_s: float) -> "Entry":
+    def as_given_up(self, heal_by_s: float) -> "LedgerEntry":
         """Return a second entry for a fault whose injection or heal did not end with its run."""
         return replace(self, id=self.id + _GIVEN_UP_SUFFIX, heal_by_s=heal_by_s)
 
@@ -51,7 +51,7 @@ class Ledger:
     def __init__(self, path: Path) -> None:
         self._path = path
 
-    def open(self, entry: Entry) -> None:
+    def open(self, entry: LedgerEntry) -> None:
         """Record a fault. The caller must inject it only after this returns.
 
         Raises:
@@ -69,18 +69,18 @@ class Ledger:
         """
         self._append_line({"change": "closed", "id": entry_id})
 
-    def open_entries(self) -> list[Entry]:
+    def open_entries(self) -> list[LedgerEntry]:
         """Return the faults that were opened and not closed, oldest first."""
         if not self._path.exists():
             return []
 
-        entries_by_id: dict[str, Entry] = {}
+        entries_by_id: dict[str, LedgerEntry] = {}
         for line in self._path.read_text(encoding="utf-8", errors="replace").splitlines():
             try:
                 fields = json.loads(line)
                 change = fields.pop("change")
                 if change == "open":
-                    entries_by_id[fields["id"]] = Entry(**fields)
+                    entries_by_id[fields["id"]] = LedgerEntry(**fields)
                 else:
                     entries_by_id.pop(fields["id"], None)
             except (ValueError, KeyError, TypeError, AttributeError):

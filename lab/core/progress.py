@@ -10,7 +10,7 @@ from contextlib import AbstractContextManager
 from typing import Protocol
 
 
-class Step(Protocol):
+class ProgressStep(Protocol):
     """Represents a step that is being shown as running."""
 
     def set_detail(self, text: str) -> None:
@@ -23,7 +23,9 @@ class Step(Protocol):
 class Progress(Protocol):
     """Shows the steps of a command while they run."""
 
-    def step(self, title: str, allowed_s: float | None = None) -> AbstractContextManager[Step]:
+    def step(
+        self, title: str, allowed_s: float | None = None
+    ) -> AbstractContextManager[ProgressStep]:
         """Show `title` while the block runs, with the elapsed time and any time limit.
 
         If the block raises an exception, the step is shown as failed. A step that succeeds within

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from lab.core.series_types import Need, Series, Unit
+from lab.core.series_types import Need, SeriesDefinition, SeriesUnit
 
 STATISTICS = {
     "p50": 0.5,
@@ -23,12 +23,12 @@ STATISTICS = {
 """A limit can append one of these statistics to the name of a series. Each maps to its quantile."""
 
 _UNIT_BY_SUFFIX = {
-    "_ms": Unit.MS,
-    "_bytes": Unit.BYTES,
-    "_per_s": Unit.PER_S,  # The first match wins, so a rate is not taken for a time.
-    "_s": Unit.S,
-    "_cores": Unit.CORES,
-    "_ratio": Unit.SHARE,
+    "_ms": SeriesUnit.MS,
+    "_bytes": SeriesUnit.BYTES,
+    "_per_s": SeriesUnit.PER_S,  # The first match wins, so a rate is not taken for a time.
+    "_s": SeriesUnit.S,
+    "_cores": SeriesUnit.CORES,
+    "_ratio": SeriesUnit.SHARE,
 }
 
 # Several probes need the same kind of run.
@@ -40,20 +40,22 @@ _CONSUL_IN_ONE_CLUSTER = (Need.CONSUL, Need.ONE_CLUSTER)
 _CONSUL_IN_ONE_KIND_CLUSTER = (Need.CONSUL, Need.ONE_CLUSTER, Need.OWN_CLUSTER, Need.CONTAINERS)
 
 
-def _unit_in_name(name: str) -> Unit:
+def _unit_in_name(name: str) -> SeriesUnit:
     for suffix, unit in _UNIT_BY_SUFFIX.items():
         if name.endswith(suffix):
             return unit
-    return Unit.COUNT
+    return SeriesUnit.COUNT
 
 
-def _series(name: str, meaning: str, **details: Any) -> Series:
-    """Return a `Series`. Unless `details` has a unit, the end of the name gives it."""
+def _series(name: str, meaning: str, **details: Any) -> SeriesDefinition:
+    """Return a `SeriesDefinition`. Unless `details` has a unit, the end of the name gives it."""
     details.setdefault("unit", _unit_in_name(name))
-    return Series(name, help=meaning, **details)
+    return SeriesDefinition(name, help=meaning, **details)
 
 
-def _group(*members: Series, probes: Sequence[str], needs: Sequence[Need] = ()) -> list[Series]:
+def _group(
+    *members: SeriesDefinition, probes: Sequence[str], needs: Sequence[Need] = ()
+) -> list[SeriesDefinition]:
     """Return the series with the probes and the needs that they have in common."""
     return [replace(series, probes=tuple(probes), needs=tuple(needs)) for series in members]
 
@@ -117,14 +119,14 @@ _SHIPPER_TOTALS = [
     _series(
         "shipper_lost_lines",
         "Lines that a shipper dropped, or that were deleted with their pod.",
-        unit=Unit.LINES,
+        unit=SeriesUnit.LINES,
         origin="total",
         needs=_SHIPPERS_ON_CONTAINERS,
     ),
     _series(
         "shipper_duplicate_lines",
         "Lines that a shipper delivered again.",
-        unit=Unit.LINES,
+        unit=SeriesUnit.LINES,
         origin="total",
         needs=_SHIPPERS_ON_CONTAINERS,
     ),
@@ -201,7 +203,9 @@ _SHIPPER_SERIES = [
             targets="sum",
         ),
         _series(
-            "log_backlog_bytes_max", "The largest log backlog of a single pod.", unit=Unit.BYTES
+            "log_backlog_bytes_max",
+            "The largest log backlog of a single pod.",
+            unit=SeriesUnit.BYTES,
         ),
         _series("sidecar_cpu_cores", "CPU cores used by the logging sidecars of a node."),
         probes=["tallies", "backlog"],
@@ -211,14 +215,14 @@ _SHIPPER_SERIES = [
         _series(
             "log_written_lines",
             "Log lines that the pods have written since the start of the run.",
-            unit=Unit.LINES,
+            unit=SeriesUnit.LINES,
             is_counter=True,
         ),
         _series(
             "shipper_undelivered_lines",
             "Lines of running pods that are not in a shipper's topic, whether they are waiting or "
             "lost.",
-            unit=Unit.LINES,
+            unit=SeriesUnit.LINES,
         ),
         probes=["backlog"],
         needs=_SHIPPERS_ON_CONTAINERS,
@@ -546,7 +550,7 @@ APP_NODE_SERIES = (
 """The targets of these series are the app nodes."""
 
 
-def find_series(name: str) -> Series:
+def find_series(name: str) -> SeriesDefinition:
     """Return the table's entry for a series.
 
     Any other series, such as that of a user's probe, gets an entry with the unit in its name.

@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import Literal
 
 
-class Unit(StrEnum):
+class SeriesUnit(StrEnum):
     """Names the unit of a series, in the form that `lab.core.formatting.number` takes.
 
     The name of the series ends with its unit too, as in `agent_read_ms`.
@@ -48,7 +48,7 @@ class Need(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Series:
+class SeriesDefinition:
     """Describes one series: what its samples mean, where they come from, and how to judge them.
 
     Args:
@@ -71,7 +71,7 @@ class Series:
     """
 
     name: str
-    unit: Unit
+    unit: SeriesUnit
     help: str
     is_counter: bool = False
     targets: Literal["each", "sum", "max"] = "each"

@@ -12,10 +12,10 @@ from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.fields import as_yaml
 from lab.experiments.load import ExperimentSource, load_experiment
-from lab.experiments.traits import Setting
+from lab.experiments.traits import FieldSetting
 
 
-def overrides_to_defaults(experiment: Experiment, settings: Sequence[Setting]) -> list[str]:
+def overrides_to_defaults(experiment: Experiment, settings: Sequence[FieldSetting]) -> list[str]:
     """Return an override for each setting, such as `["vault.storage=consul"]`.
 
     The list is empty if the experiment would be invalid with these defaults.
@@ -31,7 +31,7 @@ def overrides_to_defaults(experiment: Experiment, settings: Sequence[Setting]) -
     return overrides
 
 
-def _default_as_yaml(setting: Setting) -> str:
+def _default_as_yaml(setting: FieldSetting) -> str:
     if isinstance(setting.default, BaseModel):
         return "{}"  # In an empty group, every field has its default.
     return as_yaml(setting.default)

@@ -23,7 +23,7 @@ from lab.experiments.links import (
 
 
 @dataclass(frozen=True, slots=True)
-class Fix:
+class PlatformFix:
     """Describes a change to the platform that might prevent a collapse.
 
     Args:
@@ -40,54 +40,54 @@ class Fix:
 
 
 FIXES = {
-    "kubelet-weight": Fix(
+    "kubelet-weight": PlatformFix(
         "more CPU weight for kubelet and runtime",
         drawback="a busy kubelet or runtime takes more CPU from the pods",
         # With three times the weight of a system service, the pods leave that service a quarter of
         # a full node.
         settings=("shape.pods_weight=3",),
     ),
-    "sidecar-limit": Fix(
+    "sidecar-limit": PlatformFix(
         "a CPU limit on the shippers",
         drawback="logs arrive late",
         component="manifests/mitigations/sidecar-limit",
     ),
-    "broker-quota": Fix(
+    "broker-quota": PlatformFix(
         "a produce quota on Kafka",
         drawback="logs arrive late, and other producers are slowed too",
         settings=("kafka.quota=true",),
     ),
-    "rsyslog": Fix(
+    "rsyslog": PlatformFix(
         "a cheaper shipper",
         drawback="a kill loses the lines in its memory",
         settings=("workload.shipper=rsyslog",),
     ),
-    "paced-logger": Fix(
+    "paced-logger": PlatformFix(
         "a rate limit on the shippers",
         drawback="logs arrive late",
         component="manifests/mitigations/paced-logger",
     ),
-    "vault-raft": Fix(
+    "vault-raft": PlatformFix(
         "Vault without Consul",
         drawback="Vault needs a third instance",
         settings=("vault.storage=raft",),
     ),
-    "agent-gc": Fix(
+    "agent-gc": PlatformFix(
         "less garbage collection in Consul agents",
         drawback="each agent needs up to 28 MB more",
         component="manifests/mitigations/agent-gc",
     ),
-    "no-eviction": Fix(
+    "no-eviction": PlatformFix(
         "pods stay on a lost node",
         drawback="the pods of a dead node are not replaced",
         settings=("kubernetes.evict_pods=false",),
     ),
-    "honest-requests": Fix(
+    "honest-requests": PlatformFix(
         "CPU requests that match the pods' use",
         drawback="evicted pods can stay Pending",
         settings=("kubernetes.cpu_requests=honest",),
     ),
-    "slow-eviction": Fix(
+    "slow-eviction": PlatformFix(
         "Kubernetes' default limits on evictions",
         drawback="the pods of dead nodes are replaced later",
         settings=(
@@ -107,7 +107,7 @@ BEST_SIMULATED_FIXES = ("kubelet-weight", "sidecar-limit")
 _EXPECT_HELD = ["expected.verdict=held", "expected.links=[]"]
 
 
-def find_fix(name: str) -> Fix:
+def find_fix(name: str) -> PlatformFix:
     """Return the built-in fix with this name, or else the component in the folder of this name.
 
     Raises:
@@ -116,7 +116,7 @@ def find_fix(name: str) -> Fix:
     if name.casefold() in FIXES:
         return FIXES[name.casefold()]
     if name.strip() and resolve_in_project(name).is_dir():
-        return Fix("your component", component=name)
+        return PlatformFix("your component", component=name)
     raise _unknown_fix_error(name)
 
 

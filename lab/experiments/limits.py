@@ -21,7 +21,7 @@ from pydantic import (
 
 from lab.core.formatting import NBSP
 from lab.core.series import SERIES, STATISTICS, find_series, split_statistic
-from lab.core.series_types import Series, Unit
+from lab.core.series_types import SeriesDefinition, SeriesUnit
 from lab.core.strict import Strict
 from lab.core.units import unit_of_name
 
@@ -29,10 +29,10 @@ Phase = Literal["steady", "outage", "flood", "recovery"]
 SecondsAfterSteady = Annotated[float, Field(ge=0, le=14_400)]
 
 _STATISTIC_ENDINGS = ", ".join(f"_{statistic}" for statistic in STATISTICS)
-_DISPLAY_UNITS: Mapping[Unit, Mapping[str, float]] = {
-    Unit.SHARE: {"%": 0.01},
-    Unit.MS: {"s": 1e3, "ms": 1},
-    Unit.BYTES: {"GB": 1e9, "MB": 1e6, "kB": 1e3, "B": 1},
+_DISPLAY_UNITS: Mapping[SeriesUnit, Mapping[str, float]] = {
+    SeriesUnit.SHARE: {"%": 0.01},
+    SeriesUnit.MS: {"s": 1e3, "ms": 1},
+    SeriesUnit.BYTES: {"GB": 1e9, "MB": 1e6, "kB": 1e3, "B": 1},
 }
 """The units in which a series' values are shown, largest first, each with its size."""
 
@@ -100,7 +100,7 @@ class Limit(Strict):
     )
 
     @property
-    def definition(self) -> Series:
+    def definition(self) -> SeriesDefinition:
         """Return the entry of the limit's series in `lab.core.series`."""
         return _definition(self.series)
 
@@ -196,7 +196,7 @@ class Limit(Strict):
 
         if bound < 0:
             raise ValueError(f"{refusal}: {series} is never below 0")
-        if bound > 1 and self.definition.unit == Unit.SHARE:
+        if bound > 1 and self.definition.unit == SeriesUnit.SHARE:
             raise ValueError(
                 f"{refusal}: {series} is from 0 to 1, so {bound:g} % is {bound / 100:g}"
             )
@@ -216,7 +216,7 @@ class Limit(Strict):
         refusal = f"{self.name} can never be broken"
         if self.max is None:
             raise ValueError(f"{refusal}: {self.series} is never below 0; did you mean max?")
-        if self.max == 1 and self.definition.unit == Unit.SHARE:
+        if self.max == 1 and self.definition.unit == SeriesUnit.SHARE:
             raise ValueError(f"{refusal}: {self.series} is from 0 to 1, so 1 % is 0.01")
 
 
@@ -237,7 +237,7 @@ def _describe_unknown_series(name: str) -> str:
     return f"{message}; known, also with {_STATISTIC_ENDINGS}: {', '.join(SERIES)}"
 
 
-def _definition(name: str) -> Series:
+def _definition(name: str) -> SeriesDefinition:
     """Return the entry of a series whose name may end with a statistic."""
     series, _ = split_statistic(name)
     return find_series(series)
@@ -260,7 +260,7 @@ def format_value(value: float, series: str, digits: int = 12) -> str:
     reached_units = [unit for unit, size in sizes.items() if value >= size]
     unit = reached_units[0] if reached_units else list(sizes)[-1]
     scaled = value / sizes[unit]
-    if unit == Unit.LINES and value == 1:
+    if unit == SeriesUnit.LINES and value == 1:
         unit = "line"
 
     digits = max(digits, len(f"{scaled:.0f}"))

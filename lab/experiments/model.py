@@ -36,7 +36,7 @@ from lab.experiments.shipper import (
     changed_shipper,
     with_compared,
 )
-from lab.experiments.time_lapse import TimeLapse, only_outage
+from lab.experiments.time_lapse import TimeLapse, find_kafka_outage
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits
 from lab.experiments.vault import Vault
 from lab.faults.effects import Effect
@@ -473,7 +473,7 @@ class ExperimentFields(Strict):
     def time_lapse(self) -> TimeLapse | None:
         """Return the plan for writing `workload.backlog_s`, or None for an outage in real time."""
         workload = self.workload
-        outage = only_outage(self.faults)
+        outage = find_kafka_outage(self.faults)
         if not workload.backlog_s or outage is None:
             return None
 

@@ -80,7 +80,7 @@ def shortest_pause_s(backlog_s: float) -> int:
     return math.ceil(max(WRITING_S_MIN + REST_S, pause_s))
 
 
-def only_outage(faults: Sequence[Fault]) -> Fault | None:
+def find_kafka_outage(faults: Sequence[Fault]) -> Fault | None:
     """Return the fault that takes Kafka away completely, or None unless it is Kafka's only one."""
     broker_faults = [fault for fault in faults if fault.target == "broker"]
     match broker_faults:
@@ -92,7 +92,7 @@ def only_outage(faults: Sequence[Fault]) -> Fault | None:
 def check_backlog(backlog_s: float, faults: Sequence[Fault]) -> None:
     """Raise ValueError unless the faults pause Kafka once, for a time that fits the backlog."""
     field = f"workload.backlog_s ({backlog_s:g})"
-    outage = only_outage(faults)
+    outage = find_kafka_outage(faults)
     if outage is None:
         raise ValueError(
             f"{field} needs exactly one fault of Kafka: "

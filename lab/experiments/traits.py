@@ -39,7 +39,7 @@ NOT_SIMULATED = Traits(simulated=False)
 
 
 @dataclass(frozen=True, slots=True)
-class Setting:
+class FieldSetting:
     """Holds one field of an experiment with its value. `path` is dotted, as in `workload.pods`."""
 
     path: str
@@ -52,7 +52,7 @@ class Setting:
         return bool(self.value == self.default)
 
 
-def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
+def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[FieldSetting]:
     """Yield every field of an experiment, or of one of its groups.
 
     A list counts as one field, and so does a group that has traits of its own.
@@ -66,7 +66,7 @@ def iter_settings(model: BaseModel, prefix: str = "") -> Iterator[Setting]:
         traits = _find_traits(field)
 
         if traits is not None:
-            yield Setting(path, value, _default_of(field), traits)
+            yield FieldSetting(path, value, _default_of(field), traits)
         elif isinstance(value, BaseModel):
             yield from iter_settings(value, prefix=f"{path}.")
         else:

@@ -15,7 +15,7 @@ from lab.adapters import shell
 from lab.adapters.pip_and_uv import network_variables
 from lab.core.errors import LabError
 from lab.core.paths import cache
-from lab.core.progress import Step
+from lab.core.progress import ProgressStep
 from lab.images import golang, lockfile, target, versions, wheel
 from lab.images.parts import recipe_folder
 
@@ -90,7 +90,7 @@ def has_pinned_builds() -> bool:
 
 
 def download_programs(
-    step: Step, log: Path, packages: PrebuiltPackages, destinations: Mapping[str, Path]
+    step: ProgressStep, log: Path, packages: PrebuiltPackages, destinations: Mapping[str, Path]
 ) -> list[Path]:
     """Download the packages for this machine, and move each named program to its destination.
 
@@ -121,7 +121,7 @@ def short_cause(error: LabError) -> str:
     return " ".join(error.cause.split())[:160]
 
 
-def _install(step: Step, log: Path, packages: PrebuiltPackages, work: Path) -> Path:
+def _install(step: ProgressStep, log: Path, packages: PrebuiltPackages, work: Path) -> Path:
     """Install the packages below `work`, and return the folder of their programs."""
     client_venv = work / "venv"
     wheel.install_into_venv(versions.CONDA_WHEEL, client_venv)

@@ -14,7 +14,7 @@ from typing import Any
 
 from lab.core.files import write_atomically
 from lab.core.paths import cache, project
-from lab.core.progress import Step
+from lab.core.progress import ProgressStep
 
 BuildResult = dict[str, Any]
 """What a part has made: `{"tag": TAG, "image": ID}`, or `{"files": {PATH: SIZE}, "sha256": HASH}`.
@@ -31,7 +31,7 @@ class BuildContext:
         results: the results of the finished parts, by name. They include all dependencies.
     """
 
-    step: Step
+    step: ProgressStep
     log: Path
     results: Mapping[str, BuildResult]
 

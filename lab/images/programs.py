@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 
 from lab.core.errors import LabError
-from lab.core.progress import Step
+from lab.core.progress import ProgressStep
 from lab.images import conda, golang, target, versions
 from lab.images.golang import GoProgram
 from lab.images.needs import require_disk_space
@@ -213,7 +213,7 @@ def _download_or_compile(
 class _ExplainedStep:
     """Wraps a step, and keeps a reason in front of each of its details."""
 
-    step: Step
+    step: ProgressStep
     reason: str
 
     def set_detail(self, text: str) -> None:

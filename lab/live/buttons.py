@@ -16,7 +16,7 @@ from lab.report.serve.live_page import HttpReply
 from lab.runner.control import (
     CONTROL_FOLDER_NAME,
     PAGE_ADDRESS_FILE,
-    Command,
+    OperatorCommand,
     find_held_run,
     send_command,
 )
@@ -65,7 +65,7 @@ class Buttons:
             return False
 
 
-def _parse_command(body: bytes) -> Command | None:
+def _parse_command(body: bytes) -> OperatorCommand | None:
     try:
         fields = json.loads(body)
     except (ValueError, RecursionError):
@@ -73,7 +73,7 @@ def _parse_command(body: bytes) -> Command | None:
 
     match fields:
         case {"verb": "start" | "release" | "end" as verb, "action": str(action)}:
-            return Command(verb, action)
+            return OperatorCommand(verb, action)
     return None
 
 

@@ -38,7 +38,7 @@ _MARK_COLUMNS = len("✓ ")
 
 @dataclass(eq=False)
 class _RunningStep:
-    """Implements `lab.core.progress.Step`."""
+    """Implements `lab.core.progress.ProgressStep`."""
 
     clock: Clock
     title: str

@@ -30,7 +30,7 @@ _LOGINS_BY_SCHEME = {
 LABEL_WIDTH = 13
 
 
-class Row(NamedTuple):
+class PlanRow(NamedTuple):
     """Holds one statement of a plan."""
 
     label: str
@@ -48,7 +48,7 @@ def plan_lines(deployment: Deployment, *, coverage: bool = False) -> list[str]:
     return lines
 
 
-def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[Row]:
+def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[PlanRow]:
     """Return the rows of a deployment without secrets. `coverage` adds what is tested and not."""
     workload = deployment.workload
     texts_by_label = {
@@ -73,7 +73,7 @@ def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[Row]:
     for label, texts in texts_by_label.items():
         for text in map(deployment.redact, texts):
             printable = "".join(char if char.isprintable() else "?" for char in text)
-            rows.append(Row(label, printable))
+            rows.append(PlanRow(label, printable))
     return rows
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Literal
 
 from lab.adapters.balancer import CANARY_ADDRESS, Balancer
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import Kube, Object, label_selector
 from lab.adapters.kubectl import apply_kustomization
@@ -28,7 +28,7 @@ from lab.core.progress import Progress
 from lab.experiments.model import Shape
 from lab.experiments.vault import Storage
 from lab.platform import overlays, vault
-from lab.platform.kube_status import pod_ready
+from lab.platform.kube_status import is_pod_ready
 from lab.platform.quota import KafkaQuota
 from lab.platform.redeploy import RollingRedeployment
 from lab.platform.weights import CPU_WEIGHTS, WEIGHT_DEFAULT, cpu_weights
@@ -139,9 +139,9 @@ class PlatformCluster(Cluster):
 
     # The platform's services
 
-    def consul(self) -> Consul:
+    def consul(self) -> ConsulClient:
         """Return a client of the Consul servers that makes a new connection for each request."""
-        return Consul(self.endpoints.consul_servers, keep=False)
+        return ConsulClient(self.endpoints.consul_servers, keep=False)
 
     def consul_leader(self) -> str:
         """Return the address of Consul's leader, or "" if there is none."""
@@ -340,5 +340,5 @@ def _listed_pod(pod: Object) -> ListedPod:
         node=pod["spec"].get("nodeName", ""),
         address=pod["status"].get("podIP", ""),
         created_at=metadata["creationTimestamp"],
-        is_ready=pod_ready(pod),
+        is_ready=is_pod_ready(pod),
     )

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.kube import NAME_LABEL, Kube
 from lab.core.agents import parse_member_name, pod_of_member
 
@@ -34,12 +34,12 @@ class PoolComparison:
         return f"{self.alive} alive, {self.missing} missing, {self.unexpected} unexpected"
 
 
-def alive_members(consul: Consul) -> list[str]:
+def alive_members(consul: ConsulClient) -> list[str]:
     """Return the names of the members that a server or an agent considers alive."""
     return [name for name, state in consul.members().items() if state == "alive"]
 
 
-def compare_with_pods(consul: Consul, kube: Kube, agents_per_pod: int) -> PoolComparison:
+def compare_with_pods(consul: ConsulClient, kube: Kube, agents_per_pod: int) -> PoolComparison:
     """Compare the pool with the pods of the servers and of the workload."""
     wanted_by_pod = _wanted_members_by_pod(kube, agents_per_pod)
     states = consul.members()

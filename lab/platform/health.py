@@ -1,7 +1,7 @@
 """Checks the health of a cluster outside a run: its nodes, the app's pods, and the app's answers.
 
-`lab status` shows the counts of `Health`. After a run, `why_app_is_down` tells whether the app
-serves its users again.
+`lab status` shows the counts of `ClusterHealth`. After a run, `why_app_is_down` tells whether the
+app serves its users again.
 """
 
 import queue
@@ -16,14 +16,14 @@ from lab.adapters.kube import DEPLOYMENTS, Kube, NotFound, label_selector
 from lab.core.agents import pod_of_member
 from lab.core.errors import LabError, Unavailable
 from lab.platform.cluster import PlatformCluster
-from lab.platform.kube_status import is_ready, pod_ready
+from lab.platform.kube_status import is_pod_ready, is_ready
 
 QUICK_TIMEOUT_S = 3.0
 """An idle API server answers within 0.1 s, and a user should not have to wait for a dead one."""
 
 
 @dataclass(frozen=True, slots=True)
-class Health:
+class ClusterHealth:
     """Counts the nodes and the app's pods. A pod runs if it is Ready and not being deleted."""
 
     nodes_ready: int
@@ -44,10 +44,10 @@ class Health:
         return f"{self.pods_running} of {self.pods_wanted} app pods run"
 
 
-def read_health(kube: Kube) -> Health:
+def read_health(kube: Kube) -> ClusterHealth:
     """Count the nodes and pods. Raise `Unavailable` if the API server does not answer."""
     nodes = kube.nodes()
-    return Health(
+    return ClusterHealth(
         nodes_ready=sum(map(is_ready, nodes)),
         nodes=len(nodes),
         pods_running=len(_running_pod_names(kube)),
@@ -55,9 +55,11 @@ def read_health(kube: Kube) -> Health:
     )
 
 
-def read_health_quickly(open_kube: Callable[[], AbstractContextManager[Kube]]) -> Health | str:
+def read_health_quickly(
+    open_kube: Callable[[], AbstractContextManager[Kube]],
+) -> ClusterHealth | str:
     """Return the health, or the reason why it could not be read within `QUICK_TIMEOUT_S`."""
-    results: queue.SimpleQueue[Health | str] = queue.SimpleQueue()
+    results: queue.SimpleQueue[ClusterHealth | str] = queue.SimpleQueue()
 
     def read() -> None:
         try:
@@ -128,7 +130,9 @@ def _has_running_backend(cluster: PlatformCluster, kube: Kube) -> bool:
 
 
 def _running_pod_names(kube: Kube) -> set[str]:
-    return {pod["metadata"]["name"] for pod in kube.pods(label_selector("app")) if pod_ready(pod)}
+    return {
+        pod["metadata"]["name"] for pod in kube.pods(label_selector("app")) if is_pod_ready(pod)
+    }
 
 
 def _count_wanted_pods(kube: Kube) -> int:

@@ -21,12 +21,12 @@ def is_terminating(pod: Object) -> bool:
     return "deletionTimestamp" in pod["metadata"]
 
 
-def pod_ready(pod: Object) -> bool:
+def is_pod_ready(pod: Object) -> bool:
     """Return whether a pod is Ready and not being deleted."""
     return not is_terminating(pod) and is_ready(pod)
 
 
-def unready_nodes(kube: Kube) -> str | None:
+def describe_unready_nodes(kube: Kube) -> str | None:
     """Return the nodes that are not Ready, as in "worker2, worker3", or None if all are Ready."""
     names = [node["metadata"]["name"] for node in kube.nodes() if not is_ready(node)]
     return ", ".join(names) or None

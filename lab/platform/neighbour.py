@@ -9,7 +9,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 from typing import Any
 
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.kubectl import apply_kustomization
 from lab.core import paths
 from lab.core.clock import Clock
@@ -82,7 +82,7 @@ def kustomization(
 
 
 def await_members(
-    progress: Progress, clock: Clock, wanted: Neighbour, own: Consul, first: Consul
+    progress: Progress, clock: Clock, wanted: Neighbour, own: ConsulClient, first: ConsulClient
 ) -> None:
     """Wait until the neighbour's agents are in the wanted pool only, and that pool has a leader.
 

@@ -13,7 +13,7 @@ from lab.adapters.kube import Kube
 from lab.core.errors import Aborted, Unavailable
 from lab.core.progress import Progress
 from lab.platform.cluster import ManagedCluster
-from lab.platform.kube_status import pod_ready, uid_of, unready_nodes
+from lab.platform.kube_status import describe_unready_nodes, is_pod_ready, uid_of
 from lab.platform.reset import delete_workload_pods
 from lab.platform.wait import wait_until
 
@@ -27,7 +27,7 @@ ORPHANS_MAX = 12
 """Waiting for more orphans than this takes longer than `RECOVERY_TIMEOUT_S`."""
 
 
-def needs_recreate(
+def why_must_recreate(
     cluster: ManagedCluster, kube: Kube, progress: Progress, *, keep: bool
 ) -> str | None:
     """Remove the last run's CPU limits, and give the cluster a short time to recover.
@@ -59,7 +59,7 @@ def pause_unrecoverable(cluster: ManagedCluster, kube: Kube) -> None:
 
 def why_unrecoverable(cluster: ManagedCluster, kube: Kube) -> str | None:
     """Return why the cluster cannot recover quickly, or None if it can."""
-    lost_nodes = unready_nodes(kube)
+    lost_nodes = describe_unready_nodes(kube)
     orphans = _count_orphans(cluster, kube)
     if lost_nodes and orphans:
         return f"not Ready: {lost_nodes}"
@@ -73,7 +73,7 @@ def _await_recovery(
         return _describe_orphans(_count_orphans(cluster, kube), tolerated=ORPHANS_MAX)
 
     def describe_damage() -> str | None:
-        lost_nodes = unready_nodes(kube)
+        lost_nodes = describe_unready_nodes(kube)
         if lost_nodes:
             return f"not Ready: {lost_nodes}"
         unready_pods = _describe_unready_pods(kube, cluster.clock.utc())
@@ -96,7 +96,7 @@ def _describe_unready_pods(kube: Kube, now: datetime) -> str | None:
 
     unready_count = 0
     for pod in pods:
-        if not pod_ready(pod):
+        if not is_pod_ready(pod):
             # New pods do not count, because `lab up` does not wait for all of them.
             created = datetime.fromisoformat(pod["metadata"]["creationTimestamp"])
             if now - created > POD_START_GRACE:

@@ -26,10 +26,10 @@ from lab.platform import overlays
 from lab.platform.cluster import PlatformCluster
 from lab.platform.gossip_pool import CONSUL_SERVERS, alive_members, compare_with_pods
 from lab.platform.kube_status import (
+    describe_unready_nodes,
+    is_pod_ready,
     is_terminating,
-    pod_ready,
     uid_of,
-    unready_nodes,
     waiting_reasons,
 )
 from lab.platform.overlays import Overlay
@@ -138,7 +138,7 @@ def describe_missing_pods(kube: Kube, pods: int) -> str | None:
     existing = kube.pods(label_selector("app"))
     refuse_crashing_shipper(existing)
 
-    ready = sum(map(pod_ready, existing))
+    ready = sum(map(is_pod_ready, existing))
     if ready == pods == len(existing):
         return None
     return f"{ready} of {pods} ready, {len(existing)} exist{waiting_reasons(existing)}"
@@ -215,7 +215,7 @@ class _Reset:
         for service, wanted in pod_counts.items():
             new_pods = [pod for pod in self._pods_of([service]) if uid_of(pod) not in old_uids]
             refuse_crashing_shipper(new_pods)
-            ready = sum(map(pod_ready, new_pods))
+            ready = sum(map(is_pod_ready, new_pods))
             if ready != wanted:
                 problems.append(f"{ready} of {wanted} {service} ready{waiting_reasons(new_pods)}")
         return ", ".join(problems) or None
@@ -232,7 +232,7 @@ class _Reset:
         Raises:
             StaleGossipMembers: the pool remembers members that no longer exist.
         """
-        self._wait("all nodes to be Ready", partial(unready_nodes, self.kube))
+        self._wait("all nodes to be Ready", partial(describe_unready_nodes, self.kube))
         existing_pods = self.cluster.pristine_pods() or 0
         self.cluster.mark_dirty()
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.adapters.secrets import VaultKeys
-from lab.adapters.vault import Vault
+from lab.adapters.vault import VaultClient
 from lab.core.clock import Clock
 from lab.core.endpoints import Endpoints
 from lab.core.errors import Refused
@@ -22,14 +22,14 @@ REQUEST_TIMEOUT_S = 30.0
 """The time-out is long, because an initialisation cannot be repeated if its answer is lost."""
 
 
-def instance_clients(storage: Storage, endpoints: Endpoints) -> list[Vault]:
+def instance_clients(storage: Storage, endpoints: Endpoints) -> list[VaultClient]:
     """Return a client for each instance that Vault has with this storage."""
     numbers = range(INSTANCE_COUNTS[storage])
-    return [Vault(number, endpoints, timeout_s=REQUEST_TIMEOUT_S) for number in numbers]
+    return [VaultClient(number, endpoints, timeout_s=REQUEST_TIMEOUT_S) for number in numbers]
 
 
 def ensure_unsealed(
-    progress: Progress, clock: Clock, instances: Sequence[Vault], keys_file: Path
+    progress: Progress, clock: Clock, instances: Sequence[VaultClient], keys_file: Path
 ) -> None:
     """Set Vault up, until all instances are unsealed and one is active. The call is idempotent.
 
@@ -42,12 +42,12 @@ def ensure_unsealed(
     )
 
 
-def _advance_setup(instances: Sequence[Vault], keys_file: Path) -> str | None:
+def _advance_setup(instances: Sequence[VaultClient], keys_file: Path) -> str | None:
     """Take the next steps of Vault's setup. Return what is still missing, or None."""
     keys = _load_or_create_keys(instances, keys_file)
 
     just_unsealed: list[str] = []
-    active: Vault | None = None
+    active: VaultClient | None = None
     for instance in instances:
         health = instance.health()
         if health.sealed:
@@ -70,7 +70,7 @@ def _advance_setup(instances: Sequence[Vault], keys_file: Path) -> str | None:
     return None
 
 
-def _load_or_create_keys(instances: Sequence[Vault], keys_file: Path) -> VaultKeys:
+def _load_or_create_keys(instances: Sequence[VaultClient], keys_file: Path) -> VaultKeys:
     """Return Vault's keys. A new Vault is initialised, which overwrites an earlier one's keys."""
     # All instances are asked. One that lost its own storage is not initialised, but it must join
     # the others instead of becoming a new Vault.

@@ -8,7 +8,7 @@ import itertools
 import json
 from collections.abc import Callable, Sequence
 
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.kube import PODS, Kube
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
@@ -34,7 +34,7 @@ POLLS_PER_TERM = 2
 CPU_SERIES = ("consul_cpu_cores", "consul_throttled_ratio")
 
 
-def server_reads(client: Consul, clock: Clock) -> Probe:
+def server_reads(client: ConsulClient, clock: Clock) -> Probe:
     """Return a probe that times consistent reads, for which the leader asks its quorum.
 
     `client` must open a new connection for each. One read a second is enough for a minute's p90.
@@ -46,7 +46,7 @@ def server_reads(client: Consul, clock: Clock) -> Probe:
     return _latency_probe("consul_read_ms", "servers", read, clock, interval_s=1.0)
 
 
-def server_writes(client: Consul, clock: Clock) -> Probe:
+def server_writes(client: ConsulClient, clock: Clock) -> Probe:
     """Return a probe that times writes through the leader, as often as `server_reads`."""
     # Without a new value, newer versions of Consul keep the index that `applied_index` reads.
     values = itertools.count()
@@ -57,7 +57,7 @@ def server_writes(client: Consul, clock: Clock) -> Probe:
     return _latency_probe("consul_write_ms", "servers", write, clock, interval_s=1.0)
 
 
-def agent_reads(client: Consul, clock: Clock) -> Probe:
+def agent_reads(client: ConsulClient, clock: Clock) -> Probe:
     """Return a probe that times reads through the agent of a random pod.
 
     `client` must open a new connection for each, to reach another agent. Two reads a second are
@@ -76,7 +76,7 @@ def _latency_probe(
     return latency(series, target, call, clock, interval_s=interval_s, timeout_s=REQUEST_TIMEOUT_S)
 
 
-def leader_changes(client: Consul) -> Probe:
+def leader_changes(client: ConsulClient) -> Probe:
     """Return a probe of the number of elections since the first leader was seen."""
     counter = _ElectionCounter(client)
 
@@ -94,7 +94,7 @@ class _ElectionCounter:
     election that shows in both ways must count once.
     """
 
-    def __init__(self, client: Consul) -> None:
+    def __init__(self, client: ConsulClient) -> None:
         self._client = client
         self._poll_numbers = itertools.count()
         self._leader = ""

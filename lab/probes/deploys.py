@@ -16,9 +16,9 @@ from dataclasses import dataclass, field
 from pydantic import SecretStr
 
 from lab.adapters.balancer import Balancer
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.secrets import AppRoleCredentials
-from lab.adapters.vault import Vault
+from lab.adapters.vault import VaultClient
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Unavailable
 from lab.core.protocols import Reading
@@ -39,7 +39,7 @@ POLL_S = 0.25
 class IssuedToken:
     """Holds a token and the Vault instance that issued it."""
 
-    vault: Vault
+    vault: VaultClient
     token: SecretStr
 
 
@@ -59,9 +59,9 @@ class DeployProbe:
             takes on an idle platform.
     """
 
-    vaults: Sequence[Vault]
+    vaults: Sequence[VaultClient]
     deployer: AppRoleCredentials | None
-    catalog: Consul
+    catalog: ConsulClient
     balancer: Balancer
     canary_address: tuple[str, int]
     clock: Clock

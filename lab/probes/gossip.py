@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Mapping
 from functools import partial
 
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Emit, Probe, Reading
@@ -54,7 +54,7 @@ class MemberWatch:
 
     name = "members"
 
-    def __init__(self, client: Consul, running_agents: RunningAgents) -> None:
+    def __init__(self, client: ConsulClient, running_agents: RunningAgents) -> None:
         self._client = client
         self._once_departed: set[str] = set()
         self.running_agents = running_agents
@@ -156,7 +156,7 @@ def member_counts(watch: MemberWatch, clock: Clock) -> Probe:
     return SimpleProbe("gossip", interval_s=2.0, timeout_s=2.0, sample=sample)
 
 
-def health_scores(server: Consul, agent: Consul) -> Probe:
+def health_scores(server: ConsulClient, agent: ConsulClient) -> Probe:
     """Return a probe of the health scores of a server and a random agent, and the server's queue.
 
     A score of 0 is healthy, and 7 is worst. `agent` must open a new connection each time, to reach
@@ -176,7 +176,7 @@ def health_scores(server: Consul, agent: Consul) -> Probe:
 
 
 def _read_gossip_stats(
-    client: Consul, target: str, stats_by_series: Mapping[str, str]
+    client: ConsulClient, target: str, stats_by_series: Mapping[str, str]
 ) -> list[Reading]:
     try:
         stats = client.gossip_stats()

@@ -9,7 +9,7 @@ More Accurate Failure Detection" (2018). The paper counts events, while this pro
 members that are marked when it asks. An agent may be too starved to answer, so FP is a lower bound.
 """
 
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
 from lab.core.reasons import ReasonCode
@@ -21,7 +21,7 @@ HEALTHY_SCORE = 0
 TARGET = "agents"
 
 
-def agent_views(agents: Consul, running_agents: RunningAgents) -> Probe:
+def agent_views(agents: ConsulClient, running_agents: RunningAgents) -> Probe:
     """Return a probe of `gossip_fp` and `gossip_fp_minus`.
 
     `agents` must open a new connection each time, to reach another agent. The interval is 5 s,
@@ -37,7 +37,7 @@ def agent_views(agents: Consul, running_agents: RunningAgents) -> Probe:
     )
 
 
-def _measure_false_positives(agents: Consul, running_agents: RunningAgents) -> list[Reading]:
+def _measure_false_positives(agents: ConsulClient, running_agents: RunningAgents) -> list[Reading]:
     try:
         view = agents.gossip_pool_view()
     except Unavailable as error:

@@ -6,7 +6,7 @@ either side does not answer.
 """
 
 from lab.adapters.balancer import Balancer
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
@@ -30,7 +30,7 @@ def balancer_answers(balancer: Balancer, clock: Clock) -> Probe:
     )
 
 
-def balancer_config(balancer: Balancer, catalog: Consul, clock: Clock) -> Probe:
+def balancer_config(balancer: Balancer, catalog: ConsulClient, clock: Clock) -> Probe:
     """Return a probe of the config age, and of the state of the balancer's backends."""
     measure = _ConfigComparison(balancer, catalog, clock).measure
     return polling_probe(
@@ -41,7 +41,7 @@ def balancer_config(balancer: Balancer, catalog: Consul, clock: Clock) -> Probe:
 class _ConfigComparison:
     """Compares the balancer's backends with the catalog, and remembers when they last matched."""
 
-    def __init__(self, balancer: Balancer, catalog: Consul, clock: Clock) -> None:
+    def __init__(self, balancer: Balancer, catalog: ConsulClient, clock: Clock) -> None:
         self._balancer = balancer
         self._catalog = catalog
         self._clock = clock

@@ -8,7 +8,7 @@ once the prefix is removed (`lab.checkers.neighbour`).
 import threading
 from dataclasses import replace
 
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.kube import Kube
 from lab.core.cluster import Cluster
 from lab.core.protocols import Emit, Probe, Reading, Watch
@@ -67,7 +67,7 @@ class NeighbourContext:
         self.agents_port = agents_port
 
         # This watch keeps asking the same agent, as the programs on that agent's node do.
-        self.member_watch = MemberWatch(Consul(agents_port, timeout_s=5.0), running_agents)
+        self.member_watch = MemberWatch(ConsulClient(agents_port, timeout_s=5.0), running_agents)
         self.node_watch = NodeWatch(kube.nodes_collection())
         self.lease_watches = [LeaseWatch(source) for source in kube.lease_collections()]
 
@@ -82,7 +82,7 @@ def neighbour_probes(context: NeighbourContext) -> list[Probe]:
     """Return the probes of a neighbour's nodes (links 2 and 3) and agents (links 5 and 6)."""
     cluster = context.cluster
     clock = cluster.clock
-    agents = Consul(context.agents_port, timeout_s=10.0, keep=False)
+    agents = ConsulClient(context.agents_port, timeout_s=10.0, keep=False)
 
     probes: list[Probe] = [
         node_health(context.node_watch, context.lease_watches, clock),

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from functools import partial
 
 from lab.adapters.balancer import CANARY_ADDRESS, Balancer
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import PODS, Kube, KubeCollection
 from lab.adapters.local_processes import process_tree
 from lab.adapters.secrets import AppRoleCredentials
-from lab.adapters.vault import Vault
+from lab.adapters.vault import VaultClient
 from lab.core.clock import Clock
 from lab.core.endpoints import DEFAULT_ENDPOINTS, Endpoints
 from lab.core.nodes import Nodes
@@ -92,7 +92,7 @@ class ProbeContext:
             shipper_pods = KubeCollection(self.kube, PODS, {"labelSelector": SHIPPER_POD_SELECTOR})
         self.shipper_watch = ShipperWatch(shipper_pods)
 
-        server = Consul(self.endpoints.consul_servers, timeout_s=5.0)
+        server = ConsulClient(self.endpoints.consul_servers, timeout_s=5.0)
         self.member_watch = MemberWatch(server, self.running_agents)
 
     @property
@@ -149,13 +149,13 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
     endpoints = context.endpoints
     vault_numbers = range(INSTANCE_COUNTS[context.storage])
 
-    servers = Consul(endpoints.consul_servers, timeout_s=10.0, keep=False)
-    agents = Consul(endpoints.consul_agents, timeout_s=10.0, keep=False)
-    login_vaults = [Vault(number, endpoints, timeout_s=10.0) for number in vault_numbers]
+    servers = ConsulClient(endpoints.consul_servers, timeout_s=10.0, keep=False)
+    agents = ConsulClient(endpoints.consul_agents, timeout_s=10.0, keep=False)
+    login_vaults = [VaultClient(number, endpoints, timeout_s=10.0) for number in vault_numbers]
 
     # A deploy makes several requests, so each has a shorter time-out than one measured alone.
-    catalog = Consul(endpoints.consul_servers, timeout_s=5.0, keep=False)
-    vaults = [Vault(number, endpoints, timeout_s=5.0) for number in vault_numbers]
+    catalog = ConsulClient(endpoints.consul_servers, timeout_s=5.0, keep=False)
+    vaults = [VaultClient(number, endpoints, timeout_s=5.0) for number in vault_numbers]
     balancer = Balancer(endpoints, timeout_s=5.0)
 
     # A client that keeps its connection serves only one probe, so that none waits for another.
@@ -164,9 +164,9 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
         consul.server_reads(servers, clock),
         consul.server_writes(servers, clock),
         consul.agent_reads(agents, clock),
-        consul.leader_changes(Consul(endpoints.consul_servers, timeout_s=5.0)),
+        consul.leader_changes(ConsulClient(endpoints.consul_servers, timeout_s=5.0)),
         consul.open_queries(context.nodes, context.core_nodes),
-        health_scores(Consul(endpoints.consul_servers, timeout_s=10.0), agents),
+        health_scores(ConsulClient(endpoints.consul_servers, timeout_s=10.0), agents),
         agent_views(agents, context.running_agents),
         vault_health(vaults),
         vault_logins(login_vaults, context.deployer, clock),

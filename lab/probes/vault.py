@@ -12,7 +12,7 @@ from functools import partial
 from pydantic import SecretStr
 
 from lab.adapters.secrets import AppRoleCredentials
-from lab.adapters.vault import Vault
+from lab.adapters.vault import VaultClient
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
@@ -24,7 +24,7 @@ NO_CREDENTIALS_REASON = "this lab has no credentials for Vault"
 HEALTH_SERIES = ("vault_health_code", "vault_sealed", "vault_leader")
 
 
-def vault_health(instances: Sequence[Vault]) -> Probe:
+def vault_health(instances: Sequence[VaultClient]) -> Probe:
     """Return a probe of each instance's status code, and whether it is sealed or active."""
     interval_s = 2.0  # A change of the leader takes at least the lock delay of 15 s.
     timeout_s = 5.0  # This is short, because Vault does not answer at all while Consul is frozen.
@@ -40,7 +40,7 @@ def vault_health(instances: Sequence[Vault]) -> Probe:
     return SimpleProbe("vault", interval_s, timeout_s, sample)
 
 
-def _health_readings(instance: Vault) -> Sequence[Reading]:
+def _health_readings(instance: VaultClient) -> Sequence[Reading]:
     target = instance.name
     try:
         health = instance.health()
@@ -59,7 +59,7 @@ def _health_readings(instance: Vault) -> Sequence[Reading]:
 
 
 def vault_logins(
-    instances: Sequence[Vault], deployer: AppRoleCredentials | None, clock: Clock
+    instances: Sequence[VaultClient], deployer: AppRoleCredentials | None, clock: Clock
 ) -> Probe:
     """Return a probe that times a login at one instance after another.
 
@@ -81,7 +81,7 @@ def vault_logins(
     return SimpleProbe("vault_login", interval_s, timeout_s, sample)
 
 
-def _time_login(instance: Vault, deployer: AppRoleCredentials, clock: Clock) -> Reading:
+def _time_login(instance: VaultClient, deployer: AppRoleCredentials, clock: Clock) -> Reading:
     token: SecretStr | None = None
 
     def log_in() -> None:
@@ -98,6 +98,6 @@ def _time_login(instance: Vault, deployer: AppRoleCredentials, clock: Clock) -> 
     return reading
 
 
-def _revoke(instance: Vault, token: SecretStr) -> None:
+def _revoke(instance: VaultClient, token: SecretStr) -> None:
     with contextlib.suppress(Unavailable):  # The token expires within a minute anyway.
         instance.revoke(token)

@@ -66,7 +66,7 @@ _CHARTS = (
 
 
 @dataclass(frozen=True, slots=True)
-class ComparedRun:
+class RunbookRun:
     """Holds what the comparison shows of one run, so that its history need not stay in memory.
 
     Args:
@@ -111,9 +111,9 @@ class _Axis:
 
 def summarize_for_comparison(
     runbook: str, href: str, history: History, verdict: Verdict, recovery: Recovery
-) -> ComparedRun:
+) -> RunbookRun:
     """Reduce a run to what the comparison shows."""
-    return ComparedRun(
+    return RunbookRun(
         runbook=runbook,
         href=href,
         recovery=recovery,
@@ -134,7 +134,7 @@ def _build_curve(chart: _Chart, history: History, recovery: Recovery) -> Curve:
     return [((index + 0.5) * BUCKET_S, chart.summarize(values)) for index, values in buckets]
 
 
-def conclusion(runs: Sequence[ComparedRun]) -> list[str]:
+def conclusion(runs: Sequence[RunbookRun]) -> list[str]:
     """Say how often each runbook ended a collapse, and whether the runs are too few to compare."""
     times_by_runbook: dict[str, list[float | None]] = {run.runbook: [] for run in runs}
     for run in runs:
@@ -153,16 +153,14 @@ def conclusion(runs: Sequence[ComparedRun]) -> list[str]:
     return sentences
 
 
-def markdown_table(runs: Sequence[ComparedRun]) -> str:
+def markdown_table(runs: Sequence[RunbookRun]) -> str:
     """Return a table with one row for each run, followed by the conclusion and the notes."""
     rows = [cells for _, cells in _linked_rows(runs)]
     lines = [*table_lines([COLUMNS, *rows]), "", *conclusion(runs), "", " ".join(_notes(runs))]
     return "\n".join(lines) + "\n"
 
 
-def screen_lines(
-    runs: Sequence[ComparedRun], room: int, columns: int = screen.COLUMNS
-) -> list[str]:
+def screen_lines(runs: Sequence[RunbookRun], room: int, columns: int = screen.COLUMNS) -> list[str]:
     """Return the conclusion, the table and its notes for a terminal, in at most `room` lines."""
     opening = [*screen.wrap(" ".join(conclusion(runs)), 0, columns), ""]
     closing = ["", *screen.wrap(" ".join(_notes(runs)), 0, columns)]
@@ -172,7 +170,7 @@ def screen_lines(
     return [*opening, *screen.first_lines(table, room - len(opening) - len(closing)), *closing]
 
 
-def render_comparison(runs: Sequence[ComparedRun], changes: Sequence[str]) -> str:
+def render_comparison(runs: Sequence[RunbookRun], changes: Sequence[str]) -> str:
     """Render the page. `changes` are the settings that all runs of the command had."""
     counted = [run for run in runs if run.counts]
     longest_s = max((run.recovery.watched_s for run in counted), default=0)
@@ -199,14 +197,14 @@ def render_comparison(runs: Sequence[ComparedRun], changes: Sequence[str]) -> st
     )
 
 
-def _linked_rows(runs: Sequence[ComparedRun]) -> list[tuple[str, list[str]]]:
+def _linked_rows(runs: Sequence[RunbookRun]) -> list[tuple[str, list[str]]]:
     """Return for each run that counts the address of its report, and its cells under `COLUMNS`."""
     losses = [run.recovery.lost_lines for run in runs if run.is_control]
     control_losses = [lost for lost in losses if lost is not None]
     return [(run.href, _row_cells(run, control_losses)) for run in runs if run.counts]
 
 
-def _row_cells(run: ComparedRun, control_losses: Sequence[int]) -> list[str]:
+def _row_cells(run: RunbookRun, control_losses: Sequence[int]) -> list[str]:
     recovery = run.recovery
     unrecovered = [str(link.link) for link in recovery.links if link.after_s is None]
     links = ", ".join(unrecovered) or "none"
@@ -222,7 +220,7 @@ def _row_cells(run: ComparedRun, control_losses: Sequence[int]) -> list[str]:
     return [run.runbook, _describe_recovery_time(run), links, requests, lost, against_control]
 
 
-def _describe_recovery_time(run: ComparedRun) -> str:
+def _describe_recovery_time(run: RunbookRun) -> str:
     recovery = run.recovery
     if run.recovered_after_s is None:
         return recovery_count.NO_COLLAPSE
@@ -233,7 +231,7 @@ def _describe_recovery_time(run: ComparedRun) -> str:
     return f"too soon to tell after {recovery.watched_s:.0f} s"
 
 
-def _notes(runs: Sequence[ComparedRun]) -> list[str]:
+def _notes(runs: Sequence[RunbookRun]) -> list[str]:
     stable_periods_s = sorted({run.recovery.stable_s for run in runs})
     stable = " or ".join(f"{stable_s:g}" for stable_s in stable_periods_s)
     times_note = (
@@ -259,7 +257,7 @@ def _notes(runs: Sequence[ComparedRun]) -> list[str]:
     return notes
 
 
-def _tones_by_runbook(runs: Sequence[ComparedRun]) -> dict[str, str]:
+def _tones_by_runbook(runs: Sequence[RunbookRun]) -> dict[str, str]:
     runbooks = list(dict.fromkeys(run.runbook for run in runs if not run.is_control))
 
     tones = {}
@@ -271,7 +269,7 @@ def _tones_by_runbook(runs: Sequence[ComparedRun]) -> dict[str, str]:
     return tones
 
 
-def _lay_out_lane(run: ComparedRun, axis: _Axis) -> dict[str, Any]:
+def _lay_out_lane(run: RunbookRun, axis: _Axis) -> dict[str, Any]:
     """Return the bars of a run: the outage, the steady time after the recovery, and each action."""
     recovery = run.recovery
 
@@ -297,7 +295,7 @@ def _lay_out_lane(run: ComparedRun, axis: _Axis) -> dict[str, Any]:
     }
 
 
-def _lay_out_chart(chart: _Chart, runs: Sequence[ComparedRun], axis: _Axis) -> dict[str, Any]:
+def _lay_out_chart(chart: _Chart, runs: Sequence[RunbookRun], axis: _Axis) -> dict[str, Any]:
     """Return a chart with a line for each run, as SVG points in a box of 100 by 100."""
     values = []
     for run in runs:

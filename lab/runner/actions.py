@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.errors import Aborted, LabError, Refused
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.faults.operator_action import (
     TIMING_FIELDS,
     Baseline,
@@ -47,7 +47,7 @@ class StartedAction:
     action: OperatorAction
     number: int
     baseline: Baseline
-    entry: Entry
+    entry: LedgerEntry
     started_at_s: float
     release_at_s: float | None
     last_event: int | None = None
@@ -105,7 +105,7 @@ class ActionRunner:
         number = self._last_number
 
         record = {"settings": action.model_dump(mode="json"), "baseline": baseline}
-        entry = Entry(f"{self._run_name}/action-{number}", name, record, undo_by_s)
+        entry = LedgerEntry(f"{self._run_name}/action-{number}", name, record, undo_by_s)
         self._open_in_ledger(entry)
         self._register_undo(entry, action, baseline)
 
@@ -168,7 +168,7 @@ class ActionRunner:
                 failures.append(failure)
         return failures
 
-    def _open_in_ledger(self, entry: Entry) -> None:
+    def _open_in_ledger(self, entry: LedgerEntry) -> None:
         try:
             self._ledger.open(entry)
         except OSError as error:
@@ -178,7 +178,9 @@ class ActionRunner:
             raise Aborted(what, cause, "free disk space") from error
         self._watchdog.ledger_changed()
 
-    def _register_undo(self, entry: Entry, action: OperatorAction, baseline: Baseline) -> None:
+    def _register_undo(
+        self, entry: LedgerEntry, action: OperatorAction, baseline: Baseline
+    ) -> None:
         """Give the node agent the commands that `undo` sends to a recording copy of the cluster."""
         cluster = self._targets.cluster
         commands: list[dict[str, Any]] = []

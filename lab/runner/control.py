@@ -37,7 +37,7 @@ _READY_FILE = "ready"
 
 
 @dataclass(frozen=True, slots=True)
-class Command:
+class OperatorCommand:
     """Asks the runner to start or release an action, or to end the run.
 
     `settings` has the action's values as text, such as `{"for_s": "60"}`.
@@ -74,12 +74,12 @@ class ControlServer:
         """Tell the clients that commands are answered from now on."""
         (self._folder / _READY_FILE).touch()
 
-    def answer(self, execute: Callable[[Command], str]) -> None:
+    def answer(self, execute: Callable[[OperatorCommand], str]) -> None:
         """Pass each waiting command to `execute`, which returns the message for the user."""
         for request_file in sorted(self._folder.glob("*.request")):
             try:
                 claimed_file = request_file.rename(request_file.with_suffix(".claimed"))
-                command = Command(**json.loads(claimed_file.read_text(encoding="utf-8")))
+                command = OperatorCommand(**json.loads(claimed_file.read_text(encoding="utf-8")))
             except (OSError, ValueError, TypeError):
                 continue  # The client has withdrawn the request, or the file is not a command.
 
@@ -92,7 +92,9 @@ class ControlServer:
         shutil.rmtree(self._folder, ignore_errors=True)
 
 
-def _reply_to(command: Command, execute: Callable[[Command], str]) -> dict[str, object]:
+def _reply_to(
+    command: OperatorCommand, execute: Callable[[OperatorCommand], str]
+) -> dict[str, object]:
     """Execute a command. An error becomes the reply too, unless it aborts the run."""
     try:
         return {"message": execute(command)}
@@ -125,7 +127,7 @@ def find_held_run(state: Path) -> Path:
     return run_folder
 
 
-def send_command(command: Command, state: Path, clock: Clock) -> str:
+def send_command(command: OperatorCommand, state: Path, clock: Clock) -> str:
     """Send a command to the held run, and return the run's message.
 
     Raises:

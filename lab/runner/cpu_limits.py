@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.nodes import CPU_PRIORITY
 from lab.core.paths import FAULT_LEDGER_FILE
 from lab.experiments.experiment import Experiment
@@ -65,7 +65,9 @@ def remove(cluster: Cluster, ledger: Ledger) -> None:
 
 def _open_in_ledger(cluster: ManagedCluster, name: str, undo_after_s: float) -> None:
     ledger = Ledger(cluster.state / FAULT_LEDGER_FILE.name)
-    entry = Entry(id=name, fault=name, record={}, heal_by_s=cluster.clock.now_s() + undo_after_s)
+    entry = LedgerEntry(
+        id=name, fault=name, record={}, heal_by_s=cluster.clock.now_s() + undo_after_s
+    )
     try:
         ledger.open(entry)
     except OSError as error:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, cast
 
 from lab.core.cluster import Cluster
 from lab.core.errors import LabError, NotHealed
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.nodes import CPU_PRIORITY
 from lab.core.polling import poll
 from lab.faults.operator_action import Targets
@@ -41,7 +41,7 @@ CPU_LIMITS = "cpu-limits"
 class HealFailure:
     """Describes a fault that is not confirmed as healed."""
 
-    entry: Entry
+    entry: LedgerEntry
     why: str
 
 
@@ -71,7 +71,7 @@ def heal_open_faults(ledger: Ledger, cluster: Cluster) -> list[str]:
     return heal_and_close(ledger.open_entries(), ledger, cluster)
 
 
-def heal_and_close(entries: Sequence[Entry], ledger: Ledger, cluster: Cluster) -> list[str]:
+def heal_and_close(entries: Sequence[LedgerEntry], ledger: Ledger, cluster: Cluster) -> list[str]:
     """Heal the entries, newest first, close them in the ledger, and return their names.
 
     Raises:
@@ -91,14 +91,14 @@ def heal_and_close(entries: Sequence[Entry], ledger: Ledger, cluster: Cluster) -
     return healed
 
 
-def _in_healing_order(entries: Sequence[Entry]) -> list[Entry]:
+def _in_healing_order(entries: Sequence[LedgerEntry]) -> list[LedgerEntry]:
     newest_first = reversed(entries)
     # Kafka's quota goes last, because its end releases a flood that would take capped nodes down.
     return sorted(newest_first, key=lambda entry: entry.fault == BROKER_QUOTA)
 
 
 def heal_and_close_entry(
-    entry: Entry, ledger: Ledger, cluster: Cluster, targets: Targets | None = None
+    entry: LedgerEntry, ledger: Ledger, cluster: Cluster, targets: Targets | None = None
 ) -> str | None:
     """Heal one entry with `heal_entry`, and close it. Return None, or why it is still open."""
     problem = heal_entry(entry, cluster, targets)
@@ -107,7 +107,7 @@ def heal_and_close_entry(
     return close_ledger_entry(ledger, entry)
 
 
-def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -> str | None:
+def heal_entry(entry: LedgerEntry, cluster: Cluster, targets: Targets | None = None) -> str | None:
     """Repeat an entry's heal until the cluster confirms it. Return None, or why that failed.
 
     Only the run's own process passes `targets`, which has the clients that an action may have shed.
@@ -127,7 +127,7 @@ def heal_entry(entry: Entry, cluster: Cluster, targets: Targets | None = None) -
     return f"{problem}, after {timeout_s:g} s"
 
 
-def _try_healing(entry: Entry, undo: _Undo, cluster: Cluster) -> str | None:
+def _try_healing(entry: LedgerEntry, undo: _Undo, cluster: Cluster) -> str | None:
     """Heal the entry once, and delete the node agent's undo commands. Return any problem."""
     try:
         if not _has_ended_with_cluster(entry, cluster):
@@ -142,7 +142,7 @@ def _try_healing(entry: Entry, undo: _Undo, cluster: Cluster) -> str | None:
     return None
 
 
-def _has_ended_with_cluster(entry: Entry, cluster: Cluster) -> bool:
+def _has_ended_with_cluster(entry: LedgerEntry, cluster: Cluster) -> bool:
     """Return whether the entry is a setting of a cluster that has stopped, as after a reboot.
 
     The lab never reuses such a cluster, so nothing is left to undo.
@@ -155,7 +155,7 @@ def _has_ended_with_cluster(entry: Entry, cluster: Cluster) -> bool:
     return isinstance(cluster, ManagedCluster) and not cluster.running_nodes()
 
 
-def _undo_for(entry: Entry, targets: Targets) -> _Undo:
+def _undo_for(entry: LedgerEntry, targets: Targets) -> _Undo:
     cluster = targets.cluster
 
     if entry.fault == CPU_LIMITS:
@@ -183,7 +183,7 @@ def _undo_for(entry: Entry, targets: Targets) -> _Undo:
     return _Undo(partial(fault.heal, cluster), partial(fault.is_active, cluster))
 
 
-def close_ledger_entry(ledger: Ledger, entry: Entry) -> str | None:
+def close_ledger_entry(ledger: Ledger, entry: LedgerEntry) -> str | None:
     """Record in the ledger that the entry is healed. Return None, or why that failed."""
     try:
         ledger.close(entry.id)

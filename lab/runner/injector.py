@@ -22,7 +22,7 @@ from typing import Any
 
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.polling import poll
 from lab.faults.fault import Action, Fault
 from lab.history.recorder import Recorder
@@ -72,7 +72,7 @@ class _OpenFault:
 
     number: int
     fault: Action
-    entry: Entry
+    entry: LedgerEntry
     last_event: int
     effect_check: EffectCheck | None = None
     planned_hits: list[_PlannedHit] = field(default_factory=list)
@@ -116,7 +116,7 @@ class FaultInjector:
         self._shield = shield
         self._open_faults: dict[int, _OpenFault] = {}
         # Every fault whose injection has begun stays here, also after its heal.
-        self._injected_entries: dict[int, Entry] = {}
+        self._injected_entries: dict[int, LedgerEntry] = {}
         self._is_run_ending = False
 
     def inject(self, number: int, fault: Action, heal_by_s: float, cause: int) -> None:
@@ -299,7 +299,7 @@ class FaultInjector:
 
         entry_id = f"{self._run_name}/{number}"
         settings = fault.model_dump(mode="json")
-        entry = Entry(entry_id, fault.name, settings, heal_by_s + WATCHDOG_GRACE_S)
+        entry = LedgerEntry(entry_id, fault.name, settings, heal_by_s + WATCHDOG_GRACE_S)
         try:
             self._ledger.open(entry)
         except OSError as error:
@@ -312,7 +312,7 @@ class FaultInjector:
         self._watchdog.ledger_changed()
         return open_fault
 
-    def _register_undo(self, entry: Entry, fault: Fault) -> None:
+    def _register_undo(self, entry: LedgerEntry, fault: Fault) -> None:
         """Make the node agent store the commands that undo the fault."""
         try:
             undo_after_s = entry.heal_by_s - self._cluster.clock.now_s()

@@ -11,7 +11,7 @@ from itertools import cycle
 from lab.checkers.run_times import WARM_UP_S_MAX
 from lab.core.cluster import Cluster, Producers
 from lab.core.errors import Aborted, LabError
-from lab.core.ledger import Entry
+from lab.core.ledger import LedgerEntry
 from lab.core.polling import poll
 from lab.core.protocols import Reading
 from lab.experiments.experiment import Experiment
@@ -58,7 +58,7 @@ class QuotaRunner:
         self._life_cycle = life_cycle
         self._watchdog = watchdog
         self._broker_quota = cluster.broker_quota()
-        self._entry: Entry | None = None
+        self._entry: LedgerEntry | None = None
         self._client_ids: Iterator[str] | None = None
         self._measure_s = min(max(experiment.steady_s, MEASURE_S_MIN), MEASURE_S_MAX)
 
@@ -129,7 +129,7 @@ class QuotaRunner:
 
         entry_id = f"{self._life_cycle.folder.name}/quota"
         heal_by_s = self._cluster.clock.now_s() + remove_after_s
-        self._entry = Entry(entry_id, BROKER_QUOTA, record={}, heal_by_s=heal_by_s)
+        self._entry = LedgerEntry(entry_id, BROKER_QUOTA, record={}, heal_by_s=heal_by_s)
         try:
             self._life_cycle.ledger.open(self._entry)
         except OSError as error:

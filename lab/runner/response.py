@@ -17,7 +17,7 @@ from lab.experiments.runbook_files import parse_manual_action
 from lab.faults.operator_action import LoadShedding
 from lab.history.recorder import Recorder
 from lab.runner.actions import ActionRunner
-from lab.runner.control import Command, ControlServer
+from lab.runner.control import ControlServer, OperatorCommand
 from lab.runner.heal import HealFailure
 from lab.runner.link_judge import Judgement, LinkJudge
 from lab.runner.runbook_progress import RunbookProgress
@@ -141,7 +141,7 @@ class Response:
         self.actions.record_failure(runbook.steps[index], index, error)
         runbook.failed_at_s[index] = self.recorder.now_s()
 
-    def _execute(self, command: Command) -> str:
+    def _execute(self, command: OperatorCommand) -> str:
         """Return the reply to a command of the user."""
         if command.verb == "end":
             return self._end_by_hand()
@@ -166,7 +166,7 @@ class Response:
             reply += f" The load returns in {action.steps} steps, {action.step_s:g} s apart."
         return reply
 
-    def _start_by_hand(self, command: Command) -> str:
+    def _start_by_hand(self, command: OperatorCommand) -> str:
         action = parse_manual_action(command.action, command.settings)
         if not is_possible(action, self.experiment):
             cause = f"this experiment has no {action.needs}"

@@ -47,7 +47,7 @@ class RunView(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class ExperimentRequest:
     """Describes what to run, and where to store the results.
 
     Args:
@@ -83,7 +83,7 @@ class RunContext:
     sidecar_limit: SidecarLimit | None = None
 
 
-def run_experiment(request: Request, context: RunContext) -> RunOutcome:
+def run_experiment(request: ExperimentRequest, context: RunContext) -> RunOutcome:
     """Heal leftover faults, run the experiment, heal again, and return how the run ended.
 
     Raises:
@@ -119,7 +119,7 @@ def run_experiment(request: Request, context: RunContext) -> RunOutcome:
         return life_cycle.run_and_heal(run, phases.heal, partial(_finish, phases, life_cycle))
 
 
-def _build_phases(request: Request, context: RunContext, life_cycle: LifeCycle) -> Phases:
+def _build_phases(request: ExperimentRequest, context: RunContext, life_cycle: LifeCycle) -> Phases:
     """Open the history, and build the parts of the run that record into it."""
     experiment = request.experiment
     workload = experiment.workload
@@ -165,7 +165,7 @@ def _build_phases(request: Request, context: RunContext, life_cycle: LifeCycle) 
 
 
 def _record_start(
-    request: Request, clock: Clock, life_cycle: LifeCycle, facts: Mapping[str, Any]
+    request: ExperimentRequest, clock: Clock, life_cycle: LifeCycle, facts: Mapping[str, Any]
 ) -> None:
     """Write the experiment's file, and the `run` event, which is the header of the history."""
     try:

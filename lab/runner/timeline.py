@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from lab.experiments.experiment import Experiment
-from lab.experiments.time_lapse import only_outage
+from lab.experiments.time_lapse import find_kafka_outage
 
 StepAction = Literal["begin-phase", "heal", "inject", "flood", "steady-load", "backlog"]
 
@@ -99,7 +99,7 @@ def _backlog_steps(experiment: Experiment) -> list[TimelineStep]:
     if not time_lapse:
         return []
 
-    outage = only_outage(experiment.faults)
+    outage = find_kafka_outage(experiment.faults)
     kafka_fault = tuple(number for number, fault in enumerate(experiment.faults) if fault is outage)
     return [
         TimelineStep(time_lapse.begin_s, "backlog", "pause", waits_for=kafka_fault),

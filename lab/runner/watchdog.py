@@ -25,7 +25,7 @@ from lab.adapters.clock import SystemClock
 from lab.core.clock import Clock
 from lab.core.cluster import Cluster
 from lab.core.errors import NotHealed
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.polling import poll
 from lab.runner.heal import heal_and_close
 
@@ -94,7 +94,7 @@ class Healer:
             log_event(self.state, "done")
         return 0
 
-    def _entries_to_heal(self) -> list[Entry]:
+    def _entries_to_heal(self) -> list[LedgerEntry]:
         return [entry for entry in self.ledger.open_entries() if not entry.is_given_up]
 
     def _try_healing(self) -> str | None:

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from lab.logs.deployment import Deployment
 from lab.shippers.scenarios.scenario import Scenario
-from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
+from lab.shippers.scenarios.steps.restarts import KillShipperStep, UpdateShipper
 
 USUAL_WAIT_S = 30.0
 """Missing lines are waited for at least this long, unless the user asks for another wait."""
@@ -84,7 +84,8 @@ def _discovery_wait_s(scenario: Scenario, deployment: Deployment) -> float:
     # A new process may find its files only at its second scan. Vector makes the first scan before
     # it knows the pods.
     needs_scan = any(
-        step.opens_log or isinstance(step, (KillShipper, UpdateShipper)) for step in scenario.steps
+        step.opens_log or isinstance(step, (KillShipperStep, UpdateShipper))
+        for step in scenario.steps
     )
     if needs_scan and deployment.discovery_s:
         return deployment.discovery_s + RETRY_MARGIN_S

@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 
 from lab.sim.constants import Lifeguard, Rules, Timing
 from lab.sim.gossip import script
-from lab.sim.gossip.pool import Action, GossipPool, PoolSize
+from lab.sim.gossip.pool import GossipPool, PoolSize, ScriptAction
 from lab.sim.gossip.state import NONE
 
 DETECTION_WATCH_S = 40
@@ -82,7 +82,7 @@ def count_packets_per_period(
 def measure_detection(members: int, rules: Rules, rng: np.random.Generator) -> Detection:
     """Kill one member at a random point of a probe interval, and see when the others notice."""
     killed_at_s = 2.0 + float(rng.uniform(0, rules.timing.probe_interval_ms / 1000))
-    kill = Action(round(killed_at_s * 1000), script.KILL, member=0)
+    kill = ScriptAction(round(killed_at_s * 1000), script.KILL, member=0)
     pool = GossipPool(PoolSize(members, members), rules, rng, [kill])
     pool.run_until(killed_at_s + DETECTION_WATCH_S)
 
@@ -102,7 +102,7 @@ def measure_spreading(
     """Let the members announce themselves in turn, `updates_per_s` times a second in total."""
     updates = round(updates_per_s * duration_s)
     announcements = [
-        Action(round(1000 * number / updates_per_s), script.ANNOUNCE, number % members)
+        ScriptAction(round(1000 * number / updates_per_s), script.ANNOUNCE, number % members)
         for number in range(updates)
     ]
     pool = GossipPool(PoolSize(members, members), Rules(), rng, announcements)
@@ -147,12 +147,12 @@ def measure_anomaly(
     )
 
 
-def _blocking_actions(anomaly: BlockingPattern) -> Iterator[Action]:
+def _blocking_actions(anomaly: BlockingPattern) -> Iterator[ScriptAction]:
     """Yield the blocked windows of one run, for the pool's first members."""
     period_ms = anomaly.blocked_ms + anomaly.free_ms
     for begin_ms in range(1000 * ANOMALIES_BEGIN_S, 1000 * PAPER_RUN_S, period_ms):
         for member in range(anomaly.members):
-            yield Action(begin_ms, script.BLOCK, member, begin_ms + anomaly.blocked_ms)
+            yield ScriptAction(begin_ms, script.BLOCK, member, begin_ms + anomaly.blocked_ms)
 
 
 def paper_rules(lifeguard: Lifeguard) -> Rules:

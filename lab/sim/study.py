@@ -22,7 +22,7 @@ from lab.sim.chain.agents import SERVER_COUNT, draw_cpu_stalls
 from lab.sim.chain.parameters import Costs
 from lab.sim.constants import PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import Action, GossipPool, PoolSize, script_rows
+from lab.sim.gossip.pool import GossipPool, PoolSize, ScriptAction, script_rows
 from lab.sim.gossip.thinned import create_pool, is_exact, thinning_factor
 
 CHURN_BEGIN_S = 30
@@ -211,15 +211,19 @@ def _build_churn_script(
     for number, at_ms in enumerate(moments_ms.astype(int).tolist()):
         pod = int(rng.integers(len(managed_agents)))
         if rng.random() >= UNMANAGED_AGENT_SHARE:
-            actions.append(Action(at_ms, script.KILL, managed_agents[pod]))
+            actions.append(ScriptAction(at_ms, script.KILL, managed_agents[pod]))
         managed_agents[pod] = members + number
-        actions.append(Action(at_ms, script.START, managed_agents[pod], number % SERVER_COUNT))
+        actions.append(
+            ScriptAction(at_ms, script.START, managed_agents[pod], number % SERVER_COUNT)
+        )
 
     if variant.encrypted:
         # All get the key at once, and from then on accept only encrypted messages.
         for member in (*range(SERVER_COUNT), *managed_agents):
-            actions.append(Action(1000 * ENCRYPT_AT_S, script.SET_KEY, member, GOSSIP_KEY))
-            actions.append(Action(1000 * ENCRYPT_AT_S, script.ACCEPT_KEYS, member, 1 << GOSSIP_KEY))
+            actions.append(ScriptAction(1000 * ENCRYPT_AT_S, script.SET_KEY, member, GOSSIP_KEY))
+            actions.append(
+                ScriptAction(1000 * ENCRYPT_AT_S, script.ACCEPT_KEYS, member, 1 << GOSSIP_KEY)
+            )
 
     size = PoolSize(members, names=members + replacements)
     return size, np.concatenate([script_rows(actions), *_draw_stalls(size.names, rng, costs)])

@@ -57,7 +57,7 @@ _STUDENT_T_QUANTILES = (
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class ValidationRow:
     """Holds one row of the table.
 
     Args:
@@ -102,20 +102,20 @@ class Comparison:
         return self.mean / self.published - 1 if self.published else math.inf
 
 
-def unexplained_failures(rows: Sequence[Comparison]) -> list[Comparison]:
+def unexplained_failures(rows: Sequence[ValidationRow]) -> list[ValidationRow]:
     """Return the rows that should pass and do not."""
     failures = [row for row in rows if not row.passes]
     return [row for row in failures if row.target not in KNOWN_DEVIATIONS]
 
 
-def render_table(rows: Sequence[Comparison]) -> str:
+def render_table(rows: Sequence[ValidationRow]) -> str:
     """Return the table as text, with one line per row."""
     lines = ["target | published | simulated | 95 % interval | passes from .. to | verdict"]
     lines += [" | ".join(format_cells(row)) for row in rows]
     return "\n".join(lines) + "\n"
 
 
-def format_cells(row: Comparison) -> tuple[str, ...]:
+def format_cells(row: ValidationRow) -> tuple[str, ...]:
     """Return the cells of a row, in the order of the headings of `render_table`."""
     low, high = row.confidence_interval
     interval = f"{low:.4g} .. {high:.4g}"
@@ -126,26 +126,26 @@ def format_cells(row: Comparison) -> tuple[str, ...]:
 
 def _within_share(
     target: str, published: float, source: str, simulated: Sequence[float], caveat: str = ""
-) -> Comparison:
+) -> ValidationRow:
     low = published * (1 - TOLERANCE_SHARE)
     high = published * (1 + TOLERANCE_SHARE)
-    return Comparison(target, published, source, low, high, tuple(simulated), caveat)
+    return ValidationRow(target, published, source, low, high, tuple(simulated), caveat)
 
 
 def _within_factor(
     target: str, published: float, source: str, simulated: Sequence[float], caveat: str
-) -> Comparison:
+) -> ValidationRow:
     low = published / TOLERANCE_FACTOR
     high = published * TOLERANCE_FACTOR
-    return Comparison(target, published, source, low, high, tuple(simulated), caveat)
+    return ValidationRow(target, published, source, low, high, tuple(simulated), caveat)
 
 
 def _within_distance(
     target: str, published: float, source: str, simulated: Sequence[float], caveat: str
-) -> Comparison:
+) -> ValidationRow:
     low = published - TOLERANCE_COVERAGE
     high = published + TOLERANCE_COVERAGE
-    return Comparison(target, published, source, low, high, tuple(simulated), caveat)
+    return ValidationRow(target, published, source, low, high, tuple(simulated), caveat)
 
 
 # The quick rows
@@ -165,7 +165,7 @@ ALIVE_MESSAGES_PER_S = GOSSIP_PACKETS_PER_S * 6 + 6 + 5
 """A gossip packet has room for 6 alive messages, a ping for 6, and an ack for 5."""
 
 
-def swim_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
+def swim_rows(seeds: Sequence[int]) -> Iterator[ValidationRow]:
     """Yield SWIM's claims that load and detection time do not depend on the size of the pool."""
     for members in SWIM_POOL_SIZES:
         packets_by_seed = [
@@ -179,7 +179,7 @@ def swim_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
         if members == 28:
             shares = tuple(float((packets < 5).mean()) for packets in packets_by_seed)
             target = "share of periods with fewer than 5 messages, N = 28"
-            yield Comparison(target, 0.99, SWIM_SOURCE, low=0.985, high=1.0, simulated=shares)
+            yield ValidationRow(target, 0.99, SWIM_SOURCE, low=0.985, high=1.0, simulated=shares)
 
     expected = formulas.first_detection_periods() + 0.5
     caveat = "the formula counts whole periods; half a period is added for a death within one"
@@ -198,7 +198,7 @@ def _mean_detection_periods(members: int, seed: int) -> float:
     return float(np.mean(delays_s)) / SWIM_PERIOD_S
 
 
-def timer_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
+def timer_rows(seeds: Sequence[int]) -> Iterator[ValidationRow]:
     """Yield the rows that check the timers of suspicions and push/pulls in a running pool."""
     rules = measurements.paper_rules(LIFEGUARD_OFF)
     failed_after_s = [
@@ -221,7 +221,7 @@ def timer_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
         yield _within_share(target, members / interval_s, "memberlist util.go:95", rates_per_s)
 
 
-def capacity_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
+def capacity_rows(seeds: Sequence[int]) -> Iterator[ValidationRow]:
     """Yield the rows for the law of a pool's capacity.
 
     Below its capacity, a pool hears all updates, and its queues stay short. Above it, the coverage
@@ -239,9 +239,9 @@ def capacity_rows(seeds: Sequence[int]) -> Iterator[Comparison]:
     capacity_per_s = formulas.updates_per_s_max(members, ALIVE_BYTES, GOSSIP_PACKETS_PER_S)
     coverages, growths = zip(*measure(capacity_per_s / 2, duration_s=120), strict=True)
     target = "coverage at half the capacity"
-    yield Comparison(target, 1.0, source, low=0.99, high=1.001, simulated=coverages)
+    yield ValidationRow(target, 1.0, source, low=0.99, high=1.001, simulated=coverages)
     target = "queue at the end over half way, half the capacity"
-    yield Comparison(target, 1.0, source, low=0.0, high=1.5, simulated=growths)
+    yield ValidationRow(target, 1.0, source, low=0.0, high=1.5, simulated=growths)
 
     gossiped_per_s = GOSSIP_PACKETS_PER_S * formulas.messages_per_packet(ALIVE_BYTES)
     for transmissions in (1.2, 2.0, 3.0):
@@ -311,7 +311,7 @@ GRID_CAVEAT = (
 )
 
 
-def lifeguard_rows(cells: Mapping[str, Sequence[Tally]]) -> Iterator[Comparison]:
+def lifeguard_rows(cells: Mapping[str, Sequence[Tally]]) -> Iterator[ValidationRow]:
     """Yield the rows of the paper's tables. `cells` has each variant's tallies, one per seed."""
     measures = (
         ("false positives", "false_positives", _within_factor),

@@ -105,14 +105,14 @@ class Corrections:
 
 
 @functools.cache
-def reference() -> Experiment:
+def reference_experiment() -> Experiment:
     """Return `cascade`, the experiment for which the corrections are computed."""
     return load_experiment("cascade")
 
 
 def needs_calibration(experiment: Experiment) -> bool:
     """Return whether a calibration could change the experiment."""
-    has_many_pods = experiment.workload.pods > reference().workload.pods
+    has_many_pods = experiment.workload.pods > reference_experiment().workload.pods
     if has_many_pods and may_correct(experiment, PODS):
         return True
     return may_correct(experiment, BACKLOG) or may_correct(experiment, CONSUL_MULTIPLE)
@@ -124,9 +124,9 @@ def can_calibrate(experiment: Experiment) -> bool:
     Only then can its warm-up measure the cost of a line.
     """
     for name in ("components", "consul", "kafka", "neighbour", "clusters"):
-        if getattr(experiment, name) != getattr(reference(), name):
+        if getattr(experiment, name) != getattr(reference_experiment(), name):
             return False
-    return calibration_key(experiment) == calibration_key(reference())
+    return calibration_key(experiment) == calibration_key(reference_experiment())
 
 
 def may_correct(experiment: Experiment, path: str) -> bool:
@@ -141,9 +141,9 @@ def may_correct(experiment: Experiment, path: str) -> bool:
         return False
     if path in _TIME_LAPSE_FIELDS:
         is_overridden = not _TIME_LAPSE_FIELDS.isdisjoint(experiment.user_set)
-        return not is_overridden and _has_same_time_lapse(experiment, reference())
+        return not is_overridden and _has_same_time_lapse(experiment, reference_experiment())
     if path.startswith("shape."):
-        return read_field(experiment, path) == read_field(reference(), path)
+        return read_field(experiment, path) == read_field(reference_experiment(), path)
 
     # The remaining fields, requests and blocking queries, only change together with the pods.
     churns_pods = any(fault.name == "churn-pods" for fault in experiment.faults)

@@ -10,7 +10,14 @@ from lab.experiments.model import WATCHES_MAX
 from lab.sizing import flood
 from lab.sizing.calibration import Calibration
 from lab.sizing.caps import CORE_MULTIPLE, cores_for_caps, nodes_per_core
-from lab.sizing.corrections import CONSUL_MULTIPLE, PODS, REQUESTS, WATCHES, may_correct, reference
+from lab.sizing.corrections import (
+    CONSUL_MULTIPLE,
+    PODS,
+    REQUESTS,
+    WATCHES,
+    may_correct,
+    reference_experiment,
+)
 from lab.sizing.flood import APP_NODES
 from lab.sizing.measure import CpuUse
 
@@ -36,7 +43,7 @@ def values_for_line_cost(calibration: Calibration) -> dict[str, float]:
     change that they test.
     """
     use = calibration.use
-    shape = reference().shape
+    shape = reference_experiment().shape
     app_cap_cores = shape.cap_multiple * use.app_cores
     values = flood.values_for_cap(app_cap_cores, use, calibration.line_cpu_s)
 
@@ -76,7 +83,7 @@ def values_for_fewer_pods(experiment: Experiment, use: CpuUse, host_cores: int) 
 def _most_pods_that_fit(experiment: Experiment, use: CpuUse, host_cores: int) -> int:
     """Take pods away evenly from all nodes until the caps fit, down to the pods of `cascade`."""
     nodes = _app_node_count(experiment)
-    fewest_pods = reference().workload.pods
+    fewest_pods = reference_experiment().workload.pods
 
     pods = experiment.workload.pods
     while not _caps_fit(experiment, pods, use, host_cores):
@@ -90,7 +97,7 @@ def _most_pods_that_fit(experiment: Experiment, use: CpuUse, host_cores: int) ->
 def _caps_fit(experiment: Experiment, pods: int, use: CpuUse, host_cores: int) -> bool:
     """Estimate the nodes' use with this many pods, and return whether their caps would fit."""
     nodes = _app_node_count(experiment)
-    usual_pods = reference().workload.pods
+    usual_pods = reference_experiment().workload.pods
 
     # An app node's use grows with its own pods, and that of the core node with all pods.
     pods_per_node_factor = pods / nodes / (usual_pods / APP_NODES)

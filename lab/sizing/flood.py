@@ -10,7 +10,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.model import BACKLOG_S_MAX
 from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
 from lab.history.sizing import CpuCaps
-from lab.sizing.corrections import BACKLOG, OUTAGE, Corrections, reference
+from lab.sizing.corrections import BACKLOG, OUTAGE, Corrections, reference_experiment
 from lab.sizing.measure import CpuUse
 
 APP_NODES = 5
@@ -23,7 +23,7 @@ def values_for_cap(cap_cores: float, use: CpuUse, line_cpu_s: float) -> dict[str
     """Return the backlog that `cascade` ships in `FLOOD_S` under this cap of an app node."""
     backlog_lines = FLOOD_S * _shipped_lines_per_s(cap_cores, use, line_cpu_s)
 
-    workload = reference().workload
+    workload = reference_experiment().workload
     written_lines_per_s = workload.requests_per_s * workload.lines_per_request
     return _values_for_backlog(backlog_lines / written_lines_per_s)
 
@@ -33,7 +33,7 @@ def values_for_caps(
 ) -> dict[str, float]:
     """Return the backlog for the final caps of a run."""
     # A multiple that the user chose must not change the backlog, which would cancel its effect.
-    requested_factor = requested.shape.cap_multiple / reference().shape.cap_multiple
+    requested_factor = requested.shape.cap_multiple / reference_experiment().shape.cap_multiple
     return values_for_cap(caps.app_cap_cores / requested_factor, use, line_cpu_s)
 
 
@@ -70,7 +70,7 @@ def _shipped_lines_per_s(cap_cores: float, use: CpuUse, line_cpu_s: float) -> fl
 
 def _values_for_backlog(backlog_s: float) -> dict[str, float]:
     """Round a backlog to 10 s, keep it within bounds, and add a pause long enough to write it."""
-    usual_pause_s = reference().outage_s
+    usual_pause_s = reference_experiment().outage_s
     backlog_s = max(2 * usual_pause_s, round(backlog_s, -1))
     backlog_s = min(BACKLOG_S_MAX, backlog_s)
 

@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, field, replace
 from typing import Protocol
 
 from lab.core.nodes import CAP_MULTIPLE_LOWEST
-from lab.core.progress import Progress, Step
+from lab.core.progress import Progress, ProgressStep
 from lab.experiments.experiment import Experiment
 from lab.history.sizing import CpuCaps, SizingFigures
 from lab.platform.cluster import ManagedCluster
@@ -184,7 +184,7 @@ class SizingLoop:
             core_throttled_share=round(use.core_throttled_share, 3),
         )
 
-    def _converge(self, step: Step, warm_up_use: CpuUse) -> CappedUse:
+    def _converge(self, step: ProgressStep, warm_up_use: CpuUse) -> CappedUse:
         """Adjust the caps until they have had their multiple for `steady_s`.
 
         Each round measures one window, and judges the caps by the mean of the recent windows.

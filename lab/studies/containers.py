@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Self
 
-from lab.backends.dispatch import run_command
+from lab.backends.dispatch import format_run_command
 from lab.backends.existing import remote
 from lab.backends.existing import runner as existing_runner
 from lab.backends.kind import dry_run, local_lab, prepare
@@ -150,7 +150,7 @@ class ContainerRunner:
     ) -> Verdict:
         """Execute a run, with up to `RUN_ATTEMPTS_MAX` attempts while its nodes cannot be sized."""
         plan = self._study.plan
-        command = run_command(plan.experiment, [*plan.changes, *planned.variant.settings])
+        command = format_run_command(plan.experiment, [*plan.changes, *planned.variant.settings])
 
         for attempt in range(1, RUN_ATTEMPTS_MAX + 1):
             self._verify_inputs()  # Each run reads the components and the images again.

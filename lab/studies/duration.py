@@ -92,7 +92,7 @@ def _skipped_s(experiment: Experiment) -> float:
 def _estimate_flood_s(experiment: Experiment) -> float:
     """Return how long the shippers need for the backlog."""
     from lab.sizing.calibration import load_last_calibration  # noqa: PLC0415
-    from lab.sizing.corrections import BACKLOG, may_correct, reference  # noqa: PLC0415
+    from lab.sizing.corrections import BACKLOG, may_correct, reference_experiment  # noqa: PLC0415
     from lab.sizing.fit import values_for_line_cost  # noqa: PLC0415
 
     backlog_s = experiment.workload.backlog_s
@@ -100,7 +100,7 @@ def _estimate_flood_s(experiment: Experiment) -> float:
         return FLOOD_S
 
     # The backlog stays as the user set it, so it is compared with one that takes FLOOD_S here.
-    usual_backlog_s = reference().workload.backlog_s
+    usual_backlog_s = reference_experiment().workload.backlog_s
     calibration = load_last_calibration()
     if calibration:
         usual_backlog_s = values_for_line_cost(calibration)[BACKLOG]

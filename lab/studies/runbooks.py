@@ -23,7 +23,7 @@ from lab.faults.operator_action import OperatorAction
 from lab.live.console import LabConsole
 from lab.report.folder import read_and_judge
 from lab.report.runbooks import (
-    ComparedRun,
+    RunbookRun,
     markdown_table,
     render_comparison,
     screen_lines,
@@ -50,7 +50,7 @@ class RunbookComparison:
 
     study: Study
     loader: ExperimentLoader
-    stored_runs: Sequence[ComparedRun]
+    stored_runs: Sequence[RunbookRun]
 
     def print_plan(self, rounds: int, console: LabConsole) -> None:
         """Print the runs that would be compared, without changing anything."""
@@ -108,7 +108,7 @@ class RunbookComparison:
             console.line("", *screen_lines(runs, screen.LINES - 4, console.columns))
         console.text(f"page: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}")
 
-    def _read_sweep_runs(self, rounds: int) -> list[ComparedRun]:
+    def _read_sweep_runs(self, rounds: int) -> list[RunbookRun]:
         """Read every completed attempt of the sweep whose verdict says how it recovered."""
         runs = []
         for variant in self.study.experiments:
@@ -150,7 +150,7 @@ def plan_comparison(
     return RunbookComparison(Study("sweep", out, plan, experiments), loader, stored_runs)
 
 
-def _read_arguments(arguments: Sequence[str]) -> tuple[RunbooksByName, list[ComparedRun]]:
+def _read_arguments(arguments: Sequence[str]) -> tuple[RunbooksByName, list[RunbookRun]]:
     """Read each folder among the arguments as a stored run, and everything else as a runbook."""
     runbooks = {}
     stored_runs = []
@@ -170,7 +170,7 @@ def _read_arguments(arguments: Sequence[str]) -> tuple[RunbooksByName, list[Comp
     return runbooks, stored_runs
 
 
-def _has_control(runbooks: RunbooksByName, stored_runs: Sequence[ComparedRun]) -> bool:
+def _has_control(runbooks: RunbooksByName, stored_runs: Sequence[RunbookRun]) -> bool:
     for steps in runbooks.values():
         if {step.action for step in steps} == {CONTROL}:
             return True
@@ -197,7 +197,7 @@ def _runbook_name(argument: str) -> str:
     return as_arm_name(name).strip() or "runbook"
 
 
-def _read_run(folder: Path, runbook: str | None, href: str) -> ComparedRun:
+def _read_run(folder: Path, runbook: str | None, href: str) -> RunbookRun:
     """Read a run. Without the name of its runbook, the run is named after its folder."""
     history, verdict = read_and_judge(folder)
     if verdict.recovery is None:

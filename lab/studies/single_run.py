@@ -78,8 +78,8 @@ class RunRequest:
 
         # The simulator adds its world and the seed of each run to the command itself.
         recorded_changes = _without_seed(changes) if world == "sim" else changes
-        unfixed_command = dispatch.run_command(name, recorded_changes)
-        command = dispatch.run_command(name, recorded_changes, fixes)
+        unfixed_command = dispatch.format_run_command(name, recorded_changes)
+        command = dispatch.format_run_command(name, recorded_changes, fixes)
         if target:
             command += f" {target.context.options}"
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from lab.core.formatting import unwrap
 from lab.core.series import SERIES, split_statistic
-from lab.core.series_types import Need, Series
+from lab.core.series_types import Need, SeriesDefinition
 from lab.experiments.fields import (
     FieldDoc,
     action_fields,
@@ -101,7 +101,7 @@ def _field_table(fields: Iterable[FieldDoc]) -> str:
     return markdown_table(("field", "allowed", "default", "description"), rows)
 
 
-def _describe_judged(series: Series) -> str:
+def _describe_judged(series: SeriesDefinition) -> str:
     """Return the value that a limit on this series is compared with, such as `the increase`."""
     # A limit reads a name that ends like a statistic as that statistic of a shorter name.
     base_name, statistic = split_statistic(series.name)
@@ -115,7 +115,7 @@ def _describe_judged(series: Series) -> str:
     return JUDGED_BY_TARGETS[series.targets]
 
 
-def _describe_needs(series: Series) -> str:
+def _describe_needs(series: SeriesDefinition) -> str:
     needs = []
     for need in series.needs:
         if need == Need.CONTAINERS and Need.OWN_CLUSTER in series.needs:

@@ -7,7 +7,7 @@ import pytest
 from lab.adapters.kube import label_selector
 from lab.clusters.kind.cluster import open_main
 from lab.history.history import HISTORY_FILE, History
-from lab.platform.kube_status import unready_nodes
+from lab.platform.kube_status import describe_unready_nodes
 from lab.report.run.failover import find_failovers
 from tests.cluster.background import EVENT_TIMEOUT_S, running_small
 from tests.cluster.command import CLEAN, status, verdict, wait_for
@@ -39,7 +39,7 @@ def test_a_run_that_is_killed_during_stop_node_is_healed_and_the_next_run_kills_
     wait_for(lambda: status() == CLEAN)
 
     with contextlib.closing(cluster.kube()) as kube:
-        wait_for(lambda: not unready_nodes(kube))
+        wait_for(lambda: not describe_unready_nodes(kube))
         kill = ("outage_s=10", "faults=[{fault: kill-consul-leader}]")
         with running_small(tmp_path_factory.mktemp("leader"), *ONE_POD_PER_NODE, *kill) as run:
             run.process.wait(EVENT_TIMEOUT_S)

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.docker import Docker
 from lab.adapters.kube import NAMESPACE, Kube, Object, label_selector
 from lab.adapters.secrets import VaultKeys
-from lab.adapters.vault import Vault
+from lab.adapters.vault import VaultClient
 from lab.clusters.kind.cluster import open_main
 from lab.core import paths
 from lab.core.cluster import Cluster
@@ -145,14 +145,16 @@ def test_vault_with_integrated_storage_does_not_need_consul(guarded: WatchedRun)
     assert keys.deployer is not None
     vault = next(
         one
-        for one in (Vault(number, DEFAULT_ENDPOINTS) for number in range(INSTANCE_COUNTS["raft"]))
+        for one in (
+            VaultClient(number, DEFAULT_ENDPOINTS) for number in range(INSTANCE_COUNTS["raft"])
+        )
         if one.health().status == ACTIVE_STATUS
     )
     freeze, thaw = ([SERVERS[0], signal, *SERVERS[1:]] for signal in ("-STOP", "-CONT"))
     try:
         assert cluster.nodes.run(cluster.core, freeze).code == 0
         with pytest.raises(Unavailable):
-            Consul(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False).leader()
+            ConsulClient(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False).leader()
         vault.revoke(vault.login(keys.deployer))
         assert vault.health().status == ACTIVE_STATUS
     finally:
@@ -194,7 +196,9 @@ def _alive() -> int:
     """Return the members that a server considers alive. Old agents whose leave message it could not decrypt count until they fail."""
     try:
         return list(
-            Consul(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False).members().values()
+            ConsulClient(DEFAULT_ENDPOINTS.consul_servers, timeout_s=2.0, keep=False)
+            .members()
+            .values()
         ).count("alive")
     except LabError:
         return 0

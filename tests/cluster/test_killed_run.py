@@ -11,7 +11,7 @@ import psutil
 import pytest
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.docker import Docker
 from lab.clusters.kind.cluster import open_clusters, open_main
 from lab.core.errors import Aborted
@@ -124,7 +124,9 @@ def test_a_neighbour_is_in_the_pool_and_what_a_killed_run_leaves_of_it_is_healed
         }
         alive = {
             name
-            for name, state in Consul(open_clusters()[1].agents_port, keep=False).members().items()
+            for name, state in ConsulClient(open_clusters()[1].agents_port, keep=False)
+            .members()
+            .items()
             if state == "alive"
         }
         assert sum(is_neighbour(name) for name in alive) == 2

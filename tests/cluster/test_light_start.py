@@ -4,7 +4,7 @@ import pytest
 
 from lab.adapters.docker import Docker
 from lab.clusters.kind.cluster import open_main
-from lab.platform.kube_status import pod_ready
+from lab.platform.kube_status import is_pod_ready
 from tests.cluster.command import docker, lab, status, wait_for
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
@@ -36,7 +36,7 @@ def test_a_shipper_test_starts_without_consul_and_lab_up_adds_it(tmp_path):
     assert images_in_nodes() == {"kafka", "workload", "syslog-ng"}
     wait_for(
         lambda: (
-            [pod["metadata"]["name"] for pod in open_main().kube().pods() if pod_ready(pod)]
+            [pod["metadata"]["name"] for pod in open_main().kube().pods() if is_pod_ready(pod)]
             == ["kafka-0"]
         ),
         60,

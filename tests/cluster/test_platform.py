@@ -13,7 +13,7 @@ import pytest
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import DEPLOYMENTS, label_selector
 from lab.adapters.kube import PODS as POD_PATH
-from lab.adapters.vault import Vault
+from lab.adapters.vault import VaultClient
 from lab.backends.kind import prepare
 from lab.clusters.kind.cluster import open_main
 from lab.core import paths
@@ -25,7 +25,7 @@ from lab.experiments.load import load_experiment
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
 from lab.faults.table import ACTIONS
 from lab.platform import overlays
-from lab.platform.kube_status import pod_ready
+from lab.platform.kube_status import is_pod_ready
 from lab.platform.weights import cpu_weights
 from lab.runner.heal import HEAL_TIMEOUT_S
 from lab.workload.locust import LoadSettings, LocalLoadGenerator
@@ -68,7 +68,7 @@ def recovered(platform):
             _reset_platform()
     with contextlib.closing(open_main().kube()) as kube:
         wait_for(
-            lambda: [pod_ready(pod) for pod in kube.pods(label_selector("app"))] == [True] * PODS
+            lambda: [is_pod_ready(pod) for pod in kube.pods(label_selector("app"))] == [True] * PODS
         )
     wait_for(kafka_answers)
 
@@ -236,7 +236,7 @@ def _vault_health_codes() -> list[int]:
     found = []
     for number in range(INSTANCE_COUNTS[DEFAULT_STORAGE]):
         try:
-            found.append(Vault(number, DEFAULT_ENDPOINTS).health().status)
+            found.append(VaultClient(number, DEFAULT_ENDPOINTS).health().status)
         except Unavailable:
             found.append(0)
     return found

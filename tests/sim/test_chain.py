@@ -15,7 +15,7 @@ from lab.history.history import History
 from lab.sim.chain.kubelet import KubeletLoop
 from lab.sim.chain.nodes import AppNodes
 from lab.sim.chain.parameters import Costs, Timers
-from lab.sim.chain.plan import Scenario, arrivals_in_second
+from lab.sim.chain.plan import RunPlan, arrivals_in_second
 from lab.sim.chain.platform import Platform, PlatformLoad
 from lab.sim.chain.pods import EVICTED, FREE_ROW, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
@@ -172,9 +172,9 @@ def test_paced_arrivals_keep_their_rate() -> None:
     assert {arrivals_in_second(2.5, at_s) for at_s in range(100)} == {2, 3}
 
 
-def with_fault(fault: dict[str, object]) -> Scenario:
+def with_fault(fault: dict[str, object]) -> RunPlan:
     raw = load_experiment("cascade", ["outage_s=170"]).model_dump(mode="json")
-    return Scenario(
+    return RunPlan(
         Experiment.model_validate(
             {**raw, "faults": [{"inject_at_s": 0.0, "heal_at_s": 40.0, **fault}]}
         )
@@ -215,7 +215,7 @@ def test_each_fault_acts_when_the_experiment_says() -> None:
 
 def test_more_agents_mean_more_nodes_and_more_traffic_and_the_same_load_on_each() -> None:
     small, large = (
-        Scenario(load_experiment("cascade", changes)) for changes in ([], ["agents=100"])
+        RunPlan(load_experiment("cascade", changes)) for changes in ([], ["agents=100"])
     )
     assert (large.pods, large.nodes) == (10 * small.pods, 10 * small.nodes)
     assert large.requests_per_s == 10 * small.requests_per_s

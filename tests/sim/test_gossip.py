@@ -7,7 +7,7 @@ import pytest
 
 from lab.sim.constants import LIFEGUARD_OFF, PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script
-from lab.sim.gossip.pool import Action, GossipPool, PoolSize
+from lab.sim.gossip.pool import GossipPool, PoolSize, ScriptAction
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, STATE_BITS, SUSPECT
 
 pytestmark = pytest.mark.slow
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.slow
 
 def a_pool(
     members: int,
-    actions: list[Action] | None = None,
+    actions: list[ScriptAction] | None = None,
     rules: Rules | None = None,
     names: int = 0,
     seed: int = 1,
@@ -26,30 +26,30 @@ def a_pool(
     )
 
 
-def churn(members: int, names: int, seed: int) -> list[Action]:
+def churn(members: int, names: int, seed: int) -> list[ScriptAction]:
     """Script deaths, departures, joins, blocked windows and new keys at random moments."""
     chance = np.random.default_rng(seed)
     actions = [
-        Action(int(chance.integers(0, 60_000)), script.START, name, int(chance.integers(3)))
+        ScriptAction(int(chance.integers(0, 60_000)), script.START, name, int(chance.integers(3)))
         for name in range(members, names)
     ]
     for member in range(5, members):
         at_ms, what = int(chance.integers(0, 60_000)), int(chance.integers(6))
         if what == 0:
-            actions.append(Action(at_ms, script.KILL, member))
+            actions.append(ScriptAction(at_ms, script.KILL, member))
         elif what == 1:
             actions += [
-                Action(at_ms, script.LEAVE, member),
-                Action(at_ms + 3000, script.KILL, member),
+                ScriptAction(at_ms, script.LEAVE, member),
+                ScriptAction(at_ms + 3000, script.KILL, member),
             ]
         elif what == 2:
             actions.append(
-                Action(at_ms, script.BLOCK, member, at_ms + int(chance.integers(1, 30_000)))
+                ScriptAction(at_ms, script.BLOCK, member, at_ms + int(chance.integers(1, 30_000)))
             )
         elif what == 3:
             actions += [
-                Action(at_ms, script.SET_KEY, member, 1),
-                Action(at_ms, script.ACCEPT_KEYS, member, 3),
+                ScriptAction(at_ms, script.SET_KEY, member, 1),
+                ScriptAction(at_ms, script.ACCEPT_KEYS, member, 3),
             ]
     return actions
 
@@ -78,7 +78,7 @@ def test_a_quiet_pool_sends_a_ping_and_an_ack_a_second_and_loses_nobody() -> Non
 def test_a_killed_member_is_dead_for_all_no_sooner_than_the_shortest_suspicion_and_forgotten_later() -> (
     None
 ):
-    pool = a_pool(40, [Action(5000, script.KILL, 3)])
+    pool = a_pool(40, [ScriptAction(5000, script.KILL, 3)])
     pool.run_until(25)
     assert (others(pool, 3) == DEAD).all()
     assert [int(event) for event in pool.observer_log[:, 3]] == [DEAD]
@@ -91,16 +91,16 @@ def test_a_killed_member_is_dead_for_all_no_sooner_than_the_shortest_suspicion_a
 
 
 def test_a_member_that_leaves_gracefully_is_not_marked_failed() -> None:
-    pool = a_pool(30, [Action(5000, script.LEAVE, 3), Action(11_000, script.KILL, 3)])
+    pool = a_pool(30, [ScriptAction(5000, script.LEAVE, 3), ScriptAction(11_000, script.KILL, 3)])
     pool.run_until(40)
     assert [int(event) for event in pool.observer_log[:, 3]] == [LEFT]
 
 
 def test_a_join_spreads_quickly_unless_the_seed_member_is_blocked() -> None:
     actions = [
-        Action(1000, script.START, 30, 7),
-        Action(900, script.BLOCK, 0, 5000),
-        Action(1000, script.START, 31, 0),
+        ScriptAction(1000, script.START, 30, 7),
+        ScriptAction(900, script.BLOCK, 0, 5000),
+        ScriptAction(1000, script.START, 31, 0),
     ]
     pool = a_pool(30, actions, names=32)
     pool.run_until(8)
@@ -111,7 +111,9 @@ def test_a_join_spreads_quickly_unless_the_seed_member_is_blocked() -> None:
 
 
 def test_a_short_block_is_refuted_and_after_a_long_one_a_member_is_taken_back() -> None:
-    pool = a_pool(40, [Action(5000, script.BLOCK, 3, 8000), Action(5000, script.BLOCK, 4, 45_000)])
+    pool = a_pool(
+        40, [ScriptAction(5000, script.BLOCK, 3, 8000), ScriptAction(5000, script.BLOCK, 4, 45_000)]
+    )
     pool.run_until(44)
     assert (others(pool, 3) == ALIVE).all()
     assert (np.delete(views(pool)[:, 4], [3, 4]) == DEAD).all()
@@ -124,7 +126,8 @@ def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lif
 ):
     def wrong(rules: Rules) -> int:
         actions = [
-            Action(at_ms, script.BLOCK, 3, at_ms + 15_000) for at_ms in range(5000, 120_000, 15_100)
+            ScriptAction(at_ms, script.BLOCK, 3, at_ms + 15_000)
+            for at_ms in range(5000, 120_000, 15_100)
         ]
         pool = a_pool(60, actions, rules)
         pool.mark_anomalous([3])
@@ -136,11 +139,11 @@ def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lif
 
 def test_a_new_key_cuts_the_pool_in_two_until_the_keys_agree_again() -> None:
     half = range(12)
-    cut = [Action(5000, script.SET_KEY, member, 1) for member in half] + [
-        Action(5000, script.ACCEPT_KEYS, member, 2) for member in half
+    cut = [ScriptAction(5000, script.SET_KEY, member, 1) for member in half] + [
+        ScriptAction(5000, script.ACCEPT_KEYS, member, 2) for member in half
     ]
-    heal = [Action(120_000, script.SET_KEY, member, 0) for member in half] + [
-        Action(120_000, script.ACCEPT_KEYS, member, 1) for member in half
+    heal = [ScriptAction(120_000, script.SET_KEY, member, 0) for member in half] + [
+        ScriptAction(120_000, script.ACCEPT_KEYS, member, 1) for member in half
     ]
     pool = a_pool(24, cut + heal)
     pool.run_until(119)
@@ -151,7 +154,9 @@ def test_a_new_key_cuts_the_pool_in_two_until_the_keys_agree_again() -> None:
 
 
 def test_a_forgotten_dead_member_is_resurrected_by_a_peer_that_missed_its_death() -> None:
-    pool = a_pool(40, [Action(1000, script.KILL, 3), Action(500, script.BLOCK, 9, 125_000)])
+    pool = a_pool(
+        40, [ScriptAction(1000, script.KILL, 3), ScriptAction(500, script.BLOCK, 9, 125_000)]
+    )
     pool.run_until(120)
     assert pool.sum_counter("resurrections") == 0
     pool.run_until(400)
@@ -162,7 +167,7 @@ def test_a_forgotten_dead_member_is_resurrected_by_a_peer_that_missed_its_death(
 def test_newer_versions_refuse_push_pulls_beyond_their_limit(
     push_pulls_max: int, late: bool
 ) -> None:
-    crowd = [Action(2000, script.START, name, 0) for name in range(50, 450)]
+    crowd = [ScriptAction(2000, script.START, name, 0) for name in range(50, 450)]
     pool = a_pool(50, crowd, Rules(push_pulls_max=push_pulls_max), names=450)
     pool.run_until(2.1)
     assert (pool.arrays.members["list_length"][50:] == 1).any() == late

@@ -5,7 +5,7 @@ import pytest
 
 from lab.experiments.load import load_experiment
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.plan import Scenario
+from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.queries import WorkloadQueries, answer_rate_per_s, create_queries
 from lab.sim.chain.workloads import FAILED, LEFT, NOT_SERVING, SERVING, WorkloadServices
 
@@ -103,7 +103,7 @@ def test_the_servers_cap_limits_their_answers() -> None:
 def test_services_and_the_servers_cpu_grow_with_the_agents() -> None:
     experiments = (load_experiment("cascade", changes) for changes in ([], ["agents=100"]))
     small, large = (
-        create_queries(experiment, Scenario(experiment), Costs()) for experiment in experiments
+        create_queries(experiment, RunPlan(experiment), Costs()) for experiment in experiments
     )
     assert (large.per_service, len(large.services.instances)) == (small.per_service, 100)
     assert large.answers_per_s == pytest.approx(10 * small.answers_per_s)

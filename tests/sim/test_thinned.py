@@ -8,34 +8,34 @@ import pytest
 from lab.sim.chain.extrapolation import PROCESS_GONE, PROCESS_RUNNING, StatusExtrapolator
 from lab.sim.constants import Rules
 from lab.sim.gossip import script, state
-from lab.sim.gossip.pool import Action, GossipPool, PoolSize
+from lab.sim.gossip.pool import GossipPool, PoolSize, ScriptAction
 from lab.sim.gossip.thinned import ThinnedPool, create_pool
 
 pytestmark = pytest.mark.slow
 
 MEMBERS, SECONDS = 400, 90
 
-Story = Callable[[np.random.Generator], list[Action]]
+Story = Callable[[np.random.Generator], list[ScriptAction]]
 
 
-def churn(chance: np.random.Generator) -> list[Action]:
+def churn(chance: np.random.Generator) -> list[ScriptAction]:
     """Script a steady stream of members that die and members that join."""
     actions, living = [], list(range(3, MEMBERS))
     for newcomer, at_ms in enumerate(range(1000, 1000 * SECONDS, 400), MEMBERS):
         victim = living.pop(int(chance.integers(len(living))))
         actions += [
-            Action(at_ms, script.KILL, victim),
-            Action(at_ms, script.START, newcomer, newcomer % 3),
+            ScriptAction(at_ms, script.KILL, victim),
+            ScriptAction(at_ms, script.START, newcomer, newcomer % 3),
         ]
         living.append(newcomer)
     return actions
 
 
-def cut(chance: np.random.Generator) -> list[Action]:
+def cut(chance: np.random.Generator) -> list[ScriptAction]:
     """Script that nine in ten members switch encryption on, which cuts them off from the others."""
     changed = [int(member) for member in chance.permutation(MEMBERS)[: 9 * MEMBERS // 10]]
-    return [Action(5000, script.SET_KEY, member, 1) for member in changed] + [
-        Action(5000, script.ACCEPT_KEYS, member, 2) for member in changed
+    return [ScriptAction(5000, script.SET_KEY, member, 1) for member in changed] + [
+        ScriptAction(5000, script.ACCEPT_KEYS, member, 2) for member in changed
     ]
 
 
@@ -76,7 +76,7 @@ def test_a_pool_thinned_by_four_matches_the_exact_pool(story: Story) -> None:
 def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_the_complete_pool() -> (
     None
 ):
-    deaths = [Action(5000, script.KILL, member) for member in range(103, 403)]
+    deaths = [ScriptAction(5000, script.KILL, member) for member in range(103, 403)]
     pool = ThinnedPool(
         PoolSize(2000, 2000, 500, 5), Rules(), np.random.default_rng(1), deaths, observers=[0]
     )

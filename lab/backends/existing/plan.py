@@ -35,7 +35,7 @@ from lab.workload.in_pods import workers_for
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class InstallationPlan:
     """Describes what the lab will install on a cluster that has passed the checks.
 
     Args:
@@ -59,7 +59,7 @@ def make_plan(
     pull_secret_file: Path | None,
     experiments: Sequence[Experiment],
     console: LabConsole,
-) -> Plan:
+) -> InstallationPlan:
     """Print the checks, and return the plan. `kubectl` begins the commands that advice suggests.
 
     Raises:
@@ -96,7 +96,7 @@ def make_plan(
 
     node_names = [node["metadata"]["name"] for node in nodes]
     tags_to_push = _tags_to_push(installation, objects, nodes)
-    return Plan(installation, pull_secret, objects, node_names, tags_to_push)
+    return InstallationPlan(installation, pull_secret, objects, node_names, tags_to_push)
 
 
 def _objects_by_experiment(experiments: Sequence[Experiment]) -> list[list[Object]]:
@@ -167,7 +167,9 @@ def print_checks(console: LabConsole, results: Iterable[checks.Check]) -> None:
         raise Refused("use this cluster", causes, advice)
 
 
-def describe_plan(plan: Plan, experiments: Sequence[Experiment], runs: int) -> Iterator[str]:
+def describe_plan(
+    plan: InstallationPlan, experiments: Sequence[Experiment], runs: int
+) -> Iterator[str]:
     """Yield the lines that show the plan to the user. Each experiment runs at most `runs` times."""
     objects = _count_objects(plan.objects)
     label = f"{RUN_LABEL}={plan.installation.run}"
@@ -205,7 +207,7 @@ def _count_objects(objects: Sequence[Object]) -> str:
     return ", ".join(f"{count} {kind}" for kind, count in sorted(counts.items()))
 
 
-def _describe_image_source(plan: Plan, image: str) -> str:
+def _describe_image_source(plan: InstallationPlan, image: str) -> str:
     """Say which reference the nodes pull for an image, and how the image gets there."""
     if not plan.installation.is_copied(image):
         return f"{image}: pulled as the component names it; not verified"

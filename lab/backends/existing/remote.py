@@ -24,7 +24,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import ScopedKube
 from lab.backends.existing.plan import (
-    Plan,
+    InstallationPlan,
     describe_plan,
     make_plan,
     print_checks,
@@ -245,7 +245,7 @@ def _show_plan(
     experiments: Sequence[Experiment],
     console: LabConsole,
     runs: int,
-) -> Plan:
+) -> InstallationPlan:
     kubectl = f"kubectl {target.context.options}"
     plan = make_plan(kube, kubectl, target.registry, target.pull_secret, experiments, console)
     for line in describe_plan(plan, experiments, runs):
@@ -264,7 +264,9 @@ def _require_free_ports() -> None:
             )
 
 
-def _install(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, console: LabConsole) -> None:
+def _install(
+    cluster: ExistingCluster, kube: ScopedKube, plan: InstallationPlan, console: LabConsole
+) -> None:
     installation = plan.installation
 
     with _run_lock_of(cluster):
@@ -291,7 +293,7 @@ def _install(cluster: ExistingCluster, kube: ScopedKube, plan: Plan, console: La
 def _require_blocked_egress(
     cluster: ExistingCluster,
     kube: ScopedKube,
-    plan: Plan,
+    plan: InstallationPlan,
     target: RemoteTarget,
     console: LabConsole,
 ) -> None:

@@ -17,7 +17,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.model import Shape
 from lab.live.console import LabConsole
 from lab.live.view import live_view
-from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.run import ExperimentRequest, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 
 
@@ -39,7 +39,7 @@ def run(
     # The shape, which has the nodes' caps, is not applied. So the checkers must not rely on it.
     experiment = experiment.model_copy(update={"shape": Shape()})
     git = provenance.git_state()
-    request = Request(experiment, command=command, git=git, out=out, state=cluster.state)
+    request = ExperimentRequest(experiment, command=command, git=git, out=out, state=cluster.state)
 
     world = ExistingWorld(console, experiment, cluster)
     with closing(world), live_view(console.rich) as view:

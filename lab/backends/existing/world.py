@@ -165,7 +165,7 @@ class ExistingWorld:
     def _ready_locust_pods(self) -> Mapping[str, str]:
         """Return the IP address of each Locust pod that is ready, by the pod's name."""
         pods = [
-            pod for pod in self._kube.pods(label_selector("load")) if kube_status.pod_ready(pod)
+            pod for pod in self._kube.pods(label_selector("load")) if kube_status.is_pod_ready(pod)
         ]
         return {pod["metadata"]["name"]: pod["status"]["podIP"] for pod in pods}
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from lab.backends.kind import execution, local_lab
 from lab.backends.kind.machine import machine_key
-from lab.backends.kind.release import Release
+from lab.backends.kind.release import ClusterRelease
 from lab.backends.kind.world import KindWorld
 from lab.clusters.kind.cluster import open_clusters
 from lab.core import paths
@@ -20,7 +20,7 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.history.sizing import CpuCaps, SizingFigures, SizingRecord
 from lab.live.console import LabConsole
-from lab.runner.run import Request
+from lab.runner.run import ExperimentRequest
 from lab.sizing.calibration import Calibration, load_calibration
 from lab.sizing.corrections import STEADY_PHASE_ONLY, can_calibrate, needs_calibration
 from lab.sizing.fit import values_for_fewer_pods, values_for_line_cost
@@ -89,8 +89,8 @@ def _run_steady_phase(
     logs_folder.mkdir(parents=True, exist_ok=True)
     folder = Path(tempfile.mkdtemp(prefix="calibration-", dir=logs_folder))
 
-    request = Request(experiment, command="lab calibrate", out=folder)
-    with Release(console) as release:
+    request = ExperimentRequest(experiment, command="lab calibrate", out=folder)
+    with ClusterRelease(console) as release:
         outcome = execution.execute(request, world, console, release)
 
     # Only a failed measurement keeps its folder.

@@ -10,7 +10,7 @@ from contextlib import nullcontext, suppress
 
 from lab.adapters.clock import SystemClock
 from lab.backends.kind import deployments, prepare
-from lab.backends.kind.release import Release
+from lab.backends.kind.release import ClusterRelease
 from lab.backends.kind.world import KindWorld
 from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.group import ClusterGroup
@@ -22,16 +22,16 @@ from lab.live.view import live_view
 from lab.logs.table import OWN_SHIPPER
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
-from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.run import ExperimentRequest, RunContext, run_experiment
 from lab.runner.sidecar_limit import SidecarLimit, has_measured_limit
 from lab.runner.watchdog_client import KIND_WATCHDOG, Watchdog
 
 
 def execute(
-    request: Request,
+    request: ExperimentRequest,
     world: KindWorld,
     console: LabConsole,
-    release: Release,
+    release: ClusterRelease,
     *,
     is_watched: bool = False,
 ) -> RunOutcome:

@@ -13,7 +13,7 @@ from functools import partial
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.backends.kind import deployments, load_start
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster, open_clusters
@@ -34,7 +34,7 @@ from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 from lab.platform import components, evictions, overlay_objects, reset
 from lab.platform import neighbour as neighbour_platform
 from lab.platform.overlays import Overlay
-from lab.platform.recreate import needs_recreate, pause_unrecoverable
+from lab.platform.recreate import pause_unrecoverable, why_must_recreate
 from lab.runner import cpu_limits
 from lab.runner.lock import run_lock
 from lab.workload.locust import LocalLoadGenerator
@@ -198,7 +198,7 @@ def _recreate_if_damaged(run: Preparation) -> None:
     with closing(run.cluster.kube()) as kube:
         reason = bring_up.runtime_mismatch(run.cluster, runtime)
         if not reason:
-            reason = needs_recreate(run.cluster, kube, run.progress, keep=False)
+            reason = why_must_recreate(run.cluster, kube, run.progress, keep=False)
     if not reason:
         return
 
@@ -290,7 +290,7 @@ def _start_neighbours(run: Preparation) -> None:
             )
 
     for neighbour in run.neighbours:
-        agents = Consul(neighbour.agents_port, keep=False)
+        agents = ConsulClient(neighbour.agents_port, keep=False)
         servers = run.cluster.consul()
         neighbour_platform.await_members(run.progress, neighbour.clock, settings, agents, servers)
 

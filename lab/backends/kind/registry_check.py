@@ -8,14 +8,14 @@ import os
 from collections.abc import Collection
 
 from lab.adapters import packages
-from lab.clusters.kind.doctor import GIB, Finding, Host, install_advice
+from lab.clusters.kind.doctor import GIB, Diagnosis, Host, install_advice
 from lab.images import auto, state, target
 
 BUILD_TOOL_OF_PART = {"debian": "debootstrap", "kafka": "mvn"}
 """Building these parts of the images needs a program on this machine."""
 
 
-def check_registry(host: Host, *, light: bool) -> list[Finding]:
+def check_registry(host: Host, *, light: bool) -> list[Diagnosis]:
     """Return one finding, or none if no image has to be pulled or no usable engine is running."""
     if host.obstacle or not host.engine_answers or "docker" in host.tools_missing:
         return []
@@ -26,18 +26,18 @@ def check_registry(host: Host, *, light: bool) -> list[Finding]:
     registry = os.environ.get(auto.REGISTRY_VARIABLE, "")
     refusal = auto.registry_error(registry)
     if refusal is None:
-        return [Finding("registry", "ok", "images can be pulled")]
+        return [Diagnosis("registry", "ok", "images can be pulled")]
 
     login_advice = auto.login_advice(refusal, registry)
     if login_advice:
-        return [Finding("registry", "missing", refusal, login_advice)]
+        return [Diagnosis("registry", "missing", refusal, login_advice)]
 
     pull_advice = auto.pull_advice(refusal, host.product)
     obstacle = _why_not_buildable(host, missing_parts)
     if obstacle:
         cause = f"Docker cannot pull the images: {refusal}\nThey cannot be built either: {obstacle}"
-        return [Finding("registry", "missing", cause, pull_advice)]
-    return [Finding("registry", "ok", f"images are built, because Docker cannot pull: {refusal}")]
+        return [Diagnosis("registry", "missing", cause, pull_advice)]
+    return [Diagnosis("registry", "ok", f"images are built, because Docker cannot pull: {refusal}")]
 
 
 def _why_not_buildable(host: Host, parts: Collection[str]) -> str | None:

@@ -31,7 +31,7 @@ CONSUL_RESTART_TIMEOUT_S = 90.0
 """The servers restart within 30 s, and the agents can take a minute to register their services."""
 
 
-class Release:
+class ClusterRelease:
     """Releases the cluster of one run, however the run ends. Use it as a context manager.
 
     Register `observe` as an observer of the history, and call `end_run` once the history has ended.

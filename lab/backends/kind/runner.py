@@ -10,7 +10,7 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.backends import judging, provenance, shipper_input, time_lapse
 from lab.backends.kind import calibration, execution, local_lab
-from lab.backends.kind.release import Release
+from lab.backends.kind.release import ClusterRelease
 from lab.backends.kind.world import KindWorld
 from lab.checkers.doubts.table import DOUBTS
 from lab.checkers.verdict import Verdict
@@ -22,7 +22,7 @@ from lab.logs.deployment import Deployment
 from lab.logs.plan import plan_lines
 from lab.runner.folder import choose_folder
 from lab.runner.life_cycle import RunOutcome
-from lab.runner.run import Request
+from lab.runner.run import ExperimentRequest
 from lab.sizing.calibration import discard_calibration
 from lab.sizing.corrections import Corrections
 
@@ -65,8 +65,8 @@ def run(
 
     local_lab.ensure_cluster_for(console, corrected)
     world = KindWorld(console, experiment, start=start, deployment=deployment)
-    request = Request(corrected, command=command, git=provenance.git_state(), out=out)
-    with Release(console, has_next_run=has_next_run or bool(arms)) as release:
+    request = ExperimentRequest(corrected, command=command, git=provenance.git_state(), out=out)
+    with ClusterRelease(console, has_next_run=has_next_run or bool(arms)) as release:
         outcome = execution.execute(request, world, console, release, is_watched=True)
         judged = judge_outcome(outcome, console)
 

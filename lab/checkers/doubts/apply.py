@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from lab.checkers.crashes import Crashes
 from lab.checkers.doubts.explained import Explained, find_explained
 from lab.checkers.doubts.finding import Finding, Scope
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.doubts.table import DOUBTS, Doubt
 from lab.checkers.limits import LimitResult
 from lab.checkers.periods import Period
@@ -27,7 +27,7 @@ class RaisedDoubts:
     rules_out_held: bool
 
 
-def raise_doubts(run: Run, crashes: Crashes, *, has_steady_phase: bool) -> RaisedDoubts:
+def raise_doubts(run: MeasuredRun, crashes: Crashes, *, has_steady_phase: bool) -> RaisedDoubts:
     """Check every doubt of the table, and work out what each finding could explain."""
     candidates: list[tuple[Doubt, Finding]] = []
     for doubt in DOUBTS:
@@ -51,7 +51,7 @@ def raise_doubts(run: Run, crashes: Crashes, *, has_steady_phase: bool) -> Raise
     return RaisedDoubts(results, rules_out_held)
 
 
-def _matters(explained: Explained, run: Run) -> bool:
+def _matters(explained: Explained, run: MeasuredRun) -> bool:
     """Return whether the verdict or the expectation rests on one of the explained results."""
     expected = run.history.experiment.expected
     if explained.limits or set(explained.links).intersection(expected.links):
@@ -74,7 +74,9 @@ def _is_repeated(doubt: Doubt, explained: Explained, raised: Sequence[DoubtResul
     return any(earlier.name == doubt.name and links <= set(earlier.links) for earlier in raised)
 
 
-def _as_result(doubt: Doubt, finding: Finding, explained: Explained, run: Run) -> DoubtResult:
+def _as_result(
+    doubt: Doubt, finding: Finding, explained: Explained, run: MeasuredRun
+) -> DoubtResult:
     return DoubtResult(
         name=doubt.name,
         reason=finding.reason,
@@ -85,7 +87,7 @@ def _as_result(doubt: Doubt, finding: Finding, explained: Explained, run: Run) -
     )
 
 
-def _judged_periods_s(scope: Scope | None, run: Run) -> list[Period]:
+def _judged_periods_s(scope: Scope | None, run: MeasuredRun) -> list[Period]:
     """Cut the scope's periods to the time between the steady phase and the end of the run."""
     if scope is None:
         return []

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from lab.checkers.doubts.explained import ONSET_S
 from lab.checkers.doubts.finding import Finding, Scope, since
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.periods import merge_periods
 from lab.checkers.shippers import read_log_accounting
 from lab.core.reasons import ReasonCode
@@ -32,7 +32,7 @@ def read_end_status(history: History) -> EndStatus:
     return EndStatus(str(end["status"]), str(end.get("reason") or ""))
 
 
-def unfinished_run(run: Run) -> Iterator[Finding]:
+def unfinished_run(run: MeasuredRun) -> Iterator[Finding]:
     """The run was aborted or interrupted.
 
     It could explain quiet links, and kept limits whose period had not ended, unless the recovery
@@ -53,7 +53,7 @@ def unfinished_run(run: Run) -> Iterator[Finding]:
         yield Finding(reason, quiet=Scope(periods_s=since(run.times.end_s)))
 
 
-def missing_events(run: Run) -> Iterator[Finding]:
+def missing_events(run: MeasuredRun) -> Iterator[Finding]:
     """Events are missing from the history.
 
     It could explain quiet results, and later failures.
@@ -67,7 +67,7 @@ def missing_events(run: Run) -> Iterator[Finding]:
             return
 
 
-def crashed_probe(run: Run) -> Iterator[Finding]:
+def crashed_probe(run: MeasuredRun) -> Iterator[Finding]:
     """A probe or a watch raised an error.
 
     It could explain results that read its series, at that time.
@@ -86,7 +86,7 @@ def crashed_probe(run: Run) -> Iterator[Finding]:
         yield Finding(f"the probe {probe} crashed: {last_error}", failures=scope, quiet=scope)
 
 
-def nothing_measured(run: Run) -> Iterator[Finding]:
+def nothing_measured(run: MeasuredRun) -> Iterator[Finding]:
     """The steady phase never ended, or there are no samples or requests."""
     if run.history.first_event("phase", phase="steady", state="end") is None:
         yield Finding("the steady phase never ended, so there is nothing to compare with")
@@ -96,7 +96,7 @@ def nothing_measured(run: Run) -> Iterator[Finding]:
         yield Finding("no user requests were recorded")
 
 
-def unaccounted_lines(run: Run) -> Iterator[Finding]:
+def unaccounted_lines(run: MeasuredRun) -> Iterator[Finding]:
     """The count of log lines is missing or does not add up."""
     lines = read_log_accounting(run.history)
     if lines is None:

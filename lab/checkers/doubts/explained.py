@@ -12,9 +12,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from lab.checkers.doubts.finding import Finding, Scope
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.limit_samples import limited_samples
-from lab.checkers.limits import LimitStatus, checked_period_s, measure
+from lab.checkers.limits import LimitStatus, checked_period_s, measure_limit
 from lab.checkers.links import nodes_not_ready
 from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER, fired_platform_links
 from lab.checkers.links.table import LINKS
@@ -45,7 +45,9 @@ class Explained:
     limits: list[str]
 
 
-def find_explained(finding: Finding, all_findings: Sequence[Finding], run: Run) -> Explained:
+def find_explained(
+    finding: Finding, all_findings: Sequence[Finding], run: MeasuredRun
+) -> Explained:
     """Return what one finding could explain. A broken limit may need `all_findings` together."""
     links = []
     limits = []
@@ -63,7 +65,7 @@ def find_explained(finding: Finding, all_findings: Sequence[Finding], run: Run) 
     return Explained(sorted(links), [limit.name for limit in limits])
 
 
-def with_effects_of_lost_nodes(cause_s: Period, run: Run) -> Period:
+def with_effects_of_lost_nodes(cause_s: Period, run: MeasuredRun) -> Period:
     """Extend the period of a cause over the collapse that it started, if it started one.
 
     Lost nodes start a collapse, which goes on when the machine is back to normal. So if nodes were
@@ -79,12 +81,12 @@ def with_effects_of_lost_nodes(cause_s: Period, run: Run) -> Period:
     return merge_periods([cause_s, *later_failures_s], gap_s=ONSET_S)[0]
 
 
-def _unspared_links(scope: Scope, status: Status, run: Run) -> dict[int, LinkResult]:
+def _unspared_links(scope: Scope, status: Status, run: MeasuredRun) -> dict[int, LinkResult]:
     results = [result for result in run.links if result.status == status]
     return {result.link: result for result in results if result.link not in scope.spared_links}
 
 
-def _explained_fired_links(scope: Scope, run: Run) -> list[int]:
+def _explained_fired_links(scope: Scope, run: MeasuredRun) -> list[int]:
     fired = _unspared_links(scope, "fired", run)
     metastable = fired.pop(METASTABLE_LINK, None)
 
@@ -102,7 +104,7 @@ def _explained_fired_links(scope: Scope, run: Run) -> list[int]:
     return explained
 
 
-def _explained_quiet_links(scope: Scope, run: Run) -> list[int]:
+def _explained_quiet_links(scope: Scope, run: MeasuredRun) -> list[int]:
     if not scope.overlaps((run.times.steady_end_s, run.times.end_s)):
         return []
 
@@ -115,7 +117,7 @@ def _explained_quiet_links(scope: Scope, run: Run) -> list[int]:
     return list(explained)
 
 
-def _failure_period_s(result: LinkResult, run: Run) -> Period:
+def _failure_period_s(result: LinkResult, run: MeasuredRun) -> Period:
     """Return the time from a fired link's onset to its recovery, or else to the end of the run."""
     return result.fired_at_s or 0.0, result.recovered_at_s or run.times.end_s
 
@@ -128,7 +130,7 @@ def _lies_around(failure_s: Period, cause_s: Period) -> bool:
     return begins_in_time and recovered_s <= cause_end_s + RECOVERY_S
 
 
-def _was_fired_by_fault(result: LinkResult, run: Run) -> bool:
+def _was_fired_by_fault(result: LinkResult, run: MeasuredRun) -> bool:
     if result.evidence.get("faults"):
         return True
     if result.link not in TRIGGER_LINKS:
@@ -139,14 +141,14 @@ def _was_fired_by_fault(result: LinkResult, run: Run) -> bool:
     return any(fault.opened_s - ORDER_TOLERANCE_S <= fired_s <= fault.healed_s for fault in faults)
 
 
-def _selected_limits(scope: Scope, status: LimitStatus, run: Run) -> list[Limit]:
+def _selected_limits(scope: Scope, status: LimitStatus, run: MeasuredRun) -> list[Limit]:
     """Return the limits with this status that the scope selects."""
     names = {result.name for result in run.limits if result.status == status}
     limits = [limit for limit in run.history.experiment.limits if limit.name in names]
     return [limit for limit in limits if _selects_limit(scope, limit, run)]
 
 
-def _selects_limit(scope: Scope, limit: Limit, run: Run) -> bool:
+def _selects_limit(scope: Scope, limit: Limit, run: MeasuredRun) -> bool:
     series = {limit.definition.name, *limit.definition.sources}
     if any(series.intersection(LINKS[link].sources) for link in scope.spared_links):
         return False
@@ -155,7 +157,7 @@ def _selects_limit(scope: Scope, limit: Limit, run: Run) -> bool:
     return period_s is not None and scope.overlaps(period_s) and scope.affects_any(series)
 
 
-def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: Run) -> bool:
+def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: MeasuredRun) -> bool:
     """Return whether the limit is also broken without the periods that the scopes could explain."""
     excused_s = []
     for scope in scopes:
@@ -177,11 +179,11 @@ def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: Run) -> bool:
     samples = _limit_samples_in(limit, remaining_s, run)
     if not present_values(samples):
         return False
-    value, _ = measure(limit, samples)
+    value, _ = measure_limit(limit, samples)
     return limit.is_broken_by(value)
 
 
-def _limit_samples_in(limit: Limit, periods_s: Sequence[Period], run: Run) -> list[Sample]:
+def _limit_samples_in(limit: Limit, periods_s: Sequence[Period], run: MeasuredRun) -> list[Sample]:
     series = limit.definition
     source = requests_as_history(run.requests) if series.origin == "requests" else run.history
 

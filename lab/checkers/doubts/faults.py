@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from lab.checkers.actions import inconclusive_reasons
 from lab.checkers.doubts.finding import Finding, Scope, since
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.fault_plan import find_shortfalls
 from lab.checkers.links import broker_away
 from lab.checkers.links.nodes_not_ready import join_names, ready_intervals
@@ -22,7 +22,7 @@ RETURN_WATCHED_S_MIN = 10.0
 within a few seconds of its start."""
 
 
-def no_effect(run: Run) -> Iterator[Finding]:
+def no_effect(run: MeasuredRun) -> Iterator[Finding]:
     """A fault or a remedy had no measured effect.
 
     It could explain quiet results, or failures after the remedy.
@@ -49,7 +49,7 @@ def no_effect(run: Run) -> Iterator[Finding]:
             yield Finding(reason, quiet=Scope())
 
 
-def fault_fell_short(run: Run) -> Iterator[Finding]:
+def fault_fell_short(run: MeasuredRun) -> Iterator[Finding]:
     """A fault began over 5 s late, had under 80 % of its planned length or hits, or missed over
     10 % of its packets.
 
@@ -60,7 +60,7 @@ def fault_fell_short(run: Run) -> Iterator[Finding]:
         yield Finding(reason, quiet=Scope(periods_s=since(shortfall.since_s)))
 
 
-def node_not_lost(run: Run) -> Iterator[Finding]:
+def node_not_lost(run: MeasuredRun) -> Iterator[Finding]:
     """A node stayed Ready despite its fault.
 
     It could explain quiet results.
@@ -76,7 +76,7 @@ def node_not_lost(run: Run) -> Iterator[Finding]:
     yield Finding(reason, quiet=Scope())
 
 
-def node_not_back(run: Run) -> Iterator[Finding]:
+def node_not_back(run: MeasuredRun) -> Iterator[Finding]:
     """A fault's node was not Ready at the end, 10 s or more after the heal."""
     if run.answer != "held":
         return
@@ -94,7 +94,7 @@ def node_not_back(run: Run) -> Iterator[Finding]:
             )
 
 
-def runbook_without_effect(run: Run) -> Iterator[Finding]:
+def runbook_without_effect(run: MeasuredRun) -> Iterator[Finding]:
     """The runbook never started, or an action had no effect.
 
     It could explain failures after that action.
@@ -107,7 +107,7 @@ def runbook_without_effect(run: Run) -> Iterator[Finding]:
         yield Finding(reason, failures=failures)
 
 
-def changed_quota(run: Run) -> Iterator[Finding]:
+def changed_quota(run: MeasuredRun) -> Iterator[Finding]:
     """Kafka no longer had the run's quota at the end.
 
     It could explain quiet results, and failures after Kafka's first return.

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from lab.checkers import blast_radius
 from lab.checkers.consul_reads import port_closed_at_s
 from lab.checkers.doubts.finding import LINKS_BEFORE_GOSSIP, Finding, Scope, since
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links import log_flood
 from lab.checkers.links.table import LINKS
@@ -30,7 +30,7 @@ SUPPORTING_SERIES = (
 """The links read these series besides their sources."""
 
 
-def lost_consul_port(run: Run) -> Iterator[Finding]:
+def lost_consul_port(run: MeasuredRun) -> Iterator[Finding]:
     """The local port of Consul's servers refused all connections until the end.
 
     It could explain results from link 5 on, after that time.
@@ -49,7 +49,7 @@ def lost_consul_port(run: Run) -> Iterator[Finding]:
     yield Finding(reason, failures=scope, quiet=scope)
 
 
-def lost_kubernetes(run: Run) -> Iterator[Finding]:
+def lost_kubernetes(run: MeasuredRun) -> Iterator[Finding]:
     """No node, not even the control plane, renewed its lease for 30 s.
 
     It could explain failures that read the leases, at that time.
@@ -67,20 +67,20 @@ def lost_kubernetes(run: Run) -> Iterator[Finding]:
     yield Finding(reason, failures=Scope(periods_s=periods_s, series=("lease_gap_s",)))
 
 
-def unseen_blast_radius(run: Run) -> Iterator[Finding]:
+def unseen_blast_radius(run: MeasuredRun) -> Iterator[Finding]:
     """With several clusters, the pods' answers were not observed or were too few."""
     for reason in blast_radius.unknown_reasons(run.history, run.times):
         yield Finding(reason)
 
 
-def unknown_limit(run: Run) -> Iterator[Finding]:
+def unknown_limit(run: MeasuredRun) -> Iterator[Finding]:
     """The series of a limit has gaps."""
     for limit in run.limits:
         if limit.status == "unknown":
             yield Finding(f"the limit {limit.name} is unknown: {limit.reason}")
 
 
-def unmeasured_hypothesis(run: Run) -> Iterator[Finding]:
+def unmeasured_hypothesis(run: MeasuredRun) -> Iterator[Finding]:
     """A link of the hypothesis was not measured."""
     if run.answer != "held":
         return
@@ -97,7 +97,7 @@ def unmeasured_hypothesis(run: Run) -> Iterator[Finding]:
             yield Finding(f"{link} is part of the hypothesis, but was not measured")
 
 
-def unseen_platform(run: Run) -> Iterator[Finding]:
+def unseen_platform(run: MeasuredRun) -> Iterator[Finding]:
     """Links 3 to 10 held, but a series on Kafka or the platform has a gap outside the faults."""
     if run.answer != "held" or not _claims_whole_platform_held(run):
         return
@@ -111,14 +111,14 @@ def unseen_platform(run: Run) -> Iterator[Finding]:
             yield Finding(f"{gap}, so it is unknown whether the whole platform held")
 
 
-def _claims_whole_platform_held(run: Run) -> bool:
+def _claims_whole_platform_held(run: MeasuredRun) -> bool:
     """Return whether every measured link from 3 on is quiet, and is part of the hypothesis."""
     platform = [result for result in run.links if result.link >= FIRST_PLATFORM_LINK]
     measured = [result for result in platform if result.status != "unmeasured"]
     return all(result.status == "quiet" and result in run.hypothesis for result in measured)
 
 
-def _describe_gap_without_fault(run: Run, series: str) -> str | None:
+def _describe_gap_without_fault(run: MeasuredRun, series: str) -> str | None:
     if not is_required(run.history, series):
         return None
 
@@ -131,7 +131,7 @@ def _describe_gap_without_fault(run: Run, series: str) -> str | None:
     return None
 
 
-def _periods_without_fault(run: Run) -> Iterator[Period]:
+def _periods_without_fault(run: MeasuredRun) -> Iterator[Period]:
     """Yield the judged periods in which no fault was active."""
     begin_s = run.times.steady_end_s
     for fault in run.history.faults:
@@ -142,7 +142,7 @@ def _periods_without_fault(run: Run) -> Iterator[Period]:
     yield begin_s, run.times.end_s
 
 
-def unseen_backlog(run: Run) -> Iterator[Finding]:
+def unseen_backlog(run: MeasuredRun) -> Iterator[Finding]:
     """A large backlog that must not keep growing was watched for under 15 s."""
     experiment = run.history.experiment
     must_not_grow = experiment.workload.logging and not experiment.expected.backlog_may_grow

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 
 from lab.checkers.doubts.finding import Finding, Scope
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.periods import Period, merge_periods
 from lab.checkers.requests import requests_of_users
@@ -26,7 +26,7 @@ SIMULATED_REQUESTS_PER_S_MAX = 60
 REQUEST_SERIES = ("request_latency_ms", "requests_failed_ratio")
 
 
-def short_load(run: Run) -> Iterator[Finding]:
+def short_load(run: MeasuredRun) -> Iterator[Finding]:
     """The users' requests fell over 5 s behind 95 % of `workload.requests_per_s`.
 
     It could explain kept limits on requests at that time, and all quiet results if a tenth of the

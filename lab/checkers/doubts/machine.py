@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from lab.checkers.doubts.explained import TRIGGER_LINKS, with_effects_of_lost_nodes
 from lab.checkers.doubts.finding import LINKS_BEFORE_GOSSIP, Finding, Scope
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.nodes_not_ready import (
     first_loss_times_s,
@@ -40,7 +40,7 @@ LINKS_WITH_KEPT_STATE = (0, 1, 3, 4, 5)
 LINKS_OF_NODE_LOSS = (3, 4)
 
 
-def late_samples(run: Run) -> Iterator[Finding]:
+def late_samples(run: MeasuredRun) -> Iterator[Finding]:
     """Over a tenth of the samples came late.
 
     It could explain links 2 and 6 to 9 and limits, at that time.
@@ -56,7 +56,7 @@ def late_samples(run: Run) -> Iterator[Finding]:
     yield Finding(reason, failures=scope, quiet=scope)
 
 
-def wrong_weights(run: Run) -> Iterator[Finding]:
+def wrong_weights(run: MeasuredRun) -> Iterator[Finding]:
     """The pods lacked their CPU weight.
 
     It could explain quiet results, and failures from link 5 on.
@@ -68,7 +68,7 @@ def wrong_weights(run: Run) -> Iterator[Finding]:
         yield Finding(f"{problem}: run `lab down`, then run again", failures=failures, quiet=quiet)
 
 
-def _weight_problems(run: Run) -> Iterator[str]:
+def _weight_problems(run: MeasuredRun) -> Iterator[str]:
     """Say if the weights were wrong from the start, or changed during the run."""
     wanted_ratio = run.history.experiment.shape.pods_weight
     weights = run.history.sizing.cpu_weights
@@ -87,7 +87,7 @@ def _weight_problems(run: Run) -> Iterator[str]:
         yield f"a CPU weight changed on {join_names(sorted(nodes))}"
 
 
-def saturation(run: Run) -> Iterator[Finding]:
+def saturation(run: MeasuredRun) -> Iterator[Finding]:
     """Other work starved the first lost node in its grace period, or most nodes for 4 s.
 
     It could explain failures at that time.
@@ -108,7 +108,7 @@ def saturation(run: Run) -> Iterator[Finding]:
         yield _saturation_finding(run, evidence, scope)
 
 
-def _saturated_first_loss(run: Run) -> Finding | None:
+def _saturated_first_loss(run: MeasuredRun) -> Finding | None:
     """Return a finding if the machine kept the first lost node short of CPU before its loss."""
     lost_at_s = first_loss_times_s(run.history, run.times)
     if not lost_at_s:
@@ -131,7 +131,7 @@ def _saturated_first_loss(run: Run) -> Finding | None:
     return _saturation_finding(run, evidence, scope)
 
 
-def _saturation_finding(run: Run, evidence: str, scope: Scope) -> Finding:
+def _saturation_finding(run: MeasuredRun, evidence: str, scope: Scope) -> Finding:
     if run.history.experiment.shape.cap_multiple > CAP_MULTIPLE_LOWEST:
         advice = f"make the nodes smaller with --set shape.cap_multiple={CAP_MULTIPLE_LOWEST:g}"
     else:
@@ -141,7 +141,7 @@ def _saturation_finding(run: Run, evidence: str, scope: Scope) -> Finding:
     return Finding(reason, failures=scope)
 
 
-def steal_time(run: Run) -> Iterator[Finding]:
+def steal_time(run: MeasuredRun) -> Iterator[Finding]:
     """The hypervisor took over a tenth of the CPU, a lost node never returned, and an expected link
     stayed quiet.
 

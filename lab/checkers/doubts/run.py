@@ -1,7 +1,7 @@
 """Defines what every doubt and every warning gets to see of a run.
 
-The judge builds a `Run` twice. The doubts get the first, with the results as they were measured.
-The warnings get the second, in which the results that a doubt could explain are unknown.
+The judge builds a `MeasuredRun` twice. The doubts get the first, with the results as they were
+measured. The warnings get the second, in which the results that a doubt could explain are unknown.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -20,7 +20,7 @@ Answer = Literal["held", "deviated", "unknown"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Run:
+class MeasuredRun:
     """Holds a history, and what has been measured in it.
 
     Args:
@@ -53,5 +53,5 @@ class Run:
         return [link for link in quiet if link in expected]
 
 
-Check = Callable[[Run], Iterable[str]]
+Check = Callable[[MeasuredRun], Iterable[str]]
 """A function, such as a warning, that yields one sentence for each thing that it finds."""

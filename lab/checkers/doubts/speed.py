@@ -10,14 +10,14 @@ from collections.abc import Iterator
 from lab.checkers import speed
 from lab.checkers.doubts.explained import ONSET_S, TRIGGER_LINKS, with_effects_of_lost_nodes
 from lab.checkers.doubts.finding import Finding, Scope
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import nodes_not_ready
 from lab.checkers.periods import Period
 from lab.checkers.result import find_result
 from lab.checkers.sight import describe_gaps
 
 
-def faster_machine(run: Run) -> Iterator[Finding]:
+def faster_machine(run: MeasuredRun) -> Iterator[Finding]:
     """The machine was over 1.3 times as fast, and an expected link stayed quiet or the run is
     compared.
 
@@ -39,7 +39,7 @@ def faster_machine(run: Run) -> Iterator[Finding]:
     yield Finding(reason, quiet=Scope(spared_links=TRIGGER_LINKS))
 
 
-def slower_machine(run: Run) -> Iterator[Finding]:
+def slower_machine(run: MeasuredRun) -> Iterator[Finding]:
     """The machine was over 1.3 times as slow for 30 s, or `shape.cap_multiple` times in an expected
     collapse that is not compared.
 
@@ -59,7 +59,7 @@ def slower_machine(run: Run) -> Iterator[Finding]:
         yield Finding(reason, failures=scope)
 
 
-def _until_lost_nodes_returned(slow_s: Period, run: Run) -> Period:
+def _until_lost_nodes_returned(slow_s: Period, run: MeasuredRun) -> Period:
     """Extend a slow period until the lost nodes returned, if all of them were lost in it.
 
     A slower machine also lengthens the flood that starves the nodes.
@@ -75,7 +75,7 @@ def _until_lost_nodes_returned(slow_s: Period, run: Run) -> Period:
     return begin_s, max(end_s, returned_s)
 
 
-def unseen_speed(run: Run) -> Iterator[Finding]:
+def unseen_speed(run: MeasuredRun) -> Iterator[Finding]:
     """The platform held, but the machine's speed has a gap."""
     was_probed = "speed" in run.history.probes or speed.reference_settings(run.history)
     if run.answer != "held" or not was_probed:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from lab.checkers.doubts import completion, faults, gaps, load, machine, speed, time_lapse
 from lab.checkers.doubts.finding import Finding
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.core.formatting import unwrap
 
 
@@ -29,7 +29,7 @@ class Doubt:
         is_about_machine: the calibration may be wrong too, so the next run measures again.
     """
 
-    find: Callable[[Run], Iterable[Finding]]
+    find: Callable[[MeasuredRun], Iterable[Finding]]
     is_conditional: bool = False
     needs_steady_phase: bool = True
     is_about_machine: bool = False
@@ -50,7 +50,7 @@ class Doubt:
         sentence = " ".join(self._paragraphs()[1:])
         return sentence.removeprefix("It could explain ").removesuffix(".")
 
-    def findings(self, run: Run) -> list[Finding]:
+    def findings(self, run: MeasuredRun) -> list[Finding]:
         """Run the check to its end, so that any error in it is raised here."""
         return list(self.find(run))
 

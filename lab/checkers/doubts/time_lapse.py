@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from statistics import fmean
 
 from lab.checkers.doubts.finding import Finding, Scope, since
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import broker_away
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names
 from lab.checkers.series import present_values, samples_between, steady_values
@@ -29,7 +29,7 @@ BUSY_STEADY_FACTOR = 1.25
 used."""
 
 
-def harmful_time_lapse(run: Run) -> Iterator[Finding]:
+def harmful_time_lapse(run: MeasuredRun) -> Iterator[Finding]:
     """A time-lapse did not write its backlog, or the nodes were not at rest when Kafka returned.
 
     It could explain quiet results if lines are missing, failures if the nodes were not at rest.
@@ -62,7 +62,7 @@ def harmful_time_lapse(run: Run) -> Iterator[Finding]:
         yield Finding(reason, failures=failures, quiet=quiet)
 
 
-def _describe_unrest(run: Run, returned_s: float) -> Iterator[str]:
+def _describe_unrest(run: MeasuredRun, returned_s: float) -> Iterator[str]:
     """Yield a clause for each sign that the nodes were not at rest when Kafka returned."""
     rest = run.history.first_event("backlog", state="rest")
     if rest is None or returned_s - rest.at_s < REST_WINDOW_S:
@@ -80,7 +80,7 @@ def _describe_unrest(run: Run, returned_s: float) -> Iterator[str]:
         yield f"{join_names(busy)} still used most of the CPU cap when Kafka returned"
 
 
-def _is_busy(run: Run, node: str, returned_s: float) -> bool:
+def _is_busy(run: MeasuredRun, node: str, returned_s: float) -> bool:
     caps = run.history.sizing.caps
     if caps is None or not caps.app_cap_cores:
         return False

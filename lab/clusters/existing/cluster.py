@@ -15,7 +15,7 @@ from typing import Any
 from lab.adapters import forwarder
 from lab.adapters.child_process import ChildProcess
 from lab.adapters.clock import NodesClock, SystemClock
-from lab.adapters.coordinator import COORDINATOR_DEPLOYMENT, Coordinator, kubectl_exec_command
+from lab.adapters.coordinator import COORDINATOR_DEPLOYMENT, CoordinatorClient, kubectl_exec_command
 from lab.adapters.kube import NAMESPACE, NAMESPACES
 from lab.adapters.kubeconfig import Context
 from lab.adapters.scoped_kube import PATH_BY_KIND, ROLE_LABEL, ScopedKube
@@ -110,7 +110,7 @@ class ExistingCluster(PlatformCluster):
             }
         core = next((name for name, role in roles.items() if role == "core"), "")
 
-        self._coordinator = Coordinator(context)
+        self._coordinator = CoordinatorClient(context)
         agents = Agents(self._coordinator.send_all, core, list(roles))
         # These nodes are not containers, so a node's name also serves as its id.
         nodes = Nodes(agents, lambda: {name: name for name in roles})

@@ -15,7 +15,7 @@ from lab.clusters.existing.cluster import ExistingCluster
 from lab.clusters.existing.objects import RUN_LABEL, adapt_objects
 from lab.core.errors import TimedOut
 from lab.core.progress import Progress
-from lab.platform.kube_status import pod_ready, waiting_reasons
+from lab.platform.kube_status import is_pod_ready, waiting_reasons
 from lab.platform.wait import wait_until
 
 CONTROL_TIMEOUT_S = 60.0
@@ -86,7 +86,7 @@ class _PolicyProbe:
     def try_connections(self) -> str | None:
         """Make one attempt and update `is_blocked`, or return why the attempt proves nothing."""
         pods = self._kube.pods(self.listener_selector)
-        if not pods or not pod_ready(pods[0]):
+        if not pods or not is_pod_ready(pods[0]):
             return f"the pod {self._listener_name} is not ready{waiting_reasons(pods)}"
 
         # A closed port counts only if the listener was reachable both before and after.

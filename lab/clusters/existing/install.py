@@ -20,7 +20,7 @@ from lab.clusters.existing.objects import PULL_SECRET, RUN_LABEL, Installation, 
 from lab.core.errors import Aborted, LabError, Refused, Unavailable
 from lab.core.progress import Progress
 from lab.platform import overlays
-from lab.platform.kube_status import pod_ready, waiting_reasons
+from lab.platform.kube_status import is_pod_ready, waiting_reasons
 from lab.platform.wait import wait_until
 
 INSTALLATION_CONFIGMAP = "installation"
@@ -158,7 +158,7 @@ def _why_agents_not_ready(kube: ScopedKube, expected_pods: int) -> str | None:
     if ip_family.fix:
         raise Refused("use this cluster", ip_family.finding, ip_family.fix)
 
-    ready_pods = sum(map(pod_ready, pods))
+    ready_pods = sum(map(is_pod_ready, pods))
     if ready_pods == expected_pods == len(pods):
         return None
 

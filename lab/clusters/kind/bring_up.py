@@ -33,9 +33,9 @@ from lab.core.progress import Progress
 from lab.experiments.load import load_experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.platform import overlays
-from lab.platform.kube_status import unready_nodes
+from lab.platform.kube_status import describe_unready_nodes
 from lab.platform.overlays import Overlay
-from lab.platform.recreate import needs_recreate
+from lab.platform.recreate import why_must_recreate
 from lab.platform.reset import reset_platform
 from lab.platform.wait import wait_until
 
@@ -115,7 +115,7 @@ def _reuse_or_recreate(
 ) -> bool:
     """Keep a running cluster unless its platform is damaged. Return whether it was recreated."""
     with contextlib.closing(cluster.kube()) as kube:
-        why = needs_recreate(cluster, kube, progress, keep=True)
+        why = why_must_recreate(cluster, kube, progress, keep=True)
         applied_overlay = "" if why else overlays.read_applied_annotation(kube)
 
     if applied_overlay == overlays.UNFINISHED_ANNOTATION_VALUE:  # There is no Vault to unseal.
@@ -149,7 +149,13 @@ def _create(
         # Kafka is not awaited, because the test restarts it with the shipper's listeners.
         with contextlib.closing(cluster.kube()) as kube:
             title = "all nodes to be Ready"
-            wait_until(progress, cluster.clock, title, lambda: unready_nodes(kube), READY_TIMEOUT_S)
+            wait_until(
+                progress,
+                cluster.clock,
+                title,
+                lambda: describe_unready_nodes(kube),
+                READY_TIMEOUT_S,
+            )
 
     if first is None:
         pods = cascade.workload.pods

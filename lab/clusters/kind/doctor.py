@@ -69,7 +69,7 @@ Level = Literal["ok", "warn", "missing"]
 
 
 @dataclass(frozen=True, slots=True)
-class Finding:
+class Diagnosis:
     """Holds one line of `lab doctor`: what was checked, its level, what was seen, and the fix."""
 
     subject: str
@@ -202,7 +202,7 @@ def read_host(
     )
 
 
-def check_host(host: Host, *, light: bool = False) -> list[Finding]:
+def check_host(host: Host, *, light: bool = False) -> list[Diagnosis]:
     """Return the findings for a host, in the order in which they are shown.
 
     With `light`, the host only has to run shipper tests.
@@ -335,14 +335,14 @@ def _product_of(engine_info: Mapping[str, Any]) -> EngineProduct:
 # The checks. One that returns a list may have nothing to show.
 
 
-def _check_cores(host: Host) -> Finding:
+def _check_cores(host: Host) -> Diagnosis:
     if host.cores < CORES_NEEDED:
         advice = host.product.set_cores.format(amount=CORES_NEEDED)
-        return Finding("processor", "missing", f"{host.cores} core", advice)
-    return Finding("processor", "ok", f"{host.cores} cores")
+        return Diagnosis("processor", "missing", f"{host.cores} core", advice)
+    return Diagnosis("processor", "ok", f"{host.cores} cores")
 
 
-def _check_power_mode(host: Host) -> list[Finding]:
+def _check_power_mode(host: Host) -> list[Diagnosis]:
     if host.power_saving is None:
         return []
 
@@ -351,10 +351,10 @@ def _check_power_mode(host: Host) -> list[Finding]:
         "which can stop a run with CPU caps or spoil its result"
     )
     advice = f"plug a laptop in, and select the performance mode: {host.power_saving.command}"
-    return [Finding("power mode", "warn", saw, advice)]
+    return [Diagnosis("power mode", "warn", saw, advice)]
 
 
-def _check_start_memory(host: Host, *, light: bool) -> Finding:
+def _check_start_memory(host: Host, *, light: bool) -> Diagnosis:
     """Check the memory for one kind of start, and say so if it is enough only for shipper tests."""
     for_experiments = _check_memory(host.memory, memory.needed_bytes(), host.product)
     for_shippers = _check_memory(host.memory, memory.needed_bytes_for_shipper_test(), host.product)
@@ -369,7 +369,7 @@ def _check_start_memory(host: Host, *, light: bool) -> Finding:
     return replace(for_experiments, fix=advice)
 
 
-def _check_memory(total_bytes: int, needed_bytes: int, product: EngineProduct) -> Finding:
+def _check_memory(total_bytes: int, needed_bytes: int, product: EngineProduct) -> Diagnosis:
     # Rounding in opposite directions keeps the two figures of a refusal apart.
     total_gib = math.floor(total_bytes / GIB * 10) / 10
     needed_gib = math.ceil(needed_bytes / GIB * 10) / 10
@@ -377,14 +377,14 @@ def _check_memory(total_bytes: int, needed_bytes: int, product: EngineProduct) -
 
     if total_bytes < needed_bytes:
         advice = product.set_memory.format(amount=memory.recommended_machine_gb(needed_bytes))
-        return Finding("memory", "missing", saw, advice)
-    return Finding("memory", "ok", saw)
+        return Diagnosis("memory", "missing", saw, advice)
+    return Diagnosis("memory", "ok", saw)
 
 
-def _check_cache_disk(host: Host) -> Finding:
+def _check_cache_disk(host: Host) -> Diagnosis:
     if not host.is_cache_writable:
         advice = "make the folder yours, or set CASCADE_LAB_CACHE to another one"
-        return Finding("disk", "missing", f"your user may not write to {paths.cache()}", advice)
+        return Diagnosis("disk", "missing", f"your user may not write to {paths.cache()}", advice)
 
     saw = f"{_whole_gib(host.disk_free)} free at {paths.cache()}"
     if host.disk_free < host.disk_to_pull:
@@ -392,65 +392,65 @@ def _check_cache_disk(host: Host) -> Finding:
         # If the engine writes to the same disk, moving the cache does not make room for the images.
         if not any(disk.has_cache for disk in host.engine_disks):
             advice += ", or set CASCADE_LAB_CACHE to a folder on a larger disk"
-        return Finding("disk", "missing", saw, advice)
+        return Diagnosis("disk", "missing", saw, advice)
 
     if host.disk_free < host.disk_to_build:
         needed = _whole_gib(host.disk_to_build)
         advice = f"enough to pull the images; building them without a registry needs {needed}"
-        return Finding("disk", "warn", saw, advice)
-    return Finding("disk", "ok", saw)
+        return Diagnosis("disk", "warn", saw, advice)
+    return Diagnosis("disk", "ok", saw)
 
 
-def _check_engine_disks(host: Host) -> list[Finding]:
+def _check_engine_disks(host: Host) -> list[Diagnosis]:
     if host.engine_is_elsewhere:
         saw = f"not visible here; Docker's machine needs {_whole_gib(host.disk_to_pull)} free"
-        return [Finding("engine disk", "ok", saw)]
+        return [Diagnosis("engine disk", "ok", saw)]
     return [_check_engine_disk(host, disk) for disk in host.engine_disks]
 
 
-def _check_engine_disk(host: Host, disk: EngineDisk) -> Finding:
+def _check_engine_disk(host: Host, disk: EngineDisk) -> Diagnosis:
     saw = f"{_whole_gib(disk.free_bytes)} free at {disk.folder}"
     needed_bytes = host.needed_on(disk, host.disk_to_pull)
     if disk.free_bytes >= needed_bytes:
-        return Finding("engine disk", "ok", saw)
+        return Diagnosis("engine disk", "ok", saw)
 
     advice = (
         f"free space there, or move the folder to a larger disk ({disk.setting})\n"
         "see what Docker stores: docker system df"
     )
-    return Finding("engine disk", "missing", f"{saw}, {_whole_gib(needed_bytes)} needed", advice)
+    return Diagnosis("engine disk", "missing", f"{saw}, {_whole_gib(needed_bytes)} needed", advice)
 
 
-def _check_engine(host: Host) -> Finding:
+def _check_engine(host: Host) -> Diagnosis:
     if host.obstacle:
-        return Finding("engine", "missing", host.obstacle.why, host.obstacle.fix)
+        return Diagnosis("engine", "missing", host.obstacle.why, host.obstacle.fix)
 
     if host.engine_answers:
         saw = f"Docker {host.engine} at {host.engine_address}"
         if host.engine_is_elsewhere:
             saw += "; processor and memory are those of its machine"
-        return Finding("engine", "ok", saw)
+        return Diagnosis("engine", "ok", saw)
     return _absent_engine_finding(host)
 
 
-def _absent_engine_finding(host: Host) -> Finding:
+def _absent_engine_finding(host: Host) -> Diagnosis:
     """Say how to get a running engine. For root, `lab up` can start and usually install one."""
     if host.engine == "installed":
         if host.root:
-            return Finding("engine", "warn", "Docker is not running", "lab up starts it")
-        return Finding("engine", "missing", "Docker is not running", host.product.start)
+            return Diagnosis("engine", "warn", "Docker is not running", "lab up starts it")
+        return Diagnosis("engine", "missing", "Docker is not running", host.product.start)
 
     saw = "Docker is not installed"
     if host.root and host.distribution.has_apt:
-        return Finding("engine", "warn", saw, "lab up installs and starts it")
+        return Diagnosis("engine", "warn", saw, "lab up installs and starts it")
 
     install = install_advice(host, ["docker", "dockerd"])
     if host.distribution.install:
-        return Finding("engine", "missing", saw, f"{install} && {host.product.start}")
-    return Finding("engine", "missing", saw, f"{install}; then: {host.product.start}")
+        return Diagnosis("engine", "missing", saw, f"{install} && {host.product.start}")
+    return Diagnosis("engine", "missing", saw, f"{install}; then: {host.product.start}")
 
 
-def _check_tools(host: Host) -> Finding:
+def _check_tools(host: Host) -> Diagnosis:
     # With an obstacle, the engine's finding says what to do, and that is never a second Docker.
     unneeded: set[str] = set()
     if host.images_made or host.obstacle or host.is_mac:
@@ -460,33 +460,33 @@ def _check_tools(host: Host) -> Finding:
 
     missing = [name for name in host.tools_missing if name not in unneeded]
     if not missing:
-        return Finding("tools", "ok", "none is missing" if host.obstacle else "all installed")
+        return Diagnosis("tools", "ok", "none is missing" if host.obstacle else "all installed")
 
     saw = f"missing: {' '.join(missing)}"
     if "docker" in missing and host.product.has_own_cli:
         advice = f"add the docker command of {host.product.name} to your PATH"
-        return Finding("tools", "missing", saw, advice)
+        return Diagnosis("tools", "missing", saw, advice)
     if host.root and host.distribution.has_apt:
-        return Finding("tools", "warn", saw, "lab up installs them")
+        return Diagnosis("tools", "warn", saw, "lab up installs them")
 
     install = install_advice(host, missing)
     if all(name in packages.BUILD_TOOLS for name in missing):
         advice = f"only needed to build images without a container registry: {install}"
-        return Finding("tools", "warn", saw, advice)
-    return Finding("tools", "missing", saw, install)
+        return Diagnosis("tools", "warn", saw, advice)
+    return Diagnosis("tools", "missing", saw, install)
 
 
-def _check_kubectl(host: Host) -> list[Finding]:
+def _check_kubectl(host: Host) -> list[Diagnosis]:
     if not host.kubectl_missing:
         return []
 
     saw = "not installed, and the nodes' own does not run here"
-    return [Finding("kubectl", "missing", saw, "install it; on a Mac: brew install kubectl")]
+    return [Diagnosis("kubectl", "missing", saw, "install it; on a Mac: brew install kubectl")]
 
 
-def _check_cgroup(host: Host) -> Finding:
+def _check_cgroup(host: Host) -> Diagnosis:
     if not host.cgroup:
-        return Finding("cgroups", "ok", "known once Docker is running")
+        return Diagnosis("cgroups", "ok", "known once Docker is running")
 
     if host.controllers_missing:
         names = ", ".join(host.controllers_missing)
@@ -495,62 +495,66 @@ def _check_cgroup(host: Host) -> Finding:
             "enable them on the kernel's command line (cgroup_enable=NAME), "
             "or delegate them to the container that Docker runs in"
         )
-        return Finding("cgroups", "missing", saw, advice)
+        return Diagnosis("cgroups", "missing", saw, advice)
 
     if host.cgroup == "v1":
-        return Finding("cgroups", "ok", "cgroup v1: works by default with Kubernetes up to 1.34")
-    return Finding("cgroups", "ok", f"cgroup {host.cgroup}")
+        return Diagnosis("cgroups", "ok", "cgroup v1: works by default with Kubernetes up to 1.34")
+    return Diagnosis("cgroups", "ok", f"cgroup {host.cgroup}")
 
 
-def _check_kernel_log(host: Host) -> Finding:
+def _check_kernel_log(host: Host) -> Diagnosis:
     if host.has_kernel_log is None:
-        return Finding("kernel log", "ok", "known once Docker is running and has the lab's images")
+        return Diagnosis(
+            "kernel log", "ok", "known once Docker is running and has the lab's images"
+        )
     if host.has_kernel_log:
-        return Finding("kernel log", "ok", f"the nodes get {KERNEL_LOG}")
+        return Diagnosis("kernel log", "ok", f"the nodes get {KERNEL_LOG}")
 
     saw = f"Docker's machine has no device {KERNEL_LOG}, without which no kubelet starts"
     advice = (
         f"in an LXC container, pass the host's {KERNEL_LOG} in; "
         f"elsewhere: sudo mknod {KERNEL_LOG} c 1 11"
     )
-    return Finding("kernel log", "missing", saw, advice)
+    return Diagnosis("kernel log", "missing", saw, advice)
 
 
-def _check_netfilter_queue(host: Host) -> Finding:
+def _check_netfilter_queue(host: Host) -> Diagnosis:
     if host.has_netfilter_queue is None:
         saw = "not known; a run with slow-network checks the kernel first"
-        return Finding("packet delay", "ok", saw)
+        return Diagnosis("packet delay", "ok", saw)
     if host.has_netfilter_queue:
-        return Finding("packet delay", "ok", "the kernel has the netfilter queue for slow-network")
+        return Diagnosis(
+            "packet delay", "ok", "the kernel has the netfilter queue for slow-network"
+        )
 
     advice = f"only slow-network needs a kernel with {KERNEL_OPTION}"
-    return Finding("packet delay", "warn", "the kernel has no netfilter queue", advice)
+    return Diagnosis("packet delay", "warn", "the kernel has no netfilter queue", advice)
 
 
-def _check_capabilities(host: Host) -> Finding:
+def _check_capabilities(host: Host) -> Diagnosis:
     if not host.capabilities_withheld:
-        return Finding("capabilities", "ok", "full set")
+        return Diagnosis("capabilities", "ok", "full set")
 
     names = ", ".join(f"CAP_{CAPABILITY_NAMES[number]}" for number in host.capabilities_withheld)
     saw = f"the host withholds {names}, which privileged containers ask for"
     advice = "nothing to do: the lab's engine starts containers without them (scripts/boundcaps)"
-    return Finding("capabilities", "warn", saw, advice)
+    return Diagnosis("capabilities", "warn", saw, advice)
 
 
-def _check_open_files(host: Host) -> Finding:
+def _check_open_files(host: Host) -> Diagnosis:
     saw = f"hard limit {host.open_files}"
     if host.open_files < OPEN_FILES_NEEDED:
-        return Finding("open files", "missing", saw, f"ulimit -Hn {OPEN_FILES_NEEDED}")
-    return Finding("open files", "ok", saw)
+        return Diagnosis("open files", "missing", saw, f"ulimit -Hn {OPEN_FILES_NEEDED}")
+    return Diagnosis("open files", "ok", saw)
 
 
-def _check_ports(host: Host) -> Finding:
+def _check_ports(host: Host) -> Diagnosis:
     if host.ports_taken:
         return _taken_ports_finding(host.ports_taken, is_mac=host.is_mac)
-    return Finding("ports", "ok", "in use by the lab" if host.lab_is_up else "free on 127.0.0.1")
+    return Diagnosis("ports", "ok", "in use by the lab" if host.lab_is_up else "free on 127.0.0.1")
 
 
-def _taken_ports_finding(ports: Sequence[int], *, is_mac: bool) -> Finding:
+def _taken_ports_finding(ports: Sequence[int], *, is_mac: bool) -> Diagnosis:
     numbers = [str(port) for port in ports]
     if is_mac:
         command = f"lsof -nP -sTCP:LISTEN -iTCP:{','.join(numbers)}"
@@ -558,13 +562,13 @@ def _taken_ports_finding(ports: Sequence[int], *, is_mac: bool) -> Finding:
         command = f"ss -ltnp | grep -E ':({'|'.join(numbers)}) '"
 
     saw = f"in use on 127.0.0.1: {', '.join(numbers)}"
-    return Finding("ports", "missing", saw, f"find the processes: {command}")
+    return Diagnosis("ports", "missing", saw, f"find the processes: {command}")
 
 
-def _check_conflicts(host: Host) -> Finding:
+def _check_conflicts(host: Host) -> Diagnosis:
     if not host.conflicts:
         saw = "no container, network, volume or route of others is in the way"
-        return Finding("conflicts", "ok", saw)
+        return Diagnosis("conflicts", "ok", saw)
 
     removals = []
     for conflict in host.conflicts:
@@ -572,7 +576,7 @@ def _check_conflicts(host: Host) -> Finding:
         removals.append(CONFLICT_ADVICE[kind].format(name=name))
 
     saw = f"not the lab's: {', '.join(host.conflicts)}"
-    return Finding("conflicts", "missing", saw, f"if you do not need them: {'; '.join(removals)}")
+    return Diagnosis("conflicts", "missing", saw, f"if you do not need them: {'; '.join(removals)}")
 
 
 def _whole_gib(size_bytes: int) -> str:

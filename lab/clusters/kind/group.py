@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 from lab.adapters import shell
-from lab.adapters.consul import Consul
+from lab.adapters.consul import ConsulClient
 from lab.adapters.kube import NAMESPACE, NAMESPACES, Kube, label_selector
 from lab.clusters.kind import bring_up, doctor, host, network
 from lab.clusters.kind.cluster import KindCluster
@@ -164,7 +164,7 @@ class ClusterGroup(KindCluster):
         """
         for number, member in enumerate(self.members[1:], start=2):
             server_pods = kubes[0].pods(label_selector(further_clusters.server_label(number)))
-            if not any(map(kube_status.pod_ready, server_pods)):
+            if not any(map(kube_status.is_pod_ready, server_pods)):
                 return f"cluster {number}: its Consul server is not ready"
             if not member.app_nodes:
                 continue
@@ -174,7 +174,7 @@ class ClusterGroup(KindCluster):
 
             # The pool must consist of exactly one agent for each pod, and the server.
             expected = pods_each + 1
-            states = Consul(member.agents_port, keep=False).members().values()
+            states = ConsulClient(member.agents_port, keep=False).members().values()
             alive = sum(state == "alive" for state in states)
             if alive != expected:
                 return f"cluster {number}: its pool has {alive} members instead of {expected}"
@@ -212,5 +212,5 @@ def _create_further(progress: Progress, cluster: KindCluster) -> None:
 
 
 def _describe_unready_nodes(kubes: Sequence[Kube]) -> str | None:
-    descriptions = [kube_status.unready_nodes(kube) for kube in kubes]
+    descriptions = [kube_status.describe_unready_nodes(kube) for kube in kubes]
     return ", ".join(filter(None, descriptions)) or None

@@ -14,7 +14,7 @@ from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.host import LAB_ADDRESS_RANGE
 from lab.core import paths
 from lab.core.ledger import Ledger
-from lab.platform.health import Health
+from lab.platform.health import ClusterHealth
 
 WATCHDOG_MODULE = "lab.runner.watchdog"
 LOADTESTS_PREFIX = f"{paths.project() / 'loadtests'}/"
@@ -35,7 +35,7 @@ class LabInventory:
     clusters: Sequence[str]
     open_faults: Sequence[str]
     leftovers: Sequence[str]
-    health: Health | str | None = None
+    health: ClusterHealth | str | None = None
 
 
 def read_status(clusters: Sequence[KindCluster], run_is_alive: bool) -> LabInventory:

@@ -89,7 +89,7 @@ class _Definition(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Choice:
+class VariableChoice:
     """Holds the value that the lab gives to a variable, or to a file that is used like one.
 
     `key` is the value of a Secret or a ConfigMap from which the container reads it. A `pod_field`,
@@ -126,8 +126,8 @@ class ContainerVariables:
     """
 
     container: Container
-    chosen: dict[str, Choice] = field(default_factory=dict)
-    chosen_files: dict[str, Choice] = field(default_factory=dict)
+    chosen: dict[str, VariableChoice] = field(default_factory=dict)
+    chosen_files: dict[str, VariableChoice] = field(default_factory=dict)
     used: set[str] = field(default_factory=set)
     public_values: set[str] = field(default_factory=set)
     replaced_passwords: set[str] = field(default_factory=set)
@@ -211,7 +211,7 @@ class ContainerVariables:
 
     def set_address(self, name: Text, address: str) -> None:
         """Choose this address as the value of an unset variable."""
-        self.chosen[name] = Choice(name, "url", address, self._definition_of(name).key)
+        self.chosen[name] = VariableChoice(name, "url", address, self._definition_of(name).key)
 
     def how_to_set(self, *names: str) -> str:
         """Return the advice for giving these variables a value."""
@@ -244,7 +244,7 @@ class ContainerVariables:
             container.provide_file(str(path), choice.value)
             substitutions.append(f"The file {path} gets {choice.describe()}.")
 
-    def _supply_value(self, choice: Choice) -> Object:
+    def _supply_value(self, choice: VariableChoice) -> Object:
         """Return the `value` or `valueFrom` of a new variable. A credential goes into a Secret."""
         if choice.pod_field:
             return {"valueFrom": {"fieldRef": {"fieldPath": choice.pod_field}}}
@@ -269,15 +269,15 @@ class ContainerVariables:
                 return ""  # A made-up path would be worse than none.
 
         if role == "tuning" and default is not None:
-            self.chosen[name] = Choice(name, role, default, key)
+            self.chosen[name] = VariableChoice(name, role, default, key)
         else:
             self.chosen[name] = self._choose(name, role, key)
         return self.chosen[name].value
 
-    def _choose(self, name: Text, role: Role, key: Key | None) -> Choice:
+    def _choose(self, name: Text, role: Role, key: Key | None) -> VariableChoice:
         """Make up a value that fits a variable's role, or else its name."""
         if role == "password" or (not role and CREDENTIAL_NAME.search(name)):
-            return Choice(name, "password", lab_password(), key)
+            return VariableChoice(name, "password", lab_password(), key)
         if role == "tuning" or (not role and _TUNING_NAME.search(name)):
             cause = (
                 f"the variable {name} is not set, and its value may decide whether lines are lost"
@@ -299,12 +299,12 @@ class ContainerVariables:
             "pem": f"-----BEGIN STAND-IN {name.upper()}-----",
         }
         if role in value_by_role:
-            return Choice(name, role, value_by_role[role], key)
+            return VariableChoice(name, role, value_by_role[role], key)
 
         pod_field = _look_up_by_name(_POD_FIELD_BY_NAME, name)
         if pod_field and not key:
-            return Choice(name, role, KNOWN_AT_RUN_TIME, pod_field=pod_field)
-        return Choice(name, role, _look_up_by_name(_VALUE_BY_NAME, name) or _ANY_TEXT, key)
+            return VariableChoice(name, role, KNOWN_AT_RUN_TIME, pod_field=pod_field)
+        return VariableChoice(name, role, _look_up_by_name(_VALUE_BY_NAME, name) or _ANY_TEXT, key)
 
     def _definition_of(self, name: str) -> _Definition:
         return self._definitions().get(name, _Definition())

@@ -19,7 +19,7 @@ LATENCY_TICKS_MS = (1, 10, 100, 1000, 10_000)
 """Every run has this scale, which ends at the time-out, so that a calm run looks calm."""
 
 
-class Threshold(NamedTuple):
+class ThresholdLine(NamedTuple):
     """Asks for a labelled line at a value, which is in the unit of the curve's samples."""
 
     value: float
@@ -62,7 +62,7 @@ def linear_curve(
     tone: str,
     unit: str,
     top: float,
-    threshold: Threshold | None = None,
+    threshold: ThresholdLine | None = None,
 ) -> Curve:
     """Return a curve on a scale from zero to a round value of at least `top`."""
     round_top = _round_up(top or 1)
@@ -78,7 +78,7 @@ def linear_curve(
 
 
 def latency_curve(
-    points: Series, time: TimeAxis, threshold: Threshold | None, steady_ms: float | None
+    points: Series, time: TimeAxis, threshold: ThresholdLine | None, steady_ms: float | None
 ) -> Curve:
     """Return a curve of latencies in milliseconds, on a logarithmic scale."""
     ticks = [Level(_latency_height(ms), number(ms, "ms")) for ms in LATENCY_TICKS_MS]

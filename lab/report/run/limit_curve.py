@@ -9,14 +9,14 @@ from dataclasses import replace
 from itertools import groupby
 
 from lab.checkers.limit_samples import limited_samples
-from lab.checkers.limits import LimitResult, checked_period_s, measure
+from lab.checkers.limits import LimitResult, checked_period_s, measure_limit
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, peak_value, present_values
-from lab.core.series_types import Unit
+from lab.core.series_types import SeriesUnit
 from lab.experiments.limits import Limit, format_value
 from lab.history.history import History, Sample
 from lab.report.run.chain import TimeAxis
-from lab.report.run.curves import Curve, Threshold, latency_curve, linear_curve
+from lab.report.run.curves import Curve, ThresholdLine, latency_curve, linear_curve
 
 WINDOW_PERCENT = 2
 """A window covers this much of the axis, which is a few seconds in most runs."""
@@ -43,10 +43,10 @@ def limit_curve(
 
     shows_minimum = _shows_minimum(limit, result)
     bound = (limit.min if shows_minimum else limit.max) or 0.0
-    threshold = Threshold(bound, f"limit {format_value(bound, limit.series)}")
+    threshold = ThresholdLine(bound, f"limit {format_value(bound, limit.series)}")
 
     unit = limit.definition.unit
-    if unit == Unit.MS:
+    if unit == SeriesUnit.MS:
         curve = latency_curve(points, time, threshold, steady_ms=None)
     else:
         top = max(peak_value(points) or 0, bound)
@@ -69,7 +69,7 @@ def _figure_per_window(limit: Limit, samples: Series, time: TimeAxis) -> list[Sa
     points = []
     for _, group in groupby(samples, lambda sample: time.percent_at(sample.at_s) // WINDOW_PERCENT):
         window = list(group)
-        figure = measure(limit, window)[0] if present_values(window) else None
+        figure = measure_limit(limit, window)[0] if present_values(window) else None
         points.append(Sample(window[-1].at_s, figure))
     return points
 

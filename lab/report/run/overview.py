@@ -39,7 +39,7 @@ from lab.history.history import History, Sample
 from lab.history.pod_changes import is_eviction
 from lab.report.key_figures import KeyFigures
 from lab.report.run.chain import TimeAxis, shaded_periods
-from lab.report.run.curves import Curve, Threshold, latency_curve, linear_curve
+from lab.report.run.curves import Curve, ThresholdLine, latency_curve, linear_curve
 from lab.report.run.failover import find_failovers
 from lab.report.run.limit_curve import limit_curve
 from lab.report.run.link_numbers import (
@@ -311,7 +311,7 @@ class Overview:
 
         threshold = None
         if threshold_ms := self._figures.consul_ms_p99_threshold:
-            threshold = Threshold(threshold_ms, f"threshold {number(threshold_ms, 'ms')}")
+            threshold = ThresholdLine(threshold_ms, f"threshold {number(threshold_ms, 'ms')}")
         steady_ms = self._figures.consul_ms_p99_steady
         p99s = self._on_axis(slowest_p99(self.history, self._times))
         curve = latency_curve(p99s, self.time, threshold, steady_ms)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.report.template import render_template
-from lab.sim.validate import KNOWN_DEVIATIONS, Comparison, format_cells
+from lab.sim.validate import KNOWN_DEVIATIONS, ValidationRow, format_cells
 
 PLOT_RANGE_FACTOR = 4.0
 """A plot reaches this factor below and above the published value. Rows pass within a factor 2."""
@@ -41,7 +41,7 @@ class _TableRow(NamedTuple):
     source: str
 
 
-def render_page(rows: Sequence[Comparison]) -> str:
+def render_page(rows: Sequence[ValidationRow]) -> str:
     """Return the page as HTML. A row that does not pass shows its known deviation, if any."""
     table = []
     for row in rows:
@@ -58,7 +58,7 @@ def render_page(rows: Sequence[Comparison]) -> str:
     )
 
 
-def plot_geometry(row: Comparison) -> PlotGeometry:
+def plot_geometry(row: ValidationRow) -> PlotGeometry:
     """Lay out the plot of one row."""
     band = (_x_percent(row.low, row.published), _x_percent(row.high, row.published))
 

@@ -129,7 +129,7 @@ class ComparedSeries:
 
 
 @dataclass(frozen=True, slots=True)
-class Comparison:
+class WorldComparison:
     """Holds all measures and series, and each world's order of links, such as "1, 2, 3"."""
 
     rows: tuple[ComparedMeasure, ...]
@@ -140,7 +140,7 @@ class Comparison:
 
 def compare_lab_with_simulator(
     lab: Sequence[ComparedRun], sim: Sequence[ComparedRun]
-) -> Comparison:
+) -> WorldComparison:
     """Compare runs of one experiment in both worlds. Each world needs at least one run."""
     lab_measures = [_measure_run(run) for run in lab]
     sim_measures = [_measure_run(run) for run in sim]
@@ -158,7 +158,7 @@ def compare_lab_with_simulator(
         if curve.lab_and_sim_means():
             curves.append(curve)
 
-    return Comparison(tuple(rows), tuple(curves), _firing_order(lab), _firing_order(sim))
+    return WorldComparison(tuple(rows), tuple(curves), _firing_order(lab), _firing_order(sim))
 
 
 def _measure_run(run: ComparedRun) -> dict[_Measure, float | None]:
@@ -233,7 +233,7 @@ def aggregate_over_runs(
     return {at_s: combine(values) for at_s, values in sorted(values_by_time.items())}
 
 
-def format_comparison(comparison: Comparison) -> Iterator[str]:
+def format_comparison(comparison: WorldComparison) -> Iterator[str]:
     """Yield the whole comparison as lines of text."""
     yield "measure | lab | simulator | residual"
     for row in comparison.rows:
@@ -251,7 +251,7 @@ def format_comparison(comparison: Comparison) -> Iterator[str]:
     )
 
 
-def summarize_comparison(comparison: Comparison) -> str:
+def summarize_comparison(comparison: WorldComparison) -> str:
     """Say how many links fire at about the same time in both worlds, and in the same order."""
     timed_rows = [row for row in comparison.rows if row.timed]
     residuals = [row.residual for row in timed_rows if row.residual is not None]
@@ -262,11 +262,11 @@ def summarize_comparison(comparison: Comparison) -> str:
     )
 
 
-def _describe_orders(comparison: Comparison) -> str:
+def _describe_orders(comparison: WorldComparison) -> str:
     return "the same" if comparison.lab_order == comparison.sim_order else "NOT the same"
 
 
-def key_rows(comparison: Comparison) -> list[tuple[str, ...]]:
+def key_rows(comparison: WorldComparison) -> list[tuple[str, ...]]:
     """Return a table of medians with its head: when each link fires, and the incident's figures."""
     figure_titles = {figure.title for figure in INCIDENT_FIGURES_WITH_LATENCIES}
     rows = [row for row in comparison.rows if row.timed or row.title in figure_titles]
@@ -305,7 +305,7 @@ def _format_residual(row: ComparedMeasure) -> str:
     return text
 
 
-def render_page(comparison: Comparison, facts: Sequence[str]) -> str:
+def render_page(comparison: WorldComparison, facts: Sequence[str]) -> str:
     """Return the page as HTML. `facts` are sentences about the runs and the calibration."""
     return render_template(
         "worlds.html.j2",

@@ -24,7 +24,7 @@ from lab.logs.deployment import OWNER_LABEL, Deployment, Object
 from lab.logs.destinations.servers import servers_of
 from lab.logs.install import require_compatible
 from lab.logs.load import load_deployment
-from lab.logs.plan import LABEL_WIDTH, Row, plan_rows
+from lab.logs.plan import LABEL_WIDTH, PlanRow, plan_rows
 from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods
 from lab.shippers.advice.syslog_ng import applied_fixes
 from lab.shippers.late_lines import plan_wait
@@ -73,7 +73,7 @@ class PlannedTest:
         return Search(self.request.seed, _app_node_count(), self.selection.accepted)
 
     def lines(
-        self, console: LabConsole, height: int = LINES, further: Sequence[Row] = ()
+        self, console: LabConsole, height: int = LINES, further: Sequence[PlanRow] = ()
     ) -> list[str]:
         """Describe the test in at most `height` lines, or in full if the console is verbose."""
         rows = [*self._shipper_rows(), *self._scenario_rows(), *self._option_rows(), *further]
@@ -123,35 +123,35 @@ class PlannedTest:
             command = deployment.redact(command)
         return command
 
-    def _shipper_rows(self) -> list[Row]:
+    def _shipper_rows(self) -> list[PlanRow]:
         rows = []
         for deployment in self.deployments:
             rows += plan_rows(deployment, coverage=True)
             for sentence in untried_sentences(deployment):
-                rows.append(Row("Untried", deployment.redact(sentence)))
+                rows.append(PlanRow("Untried", deployment.redact(sentence)))
 
         servers = [server for deployment in self.deployments for server in servers_of(deployment)]
         descriptions = dict.fromkeys(server.description for server in servers)
-        rows += [Row("Server", description) for description in descriptions]
-        rows.append(Row("Writers", self._describe_writers()))
+        rows += [PlanRow("Server", description) for description in descriptions]
+        rows.append(PlanRow("Writers", self._describe_writers()))
         return rows
 
-    def _scenario_rows(self) -> list[Row]:
+    def _scenario_rows(self) -> list[PlanRow]:
         rows = []
         if self.rounds:
-            rows.append(Row("Scenarios", self._describe_scenarios()))
+            rows.append(PlanRow("Scenarios", self._describe_scenarios()))
         for place, scenarios in enumerate(self.rounds, 1):
-            rows.append(Row(f"Round {place}", self._describe_round(scenarios)))
+            rows.append(PlanRow(f"Round {place}", self._describe_round(scenarios)))
 
         names_by_reason: dict[str, list[str]] = {}
         for scenario in self.selection.not_applicable(self.deployments):
             reason = scenario.why_not_applicable(self.deployments[0])
             names_by_reason.setdefault(reason, []).append(scenario.name)
         for reason, names in names_by_reason.items():
-            rows.append(Row("Not run", f"{', '.join(names)}, because {reason}"))
+            rows.append(PlanRow("Not run", f"{', '.join(names)}, because {reason}"))
         return rows
 
-    def _option_rows(self) -> list[Row]:
+    def _option_rows(self) -> list[PlanRow]:
         request = self.request
         limits = request.limits()
 
@@ -159,21 +159,25 @@ class PlannedTest:
         if request.explore_minutes:
             minutes = f"{request.explore_minutes:g} minutes"
             rows.append(
-                Row("Explore", f"random sequences for up to {minutes}, seed {request.seed}")
+                PlanRow("Explore", f"random sequences for up to {minutes}, seed {request.seed}")
             )
         if request.max_duplicates is not None:
-            rows.append(Row("Duplicates", f"at most {request.max_duplicates:,} in each scenario"))
+            rows.append(
+                PlanRow("Duplicates", f"at most {request.max_duplicates:,} in each scenario")
+            )
         if limits.memory_bytes:
-            rows.append(Row("Memory", f"at most {number(limits.memory_bytes, 'B')}"))
+            rows.append(PlanRow("Memory", f"at most {number(limits.memory_bytes, 'B')}"))
         if limits.disk_bytes:
             size = number(limits.disk_bytes, "B")
             rows.append(
-                Row("Disk", f"at most {size} on a node, without deleted logs that it holds open")
+                PlanRow(
+                    "Disk", f"at most {size} on a node, without deleted logs that it holds open"
+                )
             )
         if limits.burst:
-            rows.append(Row("CPU burst", f"at most {limits.burst:g} times the use at rest"))
+            rows.append(PlanRow("CPU burst", f"at most {limits.burst:g} times the use at rest"))
         if self.accepted:
-            rows.append(Row("Accepted", f"losses in {', '.join(self.accepted)}"))
+            rows.append(PlanRow("Accepted", f"losses in {', '.join(self.accepted)}"))
         return rows
 
     def _describe_writers(self) -> str:
@@ -234,12 +238,12 @@ def plan_shipper_test(
     return replace(test, deployments=deployments)
 
 
-def image_rows(lines: Sequence[str]) -> list[Row]:
+def image_rows(lines: Sequence[str]) -> list[PlanRow]:
     """Return what the check of the images has found as rows of the plan."""
     rows = []
     for line in lines:
         label = "Unchecked" if line.startswith("Unchecked") else "Image"
-        rows.append(Row(label, line[LABEL_WIDTH:]))
+        rows.append(PlanRow(label, line[LABEL_WIDTH:]))
     return rows
 
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from lab.core.formatting import join_with_and, pluralize
 from lab.core.screen import wrap
-from lab.logs.plan import LABEL_WIDTH, Row
+from lab.logs.plan import LABEL_WIDTH, PlanRow
 
 _LABELS_BY_RANK = (
     ("Shipper", "Scenarios", "Last test", "Explore"),
@@ -39,7 +39,7 @@ _HIDDEN_NOUNS = {
 _SUMMARY_LINES = 2
 
 
-def wrapped_rows(rows: Sequence[Row], columns: int) -> list[str]:
+def wrapped_rows(rows: Sequence[PlanRow], columns: int) -> list[str]:
     """Return all rows as lines of at most this width. A label that repeats is shown once."""
     lines: list[str] = []
     previous_label = ""
@@ -50,7 +50,7 @@ def wrapped_rows(rows: Sequence[Row], columns: int) -> list[str]:
     return lines
 
 
-def fitted_rows(rows: Sequence[Row], columns: int, height: int) -> list[str]:
+def fitted_rows(rows: Sequence[PlanRow], columns: int, height: int) -> list[str]:
     """Return the most important rows in at most `height` lines, and say what --verbose adds."""
     shown = set()
     room = height - _SUMMARY_LINES
@@ -64,12 +64,12 @@ def fitted_rows(rows: Sequence[Row], columns: int, height: int) -> list[str]:
     parts = [
         pluralize(hidden[label], noun) for label, noun in _HIDDEN_NOUNS.items() if hidden[label]
     ]
-    summary = Row("More", f"--verbose also lists {join_with_and([*parts, 'the rounds'])}.")
+    summary = PlanRow("More", f"--verbose also lists {join_with_and([*parts, 'the rounds'])}.")
     shown_rows = [rows[index] for index in sorted(shown)]
     return wrapped_rows([*shown_rows, summary], columns)
 
 
-def _indexes_by_importance(rows: Sequence[Row]) -> list[int]:
+def _indexes_by_importance(rows: Sequence[PlanRow]) -> list[int]:
     """Return the indexes of the rows that have a rank, the most important first.
 
     Within a rank, each shipper's first row of a label comes before any shipper's second row. So
@@ -90,7 +90,7 @@ def _indexes_by_importance(rows: Sequence[Row]) -> list[int]:
     return sorted(sort_keys, key=lambda index: sort_keys[index])
 
 
-def _wrap_row(row: Row, columns: int, *, shows_label: bool = True) -> list[str]:
+def _wrap_row(row: PlanRow, columns: int, *, shows_label: bool = True) -> list[str]:
     label = row.label if shows_label else ""
     first, *others = wrap(row.text, columns=columns - LABEL_WIDTH)
     return [label.ljust(LABEL_WIDTH) + first, *(" " * LABEL_WIDTH + line for line in others)]

@@ -41,7 +41,7 @@ class PatchVerdict(NamedTuple):
 
 
 @dataclass(slots=True)
-class Evidence:
+class FixEvidence:
     """Collects what the tests have shown about each fix, by its name.
 
     Args:
@@ -86,7 +86,7 @@ def first_versions(fixes: Sequence[Fix]) -> Versions:
     return _distinct({ORIGINAL: frozenset(), PATCHED: names, **without_one})
 
 
-def second_versions(fixes: Sequence[Fix], evidence: Evidence) -> Versions:
+def second_versions(fixes: Sequence[Fix], evidence: FixEvidence) -> Versions:
     """Return the original, the version with the proven fixes, and that with each harmless other.
 
     Two fixes that prevent the same loss each look needless while the other is there.
@@ -99,7 +99,7 @@ def second_versions(fixes: Sequence[Fix], evidence: Evidence) -> Versions:
     return _distinct(versions)
 
 
-def best_version(card: Scorecard, versions: Versions, evidence: Evidence) -> str:
+def best_version(card: Scorecard, versions: Versions, evidence: FixEvidence) -> str:
     """Return the version with the most fixes, all proven. Among equals, it loses the least."""
 
     def rank(shipper: ShipperVerdict) -> tuple[int, int, int]:

@@ -19,7 +19,7 @@ from lab.logs.inputs.draft import Draft
 from lab.logs.inputs.overlay import overlaid
 from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.logs.load import adapt_draft
-from lab.logs.plan import Row
+from lab.logs.plan import PlanRow
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.fixes.config import ShipperConfig, copy_draft, read_config
 from lab.shippers.fixes.copies import separate_copy
@@ -219,7 +219,7 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     rows = image_rows(images)
     if patch and plan.has_busy_test:
         scenario = f"{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s)"
-        rows.append(Row("Last test", f"{scenario}, with the original and the patch"))
+        rows.append(PlanRow("Last test", f"{scenario}, with the original and the patch"))
     plan.test_of(first_versions(plan.candidates))  # This refuses a version that cannot be tested.
 
     shown = PlanScreen(request, replace(test, command=plan.command), fixes, rows, config)

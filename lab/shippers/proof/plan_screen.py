@@ -11,7 +11,7 @@ from lab.core.formatting import join_with_and, pluralize
 from lab.live.console import LabConsole
 from lab.logs.formats.table import FORMATS
 from lab.logs.image_versions import parse_version
-from lab.logs.plan import Row
+from lab.logs.plan import PlanRow
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Fix, untested_of
 from lab.shippers.fixes.patches.patch import Patch
@@ -54,7 +54,7 @@ class PlanScreen:
     request: FixRequest
     test: PlannedTest
     fixes: Sequence[Fix]
-    further: Sequence[Row]
+    further: Sequence[PlanRow]
     config: ShipperConfig
 
     def print_plan(self, console: LabConsole, height: int = screen.LINES) -> None:
@@ -143,7 +143,7 @@ class PlanScreen:
                 texts = [f"{fix.name}: {fix.note}" for fix in fixes]
             else:
                 texts = [", ".join(_title(fix, label) for fix in fixes)]
-            rows += [Row(label, self._redact(text)) for text in texts if text]
+            rows += [PlanRow(label, self._redact(text)) for text in texts if text]
         return wrapped_rows(rows, console.columns)
 
     def _labelled(self, label: str) -> list[Fix]:

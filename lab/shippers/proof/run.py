@@ -27,7 +27,7 @@ from lab.shippers.planning.plan import PlannedTest
 from lab.shippers.proof.pairs import (
     ORIGINAL,
     OUTCOMES_WITH_PATCH,
-    Evidence,
+    FixEvidence,
     best_version,
     first_versions,
     judge_patch,
@@ -64,7 +64,7 @@ def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
             shutil.copytree(plan.request.stored, folder / FIRST_TEST)
             card = judge_folder(folder / FIRST_TEST).scorecard
             original = _verdict_of(card, plan.stored_name)
-            tried = _tried_fixes(plan, frozenset(), Evidence())
+            tried = _tried_fixes(plan, frozenset(), FixEvidence())
             result = _result(plan, FIRST_TEST, original, original, tried)
         else:
             result = _prove(plan, folder, console)
@@ -73,7 +73,7 @@ def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
 
 
 def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
-    evidence = Evidence()
+    evidence = FixEvidence()
     test = FIRST_TEST
     versions = first_versions(plan.candidates)
     card = _run_test(plan.test_of(versions), folder / test, console)
@@ -176,7 +176,7 @@ def _result(
 
 
 def _tried_fixes(
-    plan: FixPlan, offered: frozenset[str], evidence: Evidence
+    plan: FixPlan, offered: frozenset[str], evidence: FixEvidence
 ) -> tuple[TriedFix, ...]:
     """Return what fix.json says about each fix of the plan."""
     tried = []

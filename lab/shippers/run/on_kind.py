@@ -183,7 +183,7 @@ def _is_prepared(kube: Kube, overlay: overlays.Overlay) -> bool:
         return (
             overlays.is_applied(kube, overlay)
             and not kube.pods(label_selector("app"))
-            and not kube_status.unready_nodes(kube)
+            and not kube_status.describe_unready_nodes(kube)
         )
     except LabError:
         return False

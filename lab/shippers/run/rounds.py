@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, Unavailable
 from lab.core.formatting import join_with_and
-from lab.core.progress import Progress, Step
+from lab.core.progress import Progress, ProgressStep
 from lab.faults.line_writers import LineWriters
 from lab.history.recorder import Recorder
 from lab.logs.no_lines import FIRST_LINE_TIMEOUT_S
@@ -150,7 +150,7 @@ class Rounds:
         return round_results
 
     @contextlib.contextmanager
-    def _stage(self, title: str) -> Iterator[Step]:
+    def _stage(self, title: str) -> Iterator[ProgressStep]:
         """Show a step, and record its title for the live page."""
         self.faults.cause = self.recorder.record(results.STAGE_EVENT, title=title)
         with self.progress.step(title) as step:
@@ -236,7 +236,7 @@ class Rounds:
             for lines in self.testbed.arrivals.values()
         )
 
-    def _run_frozen(self, runs: Sequence[ScenarioRun], step: Step) -> None:
+    def _run_frozen(self, runs: Sequence[ScenarioRun], step: ProgressStep) -> None:
         """Freeze the destinations, run the scenarios, and let the destinations return."""
         # No shipper may hold a line before its scenario begins, so stop the heartbeats first.
         for run in runs:
@@ -276,7 +276,7 @@ class Rounds:
             run.begin_wait(duration_s, self.wait_s)
 
     def _run_scenarios(
-        self, runs: Sequence[ScenarioRun], step: Step, delays_s: Mapping[ScenarioRun, float]
+        self, runs: Sequence[ScenarioRun], step: ProgressStep, delays_s: Mapping[ScenarioRun, float]
     ) -> None:
         """Take the steps of all scenarios, each after its delay, until all are over."""
         begun_s = self.cluster.clock.now_s()
@@ -317,7 +317,7 @@ class Rounds:
         return round_results
 
     def _await_late_lines(
-        self, runs: Sequence[ScenarioRun], step: Step
+        self, runs: Sequence[ScenarioRun], step: ProgressStep
     ) -> dict[ScenarioRun, Counts]:
         """Return the counts once each scenario's result is known, or its wait is over."""
         planned_s = max(wait.at_most_s for run in runs for wait in run.waits.values())

@@ -21,13 +21,13 @@ from lab.shippers.scenarios.steps.pods import (
     ReplacePod,
     RunShortLivedPods,
 )
-from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
+from lab.shippers.scenarios.steps.restarts import KillShipperStep, UpdateShipper
 from lab.shippers.scenarios.steps.step import Step
 from lab.shippers.scenarios.steps.writing import RotateLog
 
 EVENTS: tuple[type[Step], ...] = (
     UpdateShipper,
-    KillShipper,
+    KillShipperStep,
     DeletePods,
     RunShortLivedPods,
     RotateLog,

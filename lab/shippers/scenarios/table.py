@@ -17,8 +17,8 @@ from lab.shippers.scenarios.steps.pods import (
     ReplacePod,
     RunShortLivedPods,
 )
-from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequests, WriteBurst
-from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
+from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequestsStep, WriteBurst
+from lab.shippers.scenarios.steps.restarts import KillShipperStep, UpdateShipper
 from lab.shippers.scenarios.steps.side_effects import (
     RefuseOneOutput,
     WriteFromManyPods,
@@ -32,7 +32,7 @@ CONTROL = Scenario("control", "Nothing goes wrong", [Write(seconds=10, lines_per
 
 _UPDATE = [Write(seconds=5), UpdateShipper()]
 # Shippers store their offsets at least every 10 s.
-_KILL = [Write(seconds=15), KillShipper()]
+_KILL = [Write(seconds=15), KillShipperStep()]
 # librdkafka and the Collector give a line up after 300 s. At this rate, the log is not rotated.
 _OUTAGE = [Write(seconds=315, lines_per_s=20)]
 
@@ -123,23 +123,29 @@ SCENARIOS = [
         [Write(seconds=5), ReplacePod(seconds=10)],
     ),
     Scenario(
-        "status-429", "The server answers 429 for 30 s", [RejectRequests(reason="429", seconds=30)]
+        "status-429",
+        "The server answers 429 for 30 s",
+        [RejectRequestsStep(reason="429", seconds=30)],
     ),
     Scenario(
-        "status-500", "The server answers 500 for 30 s", [RejectRequests(reason="500", seconds=30)]
+        "status-500",
+        "The server answers 500 for 30 s",
+        [RejectRequestsStep(reason="500", seconds=30)],
     ),
     Scenario(
-        "status-503", "The server answers 503 for 30 s", [RejectRequests(reason="503", seconds=30)]
+        "status-503",
+        "The server answers 503 for 30 s",
+        [RejectRequestsStep(reason="503", seconds=30)],
     ),
     Scenario(
         "login-refused",
         "The server refuses the login for 30 s",
-        [RejectRequests(reason="login", seconds=30)],
+        [RejectRequestsStep(reason="login", seconds=30)],
     ),
     Scenario(
         "bulk-fails-in-part",
         "Half of each bulk request fails for 30 s",
-        [RejectRequests(reason="bulk-items", seconds=30)],
+        [RejectRequestsStep(reason="bulk-items", seconds=30)],
     ),
     Scenario(
         "field-changes-type", "A field is a number at first, and later a text", [ChangeFieldType()]

@@ -26,7 +26,7 @@ from lab.sim.chain.platform import ClusterChange, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING, STARTING, STOPPING
 from lab.sim.constants import Rules
 from lab.sim.gossip import script
-from lab.sim.gossip.pool import MEMBER_NAMES_MAX, Action, PoolSize, script_rows
+from lab.sim.gossip.pool import MEMBER_NAMES_MAX, PoolSize, ScriptAction, script_rows
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT
 from lab.sim.gossip.thinned import ThinnedPool, create_pool, thinning_factor
 
@@ -159,7 +159,7 @@ class PodAgents:
                 f"{self.agents_left_out:,} agents of replaced pods are missing in it."
             )
 
-    def _follow_pods(self, at_ms: int, changes: Iterable[ClusterChange]) -> list[Action]:
+    def _follow_pods(self, at_ms: int, changes: Iterable[ClusterChange]) -> list[ScriptAction]:
         """Start and end the agents of the pods that have changed. Return the pool's actions."""
         actions = []
         for change in changes:
@@ -175,13 +175,13 @@ class PodAgents:
                 self.process_states[member] = PROCESS_RUNNING
                 self.names_used = max(self.names_used, member + 1)
                 server = change.pod % SERVER_COUNT
-                actions.append(Action(at_ms, script.START, member, server))
+                actions.append(ScriptAction(at_ms, script.START, member, server))
             elif change.new_state == "stopping" and self.process_states[member] != PROCESS_GONE:
                 self.process_states[member] = PROCESS_LEAVING
-                actions.append(Action(at_ms, script.LEAVE, member))
+                actions.append(ScriptAction(at_ms, script.LEAVE, member))
             elif change.new_state == "deleted" and self.process_states[member] != PROCESS_GONE:
                 self.process_states[member] = PROCESS_GONE
-                actions.append(Action(at_ms, script.KILL, member))
+                actions.append(ScriptAction(at_ms, script.KILL, member))
         return actions
 
     def _block_agents_on_full_nodes(self, at_ms: int, platform: Platform) -> NDArray[np.int64]:

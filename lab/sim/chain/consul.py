@@ -26,7 +26,7 @@ from numpy.typing import NDArray
 
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import ClusterChange
-from lab.sim.chain.queries import BlockingQueries
+from lab.sim.chain.queries import QueryQueue
 from lab.sim.chain.sharing import EPSILON
 from lab.sim.chain.workloads import FAILED, LEFT, NOT_SERVING, SERVING
 
@@ -76,7 +76,7 @@ class ConsulServers:
         pods_max: int,
         costs: Costs,
         rng: np.random.Generator,
-        queries: BlockingQueries,
+        queries: QueryQueue,
     ) -> None:
         """Start with `pods` pods whose checks all pass, and with room for `pods_max`."""
         self.costs = costs

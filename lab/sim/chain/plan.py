@@ -40,7 +40,7 @@ class PlannedFault(NamedTuple):
     heal_s: float
 
 
-class Scenario:
+class RunPlan:
     """Holds the timeline and the size of a simulated run.
 
     If the experiment sets `agents`, that is the number of pods. Nodes and traffic then grow in

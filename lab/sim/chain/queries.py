@@ -20,7 +20,7 @@ from numpy.typing import NDArray
 
 from lab.experiments.experiment import Experiment
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.plan import Scenario
+from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.workloads import SERVING, WorkloadServices
 
 WORKLOAD_ANSWER_S = 1.3e-3
@@ -41,7 +41,7 @@ LOAD_WINDOW_S = 10.0
 """The load is averaged over about this long, which is the time-out of a login."""
 
 
-class BlockingQueries(ABC):
+class QueryQueue(ABC):
     """Holds the queue of woken queries.
 
     Attributes:
@@ -77,7 +77,7 @@ class BlockingQueries(ABC):
         return self.extra_latency_ms() * (requests - full_waits)
 
 
-class SharedQueries(BlockingQueries):
+class SharedQueries(QueryQueue):
     """Models queries that all watch the app's service, so that any change wakes all of them.
 
     A run with `scale` times the pods of its experiment has that many services, each with
@@ -109,7 +109,7 @@ class SharedQueries(BlockingQueries):
         """Do nothing, because the canary is another service."""
 
 
-class WorkloadQueries(BlockingQueries):
+class WorkloadQueries(QueryQueue):
     """Models queries that are spread evenly over the services of workloads.py."""
 
     def __init__(
@@ -138,7 +138,7 @@ class WorkloadQueries(BlockingQueries):
         self.services.note_deploy()
 
 
-def create_queries(experiment: Experiment, plan: Scenario, costs: Costs) -> BlockingQueries:
+def create_queries(experiment: Experiment, plan: RunPlan, costs: Costs) -> QueryQueue:
     """Return the experiment's queries, none of which is woken yet."""
     # The servers' CPU grows with the number of pods, as the number of app nodes does.
     answers_per_s = plan.scale * answer_rate_per_s(experiment, costs)

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from lab.experiments.experiment import Experiment
 from lab.history.history import Event
-from lab.sim.chain.plan import PlannedFault, Scenario
+from lab.sim.chain.plan import PlannedFault, RunPlan
 from lab.sim.chain.platform import Platform
 from lab.sim.chain.pods import NO_NODE
 
@@ -79,7 +79,7 @@ class EventCollector:
 def record_run_start(
     events: EventCollector,
     experiment: Experiment,
-    plan: Scenario,
+    plan: RunPlan,
     platform: Platform,
     header: Mapping[str, Any],
 ) -> None:
@@ -106,7 +106,7 @@ def record_run_start(
         )
 
 
-def record_run_end(events: EventCollector, plan: Scenario, platform: Platform) -> None:
+def record_run_end(events: EventCollector, plan: RunPlan, platform: Platform) -> None:
     """Record where the log lines have gone, and the end of the run.
 
     Raises:
@@ -121,7 +121,7 @@ def record_run_end(events: EventCollector, plan: Scenario, platform: Platform) -
 def _record_opening(
     events: EventCollector,
     experiment: Experiment,
-    plan: Scenario,
+    plan: RunPlan,
     platform: Platform,
     header: Mapping[str, Any],
 ) -> None:
@@ -155,7 +155,7 @@ def _record_opening(
     )
 
 
-def _record_load_profiles(events: EventCollector, plan: Scenario) -> None:
+def _record_load_profiles(events: EventCollector, plan: RunPlan) -> None:
     """Record when Locust starts, and when it switches to the synthetic log burst and back."""
     events.add(plan.steady, "locust", change="start", profile="steady")
     if not plan.is_flooding(plan.flood):

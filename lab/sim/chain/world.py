@@ -21,7 +21,7 @@ from lab.sim.chain.agents import PodAgents
 from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.latencies import REQUESTS_CSV_HEADER, Latencies
 from lab.sim.chain.parameters import Costs, Timers, system_share_factor
-from lab.sim.chain.plan import Scenario
+from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.platform import ClusterChange, Platform, PlatformLoad
 from lab.sim.chain.queries import create_queries
 from lab.sim.chain.record import EventCollector, record_run_end, record_run_start
@@ -69,7 +69,7 @@ class Simulation:
 
     def __init__(self, experiment: Experiment, costs: Costs, header: Mapping[str, Any]) -> None:
         rng = np.random.default_rng(experiment.seed)
-        plan = Scenario(experiment)
+        plan = RunPlan(experiment)
         costs = _costs_for_experiment(experiment, costs)
 
         self.plan = plan
@@ -183,7 +183,7 @@ def _costs_for_experiment(experiment: Experiment, costs: Costs) -> Costs:
 
 
 def _create_platform(
-    experiment: Experiment, plan: Scenario, costs: Costs, rng: np.random.Generator
+    experiment: Experiment, plan: RunPlan, costs: Costs, rng: np.random.Generator
 ) -> Platform:
     shape = experiment.shape
     lines_per_s = plan.requests_per_s * costs.lines_per_request

@@ -25,7 +25,7 @@ from lab.history.history import Event, History
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
 from lab.sim.fit.equations import Z_95, Estimate
-from lab.sim.fit.store import Calibration
+from lab.sim.fit.store import SimulatorFit
 from lab.sim.fit.windows import Floats
 
 FITTED_COSTS = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
@@ -100,7 +100,7 @@ def fit_dynamics(
     recovery_s = float(np.mean([_recovery_s(history) for history in real]))
     experiment = experiment.model_copy(update={"recovery_s": recovery_s})
 
-    costs = Calibration(known, runs=[], made_with={}).costs()
+    costs = SimulatorFit(known, runs=[], made_with={}).costs()
     names = [name for name in FITTED_COSTS if name not in known]
     default_logs = np.log([getattr(costs, name) for name in names])
 

@@ -31,7 +31,7 @@ class FittedRun:
 
 
 @dataclass(frozen=True, slots=True)
-class Calibration:
+class SimulatorFit:
     """Holds the result of a fit.
 
     Args:
@@ -59,7 +59,7 @@ class Calibration:
 
 def current_calibration(
     cache: Path, experiment: Experiment | None = None
-) -> tuple[Calibration, Path]:
+) -> tuple[SimulatorFit, Path]:
     """Return the user's calibration, or else the lab's for the experiment, together with its file.
 
     Raises:
@@ -78,8 +78,8 @@ def builtin_calibration_path(experiment: Experiment | None) -> Path:
     return BUILTIN_CALIBRATION
 
 
-def load_calibration(path: Path) -> Calibration:
-    """Read a file that `Calibration.to_json` wrote.
+def load_calibration(path: Path) -> SimulatorFit:
+    """Read a file that `SimulatorFit.to_json` wrote.
 
     Raises:
         Refused: the file is not a calibration.
@@ -88,7 +88,7 @@ def load_calibration(path: Path) -> Calibration:
         stored = json.loads(path.read_text(encoding="utf-8"))
         parameters = {name: Estimate(**fields) for name, fields in stored["parameters"].items()}
         runs = [FittedRun(**fields) for fields in stored["runs"]]
-        calibration = Calibration(parameters, runs, stored["made_with"])
+        calibration = SimulatorFit(parameters, runs, stored["made_with"])
         calibration.costs()  # This raises a TypeError if a parameter is no field of `Costs`.
     except (OSError, ValueError, TypeError, KeyError) as error:
         what = f"read the simulator's calibration {path}"

@@ -23,7 +23,7 @@ MEMBER_NAMES_MAX = 8_000
 1,000 members uses a tenth."""
 
 
-class Action(NamedTuple):
+class ScriptAction(NamedTuple):
     """Describes one row of a script. script.py lists the actions and their arguments."""
 
     at_ms: int
@@ -32,7 +32,7 @@ class Action(NamedTuple):
     argument: int = 0
 
 
-Actions = Iterable[Action] | NDArray[np.int64]
+Actions = Iterable[ScriptAction] | NDArray[np.int64]
 """Actions can also be the rows of an array, since a large pool has tens of thousands a second."""
 
 
@@ -143,4 +143,4 @@ def script_rows(actions: Actions) -> NDArray[np.int64]:
     """Return the actions as an array with one row for each, in the given order."""
     if isinstance(actions, np.ndarray):
         return actions
-    return np.array(list(actions), np.int64).reshape(-1, len(Action._fields))
+    return np.array(list(actions), np.int64).reshape(-1, len(ScriptAction._fields))

@@ -12,7 +12,7 @@ from lab.core.errors import Refused
 from lab.core.units import unit_of_name
 from lab.experiments.experiment import Experiment
 from lab.experiments.locations import parse_location
-from lab.experiments.time_lapse import only_outage, shortest_pause_s
+from lab.experiments.time_lapse import find_kafka_outage, shortest_pause_s
 from lab.studies.edge.estimate import RUNS_MAX, SearchAxis
 from lab.studies.edge.result import BACKLOG_FIELD
 from lab.studies.experiment_loader import ExperimentLoader
@@ -147,7 +147,7 @@ class SearchSpec:
             return []
 
         experiment = self.loader.load(arm.settings)
-        outage = only_outage(experiment.faults)
+        outage = find_kafka_outage(experiment.faults)
         if "outage_s" in experiment.user_set or outage is None:
             return []
         if outage.heal_at_s != experiment.outage_s:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from lab.adapters import dask_cluster
 from lab.backends import parallel
-from lab.backends.dispatch import run_command
+from lab.backends.dispatch import format_run_command
 from lab.backends.simulator import SimulationJob, create_jobs, ensure_compiled, simulate_for_sweep
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, LabError
@@ -21,7 +21,7 @@ from lab.live.console import LabConsole
 from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.tables import SimulatedRun
-from lab.sim.chain.plan import Scenario
+from lab.sim.chain.plan import RunPlan
 from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, StudyPlan
 from lab.studies.sweep.results import describe_early_stop, print_results, write_results
@@ -165,7 +165,7 @@ def _create_jobs(
     plan: StudyPlan, experiments: Mapping[PlannedRun, Experiment]
 ) -> dict[PlannedRun, SimulationJob]:
     def command_of(run: PlannedRun) -> str:
-        return run_command(plan.experiment, [*plan.changes, *run.variant.settings])
+        return format_run_command(plan.experiment, [*plan.changes, *run.variant.settings])
 
     return create_jobs(experiments, command_of)
 
@@ -215,7 +215,7 @@ def _read_attempts(study: Study, run: PlannedRun, failures: Failures) -> list[At
         }
         result_by_seed[latest.seed] = latest
 
-        sizing = {"steady_end_s": Scenario(study.experiments[run.variant]).outage}
+        sizing = {"steady_end_s": RunPlan(study.experiments[run.variant]).outage}
         for seed, result in result_by_seed.items():
             verdict = result.verdict if result else None
             source = {"seed": str(seed), "history_sha256": result.history_sha256 if result else ""}

@@ -6,7 +6,7 @@ import json
 import pytest
 from adapter_fakes import silent
 
-from lab.adapters.consul import Consul, PoolView
+from lab.adapters.consul import ConsulClient, PoolView
 from lab.core.errors import Unavailable
 
 MEMBERS = [
@@ -17,7 +17,7 @@ MEMBERS = [
 
 @pytest.fixture
 def client(server):
-    client = Consul(server.port, timeout_s=30)
+    client = ConsulClient(server.port, timeout_s=30)
     yield client
     client.close()
 
@@ -62,20 +62,20 @@ def test_leader_and_counters_are_read(server, client):
 def test_a_failure_says_its_cause(server, answer, cause):
     server.routes["PUT /v1/kv/lab/probe"] = answer
     with pytest.raises(Unavailable, match=cause):
-        Consul(server.port, timeout_s=0.1 if answer is silent else 30, keep=False).write(
+        ConsulClient(server.port, timeout_s=0.1 if answer is silent else 30, keep=False).write(
             "lab/probe", "17"
         )
 
 
 def test_a_refused_connection_raises_unavailable(closed_port):
     with pytest.raises(Unavailable, match="ConnectionRefusedError"):
-        Consul(closed_port, timeout_s=30).leader()
+        ConsulClient(closed_port, timeout_s=30).leader()
 
 
 @pytest.mark.parametrize(("keep", "connections"), [(True, 1), (False, 3)])
 def test_the_connection_is_reused_only_on_request(server, keep, connections):
     server.routes["GET /v1/status/leader"] = (200, "a")
-    client = Consul(server.port, timeout_s=30, keep=keep)
+    client = ConsulClient(server.port, timeout_s=30, keep=keep)
     for _ in range(3):
         client.leader()
     client.close()

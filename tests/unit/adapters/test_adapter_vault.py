@@ -7,7 +7,7 @@ from adapter_fakes import silent
 from pydantic import SecretStr
 
 from lab.adapters.secrets import AppRoleCredentials
-from lab.adapters.vault import Vault
+from lab.adapters.vault import VaultClient
 from lab.core.endpoints import Endpoints
 from lab.core.errors import Unavailable
 
@@ -17,7 +17,7 @@ ROOT = SecretStr("the-root")
 
 @pytest.fixture
 def vault(server):
-    return Vault(0, Endpoints(vaults=(server.port,)), timeout_s=30)
+    return VaultClient(0, Endpoints(vaults=(server.port,)), timeout_s=30)
 
 
 @pytest.mark.parametrize(
@@ -84,9 +84,9 @@ def test_an_auth_method_that_is_refused_for_another_reason_is_a_failure(server, 
 def test_a_redirect_invalid_json_or_timeout_fails_without_quoting_a_token(server, answer, cause):
     server.routes["POST /v1/auth/approle/login"] = answer
     with pytest.raises(Unavailable) as failure:
-        Vault(0, Endpoints(vaults=(server.port,)), timeout_s=0.1 if answer is silent else 30).login(
-            DEPLOYER
-        )
+        VaultClient(
+            0, Endpoints(vaults=(server.port,)), timeout_s=0.1 if answer is silent else 30
+        ).login(DEPLOYER)
     assert failure.value.cause == cause
 
 

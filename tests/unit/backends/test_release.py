@@ -9,7 +9,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from lab.backends.kind import release
-from lab.backends.kind.release import Release
+from lab.backends.kind.release import ClusterRelease
 from lab.cli import cluster_commands, status_command
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.leftovers import LabInventory
@@ -88,7 +88,7 @@ def state(monkeypatch, tmp_path):
 
 
 def run(cluster, *events, then=lambda: None, **options):
-    with Release(console := Console(), **options) as released:
+    with ClusterRelease(console := Console(), **options) as released:
         for event in events:
             released.observe(event)
         release.lift_caps(console, cluster)

@@ -11,7 +11,7 @@ from lab.checkers.limits import check_limits
 from lab.checkers.run_times import RunTimes
 from lab.core.errors import Refused
 from lab.core.series import SERIES
-from lab.core.series_types import Need, Unit
+from lab.core.series_types import Need, SeriesUnit
 from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import History
 from lab.report.key_figures import KeyFigures
@@ -199,12 +199,12 @@ def test_a_hypothesis_on_vault_is_refused_with_several_clusters():
 
 def test_the_name_of_each_series_ends_with_its_unit():
     suffixes = {
-        "_per_s": Unit.PER_S,
-        "_ms": Unit.MS,
-        "_s": Unit.S,
-        "_bytes": Unit.BYTES,
-        "_ratio": Unit.SHARE,
-        "_cores": Unit.CORES,
+        "_per_s": SeriesUnit.PER_S,
+        "_ms": SeriesUnit.MS,
+        "_s": SeriesUnit.S,
+        "_bytes": SeriesUnit.BYTES,
+        "_ratio": SeriesUnit.SHARE,
+        "_cores": SeriesUnit.CORES,
     }
     for name, series in SERIES.items():
         named = next(
@@ -215,7 +215,7 @@ def test_the_name_of_each_series_ends_with_its_unit():
             ),
             None,
         )
-        assert series.unit in ([named] if named else [Unit.COUNT, Unit.LINES]), name
+        assert series.unit in ([named] if named else [SeriesUnit.COUNT, SeriesUnit.LINES]), name
 
 
 @pytest.mark.slow

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.checkers.doubts.run import Run
+from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.missed_links import explain_missed_links
 from lab.checkers.run_times import RunTimes
 from lab.experiments.load import load_experiment
@@ -20,7 +20,7 @@ def reasons(story, expected, flood_s, quiet=(), answer="deviated", **experiment)
     for link in quiet:
         verdict = with_link(verdict, link, status="quiet", reason="all was well")
     return explain_missed_links(
-        Run(
+        MeasuredRun(
             history=history,
             times=times,
             requests=None,

@@ -8,7 +8,7 @@ import pytest
 from lab.sim import study, validate
 from lab.sim.chain.parameters import Costs
 from lab.sim.gossip import script
-from lab.sim.validate import Comparison
+from lab.sim.validate import ValidationRow
 from tests.support.command_line import Lab
 
 pytestmark = pytest.mark.slow
@@ -43,8 +43,8 @@ def test_a_row_that_does_not_pass_fails_unless_it_is_explained(
     target, code, why, lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rows = [
-        Comparison("periods", 2.0, "SWIM", 1.8, 2.2, (1.9, 2.0, 2.1)),
-        Comparison(target, 2.0, "derived", 1.8, 2.2, (3.0, 3.0)),
+        ValidationRow("periods", 2.0, "SWIM", 1.8, 2.2, (1.9, 2.0, 2.1)),
+        ValidationRow(target, 2.0, "derived", 1.8, 2.2, (3.0, 3.0)),
     ]
     monkeypatch.setattr(validate, "QUICK_COMPARISONS", {"some rows": lambda _: rows})
     answer = lab("validate", "--quick", "--out", "page.html")

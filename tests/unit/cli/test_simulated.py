@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 from lab.api import open_run
-from lab.backends.dispatch import run_command
+from lab.backends.dispatch import format_run_command
 from lab.backends.parallel import results_as_completed
 from lab.backends.sidecar_limit import sidecar_limit_cores
 from lab.backends.simulator import create_jobs, execute_job, history_sha256
@@ -63,7 +63,7 @@ def simulated(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
 
 def made(folder: Path, *changes: str) -> Path:
     """Simulate the same run in this process."""
-    command = run_command(
+    command = format_run_command(
         "cascade", [*SHORT, *(change for change in changes if not change.startswith("seed="))]
     )
     execute_job(

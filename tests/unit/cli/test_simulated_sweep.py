@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from lab.backends import parallel, simulator
-from lab.backends.dispatch import run_command
+from lab.backends.dispatch import format_run_command
 from lab.core.errors import Aborted, LabError, Refused
 from lab.experiments.load import load_experiment
 from lab.report.sweep.tables import SimulatedRun
@@ -63,7 +63,7 @@ def test_a_dask_cluster_gives_the_bytes_of_this_process(
     known = {row["workload.pods"]: row["history_sha256"] for row in rows(dask)}
     for pods in ("10", "20"):
         experiment = load_experiment("cascade", [*SHORT, f"workload.pods={pods}", "seed=7"])
-        command = run_command("cascade", [*SHORT, f"workload.pods={pods}"])
+        command = format_run_command("cascade", [*SHORT, f"workload.pods={pods}"])
         simulator.execute_job(
             simulator.create_jobs({1: experiment}, lambda _, command=command: command)[1],
             here / pods,

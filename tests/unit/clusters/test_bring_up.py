@@ -102,7 +102,7 @@ def test_vault_is_unsealed_unless_the_cluster_is_recreated(
 ):
     seen = []
     monkeypatch.setattr(bring_up.host, "apply_host_settings", lambda _: None)
-    monkeypatch.setattr(bring_up, "needs_recreate", lambda *_, keep: why)
+    monkeypatch.setattr(bring_up, "why_must_recreate", lambda *_, keep: why)
     monkeypatch.setattr(overlays, "read_applied_annotation", lambda _: carried)
     monkeypatch.setattr(bring_up, "recreate", lambda *call, light: seen.append(f"renew: {call[2]}"))
     cluster.kube = lambda: SimpleNamespace(close=lambda: None)

@@ -220,7 +220,7 @@ def test_a_restarted_or_damaged_light_lab_is_recreated_light(machine, monkeypatc
     machine.started = "after the reboot"
     start_light()
     monkeypatch.setattr(
-        prepare, "needs_recreate", lambda *_, keep: "its API server does not answer"
+        prepare, "why_must_recreate", lambda *_, keep: "its API server does not answer"
     )
     prepare._recreate_if_damaged(
         prepare.Preparation(Console(), clusters(machine)[0], EXPERIMENT, OVERLAY)

@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from tests.support.fakes import largest_file
 
-ENTRY = Entry("run/0", "pause-broker", {"target": "broker"}, 123.0)
-OTHER = Entry("run/1", "pause-broker", {}, 5.0)
+ENTRY = LedgerEntry("run/0", "pause-broker", {"target": "broker"}, 123.0)
+OTHER = LedgerEntry("run/1", "pause-broker", {}, 5.0)
 
 
 @pytest.fixture

@@ -39,7 +39,7 @@ def merge_patch(item, patch):
 
 
 class FakeApi:
-    """Implements `lab.adapters.kube.Transport`. `objects` has every object by its path, and `writes` every request that changed one."""
+    """Implements `lab.adapters.kube.KubeTransport`. `objects` has every object by its path, and `writes` every request that changed one."""
 
     def __init__(self):
         self.objects, self.writes = {}, []

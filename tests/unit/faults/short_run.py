@@ -11,7 +11,7 @@ from lab.cli.main import app
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.report.folder import read_and_judge
-from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.run import ExperimentRequest, RunContext, run_experiment
 from tests.support.fakes import FakeProgress, FakeWatchdog, FakeWorld
 
 COMMANDS = (
@@ -48,7 +48,9 @@ def main() -> None:
     faults = [fault.model_copy(update={"heal_at_s": 0.5}) for fault in chosen.faults]
     brief = {"faults": faults, "steady_s": 0.5, "outage_s": 0.5, "flood_s": 0.2, "recovery_s": 0.2}
     parts = RunContext(FakeWorld(), SystemClock(), FakeProgress(), FakeWatchdog())
-    outcome = run_experiment(Request(chosen.model_copy(update=brief), out=out, state=state), parts)
+    outcome = run_experiment(
+        ExperimentRequest(chosen.model_copy(update=brief), out=out, state=state), parts
+    )
     if outcome.error:
         raise outcome.error
     opened(old)

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from lab.core.cluster import ListedPod
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.faults.fault import Fault
 from lab.faults.table import FAULTS
 from lab.runner.heal import heal_open_faults
@@ -191,7 +191,7 @@ def test_a_fault_is_healed_from_the_ledger_of_another_version(
     chosen.inject(cluster)
     ledger = Ledger(tmp_path / "ledger.jsonl")
     record = chosen.model_dump(mode="json", exclude=set(Fault.model_fields))
-    ledger.open(Entry("run/0", name, {**record, "target": chosen.target}, 0.0))
+    ledger.open(LedgerEntry("run/0", name, {**record, "target": chosen.target}, 0.0))
     assert heal_open_faults(ledger, cluster) == [name]
     assert not chosen.is_active(cluster)
 

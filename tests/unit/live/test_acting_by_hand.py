@@ -12,7 +12,7 @@ from lab.adapters.clock import SystemClock
 from lab.cli.act_command import act
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.runner.control import CONTROL_FOLDER_NAME, PAGE_ADDRESS_FILE, Command, send_command
+from lab.runner.control import CONTROL_FOLDER_NAME, PAGE_ADDRESS_FILE, OperatorCommand, send_command
 from tests.support.fakes import eventually
 from tests.support.held_run import held_run
 
@@ -78,7 +78,7 @@ def test_a_wrong_command_is_refused_and_changes_nothing(run, arguments, message)
 
 def test_without_a_held_run_the_refusal_says_how_to_start_one(tmp_path):
     with pytest.raises(Refused, match="lab run rehearsal --hold"):
-        send_command(Command("end"), tmp_path, SystemClock())
+        send_command(OperatorCommand("end"), tmp_path, SystemClock())
 
 
 def test_only_the_runs_user_can_read_the_secret_or_leave_a_command(run):

@@ -10,7 +10,7 @@ from lab.experiments.model import Expected, Workload
 from lab.faults.pause_broker import PauseBroker
 from lab.live.console import LabConsole
 from lab.live.view import live_view
-from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.run import ExperimentRequest, RunContext, run_experiment
 from tests.support.fakes import FakeWatchdog, FakeWorld
 
 LONG_S = 3000.0
@@ -33,7 +33,7 @@ def main() -> int:
     world = FakeWorld()
     with live_view(console.rich) as view:
         parts = RunContext(world, clock, console, FakeWatchdog(), view.observers, view)
-        outcome = run_experiment(Request(chosen, out=out, state=state), parts)
+        outcome = run_experiment(ExperimentRequest(chosen, out=out, state=state), parts)
     console.line(f"{outcome.status}, frozen: {world.frozen}")
     return LabError.exit_code if outcome.error else 0
 

@@ -19,7 +19,7 @@ from lab.logs.destinations.receiver.decoding import read_body
 from lab.logs.destinations.receiver.messages import BadRequest, Request
 from lab.logs.destinations.receiver.opensearch import OpenSearch
 from lab.logs.destinations.receiver.server import Receiver
-from lab.logs.destinations.receiver.settings import Settings
+from lab.logs.destinations.receiver.settings import ReceiverSettings
 from lab.shippers.scenarios.writer import format_line
 from tests.support import loki_pushes
 from tests.support.loki_pushes import field
@@ -55,7 +55,7 @@ class Output:
     def __init__(self, kind, now_s=NOW_S):
         self.kind, self.now_s = kind, now_s
         self.receiver = Receiver(
-            Settings([kind], [], "", {"opensearch": 0}, {}, "", ""), lambda: self.now_s
+            ReceiverSettings([kind], [], "", {"opensearch": 0}, {}, "", ""), lambda: self.now_s
         )
 
     def send(self, body, content_type="application/json", encoding="", path=None, node="one"):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.platform.recreate import needs_recreate, pause_unrecoverable
+from lab.platform.recreate import pause_unrecoverable, why_must_recreate
 from tests.support.fakes import FakeProgress, silent
 
 
@@ -15,7 +15,7 @@ def test_a_pod_that_is_not_ready_counts_unless_it_is_new_or_may_be_deleted(
 ):
     kube.status["app"] = {}
     cluster.clock.sleep(age_s)
-    assert needs_recreate(cluster, kube, FakeProgress(), keep=keep) == why
+    assert why_must_recreate(cluster, kube, FakeProgress(), keep=keep) == why
     assert (bool(kube.sets["app"]), cluster.caps) == (keep, {"core": 0, "one": 0, "two": 0})
 
 
@@ -42,7 +42,7 @@ def test_a_recoverable_cluster_is_awaited_and_an_unrecoverable_one_is_paused(
     ]
     pause_unrecoverable(cluster, kube)
     assert cluster.frozen == (["one", "two"] if why and not waited_s else [])
-    assert (needs_recreate(cluster, kube, FakeProgress(), keep=True), clock.now - began_s) == (
+    assert (why_must_recreate(cluster, kube, FakeProgress(), keep=True), clock.now - began_s) == (
         why,
         waited_s,
     )
@@ -51,7 +51,7 @@ def test_a_recoverable_cluster_is_awaited_and_an_unrecoverable_one_is_paused(
 def test_a_cluster_whose_api_is_silent_is_neither_waited_for_nor_paused(cluster, kube):
     kube.nodes = silent
     pause_unrecoverable(cluster, kube)
-    assert (needs_recreate(cluster, kube, FakeProgress(), keep=True), cluster.frozen) == (
+    assert (why_must_recreate(cluster, kube, FakeProgress(), keep=True), cluster.frozen) == (
         "its API server does not answer",
         [],
     )
@@ -61,6 +61,6 @@ def test_a_new_cluster_whose_services_start_slowly_is_not_created_again(cluster,
     kube.status["kafka"] = {}
     cluster.clock.sleep(100)
     cluster.mark_pristine(0)
-    assert needs_recreate(cluster, kube, FakeProgress(), keep=False) is None
+    assert why_must_recreate(cluster, kube, FakeProgress(), keep=False) is None
     cluster.mark_dirty()
-    assert "not ready" in needs_recreate(cluster, kube, FakeProgress(), keep=False)
+    assert "not ready" in why_must_recreate(cluster, kube, FakeProgress(), keep=False)

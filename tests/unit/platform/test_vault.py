@@ -7,7 +7,7 @@ import pytest
 from pydantic import SecretStr
 
 from lab.adapters.secrets import AppRoleCredentials, VaultKeys
-from lab.adapters.vault import Health
+from lab.adapters.vault import VaultHealth
 from lab.core.errors import Aborted, Refused, Unavailable
 from lab.platform import vault as operator
 from tests.support.fakes import FakeClock, FakeProgress
@@ -25,7 +25,7 @@ class FakeVault:
     revoked: tuple = ()
 
     def health(self):
-        return Health(503 if self.sealed else 200 if self.leads else 429, self.sealed)
+        return VaultHealth(503 if self.sealed else 200 if self.leads else 429, self.sealed)
 
     def initialized(self):
         return self.key is not None

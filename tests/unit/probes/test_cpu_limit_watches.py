@@ -9,7 +9,7 @@ from lab.agent.commands import Handlers
 from lab.agent.failure import CommandFailed
 from lab.agent.protocol import COMMAND_KEY
 from lab.core.errors import Unavailable
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.nodes import KUBELET, PODS, PODS_SLICE, CpuSettings, Nodes
 from lab.faults.add_cpu import AddAppCpu
 from lab.platform.weights import cpu_weights
@@ -118,7 +118,7 @@ class Machine:
             "settings": action.model_dump(mode="json"),
             "baseline": action.read_baseline(targets),
         }
-        self.ledger.open(Entry(f"action-{factor}", action.action, record, 0.0))
+        self.ledger.open(LedgerEntry(f"action-{factor}", action.action, record, 0.0))
         self.caps = {node: cores * factor for node, cores in self.caps.items()}
 
     def changes(self, checks=3):

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 from probe_fakes import answers, over_time, sampled
 
-from lab.adapters.vault import Health
+from lab.adapters.vault import VaultHealth
 from lab.probes import consul, lb
 from lab.probes.kafka import KafkaProbe
 from lab.probes.vault import NO_CREDENTIALS_REASON, vault_health, vault_logins
@@ -122,15 +122,15 @@ def test_the_configuration_ages_from_the_last_time_that_it_matched_the_catalog(c
 @pytest.mark.parametrize(
     ("health", "expected"),
     [
-        (Health(503, True), [503, 1, 0]),
-        (Health(500, None), [500, "status 500 does not say", 0]),
+        (VaultHealth(503, True), [503, 1, 0]),
+        (VaultHealth(500, None), [500, "status 500 does not say", 0]),
         (silent, ["timed out"] * 3),
     ],
 )
 def test_each_vault_has_its_own_state(health, expected):
     vaults = [
         SimpleNamespace(name="a", health=answers(health)),
-        SimpleNamespace(name="b", health=answers(Health(200, False))),
+        SimpleNamespace(name="b", health=answers(VaultHealth(200, False))),
     ]
     sample = sampled(vault_health(vaults))
     assert [

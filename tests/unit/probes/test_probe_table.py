@@ -73,7 +73,7 @@ def test_probes_depend_on_the_settings(cluster):
 
 
 def test_with_raft_storage_all_three_vault_instances_are_measured(cluster, monkeypatch):
-    monkeypatch.setattr("lab.adapters.vault.Vault.health", silent)
+    monkeypatch.setattr("lab.adapters.vault.VaultClient.health", silent)
     raft = probes(cluster, storage="raft")
     logins = {reading.target for _ in range(3) for reading in raft["vault_login"].sample()}
     assert (

@@ -8,7 +8,7 @@ import pytest
 
 from lab.backends.kind import prepare
 from lab.core.errors import Aborted, NotHealed, Unavailable
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.paths import FAULT_LEDGER_FILE
 from lab.experiments.load import load_experiment
 from lab.platform.weights import WEIGHT_MAX, cpu_weights
@@ -86,7 +86,7 @@ def test_no_limit_is_set_if_its_undo_cannot_be_stored(tmp_path, monkeypatch):
 
 def test_after_a_kill_the_limits_go_before_the_quota(lab):
     seen = []
-    lab.ledger.open(Entry("quota", BROKER_QUOTA, {}, 0))
+    lab.ledger.open(LedgerEntry("quota", BROKER_QUOTA, {}, 0))
     lab.cluster.broker_quota = lambda: SimpleNamespace(
         remove=lambda: seen.append(lab.is_free()), read=lambda: None
     )
@@ -127,7 +127,7 @@ def test_a_limit_that_stays_is_not_called_healed(lab, monkeypatch, ignored):
 
 
 def test_limits_and_quota_end_with_a_reboot(lab):
-    lab.ledger.open(Entry("quota", BROKER_QUOTA, {}, 0))
+    lab.ledger.open(LedgerEntry("quota", BROKER_QUOTA, {}, 0))
     lab.cluster.broker_quota = lambda: SimpleNamespace(remove=silent, read=silent)
     lab.docker.states = dict.fromkeys(lab.cluster.roles, "exited")
     assert heal_open_faults(lab.ledger, lab.cluster) == ["cpu-limits", "broker-quota"]

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from lab.core.errors import NotHealed
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.runner.heal import heal_open_faults
 from tests.support.fakes import FakeClock, FakeCluster, silent
 
@@ -33,7 +33,7 @@ def test_an_open_fault_is_healed_closed_and_cleared_from_the_agent(
     ledger: Ledger, cluster: Any
 ) -> None:
     cluster.agent.held = {"a": [], "b": []}
-    ledger.open(Entry("a", "pause-broker", {}, 0))
+    ledger.open(LedgerEntry("a", "pause-broker", {}, 0))
     assert heal_open_faults(ledger, cluster) == ["pause-broker"]
     assert (cluster.agent.frozen, cluster.agent.held) == (set(), {"b": []})
     assert ledger.open_entries() == []
@@ -44,7 +44,7 @@ def test_a_fault_that_stays_active_is_reported_after_the_timeout(
 ) -> None:
     cluster.agent.stuck = True
     cluster.agent.held = {"a": []}
-    ledger.open(Entry("a", "pause-broker", {}, 0))
+    ledger.open(LedgerEntry("a", "pause-broker", {}, 0))
     with pytest.raises(NotHealed, match="it is still active, after 30 s"):
         heal_open_faults(ledger, cluster)
     assert cluster.agent.held == {"a": []}
@@ -54,7 +54,10 @@ def test_a_fault_that_stays_active_is_reported_after_the_timeout(
 def test_a_fault_that_cannot_be_healed_does_not_block_the_others(
     ledger: Ledger, cluster: Any
 ) -> None:
-    for entry in (Entry("a", "pause-broker", {}, 0), Entry("b", "unknown-fault", {}, 0)):
+    for entry in (
+        LedgerEntry("a", "pause-broker", {}, 0),
+        LedgerEntry("b", "unknown-fault", {}, 0),
+    ):
         ledger.open(entry)
     with pytest.raises(NotHealed, match="unknown-fault") as caught:
         heal_open_faults(ledger, cluster)
@@ -69,7 +72,7 @@ def test_healing_is_retried_after_any_error(ledger: Ledger, cluster: Any, fails:
     cluster.agent.send_signal = lambda **words: (
         fails() if cluster.clock.now < back_s else send(**words)
     )
-    ledger.open(Entry("a", "pause-broker", {}, 0))
+    ledger.open(LedgerEntry("a", "pause-broker", {}, 0))
     with pytest.raises(NotHealed, match=r"timed out|ZeroDivisionError"):
         heal_open_faults(ledger, cluster)
     assert heal_open_faults(ledger, cluster) == ["pause-broker"]

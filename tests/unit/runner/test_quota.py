@@ -6,11 +6,11 @@ from short import experiment
 from lab.adapters.clock import SystemClock
 from lab.core.cluster import Producers
 from lab.core.errors import NotHealed, Unavailable
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.experiments.kafka import Kafka
 from lab.history.history import History
 from lab.runner.heal import claim_and_heal
-from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.run import ExperimentRequest, RunContext, run_experiment
 from tests.support.fakes import FakeProgress, FakeSizing, FakeWatchdog, FakeWorld
 
 WITH_QUOTA = experiment(flood=0, kafka=Kafka(quota=True, quota_multiple=2.5)).model_copy(
@@ -53,7 +53,7 @@ class Lab:
         return 2.0
 
     def run(self, *observers):
-        request = Request(WITH_QUOTA, out=self.folder / "run", state=self.folder)
+        request = ExperimentRequest(WITH_QUOTA, out=self.folder / "run", state=self.folder)
         outcome = run_experiment(
             request,
             RunContext(self.world, SystemClock(), FakeProgress(), FakeWatchdog(), observers),
@@ -126,7 +126,7 @@ def test_a_quota_that_the_run_could_not_remove_is_removed_from_the_ledger_alone(
 def test_the_caps_are_removed_while_the_quota_still_holds_the_flood_back(lab):
     quotas = []
     lab.world.sizing = FakeSizing(
-        WITH_QUOTA, lambda: lab.ledger.open(Entry("cpu-limits", "cpu-limits", {}, 1e9))
+        WITH_QUOTA, lambda: lab.ledger.open(LedgerEntry("cpu-limits", "cpu-limits", {}, 1e9))
     )
     lab.world.cluster.remove_cpu_limits, lab.world.cluster.has_cpu_limits = (
         lambda: quotas.append(lab.quota),

@@ -15,7 +15,7 @@ from short import experiment
 
 from lab.adapters.clock import SystemClock
 from lab.core.errors import Aborted, NotHealed, Refused
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.protocols import Reading
 from lab.faults.kill_agents import KillAgents
 from lab.faults.pause_broker import PauseBroker
@@ -26,7 +26,7 @@ from lab.report.folder import read_and_judge
 from lab.runner.heal import claim_and_heal
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.lock import run_lock
-from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.run import ExperimentRequest, RunContext, run_experiment
 from lab.runner.watchdog import Healer
 from tests.support.fakes import (
     FakeProgress,
@@ -51,7 +51,7 @@ class Harness:
         self.parts: dict[str, Any] = {}
 
     def run(self, **changed: Any) -> RunOutcome:
-        request = Request(
+        request = ExperimentRequest(
             experiment(**changed), command="lab run short", out=self.out, state=self.state
         )
         return run_experiment(
@@ -270,7 +270,7 @@ def test_a_late_heal_aborts_with_exit_4_instead_of_5(harness: Harness) -> None:
 
 
 def test_the_next_run_heals_what_an_earlier_one_left(harness: Harness) -> None:
-    harness.ledger.open(Entry("old/0", "pause-broker", {}, 0.0))
+    harness.ledger.open(LedgerEntry("old/0", "pause-broker", {}, 0.0))
     harness.world.agent.frozen = {"java"}
     seen: list[bool] = []
     harness.world.prepare_machine = lambda: seen.append(harness.world.frozen)
@@ -296,7 +296,7 @@ def test_the_next_run_undoes_what_only_the_node_agent_still_knows(harness: Harne
 
 
 def test_the_next_run_refuses_to_start_on_a_fault_that_cannot_be_healed(harness: Harness) -> None:
-    harness.ledger.open(Entry("old/0", "pause-broker", {}, 0.0))
+    harness.ledger.open(LedgerEntry("old/0", "pause-broker", {}, 0.0))
     harness.world.agent.frozen, harness.world.agent.stuck = {"java"}, True
     with pytest.raises(NotHealed):
         harness.run()
@@ -526,7 +526,7 @@ def test_a_run_of_another_machine_on_the_same_engine_is_left_alone(harness: Harn
     """The other run's lock file is on the other machine, so only the agent's claim protects it."""
     agent = harness.world.agent
     agent.claimed_by, agent.frozen = "process 7 on laptop", {"java"}
-    harness.ledger.open(Entry("a", "pause-broker", {}, 0))
+    harness.ledger.open(LedgerEntry("a", "pause-broker", {}, 0))
     with pytest.raises(Refused, match="process 7 on laptop is using it"):
         harness.run()
     assert agent.asked == ["claim"]

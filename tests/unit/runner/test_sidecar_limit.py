@@ -11,7 +11,7 @@ from lab.core.errors import Aborted
 from lab.core.paths import project
 from lab.experiments.load import load_experiment
 from lab.history.history import History
-from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.run import ExperimentRequest, RunContext, run_experiment
 from lab.runner.sidecar_limit import SidecarLimit, has_measured_limit
 from tests.support.fakes import FakeClock, FakeProgress, FakeSizing, FakeWatchdog, FakeWorld
 
@@ -113,7 +113,10 @@ def test_a_run_sets_and_records_the_limit_before_it_caps_the_nodes(tmp_path, mon
         world, SystemClock(), FakeProgress(), FakeWatchdog(), sidecar_limit=SidecarLimit([pod])
     )
     assert (
-        run_experiment(Request(quiet, out=tmp_path / "run", state=tmp_path), context).error is None
+        run_experiment(
+            ExperimentRequest(quiet, out=tmp_path / "run", state=tmp_path), context
+        ).error
+        is None
     )
     assert (
         at_sizing,

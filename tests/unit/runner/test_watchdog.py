@@ -13,7 +13,7 @@ import pytest
 
 from lab.adapters.clock import SystemClock
 from lab.core.errors import Aborted
-from lab.core.ledger import Entry, Ledger
+from lab.core.ledger import Ledger, LedgerEntry
 from lab.history.history import History
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from tests.support.fakes import eventually, has_ended
@@ -112,7 +112,7 @@ def test_an_overdue_or_leftover_fault_is_healed_despite_connection_errors(
     client.ensure_ready()
     broker.suspend()
     Ledger(tmp_path / "ledger.jsonl").open(
-        Entry("x/0", "pause-broker", {}, SystemClock().now_s() + (0.3 if overdue else 1000))
+        LedgerEntry("x/0", "pause-broker", {}, SystemClock().now_s() + (0.3 if overdue else 1000))
     )
     client.ledger_changed()
     eventually(lambda: is_healed(broker, tmp_path) == overdue)

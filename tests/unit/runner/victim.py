@@ -8,7 +8,7 @@ from short import experiment
 
 from lab.adapters.clock import SystemClock
 from lab.history.history import Event
-from lab.runner.run import Request, RunContext, run_experiment
+from lab.runner.run import ExperimentRequest, RunContext, run_experiment
 from lab.runner.watchdog_client import Watchdog, WatchdogSpec
 from tests.support.fakes import FakeProgress, FakeWorld
 
@@ -40,7 +40,7 @@ def main() -> int:
     world = FakeWorld()
     world.cluster = open_cluster()
     outcome = run_experiment(
-        Request(chosen, out=out, state=state),
+        ExperimentRequest(chosen, out=out, state=state),
         RunContext(world, clock, FakeProgress(), watchdog, [observe]),
     )
     sys.stderr.write(f"{outcome.status} {outcome.reason}\n")

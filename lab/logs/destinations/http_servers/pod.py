@@ -15,7 +15,12 @@ from lab.logs.destinations import receiver
 from lab.logs.destinations.http_servers import proxy
 from lab.logs.destinations.http_servers.plan import POD_NAME, Layout, ServerPlan
 from lab.logs.destinations.receiver import server
-from lab.logs.destinations.receiver.settings import LOOPBACK, NODE_HEADER, OUTPUT_HEADER, Settings
+from lab.logs.destinations.receiver.settings import (
+    LOOPBACK,
+    NODE_HEADER,
+    OUTPUT_HEADER,
+    ReceiverSettings,
+)
 from lab.logs.destinations.servers import COLLECTOR_VERSION, OPENSEARCH_VERSION
 
 IMAGES = {
@@ -150,7 +155,7 @@ def config_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict
         server_ports["the Collector"] = max(plan.collector_ports(nodes).values())
         files["collector.yaml"] = json.dumps(_collector_config(plan, nodes))
 
-    settings = Settings(
+    settings = ReceiverSettings(
         kinds=[output.kind for _, output in plan.outputs],
         nodes=nodes,
         address=layout.address,

@@ -6,7 +6,7 @@ it. Each function splits a request into its records.
 
 from lab.logs.destinations.receiver import protobuf
 from lab.logs.destinations.receiver.decoding import json_values
-from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
+from lab.logs.destinations.receiver.messages import BadRequest, Reply, Request, to_json
 
 GRPC_MESSAGE_BYTES_MAX = 4 * 2**20
 """This is the default of gRPC, and so of the Collector."""
@@ -18,29 +18,29 @@ _SCOPE_LOGS = 2
 _LOG_RECORDS = 2
 
 
-def answer_json(request: Request) -> Answer:
+def answer_json(request: Request) -> Reply:
     """Take JSON values, or else lines of text. The team's server is unknown, so nothing fails."""
     try:
         records = [to_json(value) for value in json_values(request.body)]
     except BadRequest:
         records = request.body.splitlines()
-    return Answer(200, b"{}", records)
+    return Reply(200, b"{}", records)
 
 
-def answer_splunk(request: Request) -> Answer:
+def answer_splunk(request: Request) -> Reply:
     """Take events or raw lines, and answer with Splunk's own texts and codes."""
     if request.method in ("GET", "HEAD", "OPTIONS"):
-        return Answer(200, to_json({"text": "HEC is healthy", "code": 17}))
+        return Reply(200, to_json({"text": "HEC is healthy", "code": 17}))
     if request.path.rstrip("/").endswith("/ack"):
-        return Answer(400, to_json({"text": "ACK is disabled", "code": 14}))
+        return Reply(400, to_json({"text": "ACK is disabled", "code": 14}))
     if not request.body.strip():
-        return Answer(400, to_json({"text": "No data", "code": 5}))
+        return Reply(400, to_json({"text": "No data", "code": 5}))
     if "/raw" in request.path:
         return _splunk_success(request.body.splitlines())
     return _answer_splunk_events(request.body)
 
 
-def _answer_splunk_events(body: bytes) -> Answer:
+def _answer_splunk_events(body: bytes) -> Reply:
     records: list[bytes] = []
     try:
         for event in json_values(body):
@@ -55,30 +55,30 @@ def _answer_splunk_events(body: bytes) -> Answer:
     return _splunk_success(records)
 
 
-def _splunk_success(records: list[bytes]) -> Answer:
-    return Answer(200, to_json({"text": "Success", "code": 0}), records)
+def _splunk_success(records: list[bytes]) -> Reply:
+    return Reply(200, to_json({"text": "Success", "code": 0}), records)
 
 
-def _invalid_event(text: str, code: int, earlier_records: list[bytes]) -> Answer:
+def _invalid_event(text: str, code: int, earlier_records: list[bytes]) -> Reply:
     """Keep the events before an invalid one, and name its position, as Splunk does."""
     body = {"text": text, "code": code, "invalid-event-number": len(earlier_records)}
-    return Answer(400, to_json(body), earlier_records)
+    return Reply(400, to_json(body), earlier_records)
 
 
-def answer_otlp(request: Request) -> Answer:
+def answer_otlp(request: Request) -> Reply:
     """Take the records that the lab's Collector forwards before it answers the shipper."""
     records = []
     for resource in protobuf.children(request.body, _RESOURCE_LOGS):
         for scope in protobuf.children(resource, _SCOPE_LOGS):
             records += protobuf.children(scope, _LOG_RECORDS)
-    return Answer(200, b"", records, content_type="application/x-protobuf")
+    return Reply(200, b"", records, content_type="application/x-protobuf")
 
 
-def reject_grpc_message(request: Request) -> Answer:
+def reject_grpc_message(request: Request) -> Reply:
     """Answer as the Collector does to a message that is too large as it was sent."""
     stated_bytes = int.from_bytes(request.body[1:5])
     error = f"grpc: received message larger than max ({stated_bytes} vs. {GRPC_MESSAGE_BYTES_MAX})"
-    return Answer(
+    return Reply(
         200,  # gRPC reports its errors in headers.
         rejected={"batch-size": 1},
         content_type="application/grpc",

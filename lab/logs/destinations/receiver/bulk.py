@@ -13,7 +13,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from lab.logs.destinations.receiver.bulk_writer import Item, Results
-from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
+from lab.logs.destinations.receiver.messages import BadRequest, Reply, Request, to_json
 from lab.logs.destinations.receiver.observations import LINE_ID
 from lab.logs.destinations.receiver.opensearch import OpenSearch
 
@@ -65,7 +65,7 @@ class BulkApi:
             lambda: itertools.cycle((True, False))
         )
 
-    def answer(self, request: Request, *, reject_every_second: bool = False) -> Answer:
+    def answer(self, request: Request, *, reject_every_second: bool = False) -> Reply:
         """Answer a request. With `reject_every_second`, half of the node's items fail with 429."""
         parts = [unquote(part) for part in request.path.split("/") if part]
         is_write = request.method in ("POST", "PUT")
@@ -77,16 +77,16 @@ class BulkApi:
             has_errors = any(_errors(results))
             body = to_json({"took": 1, "errors": has_errors, "items": results})
             error = _first_error(items, results) if has_errors else ""
-            return Answer(200, body, rejected=rejected, error=error)
+            return Reply(200, body, rejected=rejected, error=error)
 
         if is_write and _is_document_path(parts):
             item = _single_item(parts, request.body)
             results, rejected = self._write([item], request.node, reject_every_second)
             result = results[0][item.action]
-            return Answer(result["status"], to_json(result), rejected=rejected)
+            return Reply(result["status"], to_json(result), rejected=rejected)
 
         endpoint = parts[0] if parts else ""
-        return Answer(200, to_json(_SETUP_ANSWERS.get(endpoint, {"acknowledged": True})))
+        return Reply(200, to_json(_SETUP_ANSWERS.get(endpoint, {"acknowledged": True})))
 
     def _write(
         self, items: list[Item], node: str, reject_every_second: bool

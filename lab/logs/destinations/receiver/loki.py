@@ -12,8 +12,14 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import NamedTuple
 
-from lab.logs.destinations.receiver.loki_push import NS_PER_S, Entry, Labels, Stream, parse_push
-from lab.logs.destinations.receiver.messages import Answer, Request
+from lab.logs.destinations.receiver.loki_push import (
+    NS_PER_S,
+    Labels,
+    LokiEntry,
+    LokiStream,
+    parse_push,
+)
+from lab.logs.destinations.receiver.messages import Reply, Request
 
 REQUEST_BYTES_MAX = 4 * 2**20
 """The gateway of Loki's chart has this limit, which applies to the compressed body."""
@@ -57,7 +63,7 @@ class Loki:
         self._newest_ns: dict[Labels, int] = {}
         self._entry_hashes: set[int] = set()
 
-    def answer(self, request: Request) -> Answer:
+    def answer(self, request: Request) -> Reply:
         """Answer a request. As in Loki, valid entries are kept even if others fail the push."""
         if request.method in ("GET", "HEAD"):
             return _text_answer(200, "ready")
@@ -85,7 +91,7 @@ class Loki:
             offered += [entry.line for entry in stream.entries]
         return replace(answer, offered=offered)
 
-    def _check_size(self, node: str, size: int, now_s: float) -> Answer | None:
+    def _check_size(self, node: str, size: int, now_s: float) -> Reply | None:
         """Return the refusal of a push that exceeds the node's rate or the ingester's limit."""
         if not self._take_from_bucket(node, size, now_s):
             message = (
@@ -110,7 +116,7 @@ class Loki:
         self._buckets[node] = _Bucket(available - size if fits else available, now_s)
         return fits
 
-    def _store(self, streams: list[Stream], errors: list[str]) -> Answer:
+    def _store(self, streams: list[LokiStream], errors: list[str]) -> Reply:
         """Keep the entries that are new and recent enough, and answer with the first error."""
         records = []
         has_too_many_streams = False
@@ -135,22 +141,22 @@ class Loki:
             return _text_answer(429, "maximum active stream limit exceeded", records, reason="429")
         if errors:
             return _text_answer(400, errors[0], records)
-        return Answer(204, records=records)
+        return Reply(204, records=records)
 
 
 def _text_answer(
     status: int, text: str, records: list[bytes] | None = None, reason: str = ""
-) -> Answer:
+) -> Reply:
     body = f"{text}\n".encode(errors="replace")
     rejected = {reason: 1} if reason else {}
-    return Answer(status, body, records or [], rejected, content_type="text/plain")
+    return Reply(status, body, records or [], rejected, content_type="text/plain")
 
 
-def _size_bytes(stream: Stream) -> int:
+def _size_bytes(stream: LokiStream) -> int:
     return sum(len(entry.line) + entry.metadata_bytes for entry in stream.entries)
 
 
-def _validate(streams: list[Stream], now_s: float) -> tuple[list[Stream], list[str]]:
+def _validate(streams: list[LokiStream], now_s: float) -> tuple[list[LokiStream], list[str]]:
     """Return the streams with only their valid entries, and an error for all that is left out."""
     oldest_ns = (now_s - AGE_S_MAX) * NS_PER_S
     newest_ns = (now_s + AHEAD_S_MAX) * NS_PER_S
@@ -169,7 +175,7 @@ def _validate(streams: list[Stream], now_s: float) -> tuple[list[Stream], list[s
             else:
                 valid_entries.append(entry)
         if valid_entries:
-            valid_streams.append(Stream(labels, valid_entries))
+            valid_streams.append(LokiStream(labels, valid_entries))
     return valid_streams, errors
 
 
@@ -187,7 +193,7 @@ def _label_error(labels: Labels) -> str | None:
     return None
 
 
-def _entry_error(entry: Entry, oldest_ns: float, newest_ns: float) -> str | None:
+def _entry_error(entry: LokiEntry, oldest_ns: float, newest_ns: float) -> str | None:
     if entry.time_ns < oldest_ns:
         return "entry has timestamp too old"
     if entry.time_ns > newest_ns:

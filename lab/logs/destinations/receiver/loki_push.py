@@ -19,7 +19,7 @@ _LABEL = re.compile(r'\s*([^\s=,"]+)\s*=\s*"((?:[^"\\]|\\.)*)"\s*(?:,|$)')
 Labels = frozenset[tuple[str, str]]
 
 
-class Entry(NamedTuple):
+class LokiEntry(NamedTuple):
     """Holds an entry. Loki drops it as a duplicate only if all three parts are equal."""
 
     time_ns: int
@@ -34,14 +34,14 @@ class Entry(NamedTuple):
         )
 
 
-class Stream(NamedTuple):
+class LokiStream(NamedTuple):
     """Holds the entries that a push has for one set of labels."""
 
     labels: Labels
-    entries: list[Entry]
+    entries: list[LokiEntry]
 
 
-def parse_push(request: Request) -> list[Stream]:
+def parse_push(request: Request) -> list[LokiStream]:
     """Return the streams of a push.
 
     Raises:
@@ -52,23 +52,27 @@ def parse_push(request: Request) -> list[Stream]:
     return list(_protobuf_streams(decompress(request.body, "snappy")))
 
 
-def _json_streams(body: bytes) -> Iterator[Stream]:
+def _json_streams(body: bytes) -> Iterator[LokiStream]:
     try:
         push = json.loads(body.decode(errors="replace"), strict=False)
         for stream in push["streams"]:
             pairs = stream.get("stream", {}).items()
             labels = frozenset((name, _as_text(value)) for name, value in pairs if value != "")
-            yield Stream(labels, [_json_entry(*value[:3]) for value in stream.get("values") or ()])
+            yield LokiStream(
+                labels, [_json_entry(*value[:3]) for value in stream.get("values") or ()]
+            )
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise BadRequest(f"the body is not a push request: {error!r}") from error
 
 
-def _json_entry(time_ns: Any, line: Any, metadata: Any = None) -> Entry:
+def _json_entry(time_ns: Any, line: Any, metadata: Any = None) -> LokiEntry:
     pairs = (
         (name.encode(errors="replace"), _as_text(value).encode(errors="replace"))
         for name, value in (metadata or {}).items()
     )
-    return Entry(int(_as_text(time_ns)), _as_text(line).encode(errors="replace"), frozenset(pairs))
+    return LokiEntry(
+        int(_as_text(time_ns)), _as_text(line).encode(errors="replace"), frozenset(pairs)
+    )
 
 
 def _as_text(value: Any) -> str:
@@ -77,11 +81,11 @@ def _as_text(value: Any) -> str:
     return value
 
 
-def _protobuf_streams(push: bytes) -> Iterator[Stream]:
+def _protobuf_streams(push: bytes) -> Iterator[LokiStream]:
     """Read the streams, which are field 1 of a push. Each has labels (1) and entries (2)."""
     for stream in protobuf.children(push, 1):
         labels = _parse_labels(_bytes_field(stream, 1).decode(errors="replace").strip())
-        yield Stream(labels, [_protobuf_entry(entry) for entry in protobuf.children(stream, 2)])
+        yield LokiStream(labels, [_protobuf_entry(entry) for entry in protobuf.children(stream, 2)])
 
 
 def _parse_labels(text: str) -> Labels:
@@ -93,7 +97,7 @@ def _parse_labels(text: str) -> Labels:
     return frozenset((name, value) for name, value in _LABEL.findall(content) if value)
 
 
-def _protobuf_entry(entry: bytes) -> Entry:
+def _protobuf_entry(entry: bytes) -> LokiEntry:
     """Read an entry, which has a timestamp (1), a line (2) and pairs of metadata (3)."""
     fields = dict(protobuf.fields(entry))
     timestamp = fields.get(1, b"")
@@ -109,7 +113,7 @@ def _protobuf_entry(entry: bytes) -> Entry:
 
     pairs = protobuf.children(entry, 3)
     metadata = frozenset((_bytes_field(pair, 1), _bytes_field(pair, 2)) for pair in pairs)
-    return Entry(seconds * NS_PER_S + nanoseconds, line, metadata)
+    return LokiEntry(seconds * NS_PER_S + nanoseconds, line, metadata)
 
 
 def _bytes_field(message: bytes, number: int) -> bytes:

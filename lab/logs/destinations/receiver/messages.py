@@ -1,6 +1,6 @@
 """Defines the requests and answers that the receiver's APIs exchange with its HTTP server.
 
-Each API is a function from a `Request` to an `Answer`. The answer also says which *records* the API
+Each API is a function from a `Request` to an `Reply`. The answer also says which *records* the API
 has stored. A record is one log entry as the shipper sent it.
 """
 
@@ -37,7 +37,7 @@ class Request:
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
+class Reply:
     """Holds a response, and what the receiver must note about the request.
 
     Args:

@@ -1,4 +1,4 @@
-"""Runs the receiver. The only argument is the path of a JSON file with the `Settings`.
+"""Runs the receiver. The only argument is the path of a JSON file with the `ReceiverSettings`.
 
 One port serves the shippers' requests, which come through the proxy or the Collector, and another
 serves the lab. Two more threads talk to the proxy: one reads its log of rejections, and one tells
@@ -26,7 +26,7 @@ from lab.logs.destinations.receiver import apis
 from lab.logs.destinations.receiver.bulk import BulkApi
 from lab.logs.destinations.receiver.decoding import decompress, read_body
 from lab.logs.destinations.receiver.loki import Loki
-from lab.logs.destinations.receiver.messages import Answer, BadRequest, Request, to_json
+from lab.logs.destinations.receiver.messages import BadRequest, Reply, Request, to_json
 from lab.logs.destinations.receiver.observations import Observations
 from lab.logs.destinations.receiver.opensearch import OpenSearch, OpenSearchFailed
 from lab.logs.destinations.receiver.settings import (
@@ -37,7 +37,7 @@ from lab.logs.destinations.receiver.settings import (
     OUTPUT_HEADER,
     STATUS_BY_FAULT,
     TOO_LARGE,
-    Settings,
+    ReceiverSettings,
 )
 from lab.logs.destinations.receiver.spool import Spool
 
@@ -49,7 +49,7 @@ _LOG_ENTRY = re.compile(r"([0-9]+) (\S+) (\S+) (.*)")
 class Receiver:
     """Answers the requests of the shippers and of the lab."""
 
-    def __init__(self, settings: Settings, now_s: Callable[[], float] = time.time) -> None:
+    def __init__(self, settings: ReceiverSettings, now_s: Callable[[], float] = time.time) -> None:
         self._settings = settings
         self._spool = Spool()
         self._opensearch = OpenSearch(settings.ports["opensearch"])
@@ -66,7 +66,7 @@ class Receiver:
 
     def answer_shipper(
         self, output: int, request: Request, encoding: str = "", fault: str = NO_FAULT
-    ) -> Answer:
+    ) -> Reply:
         """Answer an output's request, whose body is still encoded, and keep its records."""
         if fault in STATUS_BY_FAULT:
             answer = _fault_answer(request, fault)
@@ -82,9 +82,7 @@ class Receiver:
             self.observations.note_rejection(output, description)
         return answer
 
-    def _decode_and_answer(
-        self, output: int, request: Request, encoding: str, fault: str
-    ) -> Answer:
+    def _decode_and_answer(self, output: int, request: Request, encoding: str, fault: str) -> Reply:
         # The Loki API always decompresses protobuf as Snappy, whether a shipper says so or not.
         if output in self._loki_apis and encoding == "snappy":
             encoding = ""
@@ -97,12 +95,12 @@ class Receiver:
             return _bad_request_answer(error)
         except OpenSearchFailed as error:
             self._opensearch_failure = str(error)
-            return Answer(503, to_json({"error": str(error)}))
+            return Reply(503, to_json({"error": str(error)}))
 
         self.observations.note_sender(output, request.node, b"\0".join(answer.offered) or body)
         return answer
 
-    def _ask_api(self, output: int, request: Request, fault: str) -> Answer:
+    def _ask_api(self, output: int, request: Request, fault: str) -> Reply:
         if fault == TOO_LARGE:
             return apis.reject_grpc_message(request)
 
@@ -119,14 +117,14 @@ class Receiver:
             case _:
                 return apis.answer_otlp(request)
 
-    def answer_lab(self, path: str) -> Answer:
+    def answer_lab(self, path: str) -> Reply:
         """Answer /rejections, /ready or /batches/AFTER."""
         if path == "/rejections":
-            return Answer(200, to_json({"rejections": self.observations.rejections()}))
+            return Reply(200, to_json({"rejections": self.observations.rejections()}))
 
         # After a server has failed, a count would blame the shipper, so the lab gets none.
         if problem := self._stopped_server() or self._opensearch_failure:
-            return Answer(503, to_json({"message": problem}))
+            return Reply(503, to_json({"message": problem}))
 
         try:
             if path != "/ready":
@@ -134,10 +132,10 @@ class Receiver:
             if self._bulk_apis:
                 self._opensearch.prepare()
         except OpenSearchFailed as error:
-            return Answer(503, to_json({"message": str(error)}))
-        return Answer(200, b"{}")
+            return Reply(503, to_json({"message": str(error)}))
+        return Reply(200, b"{}")
 
-    def _answer_batches(self, path: str) -> Answer:
+    def _answer_batches(self, path: str) -> Reply:
         has_more_documents = self._opensearch.read_page(self._spool)
         batches, has_more_batches = self._spool.read(after=int(path.removeprefix("/batches/")))
         page = {
@@ -145,7 +143,7 @@ class Receiver:
             "more": has_more_documents or has_more_batches,
             "outputs": self.observations.outputs(),
         }
-        return Answer(200, to_json(page))
+        return Reply(200, to_json(page))
 
     def _stopped_server(self) -> str | None:
         """Say which other program of the pod is not running, or return None."""
@@ -159,7 +157,7 @@ class Receiver:
         return None
 
 
-def _fault_answer(request: Request, fault: str) -> Answer:
+def _fault_answer(request: Request, fault: str) -> Reply:
     status = STATUS_BY_FAULT[fault]
     if status == 401:
         message = "the login is not accepted"
@@ -168,12 +166,12 @@ def _fault_answer(request: Request, fault: str) -> Answer:
 
     # Only a request that can carry lines counts as rejected.
     rejected = {fault: int(request.method in ("POST", "PUT"))}
-    return Answer(status, to_json({"error": message}), rejected=rejected)
+    return Reply(status, to_json({"error": message}), rejected=rejected)
 
 
-def _bad_request_answer(error: BadRequest) -> Answer:
+def _bad_request_answer(error: BadRequest) -> Reply:
     rejected = {"batch-size": int(error.status == 413)}
-    return Answer(error.status, to_json({"error": str(error)}), rejected=rejected)
+    return Reply(error.status, to_json({"error": str(error)}), rejected=rejected)
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -213,7 +211,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = do_OPTIONS = _serve  # noqa: N815
 
-    def _answer_shipper(self) -> Answer:
+    def _answer_shipper(self) -> Reply:
         header = self.headers.get
         output = int(header(OUTPUT_HEADER, "0"))
         node = header(NODE_HEADER, "")
@@ -230,7 +228,7 @@ class _Handler(BaseHTTPRequestHandler):
         fault = header(FAULT_HEADER, NO_FAULT)
         return self._receiver.answer_shipper(output, request, encoding, fault)
 
-    def _reject_unread_body(self, output: int, node: str, error: BadRequest) -> Answer:
+    def _reject_unread_body(self, output: int, node: str, error: BadRequest) -> Reply:
         self.close_connection = True
         answer = _bad_request_answer(error)
 
@@ -261,7 +259,7 @@ def _follow_proxy_log(observations: Observations, log: socket.socket) -> NoRetur
                 observations.count_rejection(int(output), node, "batch-size")
 
 
-def _follow_faults(settings: Settings) -> NoReturn:
+def _follow_faults(settings: ReceiverSettings) -> NoReturn:
     """Copy the injected rejections from their folder to the proxy's map.
 
     A fault is a file, so that the lab can heal it whatever state the pod is in.
@@ -279,7 +277,7 @@ def _follow_faults(settings: Settings) -> NoReturn:
         time.sleep(FAULT_POLL_S)
 
 
-def _set_proxy_fault(settings: Settings, node: str, fault: str) -> None:
+def _set_proxy_fault(settings: ReceiverSettings, node: str, fault: str) -> None:
     with socket.create_connection((LOOPBACK, settings.ports["admin"])) as admin:
         admin.sendall(f"set map {settings.faults_map} {node} {fault}\n".encode())
         admin.recv(1024)
@@ -287,7 +285,7 @@ def _set_proxy_fault(settings: Settings, node: str, fault: str) -> None:
 
 def main(settings_file: str) -> None:
     """Serve until the process is killed."""
-    settings = Settings(**json.loads(Path(settings_file).read_text(encoding="utf-8")))
+    settings = ReceiverSettings(**json.loads(Path(settings_file).read_text(encoding="utf-8")))
     receiver = Receiver(settings)
 
     proxy_log = socket.socket(type=socket.SOCK_DGRAM)

@@ -1,8 +1,8 @@
 """Defines what the receiver and the lab's configs for the other programs must agree on.
 
-The lab writes the `Settings` into a file of the pod. The proxy describes each request in three
-headers: the number of the output, the name of the sending node, and the *fault*, which tells the
-receiver how to reject the request.
+The lab writes the `ReceiverSettings` into a file of the pod. The proxy describes each request in
+three headers: the number of the output, the name of the sending node, and the *fault*, which tells
+the receiver how to reject the request.
 """
 
 from dataclasses import dataclass
@@ -25,7 +25,7 @@ STATUS_BY_FAULT = {"429": 429, "500": 500, "503": 503, "login": 401, WRONG_LOGIN
 
 
 @dataclass(frozen=True, slots=True)
-class Settings:
+class ReceiverSettings:
     """Holds the receiver's settings.
 
     Args:

@@ -25,7 +25,7 @@ WRITE_TIMEOUT_S = 20.0
 _LABELS = {"login": "Login refused", "bulk-items": "Bulk items fail"}
 
 
-class RejectRequests(OutageStep):
+class RejectRequestsStep(OutageStep):
     """The server answers the node with 429, 500 or 503, refuses its `login`,
     or fails half of its `bulk-items`.
     """

@@ -62,7 +62,7 @@ class UpdateShipper(Step):
         return proofs
 
 
-class KillShipper(Step):
+class KillShipperStep(Step):
     """The shipper gets SIGKILL, as at its memory limit, and the kubelet restarts it."""
 
     name = "kill-shipper"

@@ -13,8 +13,8 @@ from lab.shippers.scenarios.steps.pods import (
     ReplacePod,
     RunShortLivedPods,
 )
-from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequests, WriteBurst
-from lab.shippers.scenarios.steps.restarts import KillShipper, UpdateShipper
+from lab.shippers.scenarios.steps.rejections import ChangeFieldType, RejectRequestsStep, WriteBurst
+from lab.shippers.scenarios.steps.restarts import KillShipperStep, UpdateShipper
 from lab.shippers.scenarios.steps.side_effects import (
     RefuseOneOutput,
     WriteFromManyPods,
@@ -33,7 +33,7 @@ _ALL: tuple[type[Step], ...] = (
     FillLog,
     RotateLog,
     UpdateShipper,
-    KillShipper,
+    KillShipperStep,
     DeletePods,
     RunShortLivedPods,
     CrashContainer,
@@ -41,7 +41,7 @@ _ALL: tuple[type[Step], ...] = (
     CutOff,
     RefuseConnections,
     RefuseOneOutput,
-    RejectRequests,
+    RejectRequestsStep,
     Reconnect,
     RecreateTopics,
     ChangeFieldType,

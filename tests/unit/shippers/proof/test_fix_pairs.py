@@ -4,7 +4,7 @@ import pytest
 
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.proof.pairs import (
-    Evidence,
+    FixEvidence,
     best_version,
     first_versions,
     judge_patch,
@@ -38,7 +38,7 @@ def judge(tmp_path_factory):
 
 
 def evidence_of(judge, fixes, outcomes_of):
-    evidence, versions = Evidence(), first_versions(fixes)
+    evidence, versions = FixEvidence(), first_versions(fixes)
     evidence.add("test-1", card := judge(versions, outcomes_of), versions, fixes)
     return evidence, best_version(card, versions, evidence)
 
@@ -79,7 +79,7 @@ def test_a_doubtful_loss_proves_nothing(judge, without):
     ("without", "is_proven"), [(outcome(lost=700), True), (outcome(never_arrived=700), False)]
 )
 def test_on_a_saturated_machine_only_skipped_lines_prove_a_fix(judge, without, is_proven):
-    evidence, versions = Evidence(), first_versions([A])
+    evidence, versions = FixEvidence(), first_versions([A])
     card = judge(
         versions, lambda fixes: (0, 0 if fixes else without), "The machine had no CPU to spare."
     )
