@@ -46,6 +46,8 @@ nav:
       - start/troubleshooting.md
       - start/known-issues.md
   - The cascade:
+      - Findings: cascade/findings.md
+      - Your platform: cascade/your-platform.md
       - Tutorial: cascade/tutorial.md
       - The incident: cascade/incident.md
       - cascade/chain.md
@@ -53,9 +55,8 @@ nav:
       - cascade/metrics.md
       - cascade/fixes.md
       - cascade/recovery.md
-      - cascade/lessons.md
+      - Lessons: cascade/lessons.md
       - Measurements: cascade/measurements.md
-      - Your platform: cascade/your-platform.md
   - Log shippers:
       - Tutorial: shippers/tutorial.md
       - shippers/inputs.md
