@@ -77,7 +77,7 @@ class SimulationJob:
 def simulate_and_report(
     experiment: Experiment, out: Path | None, command: str, console: LabConsole
 ) -> JudgedRun:
-    """Simulate one run, judge it and write the report. `command` is from `dispatch.run_command`.
+    """Simulate one run, judge it and write the report. `command` repeats the run.
 
     Raises:
         Refused: the folder is not empty, or the simulator does not support a fault.
@@ -188,7 +188,7 @@ def create_jobs(
 ) -> dict[Key, SimulationJob]:
     """Create a job for each experiment, with the user's calibration or else the lab's.
 
-    `command_of` returns the `run_command` for a key, to which the job adds the world and the seed.
+    `command_of` returns the command for a key, to which the job adds the world and the seed.
     """
     git = provenance.git_state()
     return {
