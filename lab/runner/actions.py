@@ -1,7 +1,7 @@
 """Carries out an operator's *actions*, such as shedding load or stopping the shippers.
 
-An action is treated like a fault: before it starts, it is in the ledger, and the node agent has its
-undo commands. The history records each of its states:
+An action is treated like a fault: before it starts, it is in the *ledger*, the file of what must be
+undone, and the node agent has its undo commands. The history records each of its states:
 
     started -> witnessed (its effect was seen) -> released (its undo has begun) -> ended
 
@@ -38,10 +38,11 @@ class StartedAction:
     """Tracks an action from its start until it is undone. Times are seconds on the run clock.
 
     Args:
+        number: counts the run's actions from 1, and ties the events of this one together.
         baseline: the state that the undo restores.
         release_at_s: when the undo begins, or None if the action lasts until the end of the run.
         last_event: is recorded as the cause of the action's next event.
-        problem: why the last failed attempt failed.
+        problem: the error of the latest failed attempt, or "" if none has failed.
     """
 
     action: OperatorAction
@@ -181,7 +182,7 @@ class ActionRunner:
     def _register_undo(
         self, entry: LedgerEntry, action: OperatorAction, baseline: Baseline
     ) -> None:
-        """Give the node agent the commands that `undo` sends to a recording copy of the cluster."""
+        """Run the undo on a copy of the cluster that only records, and store it at the agent."""
         cluster = self._targets.cluster
         commands: list[dict[str, Any]] = []
         recording_cluster = copy(cluster)
@@ -234,7 +235,7 @@ class ActionRunner:
             raise not_healed_error([failure])
 
     def _readmit_load(self, started: StartedAction, action: LoadShedding, elapsed_s: float) -> None:
-        due_steps = 1 + int(elapsed_s / action.step_s)
+        due_steps = 1 + int(elapsed_s / action.step_s)  # The first step is due at once.
         if due_steps <= started.readmitted_steps:
             return
 

@@ -75,7 +75,7 @@ class ControlServer:
         (self._folder / _READY_FILE).touch()
 
     def answer(self, execute: Callable[[OperatorCommand], str]) -> None:
-        """Pass each waiting command to `execute`, which returns the message for the user."""
+        """Call `execute` for each waiting command, and reply with the message that it returns."""
         for request_file in sorted(self._folder.glob("*.request")):
             try:
                 claimed_file = request_file.rename(request_file.with_suffix(".claimed"))
@@ -83,16 +83,15 @@ class ControlServer:
             except (OSError, ValueError, TypeError):
                 continue  # The client has withdrawn the request, or the file is not a command.
 
-            reply = _reply_to(command, execute)
+            reply = _execute_for_reply(command, execute)
             with contextlib.suppress(OSError):
                 write_atomically(request_file.with_suffix(".reply"), json.dumps(reply))
 
     def remove(self) -> None:
-        """Remove the folder, if it exists."""
         shutil.rmtree(self._folder, ignore_errors=True)
 
 
-def _reply_to(
+def _execute_for_reply(
     command: OperatorCommand, execute: Callable[[OperatorCommand], str]
 ) -> dict[str, object]:
     """Execute a command. An error becomes the reply too, unless it aborts the run."""
@@ -128,13 +127,13 @@ def find_held_run(state: Path) -> Path:
 
 
 def send_command(command: OperatorCommand, state: Path, clock: Clock) -> str:
-    """Send a command to the held run, and return the run's message.
+    """Send a command to the held run, wait for its reply, and return the reply's message.
 
     Raises:
         Refused: no run takes commands, or the run refuses this one.
         Unavailable: the command failed, or there was no reply in time.
     """
-    find_held_run(state)
+    find_held_run(state)  # This raises unless a run takes commands.
     folder = state / CONTROL_FOLDER_NAME
     subject = command.action or "the run"
     what = f"{command.verb} {subject}"

@@ -1,8 +1,8 @@
 """Makes sure that a run's CPU settings are removed again, even if the run is killed.
 
-A run on kind may *limit* the nodes with CPU caps, weights and pinning to cores, and may give the
-lab *priority* over other work on the machine. Both are treated like faults: their undo is on disk
-first, and any process can carry it out. `lab.sizing` chooses and sets the caps themselves.
+A run on kind may *limit* the nodes with CPU quotas, weights and pinning to cores, and may give the
+lab *priority* over other work on the machine. Both are treated like faults: they are first written
+to the *ledger*, a file from which any process can undo them. `lab.sizing` sets the limits.
 """
 
 from typing import Any
@@ -30,6 +30,7 @@ def store_undo(cluster: ManagedCluster, experiment: Experiment) -> None:
         LabError: the undo is not on disk, so no limit may be set.
     """
     phases_s = 3 * experiment.steady_s + timeline_end_s(experiment)
+    # The count of log lines waits up to twice `late_lines_s`.
     late_lines_s_max = 2 * experiment.workload.late_lines_s
     undo_after_s = phases_s + late_lines_s_max + MARGIN_S
     _open_in_ledger(cluster, CPU_LIMITS, undo_after_s)

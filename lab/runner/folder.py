@@ -22,6 +22,7 @@ FREE_MB_MIN = 200
 
 EXPERIMENT_FILE = "experiment.json"
 INPUTS_FILE = "inputs.json"
+"""This file has the digests of the user's files that the experiment names."""
 
 
 @contextlib.contextmanager
@@ -128,7 +129,7 @@ def _unwritable_error(folder: Path, error: OSError) -> Refused:
 
 
 def write_experiment(folder: Path, experiment: Experiment) -> None:
-    """Write `experiment.json` as a run's first file, and the digests of the user's files.
+    """Write `EXPERIMENT_FILE` as a run's first file, and `INPUTS_FILE` if there are inputs.
 
     Raises:
         Refused: another run has started in the folder.

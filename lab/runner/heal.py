@@ -1,8 +1,9 @@
 """Heals what is open in the ledger: faults, operator's actions, Kafka's quota and CPU settings.
 
-An entry has all that its heal needs, so the runner, the watchdog and `lab heal` can each use this
-module in their own process. An entry is closed only once the cluster confirms the heal. A function
-for one entry returns its failure as text, so that the caller goes on to heal the other entries.
+The *ledger* is a file with one entry for each change to the cluster. An entry has all that its heal
+needs, so the runner, the watchdog and `lab heal` can each use this module in their own process. An
+entry is closed only once the cluster confirms the heal. A function for one entry returns its
+failure as text, so that the caller goes on to heal the other entries.
 """
 
 from collections.abc import Callable, Sequence
@@ -34,7 +35,7 @@ BROKER_QUOTA = "broker-quota"
 """The ledger's name for Kafka's quota (`lab.runner.quota`)."""
 
 CPU_LIMITS = "cpu-limits"
-"""The ledger's name for the nodes' caps, weights and pinning (`lab.runner.cpu_limits`)."""
+"""The ledger's name for the nodes' CPU caps, weights and pinning (`lab.runner.cpu_limits`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +68,7 @@ def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
 
 
 def heal_open_faults(ledger: Ledger, cluster: Cluster) -> list[str]:
-    """Call `heal_and_close` for every open entry of the ledger."""
+    """Heal and close every open entry of the ledger, and return their names."""
     return heal_and_close(ledger.open_entries(), ledger, cluster)
 
 
@@ -178,6 +179,7 @@ def _undo_for(entry: LedgerEntry, targets: Targets) -> _Undo:
         )
 
     fault_class = (ACTIONS | SHIPPER_TEST_FAULTS)[entry.fault]
+    # A fault has its name in the field `fault`, and a remedy in `remedy`.
     fields = {**entry.record, "fault": entry.fault, "remedy": entry.fault}
     fault = fault_class.model_construct(**fields)
     return _Undo(partial(fault.heal, cluster), partial(fault.is_active, cluster))

@@ -1,14 +1,14 @@
 """Injects and heals the faults of a run.
 
-Before a fault is injected, it is in the ledger on disk, so that any process can heal it, and the
-node agent has stored its undo commands. The history then records each state of the fault:
+Before a fault is injected, it is in the *ledger*, a file from which any process can heal it, and
+the node agent has stored its undo commands. The history then records each state of the fault:
 
     open -> injected -> witnessed (its effect was seen) -> healed -> closed (in the ledger)
 
 A *change* is the injection of a fault, its heal, or a *hit*: one of the times at which a fault such
 as `kill-pod` acts on pods. An experiment makes its changes in background threads, so that a slow
-fault delays no other. The changes of one fault run in their order, and while one is under way, the
-runner's thread leaves that fault alone. A shipper test calls `inject` and `heal`, which block.
+fault delays no other; `_OpenFault` has the rules for these threads. A shipper test calls `inject`
+and `heal`, which block.
 """
 
 import threading
@@ -62,12 +62,19 @@ class _PlannedHit:
 class _OpenFault:
     """Tracks a fault from its entry in the ledger until it is healed.
 
+    The run's thread shares this record with the threads of the fault's changes, under three rules:
+
+    1. The changes run one at a time, in the order of `changes`, and each holds `lock`.
+    2. Only the run's thread writes `changes`, `is_heal_due` and `is_given_up`. It needs no lock.
+    3. The other fields belong to the running change, and to the run's thread while there is none.
+
     Args:
         last_event: is recorded as the cause of the fault's next event.
         effect_check: is set while the fault's effect has yet to be seen.
-        changes: are running in the background, or `advance` has yet to see their results.
-        lock: is held by the change that is running.
-        is_given_up: the run has ended without waiting any longer for a change.
+        changes: stay listed until `advance` has seen their results.
+        is_heal_due: `begin_heal` was called, so the fault may leave the ledger at any moment.
+        is_closed: the fault is healed and closed in the ledger, so it can be forgotten.
+        is_given_up: the run no longer waits for the running change, which must then undo itself.
     """
 
     number: int
@@ -117,7 +124,7 @@ class FaultInjector:
         self._open_faults: dict[int, _OpenFault] = {}
         # Every fault whose injection has begun stays here, also after its heal.
         self._injected_entries: dict[int, LedgerEntry] = {}
-        self._is_run_ending = False
+        self._is_run_ending = False  # Once `heal_all` sets this, waiting changes are skipped.
 
     def inject(self, number: int, fault: Action, heal_by_s: float, cause: int) -> None:
         """Store the fault's undo, inject the fault, and check that it is active.
@@ -198,7 +205,7 @@ class FaultInjector:
 
             self._check_effect(open_fault, wait_s=0.0)
             if self._is_hit_due(open_fault):
-                self._begin_change(open_fault, partial(self._hit, open_fault))
+                self._begin_change(open_fault, partial(self._make_next_hit, open_fault))
 
     def require_open_faults(self) -> None:
         """Check that the ledger still has every fault that should be active.
@@ -218,7 +225,10 @@ class FaultInjector:
                 self._cluster.clock.sleep(POLL_INTERVAL_S if open_fault.effect_check else 0)
 
     def heal(self, number: int, cause: int | None) -> HealFailure | None:
-        """Heal a fault if it is open, and close it in the ledger. Return the failure, if any."""
+        """Heal a fault if it is open, and close it in the ledger. Return the failure, if any.
+
+        `cause` is None if no step has planned this heal, as in the clean-up at the end of a run.
+        """
         open_fault = self._open_faults.get(number)
         if open_fault is None:
             return None
@@ -313,7 +323,6 @@ class FaultInjector:
         return open_fault
 
     def _register_undo(self, entry: LedgerEntry, fault: Fault) -> None:
-        """Make the node agent store the commands that undo the fault."""
         try:
             undo_after_s = entry.heal_by_s - self._cluster.clock.now_s()
             commands = undo_commands(fault, self._cluster)
@@ -356,7 +365,7 @@ class FaultInjector:
             for index, after_s in enumerate(fault.hit_times_s)
         ]
         if self._is_hit_due(open_fault):
-            self._hit(open_fault)
+            self._make_next_hit(open_fault)
 
         deadline_s = min(clock.now_s() + EFFECT_TIMEOUT_S, heal_by_s)
         open_fault.effect_check = EffectCheck(partial(self._has_effect, fault), deadline_s)
@@ -409,20 +418,20 @@ class FaultInjector:
         hits = open_fault.planned_hits
         return bool(hits) and hits[0].due_s <= self._cluster.clock.now_s()
 
-    def _hit(self, open_fault: _OpenFault) -> None:
-        """Make the next hit, and record it even if it finds no pod."""
+    def _make_next_hit(self, open_fault: _OpenFault) -> None:
         hit = open_fault.planned_hits.pop(0)
         began_s = self._recorder.now_s()
         pods = open_fault.fault.hit_pods(self._cluster, hit.index)
+        # The hit is recorded even if it has found no pod.
         self._record(open_fault, "hit", at_s=began_s, pods=list(pods))
 
     # Healing
 
-    def _heal_and_close(self, open_fault: _OpenFault, cause: int | None) -> HealFailure | None:
+    def _heal_and_close(self, open_fault: _OpenFault, planned_by: int | None) -> HealFailure | None:
         # A fault that was never injected has only its entry in the ledger.
         was_injected = open_fault.number in self._injected_entries
         if was_injected:
-            problem = self._undo(open_fault, cause)
+            problem = self._undo(open_fault, planned_by)
             if problem is not None:
                 return HealFailure(open_fault.entry, problem)
 
@@ -435,13 +444,14 @@ class FaultInjector:
         open_fault.is_closed = True
         return None
 
-    def _undo(self, open_fault: _OpenFault, cause: int | None) -> str | None:
+    def _undo(self, open_fault: _OpenFault, planned_by: int | None) -> str | None:
         """Heal an injected fault. Return None once that is confirmed, and otherwise the reason."""
-        if cause is not None:  # The timeline has planned this heal.
+        # A step's heal first lets a short fault show its effect. The clean-up waits for nothing.
+        if planned_by is not None:
             effect_check = open_fault.effect_check
             if effect_check and effect_check.finished_attempts == 0:
                 self._check_effect(open_fault, wait_s=FIRST_LOOK_S)
-            open_fault.last_event = cause
+            open_fault.last_event = planned_by
         open_fault.effect_check = None
 
         measurement = self._measure(open_fault.fault)
@@ -506,7 +516,7 @@ class FaultInjector:
 
 
 def _await_idle_fault(faults: Sequence[_OpenFault]) -> _OpenFault:
-    """Return the first fault without a change under way, or after a time-out the first of all."""
+    """Wait until a fault has no change under way, and return it. On time-out, return the first."""
     if not any(fault.is_idle for fault in faults):
         last_changes = [fault.changes[-1] for fault in faults]
         wait(last_changes, timeout=CHANGE_TIMEOUT_S, return_when=FIRST_COMPLETED)

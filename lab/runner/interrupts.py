@@ -27,7 +27,8 @@ class Interrupts:
 
     def __init__(self) -> None:
         self.received: str | None = None
-        self._has_raised = False
+        # After the first exception, only a direct call of `raise_if_interrupted` raises another.
+        self._has_raised_once = False
         self._shield_depth = 0
         self._is_run_ending = False
 
@@ -62,7 +63,7 @@ class Interrupts:
         finally:
             self._shield_depth -= 1
 
-        if not self._has_raised:
+        if not self._has_raised_once:
             self.raise_if_interrupted()
 
     def stop_raising(self) -> None:
@@ -76,13 +77,13 @@ class Interrupts:
             Interrupted: a signal has arrived, and the run is not ending yet.
         """
         if self.received and self._shield_depth == 0 and not self._is_run_ending:
-            self._has_raised = True
+            self._has_raised_once = True
             raise Interrupted(self.received)
 
     def _handle_signal(self, number: int, _frame: FrameType | None) -> None:
         if self.received is None:
             self.received = signal.Signals(number).name
-        if not self._has_raised:
+        if not self._has_raised_once:
             self.raise_if_interrupted()
 
 

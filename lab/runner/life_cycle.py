@@ -1,8 +1,8 @@
 """The life cycle of every experiment and shipper test, which leaves the lab clean however they end.
 
-A run takes the lock, heals what earlier runs have left, and injects its faults under a watchdog.
-Then it heals them, cleans up, and writes the last event of its history. Those last three steps also
-follow an error or a signal.
+A run takes the lock, heals what earlier runs have left in the *ledger* of open faults, and injects
+its own faults. Then it heals them, cleans up, and writes the last event of its history. Those three
+steps also follow an error or a signal. If the run is killed, its *watchdog* process heals instead.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -139,12 +139,12 @@ class LifeCycle:
         error = _as_lab_error(status, run_error)
 
         with self._progress.step("Healing") as step:
-            unhealed = self._complete_despite_exit(heal)
+            unhealed = self._retry_if_interrupted(heal)
             step.set_detail("not healed" if unhealed else "all faults healed")
 
         problems = None
         try:
-            problems = self._complete_despite_exit(partial(self._call_finish, finish, status))
+            problems = self._retry_if_interrupted(partial(self._call_finish, finish, status))
         except NotHealed as finish_error:
             error = _join_errors(error, finish_error)
         except Exception as finish_error:  # noqa: BLE001  # The history must end after any error.
@@ -190,8 +190,8 @@ class LifeCycle:
         self._interrupts.stop_raising()
         return status, error
 
-    def _complete_despite_exit(self, clean_up: Callable[[], T]) -> T:
-        """Call an idempotent function, and once more if an exit or a test's time-out stops it."""
+    def _retry_if_interrupted(self, clean_up: Callable[[], T]) -> T:
+        """Call an idempotent function. An exit or a test's time-out is kept in `_pending_exit`."""
         try:
             return clean_up()
         except Exception:
@@ -242,7 +242,6 @@ def _as_lab_error(status: Status, error: BaseException | None) -> LabError | Non
 
 
 def _join_errors(earlier: LabError | None, later: LabError | None) -> LabError | None:
-    """Return one error that names both errors."""
     if earlier is None or later is None:
         return earlier or later
 

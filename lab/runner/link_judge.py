@@ -1,9 +1,13 @@
 """Judges a run in progress: which links have fired, and whether the platform has recovered.
 
+A *link* is a numbered step of the cascade, and *fires* when the samples show that step. The last
+link, *metastable*, fires if the platform stays down after its trigger is gone. The platform has
+*recovered* once it has been steady for `recovery_stable_s`. *Calm* is stricter: in addition, no
+node is starved, and no flood of logs is yet to come.
+
 `lab.runner.response` needs these answers to trigger actions and to end a run early. They come from
-a child process, because computing between the probes' threads would distort the latencies that the
-probes measure. The live page's monitor cannot do the job, because it runs at the lowest priority
-and may fall a minute behind.
+a child process, because computing between the probes' threads would distort the latencies that they
+measure. The live page's monitor is no alternative, since it may fall a minute behind.
 
 `LinkJudge` is the runner's side, and `main` is the child. The child answers each line of JSON on
 its standard input with one line, and exits when that input closes.
@@ -46,9 +50,9 @@ class Judgement:
         last_seq: the last event that was judged.
         until_s: the time of that event.
         fired: the number and the time of each awaited link that has fired, such as `[(3, 95.2)]`.
-        recovered_at_s: since when the platform has been steady, or None if it has not recovered.
-        metastable_decided_at_s: until when the run must last to decide link 10, if that is known.
-        is_calm: the platform is calm enough to stop a run early that is expected to hold.
+        recovered_at_s: when the recovery began, or None if there is none or it was not judged.
+        metastable_decided_at_s: until when the run must last to decide that link, if known.
+        is_calm: lets a run that expects no failure stop early.
     """
 
     last_seq: int
@@ -111,7 +115,6 @@ class LinkJudge:
         return Judgement(**reply)
 
     def end(self) -> None:
-        """End the child, if it is running."""
         child = self._child
         if child is None:
             return
@@ -124,10 +127,10 @@ class LinkJudge:
 def judge_so_far(
     history: History, awaited: Collection[int], *, judge_recovery: bool, judge_calm: bool = False
 ) -> Judgement:
-    """Judge the awaited links and only what else is asked for, with the verdict's own checkers."""
+    """Judge the awaited links with the verdict's own checkers, and recovery and calm on request."""
     last_seq = history.events[-1].seq
     times = RunTimes.from_history(history)
-    if times is None:
+    if times is None:  # The steady phase is not over yet.
         return Judgement(last_seq, history.end_s, fired=[], recovered_at_s=None)
 
     # A link without a check of its own is derived from the results of the others.
@@ -139,13 +142,13 @@ def judge_so_far(
 
     awaited_links = [link for link in links if link.link in awaited]
     fired = [(link.link, link.fired_at_s) for link in awaited_links if link.fired_at_s is not None]
-    recovered_at_s = _recovered_at_s(history, times) if judge_recovery else None
+    recovered_at_s = _find_recovery_time_s(history, times) if judge_recovery else None
     is_calm = judge_calm and calm.is_calm(history, times, links)
     decided_at_s = metastable.decided_at_s(history, times)
     return Judgement(last_seq, history.end_s, fired, recovered_at_s, decided_at_s, is_calm)
 
 
-def _recovered_at_s(history: History, times: RunTimes) -> float | None:
+def _find_recovery_time_s(history: History, times: RunTimes) -> float | None:
     """Return since when the platform and all links have been steady, or None if they are not."""
     conditions = recovery.platform_conditions(history, times)
     stable_s = history.experiment.recovery_stable_s

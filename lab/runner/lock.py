@@ -16,6 +16,8 @@ from pathlib import Path
 from lab.core.clock import Clock
 from lab.core.errors import Refused
 
+_HOLDER_BYTES_MAX = 1000
+
 
 class RunLock:
     """Describes this process in the lock file, while it holds the lock."""
@@ -90,7 +92,7 @@ def _lock_or_refuse(descriptor: int, path: Path) -> None:
 
 
 def _describe_holder(descriptor: int) -> str:
-    text = os.pread(descriptor, 1000, 0).decode(errors="replace")
+    text = os.pread(descriptor, _HOLDER_BYTES_MAX, 0).decode(errors="replace")
     try:
         holder = json.loads(text)
         return f"process {holder['pid']} has been using it since {holder['since']}"
@@ -120,6 +122,7 @@ def is_held(path: Path) -> bool:
     except OSError:
         return False
 
+    # A shared lock is refused only while a holder has the exclusive one.
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except OSError:

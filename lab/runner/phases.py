@@ -1,7 +1,8 @@
 """Takes an experiment through its phases: prepare, steady, outage, flood, recovery and heal.
 
-The steady phase starts the probes and the load, sizes the nodes, and lasts until the platform is
-steady. Its end is the *origin*, from which the steps of `lab.runner.timeline` count their times.
+The steady phase starts the probes and the load, *sizes* the nodes by giving each a *cap* (a CPU
+quota), and lasts until the platform is steady. Its end is the *origin*, from which the steps of
+`lab.runner.timeline` count. The *flood* follows Kafka's outage, when the shippers catch up.
 
 One thread drives all of this. Between its steps it waits in `Phases._check_and_sleep`, which also
 advances the faults and the operator's response. `lab.runner.life_cycle` handles the signals.
@@ -42,7 +43,7 @@ EFFECT_POLL_S = 0.05
 """The interval is this short while a fault is injected or healed, or its effect is awaited."""
 
 CAPS_POLL_S = 5.0
-"""After the steady phase, the caps and the ledger are read back at this interval."""
+"""After the steady phase, the runner checks this often that its caps and faults are in place."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +82,7 @@ class Phases:
     _backlog: BacklogWriter | None = None
     _flood_event: int | None = None
     _logs_since_s: float = 0.0
-    _next_caps_check_s: float = math.inf
+    _next_caps_check_s: float = math.inf  # No check is due before the origin.
 
     def run(self) -> None:
         """Run the preparation, the steady phase, the timeline and the recovery.
@@ -98,7 +99,7 @@ class Phases:
         origin_s = self.recorder.now_s()
         self.response.begin(origin_s)
         time_lapse = self.experiment.time_lapse
-        if time_lapse:
+        if time_lapse:  # The pods write the logs of a long outage during a short one.
             self._backlog = BacklogWriter(
                 time_lapse, self.world.cluster, self.world.sizing, self.load, self.recorder
             )
@@ -190,7 +191,7 @@ class Phases:
         self._start_load("steady", run_s_max + quota_setup_s, cause=phase_event)
         steady_since_s = self.recorder.now_s()
         while not self.world.logs_arrive(waited_s=self.recorder.now_s() - steady_since_s):
-            self._wait_for(0.5)
+            self._wait_for(POLL_S)
 
         # The quota precedes the sizing, so that the steady range does not include the load that
         # its measurement puts on the broker.
@@ -199,7 +200,7 @@ class Phases:
                 self.quota.set(self._wait_for, run_s_max)
             steady_since_s = self.recorder.now_s()
 
-        # So does the sidecars' limit, because cgroup v1 refuses a cap below the lifted limit.
+        # The sidecars' limit precedes it too, as cgroup v1 refuses a cap below their lifted limit.
         if self.sidecar_limit:
             self._limit_sidecars(self.sidecar_limit)
             steady_since_s = self.recorder.now_s()
@@ -357,7 +358,7 @@ class Phases:
             self._phase = None
 
     def _start_load(self, profile: str, duration_s: float, cause: int | None) -> None:
-        """Start a load profile, which replaces the one that is running."""
+        """Replace the running load with the profile "steady" or "flood"."""
         self._record_load_stop(cause)
         self.load.start(profile, duration_s)
         event = self.recorder.record("locust", cause=cause, change="start", profile=profile)

@@ -1,7 +1,7 @@
 """Carries out `kafka.quota`, a fix that limits the rate at which the shippers may send a backlog.
 
 The quota is a multiple of the producers' normal rate, which is measured in the steady phase. Like a
-fault, it is in the ledger before the broker is changed, so that any process can remove it.
+fault, it is first written to the *ledger*, a file from which any process can remove it.
 """
 
 from collections.abc import Callable, Iterator
@@ -58,7 +58,8 @@ class QuotaRunner:
         self._life_cycle = life_cycle
         self._watchdog = watchdog
         self._broker_quota = cluster.broker_quota()
-        self._entry: LedgerEntry | None = None
+        self._entry: LedgerEntry | None = None  # This is set while the quota is in the ledger.
+        # `set` assigns this last, and the probe's thread samples only from then on.
         self._client_ids: Iterator[str] | None = None
         self._measure_s = min(max(experiment.steady_s, MEASURE_S_MIN), MEASURE_S_MAX)
 

@@ -1,9 +1,10 @@
 """Plays the operator who responds to the incident, and decides whether the run may end early.
 
-The actions come from the experiment's runbook, or from the user while a run is *held* open with
-`--hold`. A run ends before its time in three cases: the user ends it, the platform has recovered,
-or the experiment has `stop_early` and its result is clear. `lab.runner.link_judge` supplies the
-judgements for these decisions.
+The actions come from the experiment's *runbook*, or from the user while a run is *held* open with
+`--hold`. A step of the runbook may wait for a *link*, a step of the cascade, to *fire* (be seen).
+
+A run ends before its time in three cases: the user ends it, the platform has recovered, or the
+experiment has `stop_early` and its result is clear. `lab.runner.link_judge` judges all of that.
 """
 
 from dataclasses import dataclass
@@ -50,9 +51,9 @@ class Response:
     control: ControlServer
     is_over: bool = False
 
-    _runbook: RunbookProgress | None = None
+    _runbook: RunbookProgress | None = None  # This is set from `begin` until `finish`.
     _undo_by_s: float = 0.0
-    _failed_attempts: int = 0
+    _failed_starts_in_a_row: int = 0
     _was_recovered: bool = False
     _stop_at_s: float | None = None
 
@@ -70,7 +71,7 @@ class Response:
             self.control.accept_commands()
 
     def advance(self, *, in_recovery_phase: bool) -> None:
-        """Do everything that is due. Before `begin` and after `finish`, nothing is.
+        """Start and release the actions that are due, and check whether the run may end.
 
         Raises:
             Aborted: the ledger or the history cannot be written, or the links cannot be judged.
@@ -129,11 +130,11 @@ class Response:
             except Aborted:
                 raise
             except (LabError, ValueError) as error:
-                self._failed_attempts += 1
-                if self._failed_attempts < START_ATTEMPTS_MAX:
+                self._failed_starts_in_a_row += 1
+                if self._failed_starts_in_a_row < START_ATTEMPTS_MAX:
                     return  # The next `advance` tries again.
                 self._give_up_step(runbook, index, error)
-            self._failed_attempts = 0
+            self._failed_starts_in_a_row = 0
 
     def _give_up_step(self, runbook: RunbookProgress, index: int, error: Exception) -> None:
         if not isinstance(error, LabError):
@@ -142,7 +143,7 @@ class Response:
         runbook.failed_at_s[index] = self.recorder.now_s()
 
     def _execute(self, command: OperatorCommand) -> str:
-        """Return the reply to a command of the user."""
+        """Carry out a command of the user, and return the reply."""
         if command.verb == "end":
             return self._end_by_hand()
         if command.verb == "release":
@@ -181,18 +182,18 @@ class Response:
 
     def _stop_early_if_due(self, runbook: RunbookProgress) -> None:
         if self.experiment.expected.links:
-            self._stop_at_s = self._stop_at_s or self._judge_stop_time_s(runbook)
+            self._stop_at_s = self._stop_at_s or self._poll_for_stop_time_s(runbook)
             self.is_over = self._stop_at_s is not None and self.recorder.now_s() >= self._stop_at_s
             state = "stopped early, because the expected links have fired"
         else:
-            self.is_over = self._is_calm_after_minimum(runbook.origin_s)
+            self.is_over = self._poll_for_calm(runbook.origin_s)
             state = "stopped early, because the platform is calm"
 
         if self.is_over:
             reason_code = ReasonCode.STOPPED_EARLY.value
             self.recorder.record("recovery", sync=True, state=state, reason_code=reason_code)
 
-    def _judge_stop_time_s(self, runbook: RunbookProgress) -> float | None:
+    def _poll_for_stop_time_s(self, runbook: RunbookProgress) -> float | None:
         """Return when a run that expects links may stop, or None if that is not known yet."""
         expected = set(self.experiment.expected.links)
 
@@ -203,12 +204,13 @@ class Response:
         runbook.fired_at_s.update(judgement.fired)
 
         have_all_fired = expected <= runbook.fired_at_s.keys()
+        # The run must also last long enough to show whether the platform stays down (metastable).
         if judgement.metastable_decided_at_s is None or not have_all_fired:
             return None
         last_fired_s = max(runbook.fired_at_s[link] for link in expected)
         return max(judgement.metastable_decided_at_s, last_fired_s + WATCH_AFTER_LAST_LINK_S)
 
-    def _is_calm_after_minimum(self, origin_s: float) -> bool:
+    def _poll_for_calm(self, origin_s: float) -> bool:
         """Return whether the recovery has lasted `recovery_s_min`, and the platform is calm."""
         recovery_begin_s = origin_s + self.experiment.outage_s + self.experiment.flood_s
         earliest_end_s = recovery_begin_s + (self.experiment.recovery_s_min or 0)

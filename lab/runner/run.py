@@ -36,7 +36,8 @@ from lab.runner.watchdog_client import Watchdog
 from lab.runner.world import World
 
 _FACTS_OF_CORRECTION = ("fidelity", "real_time_differences")
-"""A `correction` event has these entries of `World.facts`."""
+"""The sizing of the nodes' CPU may *correct* the experiment for this machine. The history then gets
+a `correction` event with these entries of `World.facts`."""
 
 
 class RunView(Protocol):
@@ -174,6 +175,7 @@ def _record_start(
         what = f"write {life_cycle.folder / EXPERIMENT_FILE}"
         raise Aborted(what, error.strerror or str(error), "free disk space") from error
 
+    # The round trip turns values that JSON lacks into text.
     facts_as_json = json.loads(json.dumps(dict(facts), default=str))
     header = {
         **facts_as_json,
@@ -204,8 +206,8 @@ def _finish(phases: Phases, life_cycle: LifeCycle, status: Status) -> list[str]:
         if requests is not None:
             phases.record_if_possible("requests", rows=requests)
     finally:
-        # The caps and the quota stay while the log lines are counted. The caps go first, because
-        # the end of the quota releases a flood.
+        # The CPU limits and the quota stay while the log lines are counted. The limits go first,
+        # because the end of the quota releases a flood of logs.
         try:
             cpu_limits.remove(phases.world.cluster, life_cycle.ledger)
         finally:

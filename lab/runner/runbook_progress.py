@@ -3,7 +3,7 @@
 A *runbook* is the list of actions that an operator takes during a run. Each step starts `wait_s`
 after its *trigger*, which is one of these:
 
-* a link of the cascade has fired (`after_link`);
+* a *link*, which is a numbered step of the cascade, has *fired*, or been seen (`after_link`);
 * an earlier action has started (`after_action`) or has ended (`after_end_of`);
 * by default, the previous step has started, or for the first step, the steady phase has ended.
 """
@@ -71,9 +71,10 @@ class RunbookProgress:
         return trigger.ended_at_s if step.after_end_of else trigger.started_at_s
 
     def _index_of_trigger(self, index: int) -> int:
-        """Return the last earlier step with the action that a step names, or the previous step."""
+        """Return the index of the step that this one waits for, by default the previous step."""
         step = self.steps[index]
         name = step.after_action or step.after_end_of
         if not name:
             return index - 1
+        # If several earlier steps have the named action, the last one counts.
         return max(earlier for earlier in range(index) if self.steps[earlier].action == name)

@@ -46,7 +46,7 @@ class ProbeSampler:
     def sample(self, *, late: bool) -> None:
         """Take one sample, and record each reading with the time at which the sample started."""
         at_s = self._recorder.now_s()
-        monotonic_s = self._clock.now_s()
+        at_monotonic_s = self._clock.now_s()
         readings = self._read_probe()
         took_ms = round((self._recorder.now_s() - at_s) * 1000, 1)
 
@@ -60,11 +60,12 @@ class ProbeSampler:
             if reading.step:
                 fields["step"] = reading.step
 
-            # A measurement that an earlier sample began gets its own times, on the run clock.
-            if reading.span_s is not None and reading.span_s[0] < monotonic_s:
+            # A slow measurement may be handed out by a later sample. Its own start and end are then
+            # recorded too, converted from the monotonic clock to the run's.
+            if reading.span_s is not None and reading.span_s[0] < at_monotonic_s:
                 started_s, ended_s = reading.span_s
-                fields["started_s"] = round(at_s + started_s - monotonic_s, 4)
-                fields["ended_s"] = round(at_s + ended_s - monotonic_s, 4)
+                fields["started_s"] = round(at_s + started_s - at_monotonic_s, 4)
+                fields["ended_s"] = round(at_s + ended_s - at_monotonic_s, 4)
 
             fields["probe"] = self.probe.name
             fields["took_ms"] = took_ms
@@ -135,7 +136,6 @@ class Sampling:
             self._add_worker(f"probe-{probe.name}", work, stop_timeout_s)
 
     def start(self) -> None:
-        """Record which probes the run has, and start all threads."""
         self._recorder.record("probes", names=self._probe_names)
         for worker in self._workers:
             worker.thread.start()
@@ -172,7 +172,7 @@ class Sampling:
 
         while True:
             due_s = first_tick_s + tick * probe.interval_s
-            if not self._wait_until(due_s):
+            if not self._sleep_unless_stopped(due_s):
                 return
 
             delay_s = self._clock.now_s() - due_s
@@ -192,8 +192,8 @@ class Sampling:
                     self.samples_late += 1
             tick += 1 + skipped
 
-    def _wait_until(self, due_s: float) -> bool:
-        """Return True at `due_s`, or False as soon as the run is over."""
+    def _sleep_unless_stopped(self, due_s: float) -> bool:
+        """Sleep until `due_s` and return True, or return False as soon as the run is over."""
         while not self._stop.is_set():
             remaining_s = due_s - self._clock.now_s()
             if remaining_s <= 0:

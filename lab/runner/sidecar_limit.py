@@ -1,9 +1,9 @@
 """Carries out the fix `sidecar-limit` on kind, which puts a CPU limit on the logging sidecars.
 
-The fix's kustomize component starts the sidecars with a fixed limit. The run lifts that limit,
-measures their use under the steady load, and resizes the pods in place to a multiple of that use.
+The fix's kustomize component starts the sidecars with a fixed limit. The run *lifts* that limit out
+of the way, measures their use under the steady load, and resizes the pods in place to twice that.
 
-The limit needs no entry in the ledger, because it belongs to pods that the next run replaces.
+Unlike a fault, the limit needs no undo, because it belongs to pods that the next run replaces.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -53,11 +53,11 @@ class MeasuredLimit(NamedTuple):
 
 def has_measured_limit(experiment: Experiment) -> bool:
     """Return whether a run of the experiment measures its sidecars and resizes their limit."""
-    builtin = (project() / FIXES["sidecar-limit"].component).resolve()
-    folders = (resolve_in_project(component).resolve() for component in experiment.components)
+    fix_folder = (project() / FIXES["sidecar-limit"].component).resolve()
+    used_folders = (resolve_in_project(component).resolve() for component in experiment.components)
 
-    # Kubernetes cannot resize a pod that has a request of its own.
-    return builtin in folders and experiment.kubernetes.cpu_requests != "honest"
+    # Kubernetes cannot resize a pod that has a request of its own, which "honest" gives it.
+    return fix_folder in used_folders and experiment.kubernetes.cpu_requests != "honest"
 
 
 class SidecarLimit:

@@ -2,7 +2,7 @@
 
 Without a steady state a run proves nothing, so it stops before it breaks anything. The platform is
 steady if, for a window of some seconds, all nodes are Ready, all pods run, Consul answers, and its
-servers hold the blocking queries that the experiment asks for.
+servers hold the *blocking queries* (requests that wait for a change) that the experiment asks for.
 """
 
 import threading
@@ -23,10 +23,10 @@ QUERIES_SHARE_MIN = 0.9
 QUERIES_AGE_S_MAX = 30.0
 """The latest count of the queries must be at most this old, which is three of its intervals."""
 
-_SAMPLES_KEPT = 600
+_SAMPLES_KEPT_PER_SOURCE = 600
 
 _Source = tuple[str, str]
-"""A source of samples is a series and one of its targets."""
+"""A source of samples is a *series* (what is measured) and its *target* (where it is measured)."""
 
 _NODES_NOT_READY = ("nodes_not_ready", "cluster")
 _PODS_RUNNING = ("pods_running", "lab")
@@ -54,7 +54,7 @@ class SteadyStateCheck:
         self._lock = threading.Lock()
         sources = (_NODES_NOT_READY, _PODS_RUNNING, _CONSUL_READS, _OPEN_QUERIES)
         self._samples: dict[_Source, deque[Event]] = {
-            source: deque(maxlen=_SAMPLES_KEPT) for source in sources
+            source: deque(maxlen=_SAMPLES_KEPT_PER_SOURCE) for source in sources
         }
 
     def observe(self, event: Event) -> None:

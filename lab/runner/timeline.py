@@ -41,7 +41,8 @@ class TimelineStep:
     Args:
         at_s: the seconds after the steady phase.
         action: what to do. "flood" starts a synthetic log burst, and "steady-load" ends it.
-        name: the phase, the step's name in the history, or the state of the backlog.
+        name: the phase for "begin-phase", a state of `lab.runner.backlog_writer` for "backlog", and
+            otherwise the step's name in the history.
         fault: for "inject" and "heal", the index of the fault or remedy in `Experiment.actions`.
         waits_for: the indexes of the faults whose running injections and heals must finish first.
     """
@@ -65,7 +66,7 @@ def _sort_key(step: TimelineStep) -> tuple[float, int]:
 
 
 def _phase_steps(experiment: Experiment) -> list[TimelineStep]:
-    """Return the steps of the phases and of the log burst. Only recovery begins even if empty."""
+    """Return the steps of the phases and of the log burst. An empty outage or flood is left out."""
     flood_at_s = experiment.outage_s
     recovery_at_s = flood_at_s + experiment.flood_s
     all_faults = tuple(range(len(experiment.faults)))
@@ -85,7 +86,7 @@ def _phase_steps(experiment: Experiment) -> list[TimelineStep]:
 def _fault_steps(experiment: Experiment) -> list[TimelineStep]:
     steps = []
     for number, action in enumerate(experiment.actions):
-        # `actions` has the faults first, and then the remedies.
+        # `actions` has the faults first, and then the *remedies*, which are fixes at a fixed time.
         is_fault = number < len(experiment.faults)
         heal_name = "release" if is_fault else "remedy-over"
         steps.append(TimelineStep(action.inject_at_s, "inject", action.name, fault=number))
@@ -94,7 +95,7 @@ def _fault_steps(experiment: Experiment) -> list[TimelineStep]:
 
 
 def _backlog_steps(experiment: Experiment) -> list[TimelineStep]:
-    """Return the steps of `lab.runner.backlog_writer`, if the experiment is a time-lapse."""
+    """Return the steps of a *time-lapse*, which writes a long outage's logs in a short one."""
     time_lapse = experiment.time_lapse
     if not time_lapse:
         return []

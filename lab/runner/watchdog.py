@@ -1,8 +1,8 @@
 """The watchdog: a process that heals the ledger's open faults if the runner is killed or stuck.
 
-`lab.runner.watchdog_client` starts this module, and writes to its standard input: `l` when the
-ledger has changed, and `e` when the run is over. If the input ends without `e`, the runner has
-died. A fault that is still open after its `heal_by_s` shows that the runner is stuck.
+The *ledger* is the file that lists those faults. `lab.runner.watchdog_client` starts this module,
+and writes to its standard input: `l` when the ledger has changed, and `e` when the run is over. If
+the input ends without `e`, the runner has died. An overdue fault shows that the runner is stuck.
 
 The runner *gives up* on an injection or heal that never returns. The watchdog leaves such an entry
 to `lab heal` and to the next run, because the change may take effect after the watchdog has exited.
@@ -39,6 +39,7 @@ RETRY_INTERVAL_S = 0.5
 
 _STDIN = 0
 _STDOUT = 1
+_RUN_ENDED = b"e"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +66,8 @@ class Healer:
             if not message:
                 log_event(self.state, "the runner died")
                 return self._heal_before_exit(has_runner_died=True)
-            if b"e" in message:
+            # Any other message only wakes the loop, which then reads the ledger again.
+            if _RUN_ENDED in message:
                 return self._heal_before_exit(has_runner_died=False)
 
     def heal(self) -> bool:

@@ -56,7 +56,7 @@ class Watchdog:
 
     def start(self) -> ChildProcess:
         """Start the watchdog unless it is running, without waiting until it is ready."""
-        if self._process is not None and self._process.code is None:
+        if self._process is not None and self._process.code is None:  # It has not exited.
             return self._process
 
         self.end()  # Close the pipes of a watchdog that has died.
@@ -89,7 +89,7 @@ class Watchdog:
             raise Aborted("start the watchdog", cause, "lab doctor; then run again")
 
     def ledger_changed(self) -> None:
-        """Make the watchdog read the ledger again, which has the deadlines of the faults."""
+        """Make the watchdog reread the *ledger*, the file of open faults and their deadlines."""
         if self._process is not None:
             self._process.send(_LEDGER_CHANGED)
 

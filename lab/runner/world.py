@@ -23,10 +23,10 @@ class World(Protocol):
 
     @property
     def sizing(self) -> NodeSizing | None:
-        """Return the object that sets the nodes' CPU caps, or None if the nodes get no caps."""
+        """Return what sets the nodes' *caps* (CPU quotas), or None if the nodes get no caps."""
 
     def prepare_machine(self) -> Experiment | None:
-        """Prepare the images, and return the experiment if it was corrected for this machine.
+        """Prepare the images. Return the experiment as adapted to this machine, or None if it fits.
 
         The runner holds the lock and has healed all faults when it calls this method.
 
@@ -46,7 +46,7 @@ class World(Protocol):
         """
 
     def reset(self, pods: int) -> None:
-        """Start this many workload pods on a clean system: one pool, one leader, an empty topic.
+        """Start this many workload pods, with a healthy Consul and an empty topic in Kafka.
 
         Raises:
             Aborted: there was no steady state in time; the message has the last state.
